@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
-from ipaddress import IPv4Network
+from dataclasses import dataclass, replace
+from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_network
 from typing import Final
 
 import msgspec
@@ -13,20 +13,27 @@ from anyio.abc import Process
 
 from chaos import install
 from chaos.errors import ChaosError
+from chaos.family import Family
 from chaos.instruments.probe_figures import ProbeStart
 from chaos.lab.lab import Lab
 from chaos.lab.plan import (
     DATA_NETWORK,
+    DATA_NETWORK6,
     FAR_CLIENT,
     NODE_ASN,
     ROUTED_POOL,
+    ROUTED_POOL6,
     ROUTER_ASN,
     ROUTERS,
     RouterKind,
+    twin,
 )
 from chaos.lab.routers.router import Router
 
-NEXT_HOPS: Final = IPv4Network("198.18.0.200/31")
+NEXT_HOPS: Final[Mapping[Family, IPv4Network | IPv6Network]] = {
+    Family.IPV4: IPv4Network("198.18.0.200/31"),
+    Family.IPV6: IPv6Network("2001:2:0:1::c8/127"),
+}
 """Two free addresses of the routers' network."""
 _PROFILE: Final = {
     "name": "fast",
@@ -47,10 +54,13 @@ class Routing:
     """300 ms x 3."""
     hold_time_s: int = 90
 
-    def config(self) -> dict[str, object]:
-        """The ConfigMap."""
-        peer = str(ROUTERS[self.router].address)
-        (document,) = install.documents(install.bgp_config(peer, ROUTER_ASN, NODE_ASN, str(ROUTED_POOL)))
+    def config(self, family: Family = Family.IPV4) -> dict[str, object]:
+        """The ConfigMap. Sessions, routes and next hops are all of one family."""
+        peer = _in(family, ROUTERS[self.router].address)
+        network, pool = (
+            (DATA_NETWORK6, ROUTED_POOL6) if family is Family.IPV6 else (DATA_NETWORK, ROUTED_POOL)
+        )
+        (document,) = install.documents(install.bgp_config(peer, ROUTER_ASN, NODE_ASN, str(pool)))
         data = msgspec.convert(document["data"], dict[str, str])
         config = yaml.safe_load(data["config"])
         config["peers"][0]["hold-time"] = f"{self.hold_time_s}s"
@@ -59,7 +69,7 @@ class Routing:
             config["bfd-profiles"] = [_PROFILE]
         metadata = msgspec.convert(document["metadata"], dict[str, object])
         if self.protected:
-            given = f"{NEXT_HOPS[0]}-{NEXT_HOPS[-1]}/{DATA_NETWORK.prefixlen}"
+            given = f"{NEXT_HOPS[family][0]}-{NEXT_HOPS[family][-1]}/{network.prefixlen}"
             metadata["annotations"] = {"vipring.io/next-hops": given}
         return {**document, "metadata": metadata, "data": {"config": yaml.safe_dump(config)}}
 
@@ -71,11 +81,12 @@ class _Hop(msgspec.Struct):
 class Way:
     """The router between the client and the cluster."""
 
-    def __init__(self, lab: Lab, routing: Routing) -> None:
+    def __init__(self, lab: Lab, routing: Routing, family: Family = Family.IPV4) -> None:
         self.routing = routing
         self.addresses: list[str] = []
         """Of the Services."""
         self._lab = lab
+        self._family = family
 
     @property
     def program(self) -> Router:
@@ -86,7 +97,18 @@ class Way:
     def next_hops(self) -> list[str]:
         """Those that one node at a time answers for; at least two nodes share each."""
         used = len(self._lab.nodes) // 2 if self.routing.protected else 0
-        return [str(hop) for hop in NEXT_HOPS][:used]
+        return [str(hop) for hop in NEXT_HOPS[self._family]][:used]
+
+    def peer(self, node: str) -> str:
+        """The address by which the router knows a node."""
+        return _in(self._family, IPv4Address(self._lab.node_address(node)))
+
+    async def listen(self) -> None:
+        """Let the router wait for sessions of the run's family. It starts with IPv4."""
+        if self._family is Family.IPV6:
+            config = self.program.config
+            nodes = tuple(replace(each, address=str(DATA_NETWORK6)) for each in config.neighbours)
+            await self.program.reconfigure(replace(config, neighbours=nodes))
 
     async def execute(self, arguments: Sequence[str]) -> Process:
         """Start a program on the router."""
@@ -94,7 +116,7 @@ class Way:
 
     async def unrest(self, up: Sequence[str]) -> str:
         """What the router lacks, or has too much, while these nodes are up; empty for nothing."""
-        nodes = {self._lab.node_address(node) for node in up}
+        nodes = {self.peer(node) for node in up}
         sessions = {
             address for address, session in (await self.program.sessions()).items() if session.established
         }
@@ -103,17 +125,17 @@ class Way:
         wanted = set(self.next_hops) or nodes
         routes = await self.program.kernel_routes()
         for address in self.addresses:
-            if (found := routes.get(f"{address}/32", frozenset())) != wanted:
+            if (found := routes.get(str(ip_network(address)), frozenset())) != wanted:
                 return f"the router sends {address} to {_listed(found)}, not to {_listed(wanted)}"
         return ""
 
     async def nodes_of(self, client: ProbeStart, owners: Mapping[str, str]) -> dict[int, str]:
         """The node that the router sends each flow to, by the client's port; `owners` has the holders of the next hops."""
-        nodes = {self._lab.node_address(node): node for node in self._lab.nodes} | dict(owners)
+        nodes = {self.peer(node): node for node in self._lab.nodes} | dict(owners)
         name = ROUTERS[self.routing.router].name
         found: dict[int, str] = {}
         for port in client.sources:
-            flow = f"from {FAR_CLIENT.address} iif far0 ipproto udp sport {port} dport {client.port}"
+            flow = f"from {_in(self._family, FAR_CLIENT.address)} iif far0 ipproto udp sport {port} dport {client.port}"
             code, said = await self._lab.run(
                 name, ["ip", "-json", "route", "get", client.target, *flow.split()]
             )
@@ -122,6 +144,11 @@ class Way:
             (hop,) = msgspec.json.decode(said, type=list[_Hop])
             found[port] = nodes[hop.gateway]
         return found
+
+
+def _in(family: Family, address: IPv4Address) -> str:
+    """The address of this family that the interface with this IPv4 address has."""
+    return str(twin(address) if family is Family.IPV6 else address)
 
 
 def _listed(addresses: Sequence[str] | set[str] | frozenset[str]) -> str:

@@ -71,7 +71,7 @@ async def run_scenario(scenario: Scenario, options: Options, say: Say) -> Result
         routers=(routing.router,) if routing is not None else (),
     )
     async with Lab(nodes=nodes, say=say, settings=settings) as lab:
-        stage = Stage(lab, Way(lab, routing) if routing is not None else None, family)
+        stage = Stage(lab, Way(lab, routing, family) if routing is not None else None, family)
         vips = await prepare(stage, scenario, options.services or scenario.services, say)
         election = planned_owners.Election(lab.api)
         for number in range(1, options.repeat + 1):
@@ -113,7 +113,7 @@ def nodes_of(scenario: Scenario, options: Options) -> int:
 def pool_of(scenario: Scenario, family: Family) -> tuple[str, ...]:
     """Where the addresses come from that have one owner."""
     if scenario.routing is not None:
-        return (str(NEXT_HOPS),)
+        return (str(NEXT_HOPS[family]),)
     return family.wide_pool if scenario.one_owner else family.pool
 
 
@@ -122,6 +122,8 @@ async def prepare(stage: Stage, scenario: Scenario, services: int, say: Say) -> 
     wanted: Mapping[str, Sequence[str]] = {f"echo-{number}": () for number in range(1, services + 1)}
     if scenario.one_owner:
         wanted = await planned_owners.services_of_one(stage.nodes, services, stage.family)
+    if stage.way is not None:
+        await stage.way.listen()
     say("installing vipring, a pool of addresses, echo backends and services")
     await stage.lab.apply(install.manifest("namespace.yaml"))
     await stage.lab.apply(install.documents(install.vipring(scenario.speaker_flags)))
@@ -129,7 +131,7 @@ async def prepare(stage: Stage, scenario: Scenario, services: int, say: Say) -> 
     await stage.lab.apply(
         install.documents(install.pool_config(*pool_of(scenario, stage.family)))
         if scenario.routing is None
-        else [scenario.routing.config()]
+        else [scenario.routing.config(stage.family)]
     )
     await stage.lab.apply(install.echo_objects(stage.nodes, wanted, stage.family))
     await stage.ring_is(stage.nodes, 90)

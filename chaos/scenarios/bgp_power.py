@@ -32,7 +32,7 @@ async def _reboot(stage: Stage, node: str) -> float:
 
     async def closed() -> bool:
         assert stage.way is not None
-        session = (await stage.way.program.sessions()).get(stage.lab.node_address(node))
+        session = (await stage.way.program.sessions()).get(stage.way.peer(node))
         return session is None or not session.established
 
     await until(f"the router does not notice the end of the speaker on {node}", closed, _CLOSED_WITHIN_S)

@@ -10,7 +10,6 @@ from typing import Final
 
 import anyio
 
-from chaos import install
 from chaos.lab.plan import RouterKind
 from chaos.lab.routers.router import Router
 from chaos.routed import Routing
@@ -39,9 +38,10 @@ async def _restart(stage: Stage, _node: str) -> float:
 
 async def _reset(stage: Stage, _node: str) -> float:
     """Reset the sessions with all nodes."""
+    assert stage.way is not None
     started = time.monotonic()
     for node in stage.nodes:
-        await _router(stage).clear(stage.lab.node_address(node))
+        await _router(stage).clear(stage.way.peer(node))
     return started
 
 
@@ -81,7 +81,7 @@ async def _storm(stage: Stage, _node: str) -> float:
         return len(set(await _router(stage).kernel_routes()) - before) == count
 
     started = time.monotonic()
-    await _each(names, lambda name: stage.lab.apply([install.echo_service(name)]))
+    await _each(names, lambda name: stage.lab.apply([stage.echo_service(name)]))
     await until(f"the router does not know {_STORM} more addresses", lambda: known(_STORM), _TOLD_WITHIN_S)
     stage.scene.facts["known_s"] = time.monotonic() - started
     deleted = time.monotonic()

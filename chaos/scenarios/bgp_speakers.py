@@ -35,7 +35,7 @@ async def _renew(stage: Stage, node: str) -> float:
 async def _paths(stage: Stage, node: str) -> Mapping[str, SeenPath]:
     """What the router has learnt from a node, by prefix."""
     assert stage.way is not None
-    peer = stage.lab.node_address(node)
+    peer = stage.way.peer(node)
     routes = await stage.way.program.routes()
     return {prefix: path for prefix, paths in routes.items() for path in paths if path.peer == peer}
 

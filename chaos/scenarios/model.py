@@ -116,5 +116,8 @@ class Scenario:
 
     def absent(self, family: Family) -> str:
         """Why the scenario cannot be played with addresses of this family, empty where it can."""
-        reason = self.only_ipv4 or ("clients behind a BGP router have IPv4 alone" if self.routing else "")
-        return f"allowed is --family ipv4: {reason}" if reason and family is not Family.IPV4 else ""
+        if self.only_ipv4 and family is not Family.IPV4:
+            return f"allowed is --family ipv4: {self.only_ipv4}"
+        if self.routing is not None and family is Family.DUAL:
+            return "allowed is --family ipv4 or ipv6: behind a BGP router a run has sessions of one family"
+        return ""

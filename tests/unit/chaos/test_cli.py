@@ -50,7 +50,7 @@ def test_wrong_usage_names_the_option_and_what_is_allowed(
             "vip-on-lo",
             "kernels answer NDP only for addresses of the interface that is asked, and never for those on lo",
         ),
-        ("bgp-power-off", "clients behind a BGP router have IPv4 alone"),
+        ("upgrade", "speakers of 2f8cadb announce no IPv6 address"),
     ],
 )
 def test_a_fault_that_ipv6_does_not_have_is_refused_in_one_line(
@@ -58,6 +58,11 @@ def test_a_fault_that_ipv6_does_not_have_is_refused_in_one_line(
 ) -> None:
     assert main(["run", scenario, "--family", family]) == 2
     assert capsys.readouterr() == ("", f"chaos: {scenario}: allowed is --family ipv4: {reason}\n")
+
+
+def test_behind_a_router_a_run_has_one_family(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["run", "bgp-power-off", "--family", "dual"]) == 2
+    assert "allowed is --family ipv4 or ipv6" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("command", [main, demo.main])
