@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import types
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
 from itertools import accumulate
@@ -13,13 +13,76 @@ from cluster.address import Address, Network
 from cluster.config.lookup import Bound, Lookup, bounds, place
 
 PoolProtocol: TypeAlias = Literal["layer2", "bgp"]
+Source: TypeAlias = Literal["configmap", "resources"]
+"""How a configuration is written: as the ConfigMap of MetalLB up to v0.12, or as the `metallb.io` resources of later ones."""
+LargeCommunity: TypeAlias = tuple[int, int, int]
+"""Three numbers of 32 bits (RFC 8092)."""
+
+
+@dataclass(frozen=True, slots=True)
+class LabelRequirement:
+    """One matchExpressions entry of a Kubernetes label selector."""
+
+    key: str
+    operator: Literal["In", "NotIn", "Exists", "DoesNotExist"]
+    values: frozenset[str] = frozenset()
+
+    def matches(self, labels: Mapping[str, str]) -> bool:
+        """Whether the labels satisfy it. NotIn also holds where the label is absent, as in Kubernetes."""
+        match self.operator:
+            case "Exists":
+                return self.key in labels
+            case "DoesNotExist":
+                return self.key not in labels
+            case "In":
+                return labels.get(self.key) in self.values
+            case "NotIn":
+                return labels.get(self.key) not in self.values
+
+
+@dataclass(frozen=True, slots=True)
+class NodeSelector:
+    """A label selector: every label and every requirement must match; an empty one matches all nodes."""
+
+    match_labels: tuple[tuple[str, str], ...] = ()
+    match_expressions: tuple[LabelRequirement, ...] = ()
+
+    def matches(self, labels: Mapping[str, str]) -> bool:
+        """Whether a node with these labels is selected."""
+        return all(labels.get(key) == value for key, value in self.match_labels) and all(
+            requirement.matches(labels) for requirement in self.match_expressions
+        )
+
+
+Selector: TypeAlias = NodeSelector
+"""The same for the labels of Services, Namespaces and pools."""
+
+
+def selected(selectors: Collection[Selector], labels: Mapping[str, str]) -> bool:
+    """Whether any of the selectors matches. Without selectors everything is selected."""
+    return not selectors or any(selector.matches(labels) for selector in selectors)
+
+
+@dataclass(frozen=True, slots=True)
+class Preference:
+    """Nodes that rank before others: the weights of all preferences that match a node are added up."""
+
+    weight: int
+    selector: Selector
 
 
 @dataclass(frozen=True, slots=True)
 class Layer2Advertisement:
-    """One node answers for each address of the pool by ARP or NDP."""
+    """One node answers for each address of the pool by ARP or NDP.
+
+    The selectors say which nodes may, and for which Services. Without `interfaces` it answers on all.
+    """
 
     protocol: ClassVar[PoolProtocol] = "layer2"
+    node_selectors: tuple[Selector, ...] = ()
+    service_selectors: tuple[Selector, ...] = ()
+    interfaces: frozenset[str] = frozenset()
+    preferences: tuple[Preference, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +91,7 @@ class BgpAdvertisement:
 
     `aggregation_length` and `aggregation_length_v6` are the prefix lengths of an IPv4 and an IPv6 route. `communities` are
     32-bit values (upper half the AS number, RFC 1997), `localpref` is sent to internal peers only. `peers` names the routers
-    that get the route; without a name all of them do.
+    that get the route; without a name all of them do. The selectors say which nodes announce it, and for which Services.
     """
 
     protocol: ClassVar[PoolProtocol] = "bgp"
@@ -37,9 +100,21 @@ class BgpAdvertisement:
     communities: frozenset[int] = frozenset()
     aggregation_length_v6: int = 128
     peers: frozenset[str] = frozenset()
+    large_communities: frozenset[LargeCommunity] = frozenset()
+    node_selectors: tuple[Selector, ...] = ()
+    service_selectors: tuple[Selector, ...] = ()
 
 
 Advertisement: TypeAlias = Layer2Advertisement | BgpAdvertisement
+
+
+@dataclass(frozen=True, slots=True)
+class Reservation:
+    """The Services that a pool is kept for: MetalLB's `serviceAllocation`. One that names nothing admits all."""
+
+    namespaces: frozenset[str] = frozenset()
+    namespace_selectors: tuple[Selector, ...] = ()
+    service_selectors: tuple[Selector, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +138,7 @@ class Pool:
     priority: int = 0
     advertisements: tuple[Advertisement, ...] = ()
     ping: bool = False
+    reservation: Reservation | None = None
     _first: tuple[Bound, ...] = field(init=False, repr=False, compare=False)
     _last: tuple[Bound, ...] = field(init=False, repr=False, compare=False)
 
@@ -142,41 +218,6 @@ def is_buggy(address: Address) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class LabelRequirement:
-    """One matchExpressions entry of a Kubernetes label selector."""
-
-    key: str
-    operator: Literal["In", "NotIn", "Exists", "DoesNotExist"]
-    values: frozenset[str] = frozenset()
-
-    def matches(self, labels: Mapping[str, str]) -> bool:
-        """Whether the labels satisfy it. NotIn also holds where the label is absent, as in Kubernetes."""
-        match self.operator:
-            case "Exists":
-                return self.key in labels
-            case "DoesNotExist":
-                return self.key not in labels
-            case "In":
-                return labels.get(self.key) in self.values
-            case "NotIn":
-                return labels.get(self.key) not in self.values
-
-
-@dataclass(frozen=True, slots=True)
-class NodeSelector:
-    """A label selector: every label and every requirement must match; an empty one matches all nodes."""
-
-    match_labels: tuple[tuple[str, str], ...] = ()
-    match_expressions: tuple[LabelRequirement, ...] = ()
-
-    def matches(self, labels: Mapping[str, str]) -> bool:
-        """Whether a node with these labels is selected."""
-        return all(labels.get(key) == value for key, value in self.match_labels) and all(
-            requirement.matches(labels) for requirement in self.match_expressions
-        )
-
-
-@dataclass(frozen=True, slots=True)
 class BfdProfile:
     """How quickly a lost way to a router is noticed (RFC 5880); intervals in milliseconds.
 
@@ -224,6 +265,18 @@ class Peer:
     bfd: BfdProfile | None = None
     name: str = ""
     next_hops: NextHops | None = None
+    dynamic_asn: Literal["", "internal", "external"] = ""
+    """In place of `peer_asn`, which is 0 then: the router's AS is our own, or any other."""
+    local_asn: int | None = None
+    """The AS that this router is shown in place of `my_asn`."""
+    interface: str = ""
+    """In place of `peer_address`: the router is the one at the other end of this link (unnumbered peering)."""
+    vrf: str = ""
+    connect_time_s: int | None = None
+    """The longest pause between two attempts to connect."""
+    graceful_restart: bool = True
+    both_families: bool = True
+    """The router gets routes of both IP families, and not only those of its session's."""
 
     def selects(self, labels: Mapping[str, str]) -> bool:
         """Whether a node with these labels opens a session to this router: any selector suffices."""
@@ -242,6 +295,7 @@ class Config:
     peers: tuple[Peer, ...] = ()
     communities: Mapping[str, int] = field(default_factory=lambda: types.MappingProxyType({}))
     remarks: tuple[str, ...] = ()
+    source: Source = "configmap"
     _homes: Lookup[Pool] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
