@@ -59,6 +59,18 @@ rules:
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, list, watch]
+- apiGroups: [metallb.io]
+  resources: [ipaddresspools, l2advertisements, bgpadvertisements, bgppeers, bfdprofiles, communities]
+  verbs: [list, watch]
+- apiGroups: [""]
+  resources: [secrets]    # used only where a BGPPeer has a passwordSecret
+  verbs: [list, watch]
+- apiGroups: [metallb.io]
+  resources: [configurationstates]
+  verbs: [list, watch, create, delete]
+- apiGroups: [metallb.io]
+  resources: [configurationstates/status]
+  verbs: [patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -127,6 +139,61 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: pod-lister
+subjects:
+- kind: ServiceAccount
+  name: speaker
+  namespace: metallb-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: controller-status
+  namespace: metallb-system
+  labels: {app: metallb}
+rules:
+- apiGroups: [metallb.io]
+  resources: [ipaddresspools/status, l2advertisements/status, bgpadvertisements/status, bgppeers/status, bfdprofiles/status, communities/status]
+  verbs: [patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: controller-status
+  namespace: metallb-system
+  labels: {app: metallb}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: controller-status
+subjects:
+- kind: ServiceAccount
+  name: controller
+  namespace: metallb-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: speaker-status
+  namespace: metallb-system
+  labels: {app: metallb}
+rules:
+- apiGroups: [metallb.io]
+  resources: [servicel2statuses, servicebgpstatuses]
+  verbs: [list, watch, create, delete]
+- apiGroups: [metallb.io]
+  resources: [servicel2statuses/status, servicebgpstatuses/status]
+  verbs: [patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: speaker-status
+  namespace: metallb-system
+  labels: {app: metallb}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: speaker-status
 subjects:
 - kind: ServiceAccount
   name: speaker

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import unicodedata
 from collections.abc import Mapping
 from typing import Final
@@ -99,26 +98,6 @@ def _no_text(tree: Tree) -> str | None:
             if value is not None and not isinstance(value, str):
                 return f"{path}: {quoted(str(key))} must be text: it needs quotes"
     return None
-
-
-_EXPECTED: Final = re.compile(r"Expected `(\w+)[^`]*`, got `(\w+)[^`]*`(?: - at `\$\.?(.*)`)?")
-_KINDS: Final = {
-    "int": "a whole number",
-    "float": "a number with a point",
-    "str": "text",
-    "bool": "true or false",
-    "array": "a list",
-    "object": "a mapping",
-}
-
-
-def in_words(error: str) -> str:
-    """What msgspec says of a field, with the field first."""
-    found = _EXPECTED.fullmatch(error)
-    if found is None:
-        return shown(error)
-    allowed, given = (_KINDS.get(word, word) for word in found.groups()[:2])
-    return f"{found[3] or 'the object'}: must be {allowed}, is {given}"
 
 
 def _letters(kind: str) -> str:

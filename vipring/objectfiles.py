@@ -13,6 +13,7 @@ import msgspec
 import yaml
 
 from cluster.config.document import yaml_problem
+from cluster.fielderrors import in_words
 from cluster.objects import (
     ConfigMap,
     Endpoint,
@@ -26,7 +27,7 @@ from cluster.text import quoted, shown
 from cluster.yamlfiles import FileLoader
 from vipring.applying import applied, from_cluster
 from vipring.clusterips import after_change, lacks_cluster_ip, with_cluster_ips
-from vipring.objecterrors import in_words, is_read, mistake, title
+from vipring.objecterrors import is_read, mistake, title
 from vipring.placing import PlacedNode
 from vipring.pods import RunningPod
 

@@ -7,7 +7,6 @@ internal/config/config.go), and what is allowed.
 from __future__ import annotations
 
 import dataclasses
-import re
 from collections.abc import Sequence
 from difflib import get_close_matches
 from types import MappingProxyType
@@ -20,16 +19,14 @@ from cluster.config.nexthops import ANNOTATION, given, next_hops_of
 from cluster.config.peers import peer_of
 from cluster.config.ping import ANNOTATION as PING
 from cluster.config.ping import pinged
-from cluster.config.prefixes import Prefix, find_overlap, parse_prefixes
+from cluster.config.prefixes import MAX_PREFIXES, Prefix, check_aggregation, find_overlap, parse_prefixes
 from cluster.config.schema import RawAdvertisement, RawPool, decode
-from cluster.config.values import bounded, one_word
+from cluster.config.values import bounded, community, one_word
 from cluster.errors import ConfigError
 from cluster.objects import ConfigMap
 from cluster.text import quoted, shown
 
 DATA_KEY: Final = "config"
-# A range of 2**128 addresses is at most 254 CIDRs; the cap keeps a hostile list of such ranges small.
-MAX_PREFIXES: Final = 10_000
 
 
 def config_of(config_map: ConfigMap) -> Config:
@@ -71,7 +68,7 @@ def parse_config(text: str) -> Config:
     for name, value in (file.bgp_communities or {}).items():
         named = shown(name)
         try:
-            communities[name] = _community(value)
+            communities[name] = community(value)
         except ConfigError as error:
             if any(
                 get_close_matches(each[:100].lower(), ["password"]) for each in file.bgp_communities or ()
@@ -103,23 +100,6 @@ def parse_config(text: str) -> Config:
             f'defined CIDR "{first.network}" ({first.path}): pools must not share addresses'
         )
     return Config(tuple(pools), peers, MappingProxyType(communities), tuple(remarks))
-
-
-def _community(text: str) -> int:
-    """`asn:value` as 32 bits (RFC 1997). Raises ConfigError."""
-    halves = text.split(":")
-    if len(halves) != 2:
-        raise ConfigError(
-            f"invalid community string {one_word(text)}: must be two numbers such as 65535:65281"
-        )
-    numbers: list[int] = []
-    for half, which in zip(halves, ("first", "second"), strict=True):
-        if not re.fullmatch(r"[0-9]{1,5}", half, re.ASCII) or int(half) > 65535:
-            raise ConfigError(
-                f"invalid {which} section {one_word(half)} of community {one_word(text)}: must be 0 to 65535"
-            )
-        numbers.append(int(half))
-    return numbers[0] << 16 | numbers[1]
 
 
 def _pool(raw: RawPool, path: str, communities: dict[str, int], prefixes: list[Prefix]) -> Pool:
@@ -184,12 +164,12 @@ def _advertisement(
         raise ConfigError(f"{path}.aggregation-length: invalid aggregation length {length}: must be 0 to 32")
     given_v6 = bounded(raw.aggregation_length_v6, f"{path}.aggregation-length-v6", 0, 128)
     length_v6 = 128 if given_v6 is None else given_v6
-    _check_aggregation(entries, 4, length, f"{path}.aggregation-length")
-    _check_aggregation(entries, 6, length_v6, f"{path}.aggregation-length-v6")
+    check_aggregation(entries, 4, length, f"{path}.aggregation-length")
+    check_aggregation(entries, 6, length_v6, f"{path}.aggregation-length-v6")
     values: set[int] = set()
     for number, text in enumerate(raw.communities or ()):
         try:
-            values.add(aliases[text] if text in aliases else _community(text))
+            values.add(aliases[text] if text in aliases else community(text))
         except ConfigError as error:
             raise ConfigError(
                 f"{path}.communities[{number}]: invalid community {one_word(text)} in BGP advertisement: {error}, "
@@ -201,14 +181,3 @@ def _advertisement(
         communities=frozenset(values),
         aggregation_length_v6=length_v6,
     )
-
-
-def _check_aggregation(entries: Sequence[Sequence[Network]], version: int, length: int, path: str) -> None:
-    """Raise ConfigError unless the largest block of each entry of `addresses` fits, as v0.12 has it. Its smaller ones need not."""
-    for found in entries:
-        largest = min(found, key=lambda network: network.prefixlen)
-        if largest.version == version and largest.prefixlen > length:
-            raise ConfigError(
-                f"{path}: invalid aggregation length {length}: prefix {largest} in this pool is more specific than the "
-                f"aggregation length: must be at least the length of the largest IPv{version} block of every entry"
-            )

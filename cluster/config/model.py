@@ -104,6 +104,21 @@ class BgpAdvertisement:
     node_selectors: tuple[Selector, ...] = ()
     service_selectors: tuple[Selector, ...] = ()
 
+    def goes_to(self, peer: Peer) -> bool:
+        """Whether this router gets the routes."""
+        return not self.peers or peer.name in self.peers
+
+    def length(self, version: int) -> int:
+        """The prefix length of routes of this IP version."""
+        return self.aggregation_length if version == 4 else self.aggregation_length_v6
+
+    def contradicts(self, other: BgpAdvertisement, version: int) -> bool:
+        """Whether a node that follows both would give a router two preferences for one route."""
+        apart = self.peers and other.peers and self.peers.isdisjoint(other.peers)
+        return (
+            self.localpref != other.localpref and self.length(version) == other.length(version) and not apart
+        )
+
 
 Advertisement: TypeAlias = Layer2Advertisement | BgpAdvertisement
 

@@ -6,15 +6,13 @@ No message here shows a value: a password whose line lacks a blank or a quote is
 from __future__ import annotations
 
 import dataclasses
-import re
 from collections.abc import Mapping
-from decimal import Decimal
 from ipaddress import IPv4Address
 
 from cluster.config.model import BfdProfile, LabelRequirement, NodeSelector, Peer
 from cluster.config.prefixes import parse_address
 from cluster.config.schema import RawExpression, RawPeer, RawSelector
-from cluster.config.values import bounded
+from cluster.config.values import bounded, duration, is_label_name, is_label_value
 from cluster.errors import ConfigError
 from cluster.text import unseen
 
@@ -59,7 +57,7 @@ def _checked(raw: RawPeer, path: str) -> Peer:
         raise ConfigError(
             f"{path}.source-address: invalid source IP{unseen(raw.source_address)}: must be an IPv4 or IPv6 address"
         )
-    keepalive_s = _duration(raw.keepalive_time) if raw.keepalive_time else None
+    keepalive_s = duration(raw.keepalive_time) if raw.keepalive_time else None
     if raw.keepalive_time and keepalive_s is None:
         raise ConfigError(
             f"{path}.keepalive-time: invalid keepalive time{unseen(raw.keepalive_time)}: must be a duration such as 30s"
@@ -83,24 +81,9 @@ def _checked(raw: RawPeer, path: str) -> Peer:
     )
 
 
-_UNITS_S = {
-    "ns": Decimal("1e-9"), "us": Decimal("1e-6"), "µs": Decimal("1e-6"), "μs": Decimal("1e-6"),
-    "ms": Decimal("1e-3"), "s": Decimal(1), "m": Decimal(60), "h": Decimal(3600),
-}  # a table  # fmt: skip
-_DURATION_PART = re.compile(r"([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)", re.ASCII)
-_DURATION = re.compile(f"\\+?(?:0|(?:{_DURATION_PART.pattern})+)", re.ASCII)
-
-
-def _duration(text: str) -> int | None:
-    """Whole seconds of a Go duration (`90s`, `1m30s`), fractions cut off; None for any other text."""
-    if len(text) > 64 or not _DURATION.fullmatch(text):
-        return None
-    return int(sum(Decimal(number) * _UNITS_S[unit] for number, unit in _DURATION_PART.findall(text)))
-
-
 def _hold_time(text: str, path: str) -> int:
     """Whole seconds that a hold time may have (RFC 4271 section 4.2)."""
-    seconds = _duration(text)
+    seconds = duration(text)
     if seconds is None or (seconds != 0 and not 3 <= seconds <= 65535):
         raise ConfigError(
             f"{path}: invalid hold time{unseen(text)}: must be a duration such as 90s or 1m30s, 0 or 3 to 65535 seconds"
@@ -108,20 +91,14 @@ def _hold_time(text: str, path: str) -> int:
     return seconds
 
 
-_LABEL_NAME = re.compile(r"[A-Za-z0-9](?:[-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?", re.ASCII)
-_LABEL_PREFIX = re.compile(r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*", re.ASCII)
-
-
 def _label_key(key: str, path: str) -> str:
-    prefix, slash, name = key.rpartition("/")
-    named = _LABEL_NAME.fullmatch(name) is not None
-    if not named or (slash and (len(prefix) > 253 or not _LABEL_PREFIX.fullmatch(prefix))):
+    if not is_label_name(key):
         raise ConfigError(f"{path}: parsing node selector{unseen(key)}: must be a label name")
     return key
 
 
 def _label_value(value: str, path: str) -> str:
-    if value and not _LABEL_NAME.fullmatch(value):
+    if not is_label_value(value):
         raise ConfigError(f"{path}: parsing node selector{unseen(value)}: must be a label value")
     return str(value)
 

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import ipaddress
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
+from typing import Final
 
 from cluster.address import Address, Network
+from cluster.errors import ConfigError
 
+# A range of 2**128 addresses is at most 254 CIDRs; the cap keeps a hostile list of such ranges small.
+MAX_PREFIXES: Final = 10_000
 _DECIMAL = re.compile(r"[0-9]{1,3}", re.ASCII)
 _ALLOWED = "must be a CIDR such as 192.168.1.0/24 or a range such as 192.168.1.240-192.168.1.250"
 
@@ -81,3 +85,14 @@ def find_overlap(prefixes: Iterable[Prefix]) -> tuple[Prefix, Prefix] | None:
                 return first[1], second[1]
         reach = (index, prefix)
     return None
+
+
+def check_aggregation(entries: Sequence[Sequence[Network]], version: int, length: int, path: str) -> None:
+    """Raise ConfigError unless the largest block of each entry of `addresses` fits, as v0.12 has it. Its smaller ones need not."""
+    for found in entries:
+        largest = min(found, key=lambda network: network.prefixlen)
+        if largest.version == version and largest.prefixlen > length:
+            raise ConfigError(
+                f"{path}: invalid aggregation length {length}: prefix {largest} in this pool is more specific than the "
+                f"aggregation length: must be at least the length of the largest IPv{version} block of every entry"
+            )

@@ -15,9 +15,14 @@ from cluster.objects import ConfigMap
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """Why a configuration is not taken: one line for logs, statuses and Events."""
+    """Why a configuration is not taken: one line for logs, statuses and Events.
+
+    Of resources, `rest` is the configuration without the faulty objects, and `pools_sound` says that no pool is among those.
+    """
 
     error: str
+    rest: Config | None = None
+    pools_sound: bool = False
 
 
 MISSING: Final = Refusal("the ConfigMap is missing")

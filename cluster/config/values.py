@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from decimal import Decimal
 from typing import Final
 
 from cluster.errors import ConfigError
@@ -27,3 +28,58 @@ def one_word(text: str) -> str:
     if len(first) == len(text):
         return quoted(text, only_ascii=True)
     return f"{quoted(first.rstrip(), only_ascii=True)} with more text after it"
+
+
+def community(text: str) -> int:
+    """`asn:value` as 32 bits (RFC 1997). Raises ConfigError."""
+    halves = text.split(":")
+    if len(halves) != 2:
+        raise ConfigError(
+            f"invalid community string {one_word(text)}: must be two numbers such as 65535:65281"
+        )
+    numbers: list[int] = []
+    for half, which in zip(halves, ("first", "second"), strict=True):
+        if not re.fullmatch(r"[0-9]{1,5}", half, re.ASCII) or int(half) > 65535:
+            raise ConfigError(
+                f"invalid {which} section {one_word(half)} of community {one_word(text)}: must be 0 to 65535"
+            )
+        numbers.append(int(half))
+    return numbers[0] << 16 | numbers[1]
+
+
+_UNITS_S = {
+    "ns": Decimal("1e-9"), "us": Decimal("1e-6"), "µs": Decimal("1e-6"), "μs": Decimal("1e-6"),
+    "ms": Decimal("1e-3"), "s": Decimal(1), "m": Decimal(60), "h": Decimal(3600),
+}  # a table  # fmt: skip
+_DURATION_PART = re.compile(r"([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)", re.ASCII)
+_DURATION = re.compile(f"\\+?(?:0|(?:{_DURATION_PART.pattern})+)", re.ASCII)
+
+
+def exact_duration(text: str) -> Decimal | None:
+    """Seconds of a Go duration (`90s`, `1m30s`); None for any other text."""
+    if len(text) > 64 or not _DURATION.fullmatch(text):
+        return None
+    return Decimal(sum(Decimal(number) * _UNITS_S[unit] for number, unit in _DURATION_PART.findall(text)))
+
+
+def duration(text: str) -> int | None:
+    """The same with fractions cut off."""
+    seconds = exact_duration(text)
+    return None if seconds is None else int(seconds)
+
+
+_LABEL_NAME = re.compile(r"[A-Za-z0-9](?:[-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?", re.ASCII)
+_LABEL_PREFIX = re.compile(r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*", re.ASCII)
+
+
+def is_label_name(key: str) -> bool:
+    """Whether Kubernetes takes the text as the name of a label."""
+    prefix, slash, name = key.rpartition("/")
+    if slash and (len(prefix) > 253 or not _LABEL_PREFIX.fullmatch(prefix)):
+        return False
+    return _LABEL_NAME.fullmatch(name) is not None
+
+
+def is_label_value(value: str) -> bool:
+    """Whether Kubernetes takes the text as the value of a label."""
+    return not value or _LABEL_NAME.fullmatch(value) is not None

@@ -1,0 +1,113 @@
+"""One L2Advertisement, BGPAdvertisement or Community. All raise ConfigError."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Final, Generic, NamedTuple, TypeVar
+
+from cluster.config.model import (
+    Advertisement,
+    BgpAdvertisement,
+    LargeCommunity,
+    Layer2Advertisement,
+    Preference,
+)
+from cluster.config.prefixes import check_aggregation
+from cluster.config.resources.checks import selector, selectors, spec_of, unique
+from cluster.config.resources.fields import COMMUNITY
+from cluster.config.resources.kinds import Resource
+from cluster.config.resources.pools import WrittenPool
+from cluster.config.resources.specs import AGGREGATED, AdvertisementSpec, BgpSpec, CommunitySpec, L2Spec
+from cluster.config.values import community
+from cluster.errors import ConfigError
+from cluster.text import quoted, shown
+
+A_co = TypeVar("A_co", bound=Advertisement, covariant=True)
+_LARGE: Final = re.compile(r"large:([0-9]{1,10}):([0-9]{1,10}):([0-9]{1,10})")
+
+
+class Attached(NamedTuple, Generic[A_co]):
+    """An advertisement, the pools that it selects, and the names that it lists, whether such pools exist or not."""
+
+    advertisement: A_co
+    pools: frozenset[str]
+    named: tuple[str, ...]
+
+
+def layer2_of(resource: Resource, pools: Mapping[str, WrittenPool]) -> Attached[Layer2Advertisement]:
+    """What an L2Advertisement says."""
+    spec = spec_of(resource, L2Spec)
+    made = Layer2Advertisement(
+        node_selectors=selectors(spec.node_selectors, "spec.nodeSelectors"),
+        service_selectors=selectors(spec.service_selectors, "spec.serviceSelectors"),
+        interfaces=frozenset(spec.interfaces),
+        preferences=tuple(
+            Preference(
+                each.weight, selector(each.preference, f"spec.preferredNodeSelectors[{number}].preference")
+            )
+            for number, each in enumerate(spec.preferred_node_selectors)
+        ),
+    )
+    return Attached(made, _selected(spec, pools), spec.ip_address_pools)
+
+
+def bgp_of(
+    resource: Resource, pools: Mapping[str, WrittenPool], aliases: Mapping[str, int | LargeCommunity]
+) -> Attached[BgpAdvertisement]:
+    """What a BGPAdvertisement says."""
+    spec = spec_of(resource, BgpSpec)
+    if spec.service_selectors and (spec.aggregation_length, spec.aggregation_length_v6) != (32, 128):
+        raise ConfigError(f"spec: {AGGREGATED}")
+    values = []
+    for number, text in enumerate(unique(spec.communities, "spec.communities")):
+        path = f"spec.communities[{number}]"
+        if text not in aliases and ":" not in text:
+            raise ConfigError(
+                f"{path}: no valid Community has the alias {quoted(text)}: add it, or write its numbers"
+            )
+        values.append(aliases[text] if text in aliases else _community(text, path))
+    chosen = _selected(spec, pools)
+    for name in sorted(chosen):
+        entries, where = pools[name].entries, f"for IPAddressPool {shown(name)}"
+        check_aggregation(entries, 4, spec.aggregation_length, f"spec.aggregationLength: {where}")
+        check_aggregation(entries, 6, spec.aggregation_length_v6, f"spec.aggregationLengthV6: {where}")
+    made = BgpAdvertisement(
+        aggregation_length=spec.aggregation_length,
+        aggregation_length_v6=spec.aggregation_length_v6,
+        localpref=spec.local_pref,
+        communities=frozenset(value for value in values if isinstance(value, int)),
+        large_communities=frozenset(value for value in values if isinstance(value, tuple)),
+        peers=frozenset(unique(spec.peers, "spec.peers")),
+        node_selectors=selectors(spec.node_selectors, "spec.nodeSelectors"),
+        service_selectors=selectors(spec.service_selectors, "spec.serviceSelectors"),
+    )
+    return Attached(made, chosen, spec.ip_address_pools)
+
+
+def aliases_of(resource: Resource) -> dict[str, int | LargeCommunity]:
+    """What a Community says."""
+    entries = spec_of(resource, CommunitySpec).communities
+    unique((each.name for each in entries), "spec.communities")
+    return {
+        each.name: _community(each.value, f"spec.communities[{number}].value")
+        for number, each in enumerate(entries)
+    }
+
+
+def _community(text: str, path: str) -> int | LargeCommunity:
+    if (large := _LARGE.fullmatch(text)) and all(int(part) < 2**32 for part in large.groups()):
+        return int(large[1]), int(large[2]), int(large[3])
+    with suppress(ConfigError):
+        return community(text)
+    raise ConfigError(f"{path}: invalid community {quoted(text, only_ascii=True)}: {COMMUNITY}")
+
+
+def _selected(spec: AdvertisementSpec, pools: Mapping[str, WrittenPool]) -> frozenset[str]:
+    names = unique(spec.ip_address_pools, "spec.ipAddressPools")
+    by_label = selectors(spec.ip_address_pool_selectors, "spec.ipAddressPoolSelectors")
+    if not names and not by_label:
+        return frozenset(pools)
+    labelled = (name for each in by_label for name, pool in pools.items() if each.matches(pool.labels))
+    return frozenset(pools.keys() & names).union(labelled)

@@ -1,0 +1,74 @@
+"""One IPAddressPool."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import NamedTuple
+
+from cluster.address import Network
+from cluster.config.model import Pool, Reservation
+from cluster.config.ping import ANNOTATION as PING
+from cluster.config.prefixes import Prefix, parse_prefixes
+from cluster.config.resources.checks import selectors, spec_of, unique
+from cluster.config.resources.kinds import Resource
+from cluster.config.resources.specs import PoolSpec, ServiceAllocation
+from cluster.errors import ConfigError
+from cluster.text import quoted
+
+
+class WrittenPool(NamedTuple):
+    """A pool without its advertisements, with the labels that they select it by, and the networks of each entry of `addresses`."""
+
+    pool: Pool
+    labels: Mapping[str, str]
+    entries: list[list[Network]]
+
+    def prefixes(self) -> Iterator[Prefix]:
+        """Its networks, with the entries that they come from."""
+        for number, entry in enumerate(self.entries):
+            yield from (Prefix(network, self.pool.name, f"spec.addresses[{number}]") for network in entry)
+
+
+def pool_of(resource: Resource) -> WrittenPool:
+    """What the object says. Raises ConfigError."""
+    spec = spec_of(resource, PoolSpec)
+    entries = []
+    for number, text in enumerate(spec.addresses):
+        try:
+            entries.append(parse_prefixes(text))
+        except ValueError as error:
+            raise ConfigError(
+                f"spec.addresses[{number}]: invalid CIDR {quoted(text, only_ascii=True)}: {error}"
+            ) from None
+    ping = resource.metadata.annotations.get(PING, "false").strip().lower()
+    if ping not in ("true", "false"):
+        raise ConfigError(f'metadata.annotations.{PING}: must be "true" or "false"')
+    allocation = spec.service_allocation
+    pool = Pool(
+        resource.metadata.name,
+        networks=tuple(network for entry in entries for network in entry),
+        auto_assign=spec.auto_assign,
+        avoid_buggy_ips=spec.avoid_buggy_ips,
+        priority=allocation.priority if allocation is not None else 0,
+        reservation=_reservation(allocation) if allocation is not None else None,
+        ping=ping == "true",
+    )
+    return WrittenPool(pool, resource.metadata.labels, entries)
+
+
+def networks_in(resource: Resource) -> Iterator[Network]:
+    """The networks that a pool names, whatever else is wrong with it."""
+    entries = resource.spec.get("addresses")
+    for text in entries if isinstance(entries, list) else ():
+        with suppress(ValueError):
+            yield from parse_prefixes(str(text))
+
+
+def _reservation(raw: ServiceAllocation) -> Reservation:
+    path = "spec.serviceAllocation"
+    return Reservation(
+        frozenset(unique(raw.namespaces, f"{path}.namespaces")),
+        selectors(raw.namespace_selectors, f"{path}.namespaceSelectors"),
+        selectors(raw.service_selectors, f"{path}.serviceSelectors"),
+    )

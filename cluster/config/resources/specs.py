@@ -1,0 +1,235 @@
+"""`spec` of each resource, with MetalLB's names and defaults. manifests/crds.yaml is made of these Structs."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+from msgspec import Meta
+
+from cluster.config.resources.fields import (
+    COMMUNITY,
+    IMMUTABLE,
+    IPV4,
+    IPV6,
+    IS_COMMUNITY,
+    IS_DURATION,
+    UNIQUE,
+    Asn,
+    Duration,
+    IpAddress,
+    LabelSelector,
+    Names,
+    Part,
+    Selectors,
+    given,
+    rules,
+    says,
+    schema,
+)
+
+# The API server and vipring refuse in the same words.
+ONE_ASN: Final = "must have either peerASN or dynamicASN"
+ONE_ADDRESS: Final = "must have either peerAddress or interface"
+ONE_PASSWORD: Final = "must not have both password and passwordSecret"  # noqa: S105 - a message
+MULTIHOP: Final = "ebgpMultiHop must be left out where peerASN is myASN"
+HOLD_TIME: Final = "must be a duration such as 90s, 0 or 3 to 65535 seconds"
+KEEPALIVE_TIME: Final = "must be a duration such as 30s, at most 21845 seconds"
+KEEPALIVE_ABOVE: Final = "keepaliveTime must not be above holdTime"
+CONNECT_TIME: Final = "must be a duration such as 10s, 1 to 65535 whole seconds"
+AGGREGATED: Final = "serviceSelectors need aggregationLength 32 and aggregationLengthV6 128"
+NO_ECHO: Final = "must be false or left out: vipring has no echo function, and BFD works without it"
+
+_Entry = Annotated[
+    str,
+    Meta(max_length=100),
+    rules(
+        (
+            f"self.matches('^ *({IPV4}(/(3[0-2]|[12]?[0-9])| *- *{IPV4})|{IPV6}(/(12[0-8]|(1[01]|[1-9])?[0-9])| *- *{IPV6})) *$')",
+            "must be a CIDR such as 192.168.1.0/24, one address such as 192.168.1.240/32, or a range such as "
+            "192.168.1.240-192.168.1.250",
+        )
+    ),
+]
+
+
+class ServiceAllocation(Part, frozen=True):
+    """Keeps the pool for some Services. They get its addresses before those of other pools."""
+
+    priority: Annotated[int, Meta(ge=-(2**31), le=2**31 - 1), says("Lower ones go first, and 0 last.")] = 0
+    namespaces: Annotated[Names, says("Namespaces whose Services may use the pool.")] = ()
+    namespace_selectors: Annotated[Selectors, says("More such namespaces, by their labels.")] = ()
+    service_selectors: Annotated[Selectors, says("Only Services with such labels may use the pool.")] = ()
+
+
+class PoolSpec(Part, frozen=True):
+    """Addresses for Services. An advertisement has to select the pool, or nobody announces them."""
+
+    addresses: Annotated[tuple[_Entry, ...], Meta(min_length=1, max_length=2048), says("CIDRs and ranges.")]
+    auto_assign: Annotated[bool, schema(default=True), says("False: only for Services that ask for it.")] = (
+        True
+    )
+    avoid_buggy_ips: Annotated[bool, schema(default=False), says("Leave out x.x.x.0 and x.x.x.255.")] = False
+    service_allocation: ServiceAllocation | None = None
+
+
+class AdvertisementSpec(Part, frozen=True):
+    """What both kinds of advertisement select."""
+
+    ip_address_pools: Annotated[Names, says("Pools by name. Without names and selectors: all pools.")] = ()
+    ip_address_pool_selectors: Annotated[Selectors, says("More pools, by their labels.")] = ()
+    node_selectors: Annotated[Selectors, says("Only nodes with such labels announce.")] = ()
+    service_selectors: Annotated[Selectors, says("Only Services with such labels are announced.")] = ()
+
+
+class PreferredNodes(Part, frozen=True):
+    """Nodes that own addresses before others. A node has the sum of the weights that select it."""
+
+    weight: Annotated[int, Meta(ge=1, le=100)]
+    preference: LabelSelector
+
+
+class L2Spec(AdvertisementSpec, frozen=True):
+    """One node answers for each address of these pools, by ARP or NDP."""
+
+    interfaces: Annotated[tuple[str, ...], says("Answer on these interfaces alone; exact names.")] = ()
+    preferred_node_selectors: Annotated[tuple[PreferredNodes, ...], Meta(max_length=1024)] = ()
+
+
+_CommunityOrAlias = Annotated[
+    str, Meta(max_length=253), rules((f"!self.contains(':') || {IS_COMMUNITY}", f"{COMMUNITY}, or an alias"))
+]
+
+
+class BgpSpec(AdvertisementSpec, frozen=True):
+    """Nodes announce the addresses of these pools to BGP routers."""
+
+    aggregation_length: Annotated[
+        int, Meta(ge=1, le=32), schema(default=32), says("Length of IPv4 routes.")
+    ] = 32
+    aggregation_length_v6: Annotated[
+        int, Meta(ge=0, le=128), schema(default=128), says("Length of IPv6 routes.")
+    ] = 128
+    local_pref: Annotated[int, Meta(ge=0, le=2**32 - 1), says("LOCAL_PREF, for routers of the same AS.")] = 0
+    communities: Annotated[
+        tuple[_CommunityOrAlias, ...],
+        Meta(max_length=128),
+        UNIQUE,
+        says("Communities of the routes, or their aliases."),
+    ] = ()
+    peers: Annotated[Names, says("Only these BGPPeers get the routes.")] = ()
+
+
+BGP_RULES: Final = rules(
+    (
+        "!has(self.serviceSelectors) || size(self.serviceSelectors) == 0 || "
+        "(self.aggregationLength == 32 && self.aggregationLengthV6 == 128)",
+        AGGREGATED,
+    )
+)
+
+
+class SecretReference(Part, frozen=True):
+    """A Secret of type kubernetes.io/basic-auth, with the key password."""
+
+    name: str = ""
+    namespace: Annotated[
+        str, says("As with MetalLB, the Secret is read beside the BGPPeer whatever this says.")
+    ] = ""
+
+
+def _lasts(least_s: int, most_s: int) -> str:
+    return f"duration(self) >= duration('{least_s}s') && duration(self) <= duration('{most_s}s')"
+
+
+_HOLD: Final = rules((f"{IS_DURATION} && (duration(self) < duration('1s') || {_lasts(3, 65535)})", HOLD_TIME))
+_KEEPALIVE: Final = rules((f"{IS_DURATION} && {_lasts(0, 21845)}", KEEPALIVE_TIME))
+_CONNECT: Final = rules(
+    (f"{IS_DURATION} && {_lasts(1, 65535)} && duration(self).getMilliseconds() % 1000 == 0", CONNECT_TIME)
+)
+_ROUTER_ID: Final = rules((f"self.matches('^({IPV4})?$')", "must be an IPv4 address"))
+
+
+class PeerSpec(Part, frozen=True):
+    """A BGP router."""
+
+    my_asn: Annotated[int, Meta(ge=1, le=2**32 - 1), says("The AS of the nodes.")]
+    peer_asn: Annotated[Asn, says("The AS of the router.")] = 0
+    dynamic_asn: Annotated[
+        str, schema(enum=["internal", "external"]), says("In place of peerASN: myASN, or any other.")
+    ] = ""
+    local_asn: (
+        Annotated[int, Meta(ge=1, le=2**32 - 1), says("Shown to this router in place of myASN.")] | None
+    ) = None
+    peer_address: Annotated[IpAddress, says("The router's address.")] = ""
+    interface: Annotated[
+        str, Meta(max_length=15), says("In place of peerAddress: the link to the router.")
+    ] = ""
+    source_address: Annotated[IpAddress, says("The node's end of the session.")] = ""
+    peer_port: Annotated[int, Meta(ge=0, le=16384), schema(default=179), says("The router's port.")] = 179
+    hold_time: Annotated[Duration, _HOLD, says("Left out: three times keepaliveTime, or 90s.")] = ""
+    keepalive_time: Annotated[Duration, _KEEPALIVE, says("Left out: a third of the hold time.")] = ""
+    connect_time: Annotated[Duration, _CONNECT, says("The longest pause between attempts to connect.")] = ""
+    router_id: Annotated[str, Meta(max_length=64), _ROUTER_ID, says("The nodes' BGP identifier.")] = ""
+    node_selectors: Annotated[Selectors, says("Only nodes with such labels open a session.")] = ()
+    password: Annotated[str, Meta(max_length=80), says("The key of TCP MD5.")] = ""
+    password_secret: SecretReference | None = None
+    bfd_profile: Annotated[str, says("Run BFD with this BFDProfile.")] = ""
+    enable_graceful_restart: Annotated[
+        bool, IMMUTABLE, says("Unless false, the router keeps the routes of a speaker that restarts.")
+    ] = True
+    ebgp_multi_hop: Annotated[bool, says("The router is more than one hop away.")] = False
+    vrf: Annotated[str, Meta(max_length=15), says("Open the session in this VRF of the node.")] = ""
+    disable_mp: Annotated[
+        bool, schema(default=False), says("Deprecated: dualStackAddressFamily decides.")
+    ] = False
+    dual_stack_address_family: Annotated[
+        bool, schema(default=False), says("Send routes of both IP families, not only of the session's.")
+    ] = False
+
+
+_TIMERS: Final = " && ".join(
+    f"has(self.{name}) && {IS_DURATION.replace('self', f'self.{name}')}"
+    for name in ("holdTime", "keepaliveTime")
+)
+PEER_RULES: Final = rules(
+    (f"{given('peerASN', '0')} != has(self.dynamicASN)", ONE_ASN),
+    (f"{given('peerAddress')} != {given('interface')}", ONE_ADDRESS),
+    (f"!({given('password')} && has(self.passwordSecret) && {given('passwordSecret.name')})", ONE_PASSWORD),
+    (f"!({given('ebgpMultiHop', 'false')} && has(self.peerASN) && self.peerASN == self.myASN)", MULTIHOP),
+    (f"!({_TIMERS}) || duration(self.keepaliveTime) <= duration(self.holdTime)", KEEPALIVE_ABOVE),
+)
+
+_Interval = Annotated[int, Meta(ge=10, le=60_000)]
+
+
+class BfdSpec(Part, frozen=True):
+    """How quickly a node and a router notice that the other is gone."""
+
+    receive_interval: Annotated[
+        _Interval, says("Milliseconds between the router's packets; 300 if left out.")
+    ] = 300
+    transmit_interval: Annotated[
+        _Interval, says("Milliseconds between the node's packets; 300 if left out.")
+    ] = 300
+    detect_multiplier: Annotated[
+        int, Meta(ge=2, le=255), says("Packets that may be missed; 3 if left out.")
+    ] = 3
+    echo_interval: Annotated[_Interval, says("Counts with echoMode alone.")] = 50
+    echo_mode: Annotated[bool, rules(("!self", NO_ECHO)), says("Must be false.")] = False
+    passive_mode: Annotated[bool, says("Wait for the router's first packet.")] = False
+    minimum_ttl: Annotated[
+        int, Meta(ge=1, le=254), says("With ebgpMultiHop: the lowest TTL that is taken.")
+    ] = 254
+
+
+class Alias(Part, frozen=True):
+    """A name for a community."""
+
+    name: str
+    value: Annotated[str, Meta(max_length=64), rules((IS_COMMUNITY, COMMUNITY))]
+
+
+class CommunitySpec(Part, frozen=True):
+    """Names that BGPAdvertisements may use for communities."""
+
+    communities: Annotated[tuple[Alias, ...], Meta(max_length=1024)] = ()

@@ -1,0 +1,177 @@
+"""Which configuration is in force where a cluster has a ConfigMap, resources, or both (docs/decisions/032-two-sources.md). Pure.
+
+Controller, speakers and `vipring plan` all ask here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from cluster.aggregation import ObjectReference, reference
+from cluster.config.model import Config, Pool, Source
+from cluster.config.prefixes import parse_address
+from cluster.config.reading import MISSING, Refusal, read_config
+from cluster.config.resources.kinds import CONFIGURING, PEER, POOL, Kind, Resource, Secret
+from cluster.config.resources.peers import secret_named
+from cluster.config.resources.pools import networks_in
+from cluster.config.resources.whole import Verdict, read_resources
+from cluster.objects import ConfigMap, LoadBalancerIngress, Service
+from cluster.text import few, shown
+
+
+@dataclass(frozen=True, slots=True)
+class Reading:
+    """What the source in force says. `unused` is a sentence on the other one, empty where there is none.
+
+    `about` is the object for Events on the configuration: the ConfigMap where there is one, else the first pool.
+    """
+
+    found: Config | Refusal
+    source: Source = "configmap"
+    unused: str = ""
+    about: ObjectReference | None = None
+
+
+class Sources:
+    """The objects that configure vipring in its namespace, and the addresses that Services show.
+
+    Every input tells whether `reading` may be another one now. A Service costs one look-up, and only where there are both sources.
+    """
+
+    def __init__(self) -> None:
+        self.resources: Final[dict[Kind, dict[str, Resource]]] = {kind: {} for kind in CONFIGURING}
+        self._secrets: dict[str, Secret] = {}
+        self._config_map: ConfigMap | None = None
+        self._of_config_map: Config | Refusal = MISSING
+        self._last_good = Config()
+        """Of the ConfigMap: a slip of the pen there must not put the resources in force."""
+        self._verdict: Verdict | None = None
+        self._all_pools: Pool | None = None
+        """The networks of all IPAddressPools; None while `_needed` is out of date."""
+        self._shown: dict[str, Sequence[LoadBalancerIngress]] = {}
+        self._needed: dict[Source, set[str]] = {"configmap": set(), "resources": set()}
+        """The Services with an address that this source alone holds."""
+        self._last: Source = "configmap"
+
+    def set_config_map(self, config_map: ConfigMap | None) -> bool:
+        """The ConfigMap came or changed; None: it is gone."""
+        self._config_map, self._of_config_map = config_map, read_config(config_map)
+        if isinstance(self._of_config_map, Config):
+            self._last_good = self._of_config_map
+        self._all_pools = None
+        return True
+
+    def set_resource(self, kind: Kind, name: str, resource: Resource | None) -> bool:
+        """A resource came or changed; None: it is gone. A new status changes nothing."""
+        before = self.resources[kind].pop(name, None)
+        if resource is not None:
+            self.resources[kind][name] = resource
+        if _meaning(before) == _meaning(resource):
+            return False
+        self._verdict = None
+        if kind is POOL:
+            self._all_pools = None
+        return True
+
+    def set_secret(self, name: str, secret: Secret | None) -> bool:
+        """A Secret came or changed; None: it is gone."""
+        self._secrets.pop(name, None)
+        if secret is not None:
+            self._secrets[name] = secret
+        self._verdict = None
+        return True
+
+    def set_service(self, key: str, service: Service | None) -> bool:
+        """A Service came or changed; None: it is gone."""
+        self._shown.pop(key, None)
+        if service is not None and service.status.load_balancer.ingress:
+            self._shown[key] = service.status.load_balancer.ingress
+        if self._all_pools is None:
+            return False
+        before = [bool(keys) for keys in self._needed.values()]
+        self._count(key, self._all_pools)
+        return before != [bool(keys) for keys in self._needed.values()]
+
+    @property
+    def both(self) -> bool:
+        """Whether there are two sources, so that the Services decide."""
+        return bool(self.resources[POOL]) and (self._config_map is not None or bool(self._last_good.pools))
+
+    @property
+    def needs_secrets(self) -> bool:
+        """Whether a BGPPeer names a Secret."""
+        return any(map(secret_named, self.resources[PEER].values()))
+
+    def source(self) -> Source:
+        """The source whose pools hold all addresses in use; the ConfigMap where both or neither do.
+
+        An address that is in no pool of either does not count: another load balancer gave it.
+        """
+        if not self.resources[POOL]:
+            return self._last if self._config_map is None else "configmap"
+        if not self.both:
+            return "resources"
+        if self._all_pools is None:
+            networks = (network for each in self.resources[POOL].values() for network in networks_in(each))
+            self._all_pools = Pool("", networks=tuple(networks))
+            self._needed = {"configmap": set(), "resources": set()}
+            for key in self._shown:
+                self._count(key, self._all_pools)
+        if self._needed["configmap"]:
+            return "configmap"
+        empty = isinstance(self._of_config_map, Config) and not self._of_config_map.pools
+        return "resources" if self._needed["resources"] or self._config_map is None or empty else "configmap"
+
+    def verdict(self) -> Verdict:
+        """What the resources say, in force or not."""
+        if self._verdict is None:
+            self._verdict = read_resources(self.resources, self._secrets)
+        return self._verdict
+
+    def reading(self) -> Reading:
+        """What is in force from now on."""
+        source = self._last = self.source()
+        found = self.verdict().found if source == "resources" else self._of_config_map
+        pools = self.resources[POOL]
+        if self._config_map is not None:
+            metadata = self._config_map.metadata
+            unused = self._unused(source, f"ConfigMap {shown(metadata.name)}") if pools else ""
+            return Reading(found, source, unused, reference("ConfigMap", metadata))
+        if source == "resources":
+            self._last_good, self._all_pools = Config(), None
+        if not pools:
+            return Reading(found, source)
+        first = pools[min(pools)].metadata
+        unused = self._unused(source, "the deleted ConfigMap") if source == "configmap" else ""
+        return Reading(
+            found,
+            source,
+            unused,
+            ObjectReference(POOL.name, first.name, first.namespace, first.uid, POOL.api_version),
+        )
+
+    def _unused(self, source: Source, config_map: str) -> str:
+        if source == "resources":
+            return f"{config_map} is not in force, the metallb.io resources are: delete the ConfigMap, or it may come into force again"
+        cure = "delete the ConfigMap to use them"
+        if self._needed["configmap"]:
+            cure = "their pools lack addresses that Services have"
+        pools = few(sorted(self.resources[POOL]))
+        return f"the metallb.io resources (IPAddressPool {pools}) are not in force, {config_map} is: {cure}"
+
+    def _count(self, key: str, all_pools: Pool) -> None:
+        for keys in self._needed.values():
+            keys.discard(key)
+        for entry in self._shown.get(key, ()):
+            if (address := parse_address(entry.ip)) is not None:
+                old, new = self._last_good.pool_of(address) is not None, all_pools.contains(address)
+                if old != new:
+                    self._needed["resources" if new else "configmap"].add(key)
+
+
+def _meaning(resource: Resource | None) -> object:
+    if resource is None:
+        return None
+    return resource.spec, resource.metadata.labels, resource.metadata.annotations

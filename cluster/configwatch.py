@@ -1,0 +1,148 @@
+"""Watches all that configures vipring, and tells of each new Reading: the shell of `cluster.config.sources`."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from functools import partial
+from typing import Final, Never, TypeVar
+
+import anyio
+from anyio.abc import TaskGroup
+
+from cluster.client import ApiClient
+from cluster.config.resources.kinds import BASIC_AUTH, CONFIGURING, POOL, Kind, Resource, Secret
+from cluster.config.sources import Reading, Sources
+from cluster.objects import ConfigMap, Service
+from cluster.reflector import Reflector
+from cluster.watch import Change, ObjectSkipped, Recovered, Synced, Trouble, Upserted
+from cluster.wire import KubeObject
+
+T = TypeVar("T", bound=KubeObject)
+
+GATHER_S: Final = 0.1
+"""So long a change of resources waits for those that the same `kubectl apply` brings."""
+
+
+class ConfigWatch:
+    """`on_reading` is first called when all that decides was listed, and then for each difference.
+
+    A cluster without the CRDs, or with roles that do not know them, has no resources; it is asked again within 30 s. The other kinds
+    are watched once pools can be listed, and Secrets once a peer names one. `on_trouble` is given the plural of the kind.
+    """
+
+    def __init__(
+        self,
+        client: ApiClient,
+        *,
+        namespace: str,
+        config_name: str,
+        rng: random.Random,
+        on_reading: Callable[[Reading], None],
+        on_trouble: Callable[[str, Trouble | Recovered | ObjectSkipped], None],
+    ) -> None:
+        self.namespace = namespace
+        self.sources = Sources()
+        self.reading: Reading | None = None
+        self._client = client
+        self._config_name = config_name
+        self._rng = rng
+        self._on_reading = on_reading
+        self._on_trouble = on_trouble
+        self._watched: set[str] = set()
+        self._listed: set[str] = set()
+        self._absent: set[str] = set()
+        self._news = anyio.Event()
+
+    def service(self, change: Change[Service]) -> None:
+        """To be told of all that the process's watch of Services finds."""
+        if isinstance(change, Synced):
+            self._synced("services")
+        elif self.sources.set_service(
+            change.obj.metadata.key, change.obj if isinstance(change, Upserted) else None
+        ):
+            self._news.set()
+
+    @property
+    def complete(self) -> bool:
+        """Whether the CRDs are there, and all resources and their Secrets were listed."""
+        needed = [kind.plural for kind in CONFIGURING] + ["secrets"] * self.sources.needs_secrets
+        return POOL.plural in self._listed and self._known(*needed)
+
+    async def run(self) -> Never:
+        """Run until cancelled."""
+        core, sources = f"/api/v1/namespaces/{self.namespace}", self.sources
+        async with anyio.create_task_group() as tasks:
+            named = f"metadata.name={self._config_name}"
+            self._watch(
+                tasks, f"{core}/configmaps", ConfigMap, lambda _, one: sources.set_config_map(one), named
+            )
+            self._watch_kind(tasks, POOL)
+            while True:
+                await self._news.wait()
+                if self.reading is not None and sources.resources[POOL]:
+                    await anyio.sleep(GATHER_S)
+                self._news = anyio.Event()
+                for kind in CONFIGURING if POOL.plural in self._listed else ():
+                    self._watch_kind(tasks, kind)
+                if sources.needs_secrets:
+                    self._watch(tasks, f"{core}/secrets", Secret, sources.set_secret, f"type={BASIC_AUTH}")
+                if self._decided() and (reading := sources.reading()) != self.reading:
+                    self.reading = reading
+                    self._on_reading(reading)
+        raise AssertionError("the loop ends by cancellation alone")
+
+    def _known(self, *plurals: str) -> bool:
+        return (self._listed | self._absent).issuperset(plurals)
+
+    def _decided(self) -> bool:
+        if not self._known("configmaps", POOL.plural) or (self.sources.both and not self._known("services")):
+            return False
+        return self.sources.source() == "configmap" or self.complete
+
+    def _synced(self, plural: str) -> None:
+        self._listed.add(plural)
+        self._news.set()
+
+    def _watch_kind(self, tasks: TaskGroup, kind: Kind) -> None:
+        self._watch(tasks, kind.path(self.namespace), Resource, partial(self.sources.set_resource, kind))
+
+    def _watch(
+        self,
+        tasks: TaskGroup,
+        path: str,
+        item: type[T],
+        feed: Callable[[str, T | None], bool],
+        field_selector: str = "",
+    ) -> None:
+        """Begin to watch a kind, unless that is done already."""
+        plural = path.rpartition("/")[2]
+        if plural in self._watched:
+            return
+        self._watched.add(plural)
+
+        def changed(change: Change[T]) -> None:
+            if isinstance(change, Synced):
+                self._synced(plural)
+            elif feed(change.obj.metadata.name, change.obj if isinstance(change, Upserted) else None):
+                self._news.set()
+
+        reflector = Reflector(
+            self._client,
+            path,
+            item,
+            field_selector=field_selector,
+            rng=self._rng,
+            on_trouble=partial(self._trouble, plural),
+        )
+        tasks.start_soon(reflector.run, changed)
+
+    def _trouble(self, plural: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
+        if isinstance(trouble, Trouble) and plural != "configmaps":
+            # The text of an ApiError begins with its status.
+            barred = trouble.error.startswith("403") and plural == POOL.plural and plural not in self._listed
+            if barred or trouble.error.startswith("404"):
+                self._absent.add(plural)
+                self._news.set()
+                trouble = Recovered()
+        self._on_trouble(plural, trouble)

@@ -1,0 +1,41 @@
+"""What msgspec says of a field that does not fit its Struct, in words. Pure."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from cluster.text import quoted, shown
+
+_PLACED: Final = re.compile(r"(.*?)(?: - at (?:`key` in )?`\$\.?(.*)`)?", re.DOTALL)
+_EXPECTED: Final = re.compile(r"Expected `(\w+)[^`]*`, got `(\w+)[^`]*`")
+_BOUND: Final = re.compile(r"Expected `(int|str|array)`(?: of length)? ([<>])= (-?\d+)")
+_FIELD: Final = re.compile(r"Object (contains unknown|missing required) field `(.*)`", re.DOTALL)
+_BOUNDS: Final = {"int": "be {} {}", "str": "have {} {} characters", "array": "list {} {}"}
+_KINDS: Final = {
+    "int": "a whole number",
+    "float": "a number with a point",
+    "str": "text",
+    "bool": "true or false",
+    "array": "a list",
+    "object": "a mapping",
+}
+
+
+def in_words(error: str, below: str = "") -> str:
+    """The error with the field first. `below` is the path of what was decoded, where that is not a whole object."""
+    placed = _PLACED.fullmatch(error)
+    assert placed is not None
+    what, path = placed[1], ".".join(filter(None, (below, placed[2]))) or "the object"
+    if found := _EXPECTED.fullmatch(what):
+        allowed, given = (_KINDS.get(word, word) for word in found.groups())
+        return f"{path}: must be {allowed}, is {given}"
+    if found := _BOUND.fullmatch(what):
+        return f"{path}: must " + _BOUNDS[found[1]].format(
+            "at most" if found[2] == "<" else "at least", found[3]
+        )
+    if found := _FIELD.fullmatch(what):
+        if found[1] == "missing required":
+            return f"{path}.{found[2]}: is missing"
+        return f"{path}: unknown field {quoted(found[2], only_ascii=True)}: docs/resources-fields.md lists all fields"
+    return shown(error)

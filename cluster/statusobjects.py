@@ -1,0 +1,184 @@
+"""Keeps objects that only report, such as ServiceL2Status, equal to what a process wants them to say."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Callable, Mapping
+from datetime import UTC, datetime
+from typing import Any, Final, NamedTuple, Never
+
+import anyio
+import msgspec
+import structlog
+
+from cluster.backoff import Backoff
+from cluster.client import ApiClient
+from cluster.config.resources.kinds import Kind, Resource
+from cluster.errors import ApiError, ClusterError
+from cluster.objects import ObjectMeta
+from cluster.reflector import Reflector
+from cluster.troubles import Troubles
+from cluster.watch import Change, Deleted, Synced
+
+log = structlog.get_logger()
+
+PAUSE_S: Final = 0.1
+"""Between two objects: the speakers of a large cluster all write at once after a start."""
+AGAIN_S: Final = 5.0
+"""Between two repairs at least of what somebody else deleted or changed. Both sides of a cut network want the same object."""
+_TIME: Final = "lastTransitionTime"
+
+
+def status_patch(wanted: msgspec.Struct, present: Mapping[str, Any]) -> dict[str, Any] | None:
+    """The merge patch that gives an object this status, None if it has it. A condition keeps its time while it stays true or false."""
+    status = msgspec.json.decode(msgspec.json.encode(wanted))
+    since = {
+        (each.get("type"), each.get("status")): each.get(_TIME) for each in present.get("conditions", ())
+    }
+    for each in status.get("conditions", ()):
+        each[_TIME] = since.get((each["type"], each["status"])) or f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
+    return None if status == present else {"status": dict.fromkeys(present) | status}
+
+
+class Failures:
+    """What to do when a status could not be written: say so once, and wait longer each time."""
+
+    def __init__(self, rng: random.Random) -> None:
+        self._backoff = Backoff(rng)
+        self._troubles = Troubles()
+
+    def failed(self, kind: Kind, error: ClusterError) -> float:
+        """Seconds until the next attempt."""
+        if self._troubles.is_new(kind.plural, str(error), time.monotonic()):
+            log.warning("statusNotWritten", kind=kind.name, error=str(error))
+        return self._backoff.next_delay(error.retry_after_s or 0.0 if isinstance(error, ApiError) else 0.0)
+
+    def over(self) -> None:
+        """A write has succeeded."""
+        self._backoff.reset()
+
+
+class Report(NamedTuple):
+    """What one object is to say, and its labels beside those of its writer."""
+
+    status: msgspec.Struct
+    labels: tuple[tuple[str, str], ...] = ()
+
+
+class StatusObjects:
+    """The objects of one kind that carry a writer's `labels`. It asks nothing of the API server before the first `want`.
+
+    An object of another writer that has a wanted name is replaced. `pod` gives the owner, with which Kubernetes deletes the objects.
+    """
+
+    def __init__(
+        self,
+        client: ApiClient,
+        kind: Kind,
+        *,
+        namespace: str,
+        labels: Mapping[str, str],
+        rng: random.Random,
+        pod: Callable[[], ObjectMeta | None] = lambda: None,
+        may_write: Callable[[], bool] = lambda: True,
+    ) -> None:
+        self._client = client
+        self._kind = kind
+        self._namespace = namespace
+        self._path = kind.path(namespace)
+        self._labels = labels
+        self._pod = pod
+        self._may_write = may_write
+        self._failures = Failures(rng)
+        selector = ",".join(f"{key}={value}" for key, value in labels.items())
+        self._reflector = Reflector(client, self._path, Resource, label_selector=selector, rng=rng)
+        self._wanted: Mapping[str, Report] = {}
+        self._due: dict[str, None] = {}
+        self._seen: set[str] = set()
+        """Names of which the watch has told since the last repair."""
+        self._news = anyio.Event()
+
+    def want(self, reports: Mapping[str, Report]) -> None:
+        """These objects are to be there, by name, and no others."""
+        before, self._wanted = self._wanted, reports
+        self._due.update(
+            (name, None) for name in (*reports, *before) if reports.get(name) != before.get(name)
+        )
+        self._news.set()
+
+    async def run(self) -> Never:
+        """Run until cancelled."""
+        await self._news.wait()
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._reflector.run, self._changed)
+            tasks.start_soon(self._repair)
+            while True:
+                await self._news.wait()
+                self._news = anyio.Event()
+                while self._due and self._reflector.synced:
+                    pause_s = await self._next()
+                    await anyio.sleep(pause_s)
+        raise AssertionError("the loop ends by cancellation alone")
+
+    def _changed(self, change: Change[Resource]) -> None:
+        if isinstance(change, Synced):
+            self._news.set()
+        elif not isinstance(change, Deleted) or change.obj.metadata.name in self._wanted:
+            self._seen.add(change.obj.metadata.name)
+
+    async def _repair(self) -> Never:
+        while True:
+            await anyio.sleep(AGAIN_S)
+            self._due.update(dict.fromkeys(sorted(self._seen)))
+            self._seen.clear()
+            self._news.set()
+
+    async def _next(self) -> float:
+        """Look at one name; seconds to wait after it."""
+        if not self._may_write():
+            return PAUSE_S
+        name = next(iter(self._due))
+        del self._due[name]
+        try:
+            wrote = await self._write(name)
+        except ClusterError as error:
+            self._due[name] = None
+            return self._failures.failed(self._kind, error)
+        self._failures.over()
+        return PAUSE_S if wrote else 0.0
+
+    async def _write(self, name: str) -> bool:
+        report, present = self._wanted.get(name), self._reflector.store.get(f"{self._namespace}/{name}")
+        if report is None:
+            if present is not None:
+                await self._delete(name, {"uid": present.metadata.uid})
+            return present is not None
+        present = present or await self._create(name, report)
+        if (patch := status_patch(report.status, present.status)) is not None:
+            await self._client.patch(f"{self._path}/{name}/status", patch, msgspec.Raw)
+        return patch is not None
+
+    async def _create(self, name: str, report: Report) -> Resource:
+        metadata: dict[str, object] = {"name": name, "labels": {**self._labels, **dict(report.labels)}}
+        if (pod := self._pod()) is not None and pod.namespace == self._namespace:
+            metadata["ownerReferences"] = [
+                {"apiVersion": "v1", "kind": "Pod", "name": pod.name, "uid": pod.uid}
+            ]
+        body = {"apiVersion": self._kind.api_version, "kind": self._kind.name, "metadata": metadata}
+        try:
+            return await self._client.create(self._path, body, Resource)
+        except ApiError as error:
+            if not error.conflict:
+                raise
+        await self._delete(name, {})
+        return await self._client.create(self._path, body, Resource)
+
+    async def _delete(self, name: str, preconditions: Mapping[str, str]) -> None:
+        try:
+            await self._client.raw(
+                "DELETE", f"{self._path}/{name}", msgspec.json.encode({"preconditions": preconditions})
+            )
+        except ApiError as error:
+            if not (error.not_found or error.conflict):
+                raise

@@ -1,0 +1,159 @@
+"""What the controller thinks of the resources, where users look for it: each object's status, its Events, and ConfigurationState."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Final, Never
+
+import anyio
+import msgspec
+
+from cluster.client import ApiClient
+from cluster.config.resources.kinds import POOL, STATE, Kind, Resource
+from cluster.config.resources.statuses import Checked, Condition, PoolStatus, state_of
+from cluster.config.resources.whole import Finding, Resources, Verdict
+from cluster.configwatch import ConfigWatch
+from cluster.errors import ApiError, ClusterError
+from cluster.events import EventRecorder, reference
+from cluster.statusobjects import Failures, Report, StatusObjects, status_patch
+from controller.allocator import FamilyUsage, PoolUsage
+
+LOOK_S: Final = 0.25
+COUNT_S: Final = 2.0
+"""Between two counts of the pools' addresses. Every speaker is sent each new status of a pool."""
+_MOST: Final = 2**63 - 1
+
+
+def statuses(
+    resources: Resources, verdict: Verdict, unused: str, usage: Mapping[str, PoolUsage]
+) -> Iterator[tuple[Kind, Resource, Checked]]:
+    """The status that each resource is to have. `unused` says why they are not in force, if that is so."""
+    errors, remarks = _by_object(verdict.errors), _by_object(verdict.remarks)
+    for kind, objects in resources.items():
+        for name, resource in objects.items():
+            said = {
+                "ConfigurationError": errors.get((kind, name)),
+                "NotInForce": unused,
+                "NoEffect": remarks.get((kind, name)),
+            }
+            reason, message = next(((word, text) for word, text in said.items() if text), ("Reconciled", ""))
+            valid = Condition(
+                "Valid",
+                str((kind, name) not in errors),
+                reason,
+                message,
+                observed_generation=resource.metadata.generation,
+            )
+            yield (
+                kind,
+                resource,
+                _pool_status(valid, None if unused else usage.get(name))
+                if kind is POOL
+                else Checked((valid,)),
+            )
+
+
+def _by_object(findings: Iterable[Finding]) -> dict[tuple[Kind, str], str]:
+    texts: dict[tuple[Kind, str], list[str]] = {}
+    for each in findings:
+        texts.setdefault((each.kind, each.name), []).append(each.text)
+    return {key: "; ".join(found[:3]) for key, found in texts.items()}
+
+
+def _pool_status(valid: Condition, usage: PoolUsage | None) -> PoolStatus:
+    families = usage.families if usage is not None else {}
+    four, six = (families.get(name, FamilyUsage(0, 0)) for name in ("IPv4", "IPv6"))
+    return PoolStatus(
+        (valid,),
+        assigned_ipv4=four.addresses,
+        assigned_ipv6=six.addresses,
+        available_ipv4=four.capacity - four.addresses,
+        available_ipv6=min(six.capacity - six.addresses, _MOST),
+    )
+
+
+class Verdicts:
+    """Writes what differs, while `may_write` holds. In a cluster without resources it asks nothing of the API server."""
+
+    def __init__(
+        self,
+        client: ApiClient,
+        watch: ConfigWatch,
+        events: EventRecorder,
+        *,
+        usage: Callable[[], Iterable[PoolUsage]],
+        may_write: Callable[[], bool],
+        rng: random.Random,
+    ) -> None:
+        self._client = client
+        self._watch = watch
+        self._events = events
+        self._usage = usage
+        self._may_write = may_write
+        self._failures = Failures(rng)
+        labels = {"metallb.io/component-type": "controller"}
+        self._state = StatusObjects(
+            client, STATE, namespace=watch.namespace, labels=labels, rng=rng, may_write=may_write
+        )
+        self._written: dict[str, Checked] = {}
+        """By uid. MetalLB's own CRDs drop conditions, so the object alone does not tell what was written."""
+
+    async def run(self) -> Never:
+        """Run until cancelled."""
+        watch, last, count_at = self._watch, None, 0.0
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._state.run)
+            while True:
+                await anyio.sleep(LOOK_S)
+                if not self._may_write():
+                    self._written.clear()
+                elif (
+                    watch.complete
+                    and watch.reading is not None
+                    and (last or any(watch.sources.resources.values()))
+                ):
+                    now = watch.sources.verdict(), watch.reading
+                    if now != last or time.monotonic() >= count_at:
+                        last, count_at = now, time.monotonic() + COUNT_S
+                        await self._write_all(now[0], now[1].unused if now[1].source == "configmap" else "")
+        raise AssertionError("the loop ends by cancellation alone")
+
+    async def _write_all(self, verdict: Verdict, unused: str) -> None:
+        state = state_of("poolReconcilerValid", [each.line for each in verdict.errors])
+        self._state.want({"controller": Report(state)})
+        usage = {each.pool: each for each in self._usage()}
+        wanted = list(statuses(self._watch.sources.resources, verdict, unused, usage))
+        for uid in self._written.keys() - {resource.metadata.uid for _, resource, _ in wanted}:
+            del self._written[uid]
+        for kind, resource, status in wanted:
+            if self._written.get(resource.metadata.uid) != status and self._may_write():
+                try:
+                    await self._write(kind, resource, status)
+                except ClusterError as error:
+                    await anyio.sleep(self._failures.failed(kind, error))
+                    return
+
+    async def _write(self, kind: Kind, resource: Resource, status: Checked) -> None:
+        metadata = resource.metadata
+        if (patch := status_patch(status, resource.status)) is not None:
+            try:
+                await self._client.patch(
+                    f"{kind.path(metadata.namespace)}/{metadata.name}/status", patch, msgspec.Raw
+                )
+            except ApiError as error:
+                # Before Kubernetes 1.30 a stored object that breaks a rule of its CRD takes no status. The Event tells then.
+                if error.status not in (404, 422):
+                    raise
+            self._failures.over()
+        before, (valid,) = self._written.get(metadata.uid), status.conditions
+        self._written[metadata.uid] = status
+        if valid.reason in ("ConfigurationError", "NoEffect") and (
+            before is None or before.conditions != (valid,)
+        ):
+            about = reference(kind.name, metadata, kind.api_version)
+            if valid.status == "False":
+                self._events.event(about, "Warning", "ConfigurationError", valid.message)
+            else:
+                self._events.event(about, "Warning", "NoEffect", valid.message)
