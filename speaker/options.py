@@ -60,6 +60,7 @@ class SpeakerOptions:
     second leave at most.
     `order` is current or v0.9 where the flag says so; empty, the speaker pods and the ring decide (speaker/dialect.py).
     `status_from` are the networks that may read /status beside the node itself; None means all.
+    `lb_class` is the `loadBalancerClass` of the Services that are announced. `pod_name` is the speaker's own pod, empty if unknown.
     """
 
     node_name: str
@@ -75,3 +76,5 @@ class SpeakerOptions:
     namespace: str | None = None
     kubeconfig: str | None = None
     version: str = ""
+    lb_class: str = ""
+    pod_name: str = ""

@@ -268,7 +268,7 @@ class Peer:
 
     my_asn: int
     peer_asn: int
-    peer_address: Address
+    peer_address: Address | None
     peer_port: int = 179
     hold_time_s: int = 90
     router_id: IPv4Address | None = None

@@ -53,7 +53,9 @@ def given(
         ]
         free = tuple(address for address in given_.addresses if address not in routers)
         each = NextHops(given_.network, free)
-        there = [peer for peer in every if peer.peer_address in each.network]
+        there = [
+            peer for peer in every if peer.peer_address is not None and peer.peer_address in each.network
+        ]
         if not there:
             remarks.append(f"{_PATH}: no peer is in {each.network}, so these next hops are not used")
         found |= dict.fromkeys(there, each)

@@ -48,6 +48,8 @@ class Bgp:
     def __init__(
         self, node: str, decider: Decider, loop: Loop, settled: Callable[[], bool], *, rng: random.Random
     ) -> None:
+        self.on_advertised: Callable[[Iterable[Address]], None] = lambda _: None
+        """Hears the addresses for which `advertised_to` may have changed."""
         self._announced = Announced(lambda _: False)
         self._node = node
         self._decider = decider
@@ -78,6 +80,10 @@ class Bgp:
         """The routers of the configuration that are for this node, by address and port."""
         return self._routers.by_name
 
+    def advertised_to(self, address: Address) -> list[str]:
+        """The sorted names of the BGPPeers whose routers have been told a route to the address, in sessions that are up."""
+        return sorted({self.routers[name].config.name for name in self._told_to(address)} - {""})
+
     # What was decided
 
     def decided(self, decisions: Decisions) -> list[Notice]:
@@ -97,6 +103,7 @@ class Bgp:
         for address in here:
             notices += self._known(address)
         self._routers.tell(changed)
+        self.on_advertised(here | gone)
         return notices
 
     def look(self) -> None:
@@ -115,6 +122,7 @@ class Bgp:
         self._config, self._labels, self._hops = decider.config, labels, hops
         if self._routers.follow(peers, labels):
             self._loop.tell(self._announced.interfaces_changed(self._routers.up(), "peerRemoved"))
+        self.on_advertised(self._routes.addresses())
 
     def _announces(self, address: Address) -> bool:
         return any(offer.protocol == BGP for offer in self._decider.offers(address))
@@ -153,17 +161,20 @@ class Bgp:
         self._routers.tell(self._withdraw(left))
         for address in left:
             self._loop.tell(self._announced.silenced(address))
+        self.on_advertised(left)
 
     def _hop(self, peer: Peer) -> Address | None:
         return self._decider.next_hop(self._node, peer)
 
     def _known(self, address: Address) -> list[Notice]:
+        return [
+            notice for name in self._told_to(address) for notice in self._announced.reported(address, name)
+        ]
+
+    def _told_to(self, address: Address) -> list[str]:
         prefixes = self._routes.prefixes(address)
         return [
-            notice
-            for name, router in self.routers.items()
-            if any(prefix in router.told for prefix in prefixes)
-            for notice in self._announced.reported(address, name)
+            name for name, router in self.routers.items() if any(prefix in router.told for prefix in prefixes)
         ]
 
     # What routers say
@@ -177,6 +188,7 @@ class Bgp:
                     self._loop.say(session_line(name, router, news))
                 if news.previous is State.ESTABLISHED:
                     self._loop.tell(self._announced.interfaces_changed(self._routers.up(), "sessionDown"))
+                    self.on_advertised(self._routes.addresses())
             case Oddity():
                 log.warning("peerOddity", peer=name, problem=news.problem)
 
@@ -185,8 +197,10 @@ class Bgp:
         part = list(islice(prefixes, SLICE))
         for prefix, there in part:
             report = self._announced.reported if there else self._announced.left
-            for address in self._routes.under(prefix):
+            under = self._routes.under(prefix)
+            for address in under:
                 self._loop.tell(report(address, name))
+            self.on_advertised(under)
         if len(part) == SLICE:
             self._loop.put(partial(self._told, name, prefixes))
 

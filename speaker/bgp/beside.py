@@ -29,7 +29,7 @@ _ESTABLISHED: Final = "01"
 _TABLES: Final = ("/proc/self/net/tcp", "/proc/self/net/tcp6")
 
 
-def explained(change: Changed, known: str, local: Address | None, peer: Address, port: int) -> Changed:
+def explained(change: Changed, known: str, local: Address | None, peer: Address | None, port: int) -> Changed:
     """The same change of a session. After a failure `reason` also names another speaker that has the session.
 
     `known` is the last error so far, `local` this node's address in the last session, `port` the peer's. A router may end both
@@ -37,7 +37,7 @@ def explained(change: Changed, known: str, local: Address | None, peer: Address,
     """
     again = change.state is State.CONNECT and change.previous is State.IDLE
     reason = known if again else change.reason
-    if not reason or local is None or not (again or change.state is State.IDLE):
+    if not reason or local is None or peer is None or not (again or change.state is State.IDLE):
         return change
     if SEEN in reason or SUSPECTED in reason:
         return change

@@ -39,6 +39,7 @@ class Router:
     def __init__(
         self, config: Peer, node: str, *, rng: random.Random, on_news: Callable[[News], None]
     ) -> None:
+        assert config.peer_address is not None
         self.config = config
         self.since = time.monotonic()
         """When the session came into its state."""
