@@ -99,6 +99,10 @@ class Service(Object, frozen=True):
     spec: ServiceSpec = ServiceSpec()
     status: ServiceStatus = ServiceStatus()
 
+    def is_of_class(self, lb_class: str) -> bool:
+        """Whether it is for the load balancer with this `--lb-class`. One without a class serves the Services without one."""
+        return self.spec.load_balancer_class == (lb_class or None)
+
 
 class EndpointConditions(Object, frozen=True):
     """EndpointSlice.endpoints[].conditions; None means unknown, which readers treat as ready."""
@@ -169,6 +173,12 @@ class Node(Object, frozen=True):
     def silent(self) -> bool:
         """Whether Kubernetes has heard nothing from it for some 40 s. The pods of such a machine stay Running for good."""
         return any(each.type == "Ready" and each.status == "Unknown" for each in self.status.conditions)
+
+
+class Namespace(Object, frozen=True):
+    """A v1 Namespace: pools may be kept for those with certain labels."""
+
+    metadata: ObjectMeta = ObjectMeta()
 
 
 class ConfigMap(Object, frozen=True):

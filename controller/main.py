@@ -67,7 +67,7 @@ class Controller:
     def __init__(self, options: ControllerOptions, *, rng: random.Random | None = None) -> None:
         self._options = options
         self._rng = rng or random.Random()  # noqa: S311  (jitter)
-        self._core = Reconciler()
+        self._core = Reconciler(options.lb_class)
         self._counts = Counts()
         self._writes = WorkQueue(self._rng)
         self._contests = Contests()

@@ -13,6 +13,8 @@ class ControllerOptions:
     `config_name` is the ConfigMap's name; its `namespace` is the pod's own (or the kubeconfig context's) if None.
     `kubeconfig` is a file, None for the service account or the usual places.
     `status_from` are the networks that may read /status beside the node itself; None means all.
+    `lb_class` is the loadBalancerClass of the Services to serve, empty for those without one.
+    `pod_name` is the name of this pod; if it is empty, the host name stands for it.
     """
 
     config_name: str = "config"
@@ -22,3 +24,5 @@ class ControllerOptions:
     namespace: str | None = None
     kubeconfig: str | None = None
     version: str = ""
+    lb_class: str = ""
+    pod_name: str = ""

@@ -12,9 +12,9 @@ from collections.abc import Iterator, Mapping
 
 from cluster.address import Address
 from cluster.config.model import Config
-from cluster.config.reading import MISSING, read_config
+from cluster.config.reading import MISSING, Refusal, read_config
 from cluster.families import other_version
-from cluster.objects import ConfigMap, LoadBalancerIngress, Service
+from cluster.objects import ConfigMap, LoadBalancerIngress, Namespace, Service
 from controller.allocator import Allocator
 from controller.errors import IncompatiblePoolsError
 from controller.outcome import EventFact, LogFact, Outcome, ingress_of
@@ -22,7 +22,6 @@ from controller.pools import Terms
 from controller.service import (
     converge,
     current_addresses,
-    is_ours,
     left_alone,
     reassert,
     status_addresses,
@@ -85,7 +84,9 @@ class Reconciler:
     a pool. `config_name` is what messages call the ConfigMap.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, lb_class: str = "") -> None:
+        self._lb_class = lb_class
+        self._namespaces: dict[str, Mapping[str, str]] = {}
         self.config_name = "config"
         self.allocator = Allocator()
         self.pending: dict[str, Pending] = {}
@@ -152,6 +153,16 @@ class Reconciler:
         self.allocator.show(key, (), Terms())
         return [LogFact("serviceDeleted", {"service": key}), *self._after_release(before)]
 
+    def set_namespace(self, namespace: Namespace) -> None:
+        """A Namespace appeared or changed: its labels may open a pool to its services, or close it."""
+        name, labels = namespace.metadata.name, namespace.metadata.labels
+        if self._namespaces.get(name) != labels:
+            self._namespaces[name] = labels
+
+    def remove_namespace(self, name: str) -> None:
+        """A Namespace is gone. Its services went before it."""
+        self._namespaces.pop(name, None)
+
     def recall(self, addresses: Mapping[str, tuple[Address, ...]]) -> None:
         """What services had before another controller wrote their statuses, by uid; before `set_synced`."""
         self._recalled = dict(addresses)
@@ -163,7 +174,11 @@ class Reconciler:
         return [LogFact("stateSynced", {})]
 
     def set_config(self, config_map: ConfigMap | None) -> list[LogFact]:
-        """The ConfigMap was read; None if there is none.
+        """The ConfigMap was read; None if there is none. See `take_config`."""
+        return self.take_config(read_config(config_map))
+
+    def take_config(self, found: Config | Refusal) -> list[LogFact]:
+        """The configuration was read, from either source.
 
         Without one from the start there is nothing to do but to tell who waits; one that vanishes stays in force. A
         configuration that does not parse, or that has no room for an address in use, changes nothing: the last good one
@@ -171,7 +186,6 @@ class Reconciler:
         """
         self.config_seen = True
         self._refused = None
-        found = read_config(config_map)
         if isinstance(found, Config):
             return self._accept(found, tell=True)
         if found == MISSING and self.config is None:
@@ -188,7 +202,7 @@ class Reconciler:
             service = self._services[key]
             if self.config is not None:
                 return self._look(service)
-            if _wants_address(service):
+            if service.is_of_class(self._lb_class) and _wants_address(service):
                 return self._wait(service)
             self.pending.pop(key, None)
         return None
@@ -196,7 +210,7 @@ class Reconciler:
     def _look(self, service: Service) -> Step:
         key = service.metadata.key
         before = self.allocator.releases
-        ours = is_ours(service)
+        ours = service.is_of_class(self._lb_class)
         unclear: tuple[LogFact, ...] = ()
         if ours:
             current = self._current(service)
@@ -238,7 +252,12 @@ class Reconciler:
     def wanted(self, key: str) -> tuple[Service, list[LoadBalancerIngress]] | None:
         """The service and the ingress list that its status should be given; None if nothing has to be written."""
         write, service = self._writes.get(key), self._services.get(key)
-        if write is None or service is None or write.written_for is service or not is_ours(service):
+        if (
+            write is None
+            or service is None
+            or write.written_for is service
+            or not service.is_of_class(self._lb_class)
+        ):
             return None
         write.sent |= frozenset(write.outcome.addresses)
         return service, write.outcome.ingress
@@ -339,7 +358,7 @@ class Reconciler:
         order = sorted(self._services, key=lambda key: (not current[key], key))
         for key in order:
             addresses = current[key]
-            if addresses:
+            if addresses and self._services[key].is_of_class(self._lb_class):
                 reassert(self._services[key], addresses, self.allocator)
                 if self._recalled.pop(self._services[key].metadata.uid, None) == addresses:
                     self._stood[key] = addresses
@@ -438,9 +457,7 @@ def _failed(key: str, why: str) -> str:
 
 def _wants_address(service: Service) -> bool:
     """Whether a service waits for an address, whatever the configuration says."""
-    return (
-        is_ours(service) and service.spec.type == "LoadBalancer" and not service.status.load_balancer.ingress
-    )
+    return service.spec.type == "LoadBalancer" and not service.status.load_balancer.ingress
 
 
 def _same(service: Service, ingress: list[LoadBalancerIngress]) -> bool:

@@ -20,9 +20,9 @@ POOL_ANNOTATIONS = ("metallb.io/address-pool", "metallb.universe.tf/address-pool
 """Keys of an annotation, the one that wins first, even with an empty value."""
 
 
-def is_ours(service: Service) -> bool:
-    """Whether the service is for this load balancer: one with a loadBalancerClass belongs to another."""
-    return service.spec.load_balancer_class is None
+def is_ours(service: Service, lb_class: str = "") -> bool:
+    """Whether the service is for this load balancer, which has this `--lb-class`."""
+    return service.is_of_class(lb_class)
 
 
 def status_addresses(service: Service) -> list[Address | None]:
@@ -58,7 +58,7 @@ def terms_of(service: Service) -> Terms:
 
 def reassert(service: Service, current: Iterable[Address], allocator: Allocator) -> None:
     """Take the addresses that a service has in the allocator, if it may have one and may keep these for now."""
-    if not is_ours(service) or _obstacle(service):
+    if _obstacle(service):
         return
     key, terms, held = service.metadata.key, terms_of(service), []
     for address in current:
