@@ -22,9 +22,11 @@ from prometheus_client import CollectorRegistry
 
 from cluster.backoff import Backoff
 from cluster.client import ApiClient
+from cluster.config.sources import Reading
+from cluster.configwatch import ConfigWatch
 from cluster.errors import ApiError, ClusterError, UnreachableError
 from cluster.events import EventRecorder, reference
-from cluster.objects import ConfigMap, ObjectMeta, Service
+from cluster.objects import ObjectMeta, Service
 from cluster.recall import REASON as FOREIGN_STATUS
 from cluster.recall import contested_addresses
 from cluster.reflector import Reflector
@@ -37,6 +39,7 @@ from controller.options import ControllerOptions
 from controller.outcome import LogFact
 from controller.reconcile import Reconciler, Step
 from controller.status import controller_status
+from controller.verdicts import Verdicts
 from controller.workqueue import WorkQueue
 
 log = structlog.get_logger()
@@ -72,7 +75,7 @@ class Controller:
         self._writes = WorkQueue(self._rng)
         self._contests = Contests()
         self._events: EventRecorder | None = None
-        self._config_map = ObjectMeta(name=options.config_name)
+        self._about = reference("ConfigMap", ObjectMeta(name=options.config_name))
         self._news = anyio.Event()
         self._write_news = anyio.Event()
         self._stop = anyio.Event()
@@ -131,8 +134,18 @@ class Controller:
             self._events = events
             tasks.start_soon(events.run)
             tasks.start_soon(self._recall, client)
-            tasks.start_soon(self._watch_services, client)
-            tasks.start_soon(self._watch_config, client)
+            config = self._config_watch(client)
+            tasks.start_soon(self._watch_services, client, config)
+            tasks.start_soon(config.run)
+            verdicts = Verdicts(
+                client,
+                config,
+                events,
+                usage=self._core.allocator.usage,
+                may_write=lambda: self._core.services_synced,
+                rng=self._rng,
+            )
+            tasks.start_soon(verdicts.run)
             tasks.start_soon(self._decide, events)
             tasks.start_soon(self._remind, events)
             writer = StatusWriter(client)
@@ -150,7 +163,7 @@ class Controller:
 
     # What Kubernetes says
 
-    async def _watch_services(self, client: ApiClient) -> Never:
+    async def _watch_services(self, client: ApiClient, config: ConfigWatch) -> Never:
         reflector = Reflector(
             client,
             "/api/v1/services",
@@ -158,7 +171,7 @@ class Controller:
             rng=self._rng,
             on_trouble=partial(self._trouble, "services"),
         )
-        await reflector.run(self._service)
+        await reflector.run(partial(self._service, config))
 
     async def _recall(self, client: ApiClient) -> None:
         """Begin to decide once the services are listed, and what was contested before the start is known.
@@ -184,20 +197,20 @@ class Controller:
         self._tell(self._core.set_synced())
         self._news.set()
 
-    async def _watch_config(self, client: ApiClient) -> Never:
+    def _config_watch(self, client: ApiClient) -> ConfigWatch:
         namespace = self._options.namespace or client.namespace
         self._core.config_name = f"{namespace}/{self._options.config_name}"
-        reflector = Reflector(
+        return ConfigWatch(
             client,
-            f"/api/v1/namespaces/{namespace}/configmaps",
-            ConfigMap,
-            field_selector=f"metadata.name={self._options.config_name}",
+            namespace=namespace,
+            config_name=self._options.config_name,
             rng=self._rng,
-            on_trouble=partial(self._trouble, "configmaps"),
+            on_reading=self._configure,
+            on_trouble=self._trouble,
         )
-        await reflector.run(self._configure)
 
-    def _service(self, change: Change[Service]) -> None:
+    def _service(self, config: ConfigWatch, change: Change[Service]) -> None:
+        config.service(change)
         match change:
             case Upserted():
                 self._counts.updates += 1
@@ -210,20 +223,10 @@ class Controller:
                 self._listed.set()
         self._news.set()
 
-    def _configure(self, change: Change[ConfigMap]) -> None:
-        facts: list[LogFact] = []
-        match change:
-            case Upserted():
-                self._counts.updates += 1
-                self._config_map = change.obj.metadata
-                facts = self._core.set_config(change.obj)
-            case Deleted():
-                self._counts.updates += 1
-                facts = self._core.set_config(None)
-            case Synced():
-                if not self._core.config_seen:
-                    facts = self._core.set_config(None)
-        self._tell(facts)
+    def _configure(self, reading: Reading) -> None:
+        self._counts.updates += 1
+        self._about = reading.about or self._about
+        self._tell(self._core.take_config(reading.found))
         self._news.set()
 
     def _trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
@@ -259,10 +262,8 @@ class Controller:
         while True:
             await anyio.sleep(REMIND_S)
             for service, event in list(self._core.reminders()):
-                kind, about = (
-                    ("ConfigMap", self._config_map) if service is None else ("Service", service.metadata)
-                )
-                events.event(reference(kind, about), event.type, event.reason, event.message)
+                about = self._about if service is None else reference("Service", service.metadata)
+                events.event(about, event.type, event.reason, event.message)
 
     def _perform(self, step: Step, events: EventRecorder) -> None:
         key = step.service.metadata.key
@@ -295,8 +296,7 @@ class Controller:
             else:
                 log.info(fact.name, **fact.fields)
             if fact.event is not None and self._events is not None:
-                ref = reference("ConfigMap", self._config_map)
-                self._events.event(ref, fact.event.type, fact.event.reason, fact.event.message)
+                self._events.event(self._about, fact.event.type, fact.event.reason, fact.event.message)
 
     async def _write(self, writer: StatusWriter) -> Never:
         """One worker: write statuses, each until it is written or no longer wanted."""
