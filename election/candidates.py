@@ -46,9 +46,15 @@ def rule_of(services: Sequence[ServiceView], order: Order, *, serving_alike: boo
     ready: set[str] = set()
     for service in services:
         serving = [endpoint for endpoint in service.endpoints if usable(endpoint, order)]
+        allowed = service.scope.nodes if service.scope is not None else None
         if current and not service.local and serving:
-            return Rule(text, None, weights)
+            # No copy: thousands of addresses have the same nodes.
+            if allowed is None or len(services) == 1:
+                return Rule(text, allowed, weights)
+            nodes |= allowed
+            ready |= allowed
         if service.local or not current:
+            serving = [endpoint for endpoint in serving if allowed is None or endpoint.node in allowed]
             nodes.update(endpoint.node for endpoint in serving if endpoint.node is not None)
             ready.update(
                 endpoint.node for endpoint in serving if endpoint.node is not None and endpoint.ready
@@ -59,13 +65,15 @@ def rule_of(services: Sequence[ServiceView], order: Order, *, serving_alike: boo
 def refusal(services: Iterable[ServiceView], node: str, order: Order) -> Reason:
     """Why none of `services` admits `node`: the reason that comes closest to admission."""
     found = {_refusal(service, node, order) for service in services}
-    for reason in (Reason.NO_READY_ENDPOINT, Reason.NO_LOCAL_ENDPOINTS):
+    for reason in (Reason.NO_READY_ENDPOINT, Reason.NO_LOCAL_ENDPOINTS, Reason.NO_ENDPOINTS):
         if reason in found:
             return reason
-    return Reason.NO_ENDPOINTS
+    return min(found, default=Reason.NO_ENDPOINTS)
 
 
 def _refusal(service: ServiceView, node: str, order: Order) -> Reason:
+    if service.scope is not None and (barred := service.scope.refusal(node)) is not None:
+        return barred
     if not service.endpoints:
         return Reason.NO_ENDPOINTS
     anywhere = order is Order.CURRENT and not service.local

@@ -196,6 +196,11 @@ class Election:
         """What was told of a Kubernetes node last."""
         return self._nodes.get(name)
 
+    def barred(self, key: str, node: str) -> Reason | None:
+        """Why advertisements do not allow a node to announce a Service, None where they do."""
+        view = self._services.get(key)
+        return view.scope.refusal(node) if view is not None and view.scope is not None else None
+
     def labelled(self, node: str) -> bool:
         """Whether the node is to be in maintenance, and that may count or not."""
         view = self._nodes.get(node)

@@ -29,7 +29,7 @@ class ServiceView:
     """A Service with at least one address.
 
     `key` is `namespace/name`; `local` is externalTrafficPolicy Local; `weights` are the summed preference
-    weights of nodes (0 where absent), used under Order.CURRENT only.
+    weights of nodes (0 where absent), used under Order.CURRENT only. `scope` is None where advertisements select every node.
     """
 
     key: str
@@ -37,6 +37,7 @@ class ServiceView:
     local: bool
     endpoints: tuple[EndpointView, ...]
     weights: Mapping[str, int] = dataclasses.field(default_factory=dict)
+    scope: Scope | None = None
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -79,6 +80,25 @@ class Reason(enum.StrEnum):
     """The rule wants an endpoint on the node itself, and there is none."""
     NO_ENDPOINTS = "noEndpoints"
     """The Service has no endpoints at all."""
+    NO_MATCHING_ADVERTISEMENT = "noMatchingAdvertisement"
+    """No advertisement of the pool selects both the Service and the node."""
+    SHARED_WITH_SELECTOR = "sharedIPWithServiceSelector"
+    """The Service may share its address, and an L2Advertisement selects it by its labels."""
+    CONFLICTING_ADVERTISEMENTS = "conflictingAdvertisements"
+    """Two BGPAdvertisements select both the Service and the node, with different local preferences."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Scope:
+    """The nodes that advertisements allow to announce a Service. `reason` is that of all others, but for those in `reasons`."""
+
+    nodes: frozenset[str]
+    reason: Reason
+    reasons: Mapping[str, Reason] = dataclasses.field(default_factory=dict)
+
+    def refusal(self, node: str) -> Reason | None:
+        """Why a node is not allowed, None where it is."""
+        return None if node in self.nodes else self.reasons.get(node, self.reason)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

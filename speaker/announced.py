@@ -41,6 +41,8 @@ class Announced:
     """
 
     def __init__(self, silent: Callable[[Address], bool]) -> None:
+        self.changes = 0
+        """Grows whenever what is shown, or where, may be different."""
         self._silent = silent
         self._offers: dict[Address, dict[str, Offer]] = {}
         self._why: dict[_Key, str] = {}
@@ -80,6 +82,7 @@ class Announced:
     def left(self, address: Address, interface: str) -> list[Notice]:
         """The address is not announced any more on one interface, or to one peer."""
         interfaces = self._interfaces.get(address, set())
+        self.changes += 1
         interfaces.discard(interface)
         return [] if interfaces else self.silenced(address)
 
@@ -95,6 +98,7 @@ class Announced:
     def interfaces_changed(self, names: Collection[str], reason: str = "interfaceDown") -> list[Notice]:
         """Only these interfaces (by BGP: peers) are in use; what was announced on others only is announced no more."""
         notices: list[Notice] = []
+        self.changes += 1
         for address, before in list(self._interfaces.items()):
             before.intersection_update(names)
             if not before:
@@ -128,6 +132,7 @@ class Announced:
 
     def _announce(self, offer: Offer) -> list[Notice]:
         services = self._shown.setdefault(offer.ip, {})
+        self.changes += 1
         fresh = offer.service not in services
         services[offer.service] = offer
         return [ServiceAnnounced(offer)] if fresh else []
@@ -135,6 +140,7 @@ class Announced:
     def _withdraw(self, keys: Iterable[_Key]) -> list[Notice]:
         notices: list[Notice] = []
         for service, address in keys:
+            self.changes += 1
             reason = self._why.pop((service, address), "responderSilent")
             services = self._shown.get(address, {})
             offer = services.pop(service, None)

@@ -9,23 +9,27 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Collection, Iterable, Mapping
 from collections.abc import Set as AbstractSet
-from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final, TypeAlias
 
 from cluster.address import Address, Network, by_number
+from cluster.aggregation import ObjectReference
 from cluster.config.model import Config, Peer, Pool
-from cluster.objects import Endpoint, EndpointSlice, Node, ObjectMeta, Service
+from cluster.objects import Endpoint, EndpointSlice, Node, Service
 from election.election import Election
 from election.model import Ranking, Reason, ServiceView
 from election.order import Order, digest
+from speaker.advertising import Advertising, interfaces_of, matching
+from speaker.decisions import Decisions, Offer, OwnerChange
 from speaker.diagnosis import Diagnosis, diagnose, why_withdrawn
 from speaker.everywhere import Everywhere
 from speaker.lastaddresses import LastAddresses
 from speaker.nexthops import NextHops
 from speaker.ownaddresses import pools_over_nodes
 from speaker.settling import Settling
-from speaker.views import addresses_of, node_view, service_view
+from speaker.views import addresses_of, node_view, seen_by_class, service_view
+
+__all__ = ["ANNOUNCED", "BGP", "EVERYWHERE", "LAYER2", "Decider", "Decisions", "Offer", "OwnerChange"]
 
 LAYER2: Final = "layer2"
 BGP: Final = "bgp"
@@ -44,77 +48,12 @@ Lost: TypeAlias = Mapping[str, frozenset[Network]]
 """Members by name, and the prefixes whose segments each has lost."""
 
 
-@dataclass(frozen=True, slots=True)
-class Offer:
-    """One service's claim on one address that this node is to announce by one protocol.
-
-    Where many have to wait, the address whose pool has the lowest `priority` goes first, and those with 0 last.
-    """
-
-    service: str
-    ip: Address
-    pool: str
-    protocol: str
-    priority: int = 0
-
-
-@dataclass(frozen=True, slots=True)
-class OwnerChange:
-    """An address changed hands: None is nobody. `reason` is what brought it about, `owned_before` whether another node
-    owned it before, or this one announced it, since a service uses it."""
-
-    ip: Address
-    services: tuple[str, ...]
-    owner: str | None
-    previous: str | None
-    reason: str
-    owned_before: bool
-
-
-@dataclass(frozen=True, slots=True)
-class Decisions:
-    """The outcome of one batch.
-
-    `table` is None when this node's addresses are as before. `withdrawn` says why each offer ended, in
-    MetalLB's words. `tables` has the addresses by protocol, where they are others than before. `touched` are all addresses that were
-    looked at.
-    """
-
-    owner_changes: tuple[OwnerChange, ...]
-    table: frozenset[Address] | None
-    offered: tuple[Offer, ...]
-    withdrawn: Mapping[Offer, str]
-    tables: Mapping[str, frozenset[Address]] = field(default_factory=dict)
-    touched: tuple[Address, ...] = ()
-
-    def by(self, protocol: str) -> Decisions:
-        """The part of one protocol."""
-        return dataclasses.replace(
-            self,
-            table=self.tables.get(protocol),
-            offered=tuple(offer for offer in self.offered if offer.protocol == protocol),
-            withdrawn={offer: why for offer, why in self.withdrawn.items() if offer.protocol == protocol},
-        )
-
-    def of(self, version: int) -> Decisions:
-        """The part of one family of addresses."""
-        return dataclasses.replace(
-            self,
-            owner_changes=tuple(change for change in self.owner_changes if change.ip.version == version),
-            table=frozenset(ip for ip in self.table if ip.version == version)
-            if self.table is not None
-            else None,
-            offered=tuple(offer for offer in self.offered if offer.ip.version == version),
-            withdrawn={offer: why for offer, why in self.withdrawn.items() if offer.ip.version == version},
-            touched=tuple(ip for ip in self.touched if ip.version == version),
-        )
-
-
 class Decider:
     """Owns the election and the table of what this node announces. One task owns the Decider.
 
     `ignore_exclude_label` lets nodes with the label of speaker/views.py own addresses. `settle_s`: speaker/settling.py; with it
-    `look` has to be called now and then. `protocols` are those that the node has announcers for.
+    `look` has to be called now and then. `protocols` are those that the node has announcers for. `lb_class` is
+    the loadBalancerClass of our Services.
     """
 
     def __init__(
@@ -125,10 +64,12 @@ class Decider:
         ignore_exclude_label: bool = False,
         settle_s: float = 0.0,
         protocols: Collection[str] = ANNOUNCED,
+        lb_class: str = "",
     ) -> None:
+        self._lb_class = lb_class
         self.node = node
         self.config: Config | None = None
-        self.config_map: ObjectMeta | None = None
+        self.configured_by: ObjectReference | None = None
         """Where the configuration comes from, for Events on it."""
         self.election: Final = Election(order)
         self.services: Final[dict[str, Service]] = {}
@@ -143,6 +84,8 @@ class Decider:
         self._ownerless: set[Address] = set()
         self._ignore_exclude_label = ignore_exclude_label
         self._nodes: dict[str, Node] = {}
+        self._advertising = Advertising(self._nodes)
+        self._relabelled: set[str] = set()
         self._slices: dict[str, dict[str, EndpointSlice]] = {}
         self._views: dict[str, ServiceView] = {}
         # A set takes 200 bytes more, and nearly every address has one user.
@@ -177,7 +120,7 @@ class Decider:
         self._dirty[key] = "serviceChanged" if known is not None else "serviceAdded"
         if known is not None and known.metadata.uid != service.metadata.uid:
             self._reborn.add(key)
-        self.services[key] = service
+        self.services[key] = seen_by_class(service, self._lb_class)
 
     def remove_service(self, key: str) -> None:
         """A service is gone."""
@@ -216,10 +159,13 @@ class Decider:
         if view != known:
             self._look_again(view.name, "nodeChanged")
         self._next_hops_due |= view != known or _place(before) != _place(node)
+        if before is None or before.metadata.labels != node.metadata.labels:
+            self._relabelled.add(view.name)
 
     def remove_node(self, name: str) -> None:
         """A node is gone."""
         self._nodes.pop(name, None)
+        self._relabelled.add(name)
         self._over_nodes = None
         self._moved(self.election.remove_node(name), "nodeDeleted")
         self._look_again(name, "nodeDeleted")
@@ -235,6 +181,7 @@ class Decider:
     def set_config(self, config: Config) -> None:
         """A configuration was accepted; every service is looked at again."""
         self.config = config
+        self._advertising = Advertising(self._nodes)
         self._over_nodes = None
         self._next_hops_due = True
         for key in self.services:
@@ -319,7 +266,11 @@ class Decider:
     @property
     def pending(self) -> bool:
         """Whether `take` has something to work out."""
-        return bool(self._dirty or self._before) or self._next_hops_due or self._members != self._members_due
+        return (
+            bool(self._dirty or self._before or self._relabelled)
+            or self._next_hops_due
+            or self._members != self._members_due
+        )
 
     def look(self, now: float) -> None:
         """What only time changes is due perhaps; then `pending` says so. `now` is monotonic seconds."""
@@ -446,7 +397,7 @@ class Decider:
 
     def goes_everywhere(self, address: Address) -> bool:
         """Whether every node announces the address that can."""
-        return bool(self._announced_by(self.pool_of(address)) & EVERYWHERE)
+        return any(self._announced_by(address, key) & EVERYWHERE for key in self._users.get(address, ()))
 
     def is_anyones(self, address: Address) -> bool:
         """Whether there is a node that announces the address, in whatever way."""
@@ -466,6 +417,16 @@ class Decider:
     def pool_of(self, address: Address) -> Pool | None:
         """The pool that holds an address."""
         return self.config.pool_of(address) if self.config is not None else None
+
+    def advertised(self, address: Address, node: str) -> Pool | None:
+        """The pool of an address with those advertisements alone that select the node, and a Service that has the address."""
+        pool = self.pool_of(address)
+        services = [self.services.get(key) for key in self.users(address)]
+        return self._advertising.on_node(pool, services, self.node_object(node)) if pool is not None else None
+
+    def interfaces(self, address: Address) -> frozenset[str]:
+        """The only interfaces on which this node may answer for an address; empty for all."""
+        return interfaces_of(self.advertised(address, self.node))
 
     def pools_over_nodes(self) -> Mapping[str, str]:
         """For each pool that holds Nodes' own addresses, by name, a sentence that says so."""
@@ -490,8 +451,8 @@ class Decider:
         return [hop for hop in self._next_hops.addresses if self._owners.get(hop) == self.node]
 
     def is_local(self, address: Address) -> bool:
-        """Whether a Service with the address takes traffic only on nodes with its endpoints."""
-        return any(view.local for view in self._services_of(address))
+        """Whether a Service with the address takes traffic only on some nodes: those with its endpoints, or selected ones."""
+        return any(view.local or view.scope is not None for view in self._services_of(address))
 
     def node_object(self, name: str) -> Node:
         """The Kubernetes node of that name, an empty one where it is unknown."""
@@ -520,12 +481,24 @@ class Decider:
 
     def _settle(self) -> list[Address]:
         """Bring the election up to date with members and services; all addresses touched since the last batch."""
+        if self._relabelled:
+            self._settle_labels()
         if self._next_hops_due:
             self._settle_next_hops()
         self._settle_members()
         for key in list(islice(self._dirty, SERVICES_A_BATCH)):
             self._resolve(key, self._dirty.pop(key))
         return list(self._before)
+
+    def _settle_labels(self) -> None:
+        """Advertisements may select other nodes now. Of this node it also counts which of them do."""
+        relabelled, self._relabelled = self._relabelled, set()
+        pools = self.config.pools if self.config is not None and self.node in relabelled else ()
+        if self._advertising.nodes_changed() or any(
+            each.node_selectors for pool in pools for each in pool.advertisements
+        ):
+            for key in self._views:
+                self._dirty.setdefault(key, "nodeChanged")
 
     def _settle_next_hops(self) -> None:
         self._next_hops_due = False
@@ -609,14 +582,22 @@ class Decider:
     def _elect(self, view: ServiceView) -> set[Address]:
         """Let the election know of those addresses for which one node is elected; whose owner is another one now."""
         elected = tuple(
-            address for address in view.addresses if self._announced_by(self.pool_of(address)) - EVERYWHERE
+            address for address in view.addresses if self._announced_by(address, view.key) - EVERYWHERE
         )
         if not elected:
             return self.election.remove_service(view.key)
-        return self.election.set_service(dataclasses.replace(view, addresses=elected))
+        return self.election.set_service(
+            self._narrowed(dataclasses.replace(view, addresses=elected), elected[0], LAYER2)
+        )
 
     def _services_of(self, address: Address) -> list[ServiceView]:
-        return [self._views[key] for key in sorted(self._users.get(address, ()))]
+        """The Services of an address as BGP sees them."""
+        return [self._narrowed(self._views[key], address, BGP) for key in self.users(address)]
+
+    def _narrowed(self, view: ServiceView, address: Address, protocol: str) -> ServiceView:
+        return self._advertising.narrowed(
+            view, self.services.get(view.key), self.pool_of(address), protocol, address.version
+        )
 
     def _view(self, key: str) -> ServiceView | None:
         """What is announced of a service: its addresses that an announcer may take."""
@@ -637,7 +618,7 @@ class Decider:
         view = service_view(service, tuple(self._slices.get(key, {}).values()), addresses)
         if view is None:
             return None
-        announced = tuple(address for address in view.addresses if self._announced_by(self.pool_of(address)))
+        announced = tuple(address for address in view.addresses if self._announced_by(address, view.key))
         if not announced:
             return None
         view = dataclasses.replace(view, addresses=announced)
@@ -645,9 +626,11 @@ class Decider:
         waits = order is Order.CURRENT and all_ours
         return self._settling.look(view, self._views.get(key), self._now) if waits else view
 
-    def _announced_by(self, pool: Pool | None) -> AbstractSet[str]:
-        """The protocols by which a pool's addresses are announced here."""
-        return self._offers.keys() & pool.protocols if pool is not None else frozenset()
+    def _announced_by(self, address: Address, key: str) -> AbstractSet[str]:
+        """The protocols by which an address of a Service is announced here."""
+        return self._offers.keys() & {
+            each.protocol for each in matching(self.pool_of(address), self.services.get(key))
+        }
 
     def _change(self, address: Address, now: float) -> OwnerChange | None:
         previous = self._before[address]
@@ -696,10 +679,10 @@ class Decider:
 
     def _announced_here(self, address: Address, protocol: str, pool: Pool | None) -> Collection[str]:
         """The Services for which this node is to announce the address by a protocol."""
-        applies = protocol in self._announced_by(pool)
+        applies = pool is not None and protocol in pool.protocols
         if protocol not in EVERYWHERE:
             return self._users.get(address, ()) if applies and self._owners.get(address) == self.node else ()
-        if applies and address in self._users:
+        if applies and self.goes_everywhere(address):
             return self._everywhere.users(address, self._services_of(address))
         self._everywhere.forget(address)
         return ()

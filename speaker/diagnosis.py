@@ -11,6 +11,8 @@ from cluster.address import Address, by_number
 from cluster.families import missing_version, version_in
 from cluster.objects import LoadBalancerIngress, Service
 from cluster.text import shown
+from election.model import Reason
+from speaker.advertising import matching
 from speaker.views import MAINTENANCE_LABEL
 
 if TYPE_CHECKING:
@@ -76,6 +78,15 @@ def why_withdrawn(decider: Decider, offer: Offer) -> str:
     pool = decider.pool_of(offer.ip)
     if pool is None:
         return "ipNotAllowed"
+    if decider.config is not None and decider.config.source == "resources":
+        if all(each.protocol != offer.protocol for each in matching(pool, service)):
+            return str(Reason.NO_MATCHING_ADVERTISEMENT)
+        refusal = (
+            decider.everywhere(offer.ip).get(decider.node)
+            if offer.protocol == "bgp"
+            else decider.election.barred(offer.service, decider.node)
+        )
+        return str(refusal or Reason.NOT_OWNER)
     return "notOwner" if offer.protocol in pool.protocols else "protocolChanged"
 
 
@@ -119,6 +130,8 @@ def _problem(decider: Decider, key: str, found: list[str], ready: int) -> str | 
     addresses = decider.announced_for(key)
     if not addresses:
         pooled = any((address := parse(text)) and decider.pool_of(address) for text in found)
+        if pooled and decider.config.source == "resources":
+            return "noMatchingAdvertisement"
         return "protocolNotLayer2" if pooled else "ipNotAllowed"
     if not any(decider.is_anyones(address) for address in addresses):
         return "noReadyEndpoint" if not ready else "noCandidate"

@@ -14,8 +14,10 @@ import structlog
 from cluster.address import Address
 from cluster.client import ApiClient
 from cluster.config.model import Config
-from cluster.config.reading import MISSING, Refusal, read_config, without_room
-from cluster.objects import ConfigMap, EndpointSlice, Node, Pod, Service
+from cluster.config.reading import MISSING, Refusal, without_room
+from cluster.config.sources import Reading
+from cluster.configwatch import ConfigWatch
+from cluster.objects import EndpointSlice, Node, Pod, Service
 from cluster.reflector import Reflector
 from cluster.troubles import Troubles
 from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
@@ -23,6 +25,7 @@ from cluster.wire import KubeObject
 from speaker.drill import Drill, end
 from speaker.options import SpeakerOptions
 from speaker.state import SpeakerState
+from speaker.views import service_view
 
 T = TypeVar("T", bound=KubeObject)
 
@@ -50,24 +53,29 @@ class KubernetesFeed:
         self._refused: tuple[Config, Address] | None = None
         self._troubles = Troubles()
         self._drill = Drill(options.node_name)
+        self._rest: Config | None = None
         self.looked = anyio.Event()
+        self.resources_came = anyio.Event()
 
     def watches(self, client: ApiClient) -> list[Callable[[], Coroutine[object, object, Never]]]:
         """One task a kind, each to be run until cancelled."""
         options = self._options
         namespace = options.namespace or client.namespace
+        config = ConfigWatch(
+            client,
+            namespace=namespace,
+            config_name=options.config_name,
+            rng=self._rng,
+            on_reading=lambda reading: self._put(partial(self._read, reading)),
+            on_trouble=self._trouble,
+        )
+        self._state.awaited |= {"configmaps"}
         reflect = partial(self._reflection, client)
         made = [
-            reflect("services", "/api/v1/services", Service, self._service),
+            reflect("services", "/api/v1/services", Service, self._service, also=config.service),
             reflect("endpointslices", "/apis/discovery.k8s.io/v1/endpointslices", EndpointSlice, self._slice),
             reflect("nodes", "/api/v1/nodes", Node, self._node),
-            reflect(
-                "configmaps",
-                f"/api/v1/namespaces/{namespace}/configmaps",
-                ConfigMap,
-                self._config_map,
-                field_selector=f"metadata.name={options.config_name}",
-            ),
+            config.run,
         ]
         if options.ring is not None:
             path = f"/api/v1/namespaces/{options.ring.namespace}/pods"
@@ -83,20 +91,20 @@ class KubernetesFeed:
         handle: Callable[[Upserted[T] | Deleted[T]], None],
         *,
         label_selector: str = "",
-        field_selector: str = "",
+        also: Callable[[Change[T]], None] = lambda _: None,
     ) -> Callable[[], Coroutine[object, object, Never]]:
         reflector = Reflector(
             client,
             path,
             item,
             label_selector=label_selector,
-            field_selector=field_selector,
             rng=self._rng,
             on_trouble=lambda trouble: self._trouble(kind, trouble),
         )
         self._state.awaited |= {kind}
 
         def changed(change: Change[T]) -> None:
+            also(change)
             if isinstance(change, Synced):
                 self._put(partial(self._synced, kind))
             else:
@@ -128,6 +136,7 @@ class KubernetesFeed:
             log.info("stateSynced", services=len(self._state.decider.services))
             if self._state.decider.config is None and not self._state.config_stale:
                 log.warning("noConfig", configmap=self._options.config_name)
+            self._start_with_rest()
             self.looked.set()
 
     def _service(self, change: Upserted[Service] | Deleted[Service]) -> None:
@@ -161,20 +170,45 @@ class KubernetesFeed:
                 end(value, [each.pid for each in self._state.processes()])
         self._on_pods()
 
-    def _config_map(self, change: Upserted[ConfigMap] | Deleted[ConfigMap]) -> None:
-        self._refused = None
-        self._state.decider.config_map = change.obj.metadata
-        found = read_config(None if isinstance(change, Deleted) else change.obj)
+    def _read(self, reading: Reading) -> None:
+        state = self._state
+        state.updates += reading.about is not None
+        state.decider.configured_by = reading.about
+        state.config_source, state.config_unused = reading.source, reading.unused
+        if reading.source == "resources":
+            self.resources_came.set()
+        # At the start the line on a missing configuration waits until all is read.
+        if reading.found != MISSING or "configmaps" in state.synced:
+            self._configure(reading.found)
+        self._synced("configmaps")
+
+    def _configure(self, found: Config | Refusal) -> None:
+        self._refused = self._rest = None
         if found == MISSING and self._state.decider.config is None:
             self._state.config_stale, self._state.config_error = False, None
             log.warning("noConfig", configmap=self._options.config_name)
         elif isinstance(found, Refusal):
             self._config_refused(found)
+            self._rest = found.rest
+            self._start_with_rest()
         elif (homeless := self._homeless(found)) is not None:
             self._refused = found, homeless
             self._config_refused(self._without_room(homeless))
         else:
             self._accept(found)
+
+    def _start_with_rest(self) -> None:
+        """A speaker without a last good configuration takes the resources without the faulty ones.
+
+        Only where they advertise every address in use: the other speakers would elect this one for the rest in vain.
+        """
+        rest, decider = self._rest, self._state.decider
+        if rest is None or decider.config is not None or not self._state.looked():
+            return
+        views = filter(None, (service_view(service, ()) for service in decider.services.values()))
+        pools = (rest.pool_of(address) for view in views for address in view.addresses)
+        if all(pool is not None and pool.advertisements for pool in pools):
+            decider.set_config(rest)
 
     def retry_config(self) -> None:
         """To be called a few times a second: a configuration refused for an address is taken once that is used no more."""

@@ -49,6 +49,7 @@ from speaker.lines import (
 )
 from speaker.options import DEFAULT_RING_PORT, SpeakerOptions
 from speaker.reach import Reach
+from speaker.reports import Reports
 from speaker.ring import LEAVE_S, RingKeeper
 from speaker.ringnews import RingNews
 from speaker.roster import PeerComplaints, Peers
@@ -121,6 +122,7 @@ class Speaker:
                 order=Order(options.order or Order.CURRENT),
                 ignore_exclude_label=options.ignore_exclude_lb,
                 settle_s=DATA_PATH_S,
+                lb_class=options.lb_class,
             ),
             peers=Peers(own_address=ring.bind_address if ring is not None else ""),
             complaints=PeerComplaints(),
@@ -141,10 +143,11 @@ class Speaker:
             end=self.stop,
         )
         decider = self.state.decider
+        self._bgp = Bgp(options.node_name, decider, loop, self._settled, rng=self._rng)
         self._announcers: tuple[Announcer, ...] = (
             Layer2(options.node_name, responder, decider, loop),
             *([self._ndp(ndp, loop)] if ndp is not None else []),
-            Bgp(options.node_name, decider, loop, self._settled, rng=self._rng),
+            self._bgp,
         )
         self.state.announcers = self._announcers
         self._news = RingNews(options, self.state, _write)
@@ -227,6 +230,9 @@ class Speaker:
                 for watch in self._feed.watches(client):
                     tasks.start_soon(watch)
                 tasks.start_soon(self._recall, client)
+                namespace = self._options.namespace or client.namespace
+                reports = Reports(client, self.state, self._bgp.advertised_to, namespace=namespace, rng=self._rng)
+                tasks.start_soon(reports.run, self._feed.resources_came)
                 for announcer in self._announcers:
                     tasks.start_soon(announcer.run)
                 tasks.start_soon(self._decide)

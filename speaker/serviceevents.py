@@ -47,7 +47,7 @@ class ServiceEvents:
 
         Of what all speakers know one tells.
         """
-        decider, config_map = state.decider, state.decider.config_map
+        decider, source = state.decider, state.decider.configured_by
 
         def unannounced(address: Address) -> bool:
             if not decider.speaks_for_all(str(address)):
@@ -61,10 +61,9 @@ class ServiceEvents:
             return told
 
         def over_nodes(sentence: str) -> bool:
-            if config_map is None or self.recorder is None or not decider.speaks_for_all("poolOverNodes"):
+            if source is None or self.recorder is None or not decider.speaks_for_all("poolOverNodes"):
                 return True
-            about = reference("ConfigMap", config_map)
-            return self.recorder.event(about, "Warning", "poolOverNodes", sentence)
+            return self.recorder.event(source, "Warning", "poolOverNodes", sentence)
 
         def maintenance(sentence: str) -> bool:
             # By this uid `kubectl describe node` finds Events, and kubelets write theirs.

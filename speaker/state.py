@@ -65,6 +65,8 @@ class SpeakerState:
     api_errors: dict[str, str] = field(default_factory=dict)
     config_stale: bool = False
     config_error: str | None = None
+    config_source: str = "configmap"
+    config_unused: str = ""
     last_turn: float = 0.0
     updates: int = 0
     update_errors: int = 0
@@ -147,6 +149,8 @@ class SpeakerState:
             loaded=config is not None,
             stale=self.config_stale,
             error=self.config_error,
+            source=self.config_source,
+            unused=self.config_unused,
             pools=tuple(pool.name for pool in config.pools) if config is not None else (),
         )
 

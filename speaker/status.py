@@ -152,12 +152,17 @@ class ServiceDiagnosis(msgspec.Struct, frozen=True):
 
 
 class ConfigStatus(msgspec.Struct, frozen=True):
-    """The configuration. `stale`: what the ConfigMap says is not what is in force; `error` says why."""
+    """The configuration. `stale`: what is written is not what is in force; `error` says why.
+
+    `source` is configmap or resources, and `unused` a sentence on the other one where the cluster has both.
+    """
 
     loaded: bool
     stale: bool
     error: str | None = None
     pools: tuple[str, ...] = ()
+    source: str = "configmap"
+    unused: str = ""
 
 
 class ApiStatus(msgspec.Struct, frozen=True):

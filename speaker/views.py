@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from ipaddress import ip_address
 
+from msgspec.structs import replace
+
 from cluster.objects import EndpointSlice, Node, Service
 from election.model import Address, EndpointView, NodeView, ServiceView
 
@@ -16,6 +18,16 @@ MAINTENANCE_LABEL = "vipring.io/maintenance"
 
 SHUTTING_DOWN = "node is shutting down"
 """What a kubelet says in its condition Ready then."""
+
+
+def seen_by_class(service: Service, lb_class: str) -> Service:
+    """The Service as a speaker with `--lb-class` reads it: its own Services have no class, and all others have one."""
+    if not lb_class:
+        return service
+    given = service.spec.load_balancer_class or ""
+    return replace(
+        service, spec=replace(service.spec, load_balancer_class=None if given == lb_class else given)
+    )
 
 
 def service_view(

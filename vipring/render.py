@@ -42,6 +42,9 @@ _REASONS = {
     "segmentLost": "no working link there to the segment of the address (its page /readyz says which)",
     "nodeNetworkUnavailable": "the node's network is not available",
     "nodeInMaintenance": "in maintenance (its label vipring.io/maintenance), or shutting down: announces only what no other node can",
+    "noMatchingAdvertisement": "no advertisement of the pool selects both this node and the Service",
+    "sharedIPWithServiceSelector": "the Service has allow-shared-ip, and an L2Advertisement with serviceSelectors selects it",
+    "conflictingAdvertisements": "two BGPAdvertisements with different localPref select both this node and the Service",
     "addressOfAnotherNode": "the address is another Node's own",
     "nodeLabeledExcludeBalancers": "excluded by its label exclude-from-external-load-balancers (see --ignore-exclude-lb)",
 }
@@ -158,6 +161,8 @@ def explain(
             console,
             f"configuration: the last good one is in force until the speakers restart; what is wrong: {status.config.error}",
         )
+    if status.config.unused:
+        say(console, f"configuration: {status.config.unused}")
     if not status.api.connected:
         say(console, f"API server: not connected ({status.api.error}); this is the last known state")
 
@@ -262,14 +267,15 @@ def missing(diagnosis: ServiceDiagnosis, status: SpeakerStatus) -> str:
     sentences = {
         "serviceNotFound": "no such Service (or the speaker has not seen it yet)",
         "notLoadBalancer": f"spec.type is {diagnosis.type or 'ClusterIP'}; only LoadBalancer Services get an address",
-        "otherLoadBalancerClass": "spec.loadBalancerClass is set: the Service belongs to another load balancer",
-        "noConfig": "no configuration: create ConfigMap `config` with address-pools in the speakers' namespace"
+        "otherLoadBalancerClass": "spec.loadBalancerClass is not that of --lb-class: the Service belongs to another load balancer",
+        "noConfig": "no configuration: create ConfigMap `config` with address-pools, or an IPAddressPool, in the speakers' namespace"
         + (f" (refused: {status.config.error})" if status.config.error else ""),
         "noPools": "the configuration has no address-pools",
         "noIPAllocated": f"no address in status.loadBalancer: the controller has given none (pools: {pools}); "
         "see the events in `kubectl describe service`",
         "ipNotAllowed": f"{addresses} is in no pool of the configuration (pools: {pools})",
         "protocolNotLayer2": f"{addresses} is in a pool of another protocol than layer2",
+        "noMatchingAdvertisement": f"nobody announces {addresses}: no L2Advertisement or BGPAdvertisement selects its pool and the Service",
         "noPeers": f"{addresses} is announced by BGP, but the configuration has no peers to announce it to",
         "noReadyEndpoint": f"nobody announces {addresses}: {nobody}",
         "noCandidate": f"nobody announces {addresses}: {nobody}",
@@ -382,6 +388,7 @@ _UNANNOUNCED: Final = {
     "noPeers": "not announced: the configuration has no peers",
     "noReadyEndpoint": "not announced: no ready endpoint",
     "noCandidate": "not announced: no node is a candidate",
+    "noMatchingAdvertisement": "not announced: no advertisement selects it",
     "ipNotAllowed": "not announced: in no pool",
 }
 

@@ -55,7 +55,12 @@ class Announcing:
                     self._make_known(address, index, now)
             elif before[index].name != view.name:
                 known = table - self._unannounced.get(index, set())
-                told += [Announced(unpacked(address), view.name, now) for address in sorted(known)]
+                told += [
+                    Announced(unpacked(address), view.name, now)
+                    for address in sorted(known - self._neighbours.confined.keys())
+                ]
+                for address in sorted(table & self._neighbours.confined.keys()):
+                    self.anew(address, now)
         return told
 
     def add(self, address: bytes, now: float) -> None:
@@ -64,10 +69,16 @@ class Announcing:
             self._unannounced.setdefault(index, set()).add(address)
             self._make_known(address, index, now)
 
+    def anew(self, address: bytes, now: float) -> None:
+        """An address has other interfaces now: stop what is under way, and make it known on those."""
+        self.remove(address)
+        self.add(address, now)
+
     def repeat(self, address: bytes, now: float) -> None:
         """Say once more where an address is."""
         for index in self._interfaces:
-            self._schedule.repeat(address, index, now=now, directed=self._users(address, index, now))
+            if self._neighbours.allows(index, address):
+                self._schedule.repeat(address, index, now=now, directed=self._users(address, index, now))
 
     def tell_members(self, address: bytes, now: float) -> None:
         """Go on for a while with what was begun at `now`: a member may be there that hears nothing for a moment."""
@@ -116,6 +127,8 @@ class Announcing:
 
     def _make_known(self, address: bytes, index: int, now: float) -> None:
         """Tell everybody on the interface, and those one by one who are known to have use for it."""
+        if not self._neighbours.allows(index, address):
+            return
         at_home = index in self._neighbours.home(address)
         turn = self._turns.of(address) if at_home else ELSEWHERE
         self._schedule.start(address, index, now=now, turn=turn, directed=self._users(address, index, now))

@@ -133,8 +133,30 @@ class Ping(NamedTuple):
     networks: tuple[Network, ...]
 
 
+class Confine(NamedTuple):
+    """Speak for these addresses on the interfaces of these names alone; without a name, on all again."""
+
+    epoch: int
+    at: float
+    addresses: tuple[bytes, ...]
+    interfaces: frozenset[str]
+
+
 Command: TypeAlias = (
-    Renew | Add | Remove | HandOver | Introduce | Members | Able | Locate | Lose | Repeat | Ask | Pace | Ping
+    Renew
+    | Add
+    | Remove
+    | HandOver
+    | Introduce
+    | Members
+    | Able
+    | Locate
+    | Lose
+    | Repeat
+    | Ask
+    | Pace
+    | Ping
+    | Confine
 )
 
 

@@ -30,6 +30,7 @@ from announcer.layer2.messages import (
     Ask,
     ClaimChanged,
     Command,
+    Confine,
     HandOver,
     InterfaceFailed,
     InterfacesChanged,
@@ -198,10 +199,8 @@ class ResponderCore:
             case Repeat(addresses=addresses):
                 for address in filter(self._claims.announces, addresses):
                     self._announcing.repeat(address, now)
-            case Pace(frames_per_s=frames_per_s):
-                self._schedule.set_pace(frames_per_s)
-            case Ping(more=more, networks=networks):
-                self.pings.choose(networks, self._table, more=more)
+            case Pace() | Ping() | Confine():
+                self._set(command, now)
             case Ask(name=member, address=address):
                 self._questions.ask(member, address, now)
             case Renew() | Add() | Remove() | HandOver() if command.epoch == self._epoch:
@@ -210,6 +209,20 @@ class ResponderCore:
             case _:
                 pass
         self._follow(now)
+
+    def _set(self, command: Pace | Ping | Confine, now: float) -> None:
+        match command:
+            case Pace(frames_per_s=frames_per_s):
+                self._schedule.set_pace(frames_per_s)
+            case Ping(more=more, networks=networks):
+                self.pings.choose(networks, self._table, more=more)
+            case Confine(addresses=addresses, interfaces=names):
+                for address in addresses:
+                    self._neighbours.confine(address, names)
+                    if address in self._table:
+                        self._announcing.anew(address, now)
+                if any(address in self._claims for address in addresses):
+                    self._claims.interfaces_changed(now)
 
     def _set_members(self, command: Members, now: float) -> None:
         self._neighbours.set_alive(command.names, alive=command.alive)
@@ -321,6 +334,12 @@ class ResponderCore:
             reply = DropReason.STALLED
         else:
             reply = self._wire.answer(frame, view.mac, self._table)
+            if (
+                self._neighbours.confined
+                and isinstance(reply, bytes)
+                and not self._neighbours.allows(interface, self._wire.target_ip(frame))
+            ):
+                reply = DropReason.NOT_ANNOUNCED
             if (
                 isinstance(reply, DropReason)
                 or frame[self._mark] == self._marked

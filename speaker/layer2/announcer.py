@@ -43,6 +43,7 @@ from speaker.decide import LAYER2, Decider, Decisions
 from speaker.layer2.asleep import Asleep
 from speaker.layer2.attention import Attention, unread
 from speaker.layer2.claims import WIRE_ANSWERS, Claims
+from speaker.layer2.confined import Confined
 from speaker.layer2.foreign import ForeignEvents
 from speaker.status import ClaimStatus, PeerStatus, ResponderStatus, WireStatus
 
@@ -119,6 +120,7 @@ class Layer2:
         self._loop = loop
         self._attention = Attention()
         self._foreign = ForeignEvents(loop.record)
+        self._confined = Confined(decider)
         self._repeat_at = 0.0
         self._ping_config: Config | None = None
         self._leaving = False
@@ -146,10 +148,18 @@ class Layer2:
         decisions = decisions.of(self.version)
         if decisions.table:
             self._wake()
+        notices: list[Notice] = []
+        for names, addresses in self._confined.changed(decisions.touched).items():
+            self._responder.confine(addresses, names)
+            for address in addresses if names else ():
+                for name in set(self._announced.interfaces(address)) - names:
+                    notices += self._announced.left(address, name)
         self.claims.decided(decisions, decisions.table or (), self._decider.owner)
+        if ended := self._confined.ended(decisions.touched):
+            self._responder.confine(ended, ())
         if decisions.table is not None:
             self.facts.lease = "valid"
-        return self._announced.decided(decisions)
+        return notices + self._announced.decided(decisions)
 
     def look(self) -> None:
         """Renew the lease. A responder that stands still is ended, and this speaker with it, so that heirs take over."""
@@ -173,9 +183,20 @@ class Layer2:
             self._responder.answer_pings(config.pinged)
         self._responder.renew()
         self._attention.told(unread(self._responder.fileno()))
+        if self.facts.told:
+            self._tell_stranded()
         if self.facts.lost_links or not self.facts.interfaces:
             # The last address behind one may have gone since, or the first one come.
             self._loop.ability_changed()
+
+    def _tell_stranded(self) -> None:
+        for address in self._confined.stranded(self.facts.interfaces):
+            said = (
+                f'the interfaces specified by LB IP "{address}" doesn\'t exist in assigned node "{self._decider.node}" '
+                'with protocol "layer2"'
+            )
+            for service in self._decider.users(address):
+                self._loop.record(service, "Warning", "announceFailed", said)
 
     def _is_needed(self) -> bool:
         """Whether the ring or a pool has addresses of this family: the sooner members know each other on the wire, the sooner the first

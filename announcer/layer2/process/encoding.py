@@ -22,6 +22,7 @@ from announcer.layer2.messages import (
     Ask,
     ClaimChanged,
     Command,
+    Confine,
     Counters,
     Exited,
     ForeignAnswer,
@@ -88,6 +89,7 @@ class _Kind(IntEnum):
     REPEAT = 29
     PING = 30
     PING_MORE = 31
+    CONFINE = 32
 
 
 _IPV4_BYTES = ADDRESS_BYTES[4]
@@ -110,6 +112,8 @@ _PACE_BYTES = 4
 _PREFIX = struct.Struct("!BB16s")
 """Length of the address, length of the prefix, and the address, filled up."""
 _MAX_PREFIXES = 255
+_LINK_NAME = struct.Struct("17p")
+_MAX_LINK_NAMES = 255
 _ANNOUNCED = {size: struct.Struct(f"!{size}sd") for size in ADDRESS_BYTES.values()}
 _ADDRESS_COUNTERS = {size: struct.Struct(f"!{size}sQQQ") for size in ADDRESS_BYTES.values()}
 _CLAIM = {size: struct.Struct(f"!{size}sBB4s6s") for size in ADDRESS_BYTES.values()}
@@ -195,6 +199,14 @@ def encode_repeat(
     return _chunks(_Kind.REPEAT, addresses, epoch, at)
 
 
+def encode_confine(
+    addresses: Sequence[bytes], interfaces: Collection[str], *, epoch: int, at: float
+) -> list[tuple[bytes, Sequence[bytes]]]:
+    """Encode Confine in as many messages as needed. A name that is cut here is too long for any interface."""
+    names = [_LINK_NAME.pack(name.encode(errors="replace")) for name in sorted(interfaces)[:_MAX_LINK_NAMES]]
+    return _chunks(_Kind.CONFINE, addresses, epoch, at, bytes([len(names)]) + b"".join(names))
+
+
 def encode_ask(name: bytes, address: bytes, *, epoch: int, at: float) -> bytes:
     """Encode Ask."""
     return _COMMAND.pack(_kind(_Kind.ASK, address), epoch, at) + name + address
@@ -270,6 +282,19 @@ def decode_command(message: bytes) -> Command:
             return Lose(epoch, at, _split(body, 0, _NAME_BYTES))
         case _Kind.ASK if len(body) == _NAME_BYTES + size:
             return Ask(epoch, at, body[:_NAME_BYTES], body[_NAME_BYTES:])
+        case _:
+            return _setting(kind, epoch, at, body, size)
+
+
+def _setting(kind: int, epoch: int, at: float, body: bytes, size: int) -> Confine | Ping | Pace:
+    """Read a command that comes from flags or configuration. Raises MessageError."""
+    match kind:
+        case _Kind.CONFINE if body and len(body) > body[0] * _LINK_NAME.size:
+            end = 1 + body[0] * _LINK_NAME.size
+            names = frozenset(
+                name.decode(errors="replace") for (name,) in _LINK_NAME.iter_unpack(body[1:end])
+            )
+            return Confine(epoch, at, _split(body, end, size), names)
         case _Kind.PING | _Kind.PING_MORE if len(body) % _PREFIX.size == 0:
             return Ping(epoch, at, kind == _Kind.PING_MORE, _unpacked_prefixes(body))
         case _Kind.PACE if len(body) == _PACE_BYTES and any(body):

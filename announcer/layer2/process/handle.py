@@ -23,6 +23,7 @@ from announcer.layer2.process.encoding import (
     encode_able,
     encode_add,
     encode_ask,
+    encode_confine,
     encode_hand_over,
     encode_introduce,
     encode_locate,
@@ -145,6 +146,14 @@ class Responder:
             self._pinged = ours
             self._later += encode_ping(ours, epoch=self._epoch, at=time.monotonic())
             self._push()
+
+    def confine(self, addresses: Collection[Address], interfaces: Collection[str]) -> None:
+        """Speak for these addresses on the interfaces of these names alone, now or later; without a name, on all again."""
+        self._tell(
+            encode_confine(
+                sorted(self._packed(addresses)), interfaces, epoch=self._epoch, at=time.monotonic()
+            )
+        )
 
     def set_members(self, names: Collection[str], *, alive: bool, left: bool = False) -> None:
         """Tell which members the ring holds alive, or no longer; `left`: since they said goodbye."""

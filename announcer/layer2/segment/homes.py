@@ -16,6 +16,8 @@ class Homes:
     def __init__(self, version: int = 4) -> None:
         self._version = version
         self.interfaces: dict[int, InterfaceView] = {}
+        self.confined: dict[bytes, frozenset[str]] = {}
+        """The addresses that may be spoken for on the interfaces of these names alone."""
         self._prefixes: dict[str, tuple[Network, ...]] = {}
         self._homes: dict[bytes, tuple[int, ...]] = {}
         self._same_homes: dict[tuple[int, ...], tuple[int, ...]] = {}
@@ -34,10 +36,23 @@ class Homes:
             if before.get(index) != view:
                 self._remember(view, returned=index not in before)
 
+    def confine(self, address: bytes, names: frozenset[str]) -> None:
+        """Keep an address to the interfaces of these names; without a name, to none in particular."""
+        self._homes.pop(address, None)
+        self.confined.pop(address, None)
+        if names:
+            self.confined[address] = names
+
+    def allows(self, interface: int, address: bytes) -> bool:
+        """Whether an address may be spoken for on an interface in use."""
+        names = self.confined.get(address)
+        return names is None or self.interfaces[interface].name in names
+
     def home(self, address: bytes) -> tuple[int, ...]:
         """The interfaces in use on whose segment an address belongs, none where its segment is down here.
 
-        Those with a prefix that holds the address; all of them where no interface, up or down, has such a prefix.
+        Those with a prefix that holds the address; all of them where no interface, up or down, has such a prefix. Of a confined
+        address only its own interfaces count.
         """
         home = self._homes.get(address)
         if home is None:
@@ -55,6 +70,8 @@ class Homes:
     def _work_out_home(self, address: bytes) -> tuple[int, ...]:
         known = unpacked(address)
         names = {name for name, prefixes in self._prefixes.items() if any(known in p for p in prefixes)}
+        if (allowed := self.confined.get(address)) is not None:
+            names = names & allowed or set(allowed)
         # Of a list: a tuple of a generator leaves one of another size behind, thousands of times.
         return tuple([i for i, view in self.interfaces.items() if view.name in names or not names])
 

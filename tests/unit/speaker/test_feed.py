@@ -10,6 +10,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from cluster.config.model import Config
+from cluster.config.reading import read_config
 from cluster.objects import ConfigMap, Node, ObjectMeta
 from cluster.troubles import AGAIN_S
 from cluster.watch import Deleted, Recovered, Trouble, Upserted
@@ -34,7 +35,7 @@ def test_a_configuration_refused_for_an_address_in_use_is_taken_once_that_is_gon
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
     before = speaker.decider.config
-    feed._config_map(Upserted(config_map("198.18.9.0/24"), None))
+    feed._configure(read_config(config_map("198.18.9.0/24")))
     assert speaker.config_stale
     assert f'service "default/web" cannot own "{VIP}"' in (speaker.config_error or "")
     feed.retry_config()
@@ -60,7 +61,7 @@ def test_pools_that_the_controller_has_moved_every_service_to_are_taken() -> Non
     feed = KubernetesFeed(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
-    feed._config_map(Upserted(config_map("198.18.9.0/24"), None))
+    feed._configure(read_config(config_map("198.18.9.0/24")))
     for name, shown, stale in (
         ("web", "198.18.9.1", True),
         ("api", "192.0.2.1", True),  # this is another controller's
@@ -92,7 +93,7 @@ def test_all_addresses_are_looked_at_again_only_when_the_one_that_is_in_the_way_
     feed = KubernetesFeed(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
-    feed._config_map(Upserted(config_map("198.18.9.0/24"), None))
+    feed._configure(read_config(config_map("198.18.9.0/24")))
     for number, name in enumerate(("web", "api"), start=1):
         assert f'service "default/{name}" cannot own "{VIP + number - 1}"' in (speaker.config_error or "")
         for _ in range(10):
@@ -111,8 +112,8 @@ def test_a_later_configuration_takes_the_place_of_a_refused_one() -> None:
     feed = KubernetesFeed(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
-    feed._config_map(Upserted(config_map("198.18.9.0/24"), None))
-    feed._config_map(Upserted(config_map("198.18.1.0/24"), None))
+    feed._configure(read_config(config_map("198.18.9.0/24")))
+    feed._configure(read_config(config_map("198.18.1.0/24")))
     assert not speaker.config_stale
     accepted = speaker.decider.config
     speaker.decider.remove_service("default/web")
@@ -129,11 +130,11 @@ def test_a_speaker_that_starts_with_a_broken_configuration_lacks_one() -> None:
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
     assert not speaker.lacks_config(), "there may be none at all, for nobody"
-    feed._config_map(Upserted(config_map("nonsense"), None))
+    feed._configure(read_config(config_map("nonsense")))
     assert speaker.lacks_config()
-    feed._config_map(Upserted(config_map("198.18.1.0/24"), None))
+    feed._configure(read_config(config_map("198.18.1.0/24")))
     assert not speaker.lacks_config()
-    feed._config_map(Upserted(config_map("nonsense"), None))
+    feed._configure(read_config(config_map("nonsense")))
     assert not speaker.lacks_config(), "the last good one stays"
 
 

@@ -7,7 +7,7 @@ from typing import cast
 
 from msgspec import structs
 
-from cluster.events import EventRecorder
+from cluster.events import EventRecorder, reference
 from cluster.objects import Node, NodeAddress, NodeStatus, ObjectMeta
 from election.order import Order
 from speaker.decide import Address, Decider
@@ -34,7 +34,7 @@ class Cluster:
             for name in NODES:
                 decider.set_node(node(name))
             decider.set_config(CONFIG)
-            decider.config_map = SOURCE
+            decider.configured_by = reference("ConfigMap", SOURCE)
             decider.set_members(NODES, "joined")
             decider.set_service(service("web", "198.18.1.1"))
             decider.set_slice(piece("web", "node-a"))

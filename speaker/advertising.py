@@ -1,0 +1,105 @@
+"""What the selectors of a pool's advertisements leave of them for one Service and one node. Pure."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Collection, Mapping
+from itertools import combinations
+from typing import Final
+
+from cluster.config.model import Advertisement, BgpAdvertisement, Layer2Advertisement, Pool, selected
+from cluster.objects import Node, Service
+from cluster.sharing import SHARING_ANNOTATIONS
+from election.model import Reason, Scope, ServiceView
+
+_SHARED: Final = Scope(frozenset(), Reason.SHARED_WITH_SELECTOR)
+_Key = tuple[tuple[Advertisement, ...], int]
+_Selection = tuple[Scope | None, Mapping[str, int]]
+
+
+def matching(pool: Pool | None, service: Service | None) -> list[Advertisement]:
+    """The advertisements of a pool that select a Service."""
+    labels = service.metadata.labels if service is not None else {}
+    return [each for each in pool.advertisements if selected(each.service_selectors, labels)] if pool else []
+
+
+class Advertising:
+    """Works out once for each set of advertisements which of `nodes` they select, so that a Service costs the same at any size."""
+
+    def __init__(self, nodes: Mapping[str, Node]) -> None:
+        self._nodes = nodes
+        self._selections: dict[_Key, _Selection] = {}
+        self._pools: dict[tuple[str, tuple[Advertisement, ...]], Pool] = {}
+
+    def nodes_changed(self) -> bool:
+        """A Node came, went or has other labels. Tells whether that concerns any Service."""
+        before, self._selections = self._selections, {key: self._select(*key) for key in self._selections}
+        return before != self._selections
+
+    def narrowed(
+        self, view: ServiceView, service: Service | None, pool: Pool | None, protocol: str, version: int
+    ) -> ServiceView:
+        """The view of a Service with the nodes that may announce it by one protocol, and their weights."""
+        found = tuple(each for each in matching(pool, service) if each.protocol == protocol)
+        shares = service is not None and any(
+            key in service.metadata.annotations for key in SHARING_ANNOTATIONS
+        )
+        if shares and protocol == "layer2" and any(each.service_selectors for each in found):
+            return dataclasses.replace(view, scope=_SHARED)
+        selection = self._selections.get((found, version))
+        if selection is None:
+            selection = self._selections[found, version] = self._select(found, version)
+        scope, weights = selection
+        return dataclasses.replace(view, scope=scope, weights=weights) if scope or weights else view
+
+    def on_node(self, pool: Pool, services: Collection[Service | None], node: Node) -> Pool:
+        """The pool with those advertisements alone that select the node and one of the Services."""
+        meant = dict.fromkeys(each for service in services for each in matching(pool, service))
+        found = tuple(each for each in meant if selected(each.node_selectors, node.metadata.labels))
+        if found == pool.advertisements:
+            return pool
+        if (pool.name, found) not in self._pools:
+            self._pools[pool.name, found] = dataclasses.replace(
+                pool, advertisements=found, protocol="", bgp_advertisements=()
+            )
+        return self._pools[pool.name, found]
+
+    def _select(self, advertisements: tuple[Advertisement, ...], version: int) -> _Selection:
+        admitted: set[str] = set()
+        reasons: dict[str, Reason] = {}
+        weights: dict[str, int] = {}
+        for name, node in self._nodes.items():
+            labels = node.metadata.labels
+            here = [each for each in advertisements if selected(each.node_selectors, labels)]
+            if _contradict(here, version):
+                reasons[name] = Reason.CONFLICTING_ADVERTISEMENTS
+            elif here:
+                admitted.add(name)
+            preferences = (
+                one for each in here if isinstance(each, Layer2Advertisement) for one in each.preferences
+            )
+            if weight := sum(each.weight for each in preferences if each.selector.matches(labels)):
+                weights[name] = weight
+        if not reasons and any(not each.node_selectors for each in advertisements):
+            return None, weights
+        return Scope(frozenset(admitted), Reason.NO_MATCHING_ADVERTISEMENT, reasons), weights
+
+
+def _contradict(advertisements: Collection[Advertisement], version: int) -> bool:
+    """Whether labels bring two preferences for one route together. Without selectors only a ConfigMap has two, and the higher wins."""
+    routed = (each for each in advertisements if isinstance(each, BgpAdvertisement))
+    return any(
+        one.contradicts(other, version)
+        and any(each.node_selectors or each.service_selectors for each in (one, other))
+        for one, other in combinations(routed, 2)
+    )
+
+
+def interfaces_of(pool: Pool | None) -> frozenset[str]:
+    """The only interfaces on which a pool of `Advertising.on_node` is answered for; empty for all."""
+    named = (
+        [each.interfaces for each in pool.advertisements if isinstance(each, Layer2Advertisement)]
+        if pool
+        else []
+    )
+    return frozenset[str]().union(*named) if all(named) else frozenset()
