@@ -15,6 +15,7 @@ class ControllerOptions:
     `status_from` are the networks that may read /status beside the node itself; None means all.
     `lb_class` is the loadBalancerClass of the Services to serve, empty for those without one.
     `pod_name` is the name of this pod; if it is empty, the host name stands for it.
+    `require_lease`: never work without the Lease, not even where the right to it is missing.
     """
 
     config_name: str = "config"
@@ -26,3 +27,4 @@ class ControllerOptions:
     version: str = ""
     lb_class: str = ""
     pod_name: str = ""
+    require_lease: bool = False

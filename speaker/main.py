@@ -231,7 +231,9 @@ class Speaker:
                     tasks.start_soon(watch)
                 tasks.start_soon(self._recall, client)
                 namespace = self._options.namespace or client.namespace
-                reports = Reports(client, self.state, self._bgp.advertised_to, namespace=namespace, rng=self._rng)
+                reports = Reports(
+                    client, self.state, self._bgp.advertised_to, namespace=namespace, rng=self._rng
+                )
                 tasks.start_soon(reports.run, self._feed.resources_came)
                 for announcer in self._announcers:
                     tasks.start_soon(announcer.run)

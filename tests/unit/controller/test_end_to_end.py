@@ -245,7 +245,7 @@ async def test_the_api_server_may_be_away_at_the_start_and_in_the_middle(bench: 
     async with controller(bench) as made:
 
         async def troubled() -> bool:
-            return set((await status(made)).api_errors) == {"services", "configmaps"}
+            return set((await status(made)).api_errors) >= {"services", "configmaps"}
 
         await until(troubled)
         missing = made.ready()
