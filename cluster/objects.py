@@ -6,6 +6,8 @@ decoding, so that a watch of 10,000 objects holds only what is used. Every Struc
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 import msgspec
 
 _WIRE_NAMES = {
@@ -47,6 +49,10 @@ class ObjectMeta(Object, frozen=True):
     def key(self) -> str:
         """`namespace/name`, or the bare name of an object without a namespace."""
         return f"{self.namespace}/{self.name}" if self.namespace else self.name
+
+    def has_annotations(self, wanted: Mapping[str, str | None]) -> bool:
+        """Whether these annotations have these values; None stands for one that is absent."""
+        return all(self.annotations.get(key) == value for key, value in wanted.items())
 
 
 class ServicePort(Object, frozen=True):

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from types import MappingProxyType
+from typing import Any
 
 import msgspec
 
@@ -12,6 +14,7 @@ from cluster.objects import LoadBalancerIngress, LoadBalancerStatus, Service
 from cluster.wire import decoded
 
 _ATTEMPTS = 5
+_NONE: Mapping[str, str | None] = MappingProxyType({})
 
 
 class StatusWriter:
@@ -25,10 +28,15 @@ class StatusWriter:
         self._client = client
         self._may_patch = True
 
-    async def write(self, service: Service, ingress: Sequence[LoadBalancerIngress]) -> Service | None:
+    async def write(
+        self,
+        service: Service,
+        ingress: Sequence[LoadBalancerIngress],
+        annotations: Mapping[str, str | None] = _NONE,
+    ) -> Service | None:
         """Make status.loadBalancer.ingress of `service`, as the watch showed it, equal to `ingress`.
 
-        Returns and raises what `write_ingress` does.
+        The same request sets `annotations`, and removes those that are None. Returns and raises what `write_ingress` does.
         """
         metadata = service.metadata
         forbidden = False
@@ -36,7 +44,10 @@ class StatusWriter:
             path = f"/api/v1/namespaces/{metadata.namespace}/services/{metadata.name}/status"
             # A merge patch replaces lists as a whole, and an empty one must be said: what is left out stays.
             body = {
-                "metadata": {"resourceVersion": metadata.resource_version},
+                "metadata": {
+                    "resourceVersion": metadata.resource_version,
+                    **({"annotations": dict(annotations)} if annotations else {}),
+                },
                 "status": {"loadBalancer": {"ingress": list(ingress)}},
             }
             try:
@@ -47,14 +58,21 @@ class StatusWriter:
                 forbidden = error.status == 403
                 if not (forbidden or error.conflict):
                     raise
-        written = await write_ingress(self._client, metadata.key, ingress, uid=metadata.uid)
+        written = await write_ingress(
+            self._client, metadata.key, ingress, uid=metadata.uid, annotations=annotations
+        )
         # A webhook may forbid a single write: the right is missing only where the same by PUT is allowed.
         self._may_patch = self._may_patch and not forbidden
         return written
 
 
 async def write_ingress(
-    client: ApiClient, key: str, ingress: Sequence[LoadBalancerIngress], *, uid: str = ""
+    client: ApiClient,
+    key: str,
+    ingress: Sequence[LoadBalancerIngress],
+    *,
+    uid: str = "",
+    annotations: Mapping[str, str | None] = _NONE,
 ) -> Service | None:
     """Make status.loadBalancer.ingress of the Service `namespace/name` equal to `ingress`.
 
@@ -72,9 +90,11 @@ async def write_ingress(
             service = decoded(data, Service, path)
             if uid and service.metadata.uid != uid:
                 return None
-            if list(service.status.load_balancer.ingress) == list(ingress):
+            if list(service.status.load_balancer.ingress) == list(
+                ingress
+            ) and service.metadata.has_annotations(annotations):
                 return service
-            return await client.replace(f"{path}/status", _with_ingress(data, ingress), Service)
+            return await client.replace(f"{path}/status", _with_ingress(data, ingress, annotations), Service)
         except ApiError as error:
             if error.not_found:
                 return None
@@ -83,10 +103,17 @@ async def write_ingress(
     raise AssertionError("the last attempt returns or raises")
 
 
-def _with_ingress(data: bytes, ingress: Sequence[LoadBalancerIngress]) -> dict[str, msgspec.Raw]:
-    """The whole object with another status.loadBalancer and every other byte kept."""
+def _with_ingress(
+    data: bytes, ingress: Sequence[LoadBalancerIngress], annotations: Mapping[str, str | None]
+) -> dict[str, msgspec.Raw]:
+    """The whole object with another status.loadBalancer, these annotations, and every other byte kept."""
     whole = decoded(data, dict[str, msgspec.Raw], "service")
     status = decoded(whole.get("status", msgspec.Raw(b"{}")), dict[str, msgspec.Raw], "service status")
     status["loadBalancer"] = msgspec.Raw(msgspec.json.encode(LoadBalancerStatus(list(ingress))))
     whole["status"] = msgspec.Raw(msgspec.json.encode(status))
+    if annotations:
+        metadata = decoded(whole.get("metadata", msgspec.Raw(b"{}")), dict[str, Any], "service metadata")
+        merged = {**metadata.get("annotations", {}), **annotations}
+        metadata["annotations"] = {key: value for key, value in merged.items() if value is not None}
+        whole["metadata"] = msgspec.Raw(msgspec.json.encode(metadata))
     return whole

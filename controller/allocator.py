@@ -6,9 +6,10 @@ import contextlib
 import dataclasses
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import chain, product
 
 from cluster.address import Address, by_number
-from cluster.config.model import Pool
+from cluster.config.model import Pool, Source
 from cluster.config.reading import without_room
 from cluster.families import Version
 from controller.errors import AllocationError, IncompatiblePoolsError
@@ -16,11 +17,14 @@ from controller.pools import Pools, PoolState, Taken, Terms, Use
 from controller.reasons import (
     has_family,
     in_use,
+    kept_for_others,
+    listed,
     nothing_beside,
     nothing_left,
     port_in_use,
     shown_by,
 )
+from controller.reservations import Reservations
 from controller.space import SATURATED, capacity
 
 
@@ -52,6 +56,7 @@ class Allocator:
     An address that the status of a service shows is given to nobody else, whether the service holds it or not (`show`).
     `releases` grows whenever something becomes available to others: an address, a port of a shared address, or
     a shared address under other keys. A service that got nothing before may get something after.
+    `source` is how the pools in force were written: some rules and words differ between MetalLB's generations.
     """
 
     def __init__(self) -> None:
@@ -62,18 +67,25 @@ class Allocator:
         self._shown: dict[Address, dict[str, Terms]] = {}
         self._shows: dict[str, frozenset[Address]] = {}
         self.releases = 0
+        self.source: Source = "configmap"
+        self.reservations = Reservations()
 
-    def set_pools(self, pools: Sequence[Pool]) -> None:
+    def set_pools(self, pools: Sequence[Pool], source: Source = "configmap") -> None:
         """Replace the pools; every address in use goes to the pool that holds it.
 
-        Raises IncompatiblePoolsError if there is none for some address; an address barred by avoid-buggy-ips counts so.
+        Where there is none for some address, or avoid-buggy-ips bars it, resources take the address from its services.
+        Pools of a ConfigMap raise IncompatiblePoolsError.
         """
         fresh = Pools(pools)
         homes = {address: state for address in self._uses if (state := fresh.find(address)) is not None}
-        homeless = min(self._uses.keys() - homes.keys(), default=None, key=by_number)
-        if homeless is not None:
-            raise IncompatiblePoolsError(without_room(homeless, self._uses[homeless].users).error)
-        self._pools = fresh
+        for address in sorted(self._uses.keys() - homes.keys(), key=by_number):
+            users = list(self._uses[address].users)
+            if source == "configmap":
+                raise IncompatiblePoolsError(without_room(address, users).error)
+            for service in users:
+                self._drop(service, address)
+        self._pools, self.source = fresh, source
+        self.reservations.set_pools(pools)
         for address, state in homes.items():
             self._uses[address].state = state
             state.addresses[address.version] += 1
@@ -119,9 +131,9 @@ class Allocator:
         if use is not None and use.users.get(service) == terms:
             return
         if self._pools.find(address) is None:
-            raise AllocationError(f"{_quoted(address)} is not allowed in config")
+            raise AllocationError(f"{listed([address], self.source)} is not allowed in config")
         if use is not None:
-            _check_terms(use, service, address, terms)
+            _check_terms(use, service, address, terms, self.source)
         other = None if address in self._shows.get(service, ()) else self._bar(service, address, terms)
         if other is not None:
             raise AllocationError(shown_by(address, other))
@@ -157,6 +169,7 @@ class Allocator:
         terms: Terms,
         pool: str | None = None,
         given: Sequence[Address] = (),
+        rounds: Sequence[Sequence[str]] = (),
     ) -> tuple[Address, ...]:
         """Give a service the first addresses that it can have, and return them.
 
@@ -165,14 +178,20 @@ class Allocator:
         Looks in `pool`, or in all pools with auto-assign in the order of the configuration. What the service holds
         is given up first; an address that its status shows nevertheless is preferred. Raises AllocationError if the
         pool is unknown or nothing is left.
+
+        `rounds` name the pools to look in instead. Any choice from one round is better than the best from the next.
         """
         self.release(service)
-        states = self._pools.open_to(pool)
+        groups = [[self._pools.states[name] for name in names] for names in rounds] or [
+            self._pools.open_to(pool)
+        ]
         homes = [self._pools.find(address) for address in self._returning(service, terms)]
         if homes:
-            states.sort(key=lambda state: state not in homes)
+            for states in groups:
+                states.sort(key=lambda state: state not in homes)
+            groups.sort(key=lambda states: not any(state in homes for state in states))
         of_family = {address.version: address for address in given}
-        for versions in choices:
+        for states, versions in product(groups, choices):
             for state in states:
                 found = [
                     of_family.get(version) or self._first(service, state, version, terms)
@@ -182,7 +201,7 @@ class Allocator:
                 if len(addresses) == len(versions):
                     self.hold(service, addresses, terms)
                     return addresses
-        raise AllocationError(self._nothing_left(service, states, choices[0], terms, pool))
+        raise AllocationError(self._nothing_left(service, list(chain(*groups)), choices[0], terms, pool))
 
     def add(self, service: str, version: Version, terms: Terms) -> Address:
         """Give a service an address of another family beside the one that it holds, from the same pool, and return it.
@@ -193,7 +212,9 @@ class Allocator:
         state = self._uses[held[0]].state
         address = self._first(service, state, version, terms)
         if address is None:
-            raise AllocationError(nothing_beside(state.pool, version) + self._clash([state], version, terms))
+            raise AllocationError(
+                nothing_beside(state.pool, version, self.source) + self._clash([state], version, terms)
+            )
         self.hold(service, (*held, address), terms)
         return address
 
@@ -218,7 +239,11 @@ class Allocator:
             if self._first(service, state, version, terms) is None
         ]
         pools = [each.pool for each in self._pools.states.values()]
-        why = nothing_left(pools, versions, asked, gone)
+        why = nothing_left(pools, versions, asked, gone, self.source)
+        if asked is None:
+            why += kept_for_others(
+                [each.pool.name for each in self._pools.open_to(None) if each not in states]
+            )
         return why + "".join(self._clash(states, version, terms) for version in versions)
 
     def _clash(self, states: Sequence[PoolState], version: Version, terms: Terms) -> str:
@@ -370,15 +395,11 @@ class Allocator:
             state.spaces[address.version].give_back(address)
 
 
-def _check_terms(use: Use, service: str, address: Address, terms: Terms) -> None:
+def _check_terms(use: Use, service: str, address: Address, terms: Terms, source: Source) -> None:
     """Raise AllocationError unless `service` may be on a used address on these terms."""
     others = sorted(user for user in use.users if user != service)
     if others and not terms.may_share(theirs := use.users[others[0]]):
-        raise AllocationError(in_use(service, others, terms.keys, theirs.keys))
+        raise AllocationError(in_use(service, others, terms.keys, theirs.keys, source))
     for port in sorted(terms.ports):
         if (holder := use.ports.get(port, service)) != service:
             raise AllocationError(port_in_use(port, address, holder))
-
-
-def _quoted(value: object) -> str:
-    return f'"{value}"'

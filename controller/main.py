@@ -26,7 +26,7 @@ from cluster.config.sources import Reading
 from cluster.configwatch import ConfigWatch
 from cluster.errors import ApiError, ClusterError, UnreachableError
 from cluster.events import EventRecorder, reference
-from cluster.objects import ObjectMeta, Service
+from cluster.objects import Namespace, ObjectMeta, Service
 from cluster.recall import REASON as FOREIGN_STATUS
 from cluster.recall import contested_addresses
 from cluster.reflector import Reflector
@@ -36,8 +36,8 @@ from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Tro
 from controller.contests import Contests
 from controller.metrics import Counts, EventCounts, registry
 from controller.options import ControllerOptions
-from controller.outcome import LogFact
-from controller.reconcile import Reconciler, Step
+from controller.outcome import LogFact, Step
+from controller.reconcile import Reconciler
 from controller.status import controller_status
 from controller.verdicts import Verdicts
 from controller.workqueue import WorkQueue
@@ -59,7 +59,7 @@ REMIND_S: Final = 3000.0
 STUCK_S: Final = 10.0
 """A decision loop with work that takes no step for so long is stuck."""
 
-_CONFIG_WARNINGS = {"configStale", "noConfig"}
+_CONFIG_WARNINGS = {"configStale", "configUnused", "noConfig"}
 _SERVER_WIDE = {401, 429, 503, 504}
 """HTTP statuses that say something of the server, not of the object."""
 
@@ -80,6 +80,9 @@ class Controller:
         self._write_news = anyio.Event()
         self._stop = anyio.Event()
         self._listed = anyio.Event()
+        self._needs_namespaces = anyio.Event()
+        self._named: dict[str, str] = {}
+        """What warnings about the configuration say of its source."""
         self._last_step = time.monotonic()
         self._api_errors: dict[str, str] = {}
         self._troubles = Troubles()
@@ -137,6 +140,7 @@ class Controller:
             config = self._config_watch(client)
             tasks.start_soon(self._watch_services, client, config)
             tasks.start_soon(config.run)
+            tasks.start_soon(self._watch_namespaces, client)
             verdicts = Verdicts(
                 client,
                 config,
@@ -172,6 +176,33 @@ class Controller:
             on_trouble=partial(self._trouble, "services"),
         )
         await reflector.run(partial(self._service, config))
+
+    async def _watch_namespaces(self, client: ApiClient) -> Never:
+        """Watch Namespaces once a pool selects them by labels. Without the right to them the other pools go on working."""
+
+        def changed(change: Change[Namespace]) -> None:
+            match change:
+                case Upserted():
+                    self._core.set_namespace(change.obj)
+                case Deleted():
+                    self._core.remove_namespace(change.obj.metadata.name)
+                case Synced():
+                    pass
+            self._news.set()
+
+        def troubled(trouble: Trouble | Recovered | ObjectSkipped) -> None:
+            # The text of an ApiError begins with its status.
+            self._core.expect_namespaces(
+                not (isinstance(trouble, Trouble) and trouble.error.startswith("403"))
+            )
+            self._trouble("namespaces", trouble)
+            self._news.set()
+
+        self._core.expect_namespaces(True)
+        await self._needs_namespaces.wait()
+        await Reflector(client, "/api/v1/namespaces", Namespace, rng=self._rng, on_trouble=troubled).run(
+            changed
+        )
 
     async def _recall(self, client: ApiClient) -> None:
         """Begin to decide once the services are listed, and what was contested before the start is known.
@@ -226,7 +257,10 @@ class Controller:
     def _configure(self, reading: Reading) -> None:
         self._counts.updates += 1
         self._about = reading.about or self._about
-        self._tell(self._core.take_config(reading.found))
+        self._named = {"configmap": self._options.config_name} if reading.source == "configmap" else {}
+        self._tell([*self._core.take_config(reading.found), *self._core.set_unused(reading.unused)])
+        if self._core.allocator.reservations.needs_labels:
+            self._needs_namespaces.set()
         self._news.set()
 
     def _trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
@@ -290,7 +324,7 @@ class Controller:
             if fact.op:
                 log.error(fact.name, op=fact.op, **fact.fields)
             elif fact.name in _CONFIG_WARNINGS:
-                log.warning(fact.name, configmap=self._options.config_name, **fact.fields)
+                log.warning(fact.name, **self._named, **fact.fields)
             elif fact.name == FOREIGN_STATUS:
                 log.warning(fact.name, **fact.fields)
             else:
@@ -309,9 +343,10 @@ class Controller:
             try:
                 if wanted is not None:
                     service, ingress = wanted
-                    if await writer.write(service, ingress) is not None:
+                    annotations = self._core.annotations(key)
+                    if await writer.write(service, ingress, annotations) is not None:
                         self._counts.status_writes += 1
-                        self._tell(self._core.written(service, ingress))
+                        self._tell(self._core.written(service, ingress, annotations))
                         self._news.set()
             except ClusterError as error:
                 self._write_failed(key, error)

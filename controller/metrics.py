@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 import msgspec
@@ -11,6 +11,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 from typing_extensions import override
 
+from controller.allocator import FamilyUsage, PoolUsage
 from controller.reconcile import Reconciler
 
 
@@ -63,7 +64,9 @@ class ControllerCollector(Collector):
             "Addresses of one family of a pool in use.",
             labels=["pool", "family"],
         )
-        for usage in self._core.allocator.usage():
+        usages = self._core.allocator.usage()
+        yield from _by_family(usages if self._core.allocator.source == "resources" else [])
+        for usage in usages:
             for family, of_family in usage.families.items():
                 sizes.add_metric([usage.pool, family], of_family.capacity)
                 taken.add_metric([usage.pool, family], of_family.addresses)
@@ -108,9 +111,26 @@ class ControllerCollector(Collector):
         )
         yield GaugeMetricFamily(
             "metallb_k8s_client_config_stale_bool",
-            "1 if the ConfigMap says something else than the configuration in force.",
+            "1 if the configuration that is written is not the one in force.",
             value=int(self._core.config_error is not None),
         )
+
+
+def _by_family(usages: Sequence[PoolUsage]) -> Iterator[Metric]:
+    """What MetalLB has beside its resources: both families of every pool, with 0 for one that it lacks."""
+    for family in ("IPv4", "IPv6"):
+        name = f"metallb_allocator_{family.lower()}_addresses"
+        total = GaugeMetricFamily(
+            f"{name}_total", f"{family} addresses that a pool can hand out.", labels=["pool"]
+        )
+        used = GaugeMetricFamily(
+            f"{name}_in_use_total", f"{family} addresses of a pool in use.", labels=["pool"]
+        )
+        for usage in usages:
+            found = usage.families.get(family, FamilyUsage(0, 0))
+            total.add_metric([usage.pool], found.capacity)
+            used.add_metric([usage.pool], found.addresses)
+        yield from (total, used)
 
 
 def registry(

@@ -7,7 +7,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Literal
 
 from cluster.address import Address
-from cluster.objects import LoadBalancerIngress
+from cluster.config.model import Source
+from cluster.objects import LoadBalancerIngress, Service
+from controller.reasons import listed
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -28,7 +30,7 @@ class EventFact:
 class LogFact:
     """A log line: `name` is the event, or with `operation` the text of a failed operation `op`.
 
-    Of a line about the configuration, `event` is what to post on the ConfigMap.
+    Of a line about the configuration, `event` is what to post on the ConfigMap, or on the first pool.
     """
 
     name: str
@@ -67,6 +69,39 @@ class Outcome:
         return ingress_of(self.addresses)
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class Step:
+    """What came of one service: facts to log, events to post, and whether its status has to be written.
+
+    `others` is what another controller put into the status in place of the address that was there, if one did so.
+    """
+
+    service: Service
+    outcome: Outcome
+    events: tuple[EventFact, ...]
+    facts: tuple[LogFact, ...]
+    write: bool
+    others: tuple[str, ...] | None = None
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Pending:
+    """A service that wants an address and has none: the object this was found for, and the error."""
+
+    service: Service
+    error: str
+
+    def repeats(self, other: Pending | None) -> bool:
+        """Whether `other` says the same of the same request; a status written in between does not count."""
+        return (
+            other is not None
+            and self.error == other.error
+            and self.service.spec == other.service.spec
+            and self.service.metadata.uid == other.service.metadata.uid
+            and self.service.metadata.annotations == other.service.metadata.annotations
+        )
+
+
 def ingress_of(addresses: Iterable[Address]) -> list[LoadBalancerIngress]:
     """How a status shows these addresses."""
     return [LoadBalancerIngress(ip=str(address)) for address in addresses]
@@ -75,7 +110,8 @@ def ingress_of(addresses: Iterable[Address]) -> list[LoadBalancerIngress]:
 class Findings:
     """What there is to tell of one service, as it is found."""
 
-    def __init__(self, key: str) -> None:
+    def __init__(self, key: str, source: Source) -> None:
+        self._source = source
         self._key = key
         self._facts: list[LogFact] = []
         self._events: list[EventFact] = []
@@ -90,6 +126,10 @@ class Findings:
             self.invalid = True
             text = f"invalid requested loadbalancer IPs: {error}"
             self._events.append(EventFact("Warning", "LoadBalancerFailed", text))
+
+    def too_few_cluster_ips(self, error: str) -> None:
+        """The service requires both families, and has a clusterIP of one."""
+        self._events.append(EventFact("Warning", "not enough clusterips", error))
 
     def lost(self, address: Address, reason: str, why: str) -> None:
         """An address that is there cannot stay."""
@@ -116,8 +156,11 @@ class Findings:
             self._facts.append(
                 LogFact("ipAllocated", {"service": self._key, "ip": str(address), "pool": pool or ""})
             )
-        names = " ".join(f'"{address}"' for address in addresses)
-        text = f"Assigned {'additional ' if additional else ''}IP {f'[{names}]' if len(addresses) > 1 else names}"
+        text = (
+            f'Assigned additional IP "{addresses[0]}"'
+            if additional
+            else f"Assigned IP {listed(addresses, self._source)}"
+        )
         self._events.append(EventFact("Normal", "IPAllocated", text))
 
     def one_only(self, kept: Address, error: str, *, needs_both: bool) -> None:

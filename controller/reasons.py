@@ -6,28 +6,38 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.address import Address
-from cluster.config.model import Pool
+from cluster.config.model import Pool, Source
 from cluster.text import few, shown
 
 MOST: Final = 10
 """Services that are named in one text."""
+_DOMAIN: Final = {"configmap": "metallb.universe.tf", "resources": "metallb.io"}
+_AUTO_ASSIGN: Final = {"configmap": "auto-assign", "resources": "autoAssign"}
 
 
-def in_use(service: str, others: Sequence[str], keys: tuple[str, str], theirs: tuple[str, str]) -> str:
+def listed(addresses: Sequence[object], source: Source) -> str:
+    """Addresses as MetalLB's messages have them: a list in brackets, but a single one without them up to v0.12."""
+    names = " ".join(f'"{address}"' for address in addresses)
+    return f"[{names}]" if len(addresses) > 1 or source == "resources" else names
+
+
+def in_use(
+    service: str, others: Sequence[str], keys: tuple[str, str], theirs: tuple[str, str], source: Source
+) -> str:
     """`others` are on the address and do not share it; `keys` are the sharing and the backend key of either side."""
     names = ",".join(others[:MOST]) + (f" and {len(others) - MOST} more" if len(others) > MOST else "")
-    why = _unshared(others[0], keys, theirs)
+    why = _unshared(others[0], keys, theirs, f"{_DOMAIN[source]}/allow-shared-ip")
     return f'can\'t change sharing key for "{service}", address also in use by {names}: {why}'
 
 
-def _unshared(other: str, keys: tuple[str, str], theirs: tuple[str, str]) -> str:
+def _unshared(other: str, keys: tuple[str, str], theirs: tuple[str, str], annotation: str) -> str:
     (key, backend), (their_key, their_backend) = keys, theirs
     if not key and not their_key:
-        return "neither has the annotation metallb.universe.tf/allow-shared-ip"
+        return f"neither has the annotation {annotation}"
     if not key:
-        return "it has no annotation metallb.universe.tf/allow-shared-ip"
+        return f"it has no annotation {annotation}"
     if not their_key:
-        return f"{other} has no annotation metallb.universe.tf/allow-shared-ip"
+        return f"{other} has no annotation {annotation}"
     if key != their_key:
         return f'the sharing keys differ, "{shown(key)}" and "{shown(their_key)}"'
     if backend and their_backend:
@@ -57,29 +67,35 @@ def nothing_left(
     pools: Sequence[Pool],
     versions: Sequence[int],
     asked: str | None,
-    gone: Sequence[tuple[str, int]] = (),
+    gone: Sequence[tuple[str, int]],
+    source: Source,
 ) -> str:
     """No pool has an address of each of these families for the service; `asked` is the pool that it asks for.
 
     `gone` are the pools in which all of one family are used, where that is to be told.
     """
-    why = _nothing_left(pools, versions, asked, gone)
-    return "no available IPs" + (f' in pool "{asked}"' if asked else "") + (f": {why}" if why else "")
+    why = _nothing_left(pools, versions, asked, gone, source)
+    name = asked if source == "resources" else f'"{asked}"'
+    return "no available IPs" + (f" in pool {name}" if asked else "") + (f": {why}" if why else "")
 
 
 def _nothing_left(
-    pools: Sequence[Pool], versions: Sequence[int], asked: str | None, gone: Sequence[tuple[str, int]]
+    pools: Sequence[Pool],
+    versions: Sequence[int],
+    asked: str | None,
+    gone: Sequence[tuple[str, int]],
+    source: Source,
 ) -> str:
     if not pools:
         return "the configuration has no address pools"
     usable = [pool for pool in pools if (pool.name == asked if asked else pool.auto_assign)]
     if not usable:
         return (
-            "every pool has auto-assign: false, so a Service must ask for one by the annotation "
-            "metallb.universe.tf/address-pool"
+            f"every pool has {_AUTO_ASSIGN[source]}: false, so a Service must ask for one by the annotation "
+            f"{_DOMAIN[source]}/address-pool"
         )
     no_pool = "it has no" if asked else "no pool has"
-    automatic = " and auto-assign" if not asked and len(usable) < len(pools) else ""
+    automatic = f" and {_AUTO_ASSIGN[source]}" if not asked and len(usable) < len(pools) else ""
     for version in versions:
         if not any(has_family(pool, version) for pool in usable):
             return f"{no_pool} IPv{version} addresses{automatic}"
@@ -92,10 +108,15 @@ def _nothing_left(
     )
 
 
-def nothing_beside(pool: Pool, version: int) -> str:
+def kept_for_others(pools: Sequence[str]) -> str:
+    """What is added where these pools were not looked at."""
+    return f"; serviceAllocation keeps {few(pools)} for other Services" if pools else ""
+
+
+def nothing_beside(pool: Pool, version: int, source: Source) -> str:
     """The pool of a service's address has none of the other family for it."""
     gone = [(pool.name, version)] if has_family(pool, version) else []
-    return nothing_left([pool], [version], pool.name, gone)
+    return nothing_left([pool], [version], pool.name, gone, source)
 
 
 def has_family(pool: Pool, version: int) -> bool:

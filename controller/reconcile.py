@@ -16,10 +16,13 @@ from cluster.config.reading import MISSING, Refusal, read_config
 from cluster.families import other_version
 from cluster.objects import ConfigMap, LoadBalancerIngress, Namespace, Service
 from controller.allocator import Allocator
+from controller.configwords import no_config, stale_event, stale_pools, unused_event
 from controller.errors import IncompatiblePoolsError
-from controller.outcome import EventFact, LogFact, Outcome, ingress_of
+from controller.outcome import EventFact, LogFact, Outcome, Pending, Step, ingress_of
 from controller.pools import Terms
 from controller.service import (
+    annotations_for,
+    change_warnings,
     converge,
     current_addresses,
     left_alone,
@@ -29,38 +32,7 @@ from controller.service import (
     unclear_status,
 )
 
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class Step:
-    """What came of one service: facts to log, events to post, and whether its status has to be written.
-
-    `others` is what another controller put into the status in place of the address that was there, if one did so.
-    """
-
-    service: Service
-    outcome: Outcome
-    events: tuple[EventFact, ...]
-    facts: tuple[LogFact, ...]
-    write: bool
-    others: tuple[str, ...] | None = None
-
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class Pending:
-    """A service that wants an address and has none: the object this was found for, and the error."""
-
-    service: Service
-    error: str
-
-    def repeats(self, other: Pending | None) -> bool:
-        """Whether `other` says the same of the same request; a status written in between does not count."""
-        return (
-            other is not None
-            and self.error == other.error
-            and self.service.spec == other.service.spec
-            and self.service.metadata.uid == other.service.metadata.uid
-            and self.service.metadata.annotations == other.service.metadata.annotations
-        )
+__all__ = ["Reconciler", "Step"]
 
 
 @dataclasses.dataclass(slots=True)
@@ -86,13 +58,14 @@ class Reconciler:
 
     def __init__(self, lb_class: str = "") -> None:
         self._lb_class = lb_class
-        self._namespaces: dict[str, Mapping[str, str]] = {}
+        self._expects_namespaces = False
         self.config_name = "config"
         self.allocator = Allocator()
         self.pending: dict[str, Pending] = {}
         self.lacking: dict[str, str] = {}
         self.config: Config | None = None
-        self.config_error: str | None = None
+        self.refusal: Refusal | None = None
+        self.unused = ""
         self.config_seen = False
         self.services_synced = False
         self._refused: Config | None = None
@@ -111,6 +84,11 @@ class Reconciler:
     def ready(self) -> bool:
         """Whether services are looked at at all."""
         return self.services_synced and self.config is not None
+
+    @property
+    def config_error(self) -> str | None:
+        """Why the configuration that is written is not in force, or not all of it."""
+        return None if self.refusal is None else self.refusal.error
 
     @property
     def busy(self) -> bool:
@@ -155,13 +133,30 @@ class Reconciler:
 
     def set_namespace(self, namespace: Namespace) -> None:
         """A Namespace appeared or changed: its labels may open a pool to its services, or close it."""
-        name, labels = namespace.metadata.name, namespace.metadata.labels
-        if self._namespaces.get(name) != labels:
-            self._namespaces[name] = labels
+        changed = self.allocator.reservations.set_labels(namespace.metadata.name, namespace.metadata.labels)
+        if changed:
+            self._queue.update(
+                (key, None) for key, each in self._services.items() if each.metadata.namespace in changed
+            )
 
     def remove_namespace(self, name: str) -> None:
         """A Namespace is gone. Its services went before it."""
-        self._namespaces.pop(name, None)
+        self.allocator.reservations.forget(name)
+
+    def expect_namespaces(self, expected: bool) -> None:
+        """Whether every Namespace will be handed in. If so, a service waits for its own, or it could get the wrong pool for good."""
+        if self._expects_namespaces and not expected:
+            self._queue_all()
+        self._expects_namespaces = expected
+
+    def set_unused(self, unused: str) -> list[LogFact]:
+        """There is a second source of configuration, of which this sentence tells; empty if there is none."""
+        before, self.unused = self.unused, unused
+        return (
+            []
+            if unused in ("", before)
+            else [LogFact("configUnused", {"why": unused}, event=unused_event(unused))]
+        )
 
     def recall(self, addresses: Mapping[str, tuple[Address, ...]]) -> None:
         """What services had before another controller wrote their statuses, by uid; before `set_synced`."""
@@ -183,16 +178,20 @@ class Reconciler:
         Without one from the start there is nothing to do but to tell who waits; one that vanishes stays in force. A
         configuration that does not parse, or that has no room for an address in use, changes nothing: the last good one
         stays in force. One refused for an address in use is tried again when something is released.
+
+        Resources are never refused for an address in use, and their pools count even where another object is faulty.
         """
         self.config_seen = True
         self._refused = None
         if isinstance(found, Config):
             return self._accept(found, tell=True)
+        if found.rest is not None and found.pools_sound:
+            return [self._load(found.rest), *self._stale(found, tell=True)]
         if found == MISSING and self.config is None:
-            self.config_error = None
+            self.refusal = None
             self._queue_all()
             return [LogFact("noConfig", {})]
-        return self._stale(found.error, tell=True)
+        return self._stale(found, tell=True)
 
     def step(self) -> Step | None:
         """Look at the next service in the queue; None if there is nothing to do."""
@@ -200,6 +199,10 @@ class Reconciler:
             key = next(iter(self._queue))
             del self._queue[key]
             service = self._services[key]
+            if self._expects_namespaces and self.allocator.reservations.lacks_labels(
+                service.metadata.namespace
+            ):
+                continue
             if self.config is not None:
                 return self._look(service)
             if service.is_of_class(self._lb_class) and _wants_address(service):
@@ -219,27 +222,26 @@ class Reconciler:
                 unclear = unclear_status(service, outcome)
         else:
             self.allocator.release(key)
-            outcome = left_alone(service, self.allocator)
+            outcome = left_alone(service, self.allocator, self._lb_class)
         told, events = self._news(service, outcome)
         if outcome.address is None:
             # What is given up here, nobody else takes away.
             self._stood.pop(key, None)
         others = self._others(service, outcome)
         write = ours and self._must_write(service, outcome)
+        known = self._writes.get(key)
         if write:
-            known = self._writes.get(key)
             self._writes[key] = _Write(outcome, known.sent if known else frozenset())
-        elif ours and outcome.address is not None:
+            if known is None and others is None:
+                events += tuple(change_warnings(service, self.allocator))
+        if outcome.address is not None and _same(service, outcome.ingress) and not (write and known):
             self._stood[key] = outcome.addresses
         facts = (*unclear, *(outcome.facts if told else ()), *self._show(key), *self._after_release(before))
         return Step(service, outcome, events, facts, write, others)
 
     def _wait(self, service: Service) -> Step:
         """There is no configuration: a service that waits for an address is told so."""
-        if self.config_error is None:
-            why = f"there is no configuration, ConfigMap {self.config_name} is missing"
-        else:
-            why = f"there is no configuration, ConfigMap {self.config_name} is refused: {self.config_error}"
+        why = no_config(self.refusal, self.config_name)
         key = service.metadata.key
         pending = Pending(service, why)
         repeated = pending.repeats(self.pending.get(key))
@@ -262,7 +264,16 @@ class Reconciler:
         write.sent |= frozenset(write.outcome.addresses)
         return service, write.outcome.ingress
 
-    def written(self, service: Service, ingress: list[LoadBalancerIngress]) -> list[LogFact]:
+    def annotations(self, key: str) -> dict[str, str | None]:
+        """The annotations to write together with what `wanted` has just returned; None removes one."""
+        return annotations_for(self._writes[key].outcome, self.allocator)
+
+    def written(
+        self,
+        service: Service,
+        ingress: list[LoadBalancerIngress],
+        annotations: Mapping[str, str | None] | None = None,
+    ) -> list[LogFact]:
         """The server has this status now for `service`: addresses that it showed before are free for others.
 
         Says nothing of another Service that took the same name meanwhile.
@@ -271,7 +282,10 @@ class Reconciler:
         write = self._writes.get(key)
         if write is None or write.written_for is service or write.outcome.ingress != ingress:
             return []
-        if self._services[key].metadata.uid != service.metadata.uid:
+        if self._services[key].metadata.uid != service.metadata.uid or annotations not in (
+            None,
+            self.annotations(key),
+        ):
             return []
         write.written_for = service
         write.sent = frozenset(write.outcome.addresses)
@@ -294,12 +308,14 @@ class Reconciler:
         }
 
     def reminders(self) -> Iterator[tuple[Service | None, EventFact]]:
-        """The warnings that still hold, with their service, or None for the ConfigMap.
+        """The warnings that still hold, with their service, or None for the configuration.
 
         The API server forgets an Event after an hour by default, and what it says may be wrong for days.
         """
-        if self.config_error is not None:
-            yield None, self._refusal()
+        if self.refusal is not None:
+            yield None, stale_event(self.refusal, loaded=self.config is not None)
+        if self.unused:
+            yield None, unused_event(self.unused)
         for key, pending in self.pending.items():
             yield pending.service, EventFact("Warning", "AllocationFailed", _failed(key, pending.error))
         for key, said in self._said.items():
@@ -308,46 +324,35 @@ class Reconciler:
                     yield self._services[key], event
 
     def _accept(self, config: Config, *, tell: bool = False) -> list[LogFact]:
+        mended = (
+            EventFact("Normal", "configLoaded", "the configuration is in force") if self.refusal else None
+        )
         try:
-            self.allocator.set_pools(config.pools)
+            loaded = self._load(config, mended)
         except IncompatiblePoolsError as error:
             self._refused = config
-            return self._stale(str(error), tell=tell)
-        mended = self.config_error is not None
-        self._refused = None
-        self.config = config
-        self.config_error = None
-        self._queue_all()
-        event = EventFact("Normal", "configLoaded", "the configuration is in force") if mended else None
-        pools = ",".join(pool.name for pool in config.pools)
-        return [LogFact("configLoaded", {"pools": pools}, event=event)]
+            return self._stale(Refusal(str(error)), tell=tell)
+        self._refused = self.refusal = None
+        return [loaded]
 
-    def _stale(self, error: str, *, tell: bool = False) -> list[LogFact]:
+    def _load(self, config: Config, event: EventFact | None = None) -> LogFact:
+        """Put the pools in force. Raises IncompatiblePoolsError."""
+        self.allocator.set_pools(config.pools, config.source)
+        self.config = config
+        self._queue_all()
+        return LogFact("configLoaded", {"pools": ",".join(pool.name for pool in config.pools)}, event=event)
+
+    def _stale(self, refusal: Refusal, *, tell: bool = False) -> list[LogFact]:
         """Keep what is in force. `tell` is false where the same text was refused before, and only the reason is another."""
-        if error == self.config_error:
+        before, self.refusal = self.config_error, refusal
+        if refusal.error == before:
             return []
-        self.config_error = error
         if self.config is None:
             self._queue_all()
         else:
             self._queue.update(dict.fromkeys(self.pending))
-        return [LogFact("configStale", {"error": error}, event=self._refusal() if tell else None)]
-
-    def _refusal(self) -> EventFact:
-        """What the ConfigMap's Event says."""
-        if self.config is None:
-            rest = "no Service gets an address until it is mended"
-        else:
-            rest = "the last good configuration stays in force until the controller is restarted"
-        return EventFact("Warning", "configStale", f"{self.config_error}; {rest}")
-
-    def _stale_words(self) -> str:
-        """What a service that gets no address is told of the ConfigMap, where that is not what is in force."""
-        if self.config_error is None:
-            return ""
-        if self.config_error == MISSING.error:
-            return f"; ConfigMap {self.config_name} is missing"
-        return f"; the present text of ConfigMap {self.config_name} is refused"
+        event = stale_event(refusal, loaded=self.config is not None) if tell else None
+        return [LogFact("configStale", {"error": refusal.error}, event=event)]
 
     def _queue_all(self) -> None:
         """Queue every service, those with an address first. All these addresses are taken before any is given."""
@@ -400,10 +405,11 @@ class Reconciler:
 
     def _must_write(self, service: Service, outcome: Outcome) -> bool:
         """Whether the server may show another status than `outcome`: as the watch has it, or by a write on its way."""
-        write = self._writes.get(service.metadata.key)
+        write, annotations = self._writes.get(service.metadata.key), annotations_for(outcome, self.allocator)
         if write is None:
-            return not _same(service, outcome.ingress)
-        return write.written_for is not service or write.outcome.ingress != outcome.ingress
+            return not (_same(service, outcome.ingress) and service.metadata.has_annotations(annotations))
+        sent = write.outcome.ingress, annotations_for(write.outcome, self.allocator)
+        return write.written_for is not service or sent != (outcome.ingress, annotations)
 
     def _show(self, key: str) -> list[LogFact]:
         """Give nobody else an address that the service's status may show: as the watch has it, or by a write."""
@@ -428,7 +434,7 @@ class Reconciler:
             if lasting:
                 self._said[key] = lasting
             return True, tuple(event for event in outcome.events if event not in said)
-        stale = self._stale_words()
+        stale = stale_pools(self.refusal, self.config_name)
         pending = Pending(service, outcome.error + stale)
         repeated = pending.repeats(self.pending.get(key))
         self.pending[key] = pending

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from cluster.address import Address
-from cluster.families import missing_version, needs_both, versions_of
+from cluster.families import missing_version, needs_both, version_in, versions_of
 from cluster.objects import Service
 from cluster.sharing import sharing_key
 from cluster.text import shown
@@ -14,10 +14,13 @@ from controller.allocator import Allocator
 from controller.errors import AllocationError, RequestError
 from controller.outcome import EventFact, Findings, LogFact, Outcome, cleared, ingress_of
 from controller.pools import Terms
+from controller.reasons import listed
 from controller.request import choices_of, first_annotation, parsed, requested_addresses
 
 POOL_ANNOTATIONS = ("metallb.io/address-pool", "metallb.universe.tf/address-pool")
 """Keys of an annotation, the one that wins first, even with an empty value."""
+FROM_POOL = "metallb.io/ip-allocated-from-pool"
+"""The annotation that names the pool of a service's address, where resources are in force."""
 
 
 def is_ours(service: Service, lb_class: str = "") -> bool:
@@ -70,7 +73,7 @@ def reassert(service: Service, current: Iterable[Address], allocator: Allocator)
         allocator.hold(key, held, terms)
 
 
-def left_alone(service: Service, allocator: Allocator) -> Outcome:
+def left_alone(service: Service, allocator: Allocator, lb_class: str = "") -> Outcome:
     """What there is to say of a service of another load balancer: it shows an address that others could have had."""
     ours = [
         f'"{address}"'
@@ -82,9 +85,14 @@ def left_alone(service: Service, allocator: Allocator) -> Outcome:
     wanted = shown(service.spec.load_balancer_class or "")
     text = (
         f'IP {", ".join(ours)} of "{service.metadata.key}" stays reserved, but vipring does not announce it: '
-        f'spec.loadBalancerClass "{wanted}" asks for another load balancer. MetalLB before v0.13 served every class; to have '
-        "the Service served, change its type to ClusterIP and back to LoadBalancer, without a class"
     )
+    if lb_class:
+        text += f'it serves only Services with spec.loadBalancerClass "{shown(lb_class)}" (--lb-class)'
+    else:
+        text += (
+            f'spec.loadBalancerClass "{wanted}" asks for another load balancer. MetalLB before v0.13 served every class; to have '
+            "the Service served, change its type to ClusterIP and back to LoadBalancer, without a class"
+        )
     return Outcome(None, events=(EventFact("Warning", "otherLoadBalancerClass", text),))
 
 
@@ -104,7 +112,9 @@ def converge(service: Service, current: Sequence[Address], allocator: Allocator)
             for entry in ingress_of(current) or service.status.load_balancer.ingress
         )
         return Outcome(None, obstacle=obstacle, facts=(cleared(key, held, obstacle),) if held else ())
-    found, terms = Findings(key), terms_of(service)
+    found, terms = Findings(key, allocator.source), terms_of(service)
+    if allocator.source == "resources" and needs_both(service) and len(versions_of(service)) < 2:
+        found.too_few_cluster_ips(_not_enough(service))
     kept = _keep(service, current, terms, allocator, found)
     if kept:
         allocator.hold(key, kept, terms)
@@ -138,6 +148,24 @@ def unclear_status(service: Service, outcome: Outcome) -> tuple[LogFact, ...]:
         return ()
     why = "a status with several addresses of one family, or with a host name, counts for nothing"
     return (cleared(service.metadata.key, ",".join(lost), "unclearStatus", why),)
+
+
+def annotations_for(outcome: Outcome, allocator: Allocator) -> dict[str, str | None]:
+    """The annotations that are written with the status; None removes one."""
+    return {FROM_POOL: outcome.pool} if allocator.source == "resources" else {}
+
+
+def change_warnings(service: Service, allocator: Allocator) -> Iterator[EventFact]:
+    """What a service is told only when it is written, where resources are in force."""
+    if allocator.source != "resources":
+        return
+    ips = [shown(entry.ip) for entry in service.status.load_balancer.ingress if entry.ip]
+    if len(ips) > len(set(map(version_in, ips))):
+        text = f"Failed to retrieve LBIPs IPFamily for {listed(ips, allocator.source)}: several are of one family"
+        yield EventFact("Warning", "nolbIPsIPFamily", text)
+    for key in sorted(service.metadata.annotations):
+        if key.startswith("metallb.universe.tf/"):
+            yield EventFact("Warning", "deprecatedAnnotation", f"Service uses deprecated annotation {key}")
 
 
 def _obstacle(service: Service) -> str:
@@ -176,6 +204,9 @@ def _unfit(service: Service, current: Address, terms: Terms, allocator: Allocato
         allocator.check(service.metadata.key, current, terms)
     except AllocationError as error:
         return "inUseByAnother" if allocator.covers(current) else "notAllowedByConfig", str(error)
+    home = allocator.pool_at(current)
+    if closed := allocator.reservations.bar(home, service, holds=True):
+        return "notAllowedByConfig", closed
     try:
         requested = requested_addresses(service)
     except RequestError:
@@ -185,14 +216,23 @@ def _unfit(service: Service, current: Address, terms: Terms, allocator: Allocato
     for address in requested:
         if address.version == current.version and address != current:
             return "differentIPRequested", f'the Service asks for "{address}"'
-    pool = "" if requested else first_annotation(service, POOL_ANNOTATIONS)[1]
-    if pool and pool != allocator.pool_at(current):
+    pool = _asked_pool(service, requested, allocator)
+    if pool and pool != home:
         return "differentPoolRequested", f'the Service asks for pool "{shown(pool)}"'
     return None
 
 
+def _asked_pool(service: Service, requested: Sequence[Address], allocator: Allocator) -> str:
+    """The pool that the service asks for. With a ConfigMap, a requested address overrules it."""
+    return (
+        ""
+        if requested and allocator.source == "configmap"
+        else first_annotation(service, POOL_ANNOTATIONS)[1]
+    )
+
+
 def _allocate(service: Service, terms: Terms, allocator: Allocator) -> tuple[Address, ...]:
-    """Find addresses. Requested ones are the only choice, whatever pool is asked for."""
+    """Find addresses. Requested ones are the only choice."""
     key = service.metadata.key
     if needs_both(service) and len(versions_of(service)) < 2:
         raise AllocationError(_not_enough(service))
@@ -202,9 +242,18 @@ def _allocate(service: Service, terms: Terms, allocator: Allocator) -> tuple[Add
     _check_pools(requested, allocator)
     versions = {address.version for address in requested}
     choices = [choice for choice in choices_of(service) if versions.issubset(choice)]
-    if requested:
-        return allocator.choose(key, choices, terms, allocator.pool_at(requested[0]), requested)
-    return allocator.choose(key, choices, terms, first_annotation(service, POOL_ANNOTATIONS)[1] or None)
+    asked = _asked_pool(service, requested, allocator)
+    pool = allocator.pool_at(requested[0]) if requested else asked
+    if not pool:
+        return allocator.choose(key, choices, terms, rounds=allocator.reservations.rounds(service))
+    if closed := allocator.reservations.bar(pool, service):
+        raise AllocationError(closed)
+    if asked and asked != pool:
+        raise AllocationError(
+            f"requested loadBalancer IP(s) {listed(requested, allocator.source)} is not compatible with "
+            f"requested address pool {shown(asked)}: it is in pool {pool}"
+        )
+    return allocator.choose(key, choices, terms, pool, requested)
 
 
 def _complete(service: Service, terms: Terms, allocator: Allocator) -> Address | None:

@@ -10,11 +10,17 @@ from controller.reconcile import Reconciler
 
 
 class ConfigStatus(msgspec.Struct, frozen=True):
-    """Whether a configuration is in force, and why the ConfigMap's present text is not."""
+    """Whether a configuration is in force, and why the one that is written is not.
+
+    `source` is configmap or resources, and `unused` a sentence on the other one. `pools_sound`: the error does not concern the pools.
+    """
 
     loaded: bool
     stale: bool
     error: str | None
+    source: str | None = None
+    unused: str = ""
+    pools_sound: bool = False
 
 
 class PoolStatus(msgspec.Struct, frozen=True):
@@ -65,7 +71,12 @@ def controller_status(
         version=version,
         ready=ready,
         config=ConfigStatus(
-            loaded=core.config is not None, stale=core.config_error is not None, error=core.config_error
+            loaded=core.config is not None,
+            stale=core.config_error is not None,
+            error=core.config_error,
+            source=None if core.config is None else core.config.source,
+            unused=core.unused,
+            pools_sound=core.refusal is not None and core.refusal.pools_sound,
         ),
         pools=tuple(
             PoolStatus(usage.pool, usage.capacity, usage.addresses, usage.services, dict(usage.families))

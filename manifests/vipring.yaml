@@ -30,6 +30,9 @@ rules:
   resources: [services/status]
   verbs: [patch, update]
 - apiGroups: [""]
+  resources: [namespaces]    # used only where a pool has namespaceSelectors
+  verbs: [list, watch]
+- apiGroups: [""]
   resources: [events]
   verbs: [create, patch, list]    # list: once at the start, for addresses that another controller overwrote
 ---

@@ -30,7 +30,7 @@ def hindrance(
     pod = next((pod for pod in pods if pod.ready), pods[0])
     if status is None:
         return _unwell(pod, silence or "it does not answer")
-    if status.config.error:
+    if status.config.error and not status.config.pools_sound:
         stands = (
             "the last one counts until it is restarted"
             if status.config.loaded
