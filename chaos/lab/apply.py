@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from functools import partial
 from pathlib import Path
 
 import msgspec
 import yaml
 
 from chaos.lab.errors import LabError
+from chaos.lab.waiting import wait
 from cluster.client import ApiClient
 from cluster.errors import ApiError, ClusterError
 
@@ -34,6 +36,25 @@ class _Head(msgspec.Struct, frozen=True, rename="camel"):
     api_version: str
     kind: str
     metadata: _Meta = _Meta()
+
+
+class _Names(msgspec.Struct, frozen=True):
+    kind: str
+
+
+class _Version(msgspec.Struct, frozen=True):
+    name: str
+    served: bool = False
+
+
+class _DefinitionSpec(msgspec.Struct, frozen=True):
+    group: str
+    names: _Names
+    versions: list[_Version]
+
+
+class _Definition(msgspec.Struct, frozen=True):
+    spec: _DefinitionSpec
 
 
 def documents(what: Path | str | Mapping[str, object] | Iterable[Mapping[str, object]]) -> list[object]:
@@ -79,6 +100,15 @@ class Applier:
             if error.reason != "AlreadyExists":
                 raise
             await self._api.patch(f"{collection}/{head.metadata.name}", document, msgspec.Raw)
+        if head.kind == "CustomResourceDefinition":
+            await self._until_served(msgspec.convert(document, _Definition).spec)
+
+    async def _until_served(self, spec: _DefinitionSpec) -> None:
+        """A real API server needs a moment before it takes objects of a new kind."""
+        for version in spec.versions:
+            if version.served:
+                known = partial(self._collection, _Head(f"{spec.group}/{version.name}", spec.names.kind))
+                await wait(known, 30, f"the kind {spec.names.kind}", excused=(LabError, ApiError))
 
     async def _collection(self, head: _Head) -> str:
         root = f"/apis/{head.api_version}" if "/" in head.api_version else f"/api/{head.api_version}"

@@ -15,13 +15,10 @@ import anyio
 import msgspec
 from anyio.abc import TaskGroup
 
-from chaos.lab.apiserver.logs import FileLogs
-from chaos.lab.apiserver.podio import PodIo
-from chaos.lab.apiserver.server import ApiServer, listening_socket
-from chaos.lab.apiserver.store import SERVICE_NETWORK, SERVICE_NETWORK6
 from chaos.lab.channel import Reply, Request, log_elsewhere, serve, write
 from chaos.lab.controllers.loops import run_controllers
 from chaos.lab.errors import LabError
+from chaos.lab.kubeconfig import kubeconfig_text, write_private
 from chaos.lab.network.switch import (
     FILTER,
     cut,
@@ -35,7 +32,7 @@ from chaos.lab.network.switch import (
 )
 from chaos.lab.node.process import NodeProcess
 from chaos.lab.plan import API_ADDRESS, API_PORT, FAR_CLIENT, HOSTS, LabPlan, NodePlan, PodNetwork
-from chaos.lab.pods.containerlogs import ContainerLogs
+from chaos.lab.serving import Served, serving
 from chaos.lab.settings import AgentSettings, EngineSettings
 from chaos.lab.tools import ip_batch, nft, run_tool, set_sysctl
 from cluster.client import ApiClient
@@ -60,17 +57,15 @@ async def _run(settings: EngineSettings) -> None:
     )
     await _make_switch(plan, settings.lab.pod_network)
     run_dir = Path(settings.run_dir)
-    listeners = [socket.socket(fileno=settings.listener), listening_socket(str(API_ADDRESS), API_PORT)]
-    host, port = listeners[0].getsockname()[:2]
-    logs = ContainerLogs(run_dir / "logs")
-    pods = PodIo(logs=FileLogs(logs.path_of, logs.running))
-    networks = (SERVICE_NETWORK, SERVICE_NETWORK6) if plan.ipv6 else (SERVICE_NETWORK,)
-    async with ApiServer(listeners, pods=pods, service_networks=networks, rbac=True) as server:
-        _write_private(run_dir / "kubeconfig", server.kubeconfig(f"https://{host}:{port}"))
+    outside = socket.socket(fileno=settings.listener)
+    host, port = outside.getsockname()[:2]
+    async with serving(settings.lab, run_dir, outside) as server:
+        admin = kubeconfig_text(f"https://{host}:{port}", server.ca_pem, server.admin_token)
+        write_private(run_dir / "kubeconfig", admin)
         access = Access(
             server=f"https://{API_ADDRESS}:{API_PORT}",
             tls=client_tls(ca_data=server.ca_pem.encode()),
-            token=StaticToken(server.add_token("system:kube-controller-manager"), "lab"),
+            token=StaticToken(server.token_for("system:kube-controller-manager"), "lab"),
         )
         async with anyio.create_task_group() as tasks, ApiClient(access, user_agent="lab-controllers") as api:
             nodes = {node.name: _node(server, settings, node) for node in plan.nodes}
@@ -109,7 +104,7 @@ async def _configure(name: str, script: list[str]) -> None:
 
 
 async def _publish_itself(api: ApiClient) -> None:
-    """The endpoints of Service default/kubernetes: the API server keeps them itself, in real clusters too."""
+    """The endpoints of Service default/kubernetes: the API server of a cluster keeps them itself."""
     port = {"name": "https", "port": API_PORT, "protocol": "TCP"}
     name = {"name": "kubernetes", "namespace": "default"}
     labelled: dict[str, object] = {**name, "labels": {"kubernetes.io/service-name": "kubernetes"}}
@@ -130,17 +125,12 @@ async def _publish_itself(api: ApiClient) -> None:
     )
 
 
-def _write_private(path: Path, text: str) -> None:
-    path.touch(mode=0o600)
-    path.write_text(text, encoding="utf-8")
-
-
-def _node(server: ApiServer, settings: EngineSettings, plan: NodePlan) -> NodeProcess:
+def _node(server: Served, settings: EngineSettings, plan: NodePlan) -> NodeProcess:
     agent = AgentSettings(
         index=plan.index,
         run_dir=settings.run_dir,
         server=f"https://{API_ADDRESS}:{API_PORT}",
-        token=server.add_token(f"system:node:{plan.name}"),
+        token=server.token_for(f"system:node:{plan.name}"),
         ca_pem=server.ca_pem,
         lab=settings.lab,
     )

@@ -32,6 +32,7 @@ from chaos.lab.apiserver.server import listening_socket
 from chaos.lab.apply import Applier
 from chaos.lab.channel import Op, Peer, Reply
 from chaos.lab.errors import DeadlineError, LabError, NotAllowedError
+from chaos.lab.kubernetes.programs import PROGRAMS, program
 from chaos.lab.network.routers import make_router
 from chaos.lab.plan import (
     CLIENT,
@@ -127,6 +128,9 @@ class Lab:
         self._run_dir = self._stack.enter_context(run_dir(self._given_dir))
         await _bring_loopback_up()
         await anyio.to_thread.run_sync(compile_packages)
+        if self.settings.kubernetes == "real":
+            for name in PROGRAMS:
+                await anyio.to_thread.run_sync(program, name)
         await self._unpack_archives()
         listener = listening_socket("127.0.0.1")
         port = listener.getsockname()[1]

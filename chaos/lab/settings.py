@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 import msgspec
 
 from chaos.lab.plan import Network, PodNetwork, RouterKind
@@ -46,6 +48,9 @@ class LabSettings(msgspec.Struct, frozen=True):
     restart_backoff_max_s: float = 300.0
     images: dict[str, Program] = {}
     """Images beside those of the lab, or in the place of one, by their whole name."""
+    kubernetes: Literal["embedded", "real"] = "embedded"
+    """With "real", Kubernetes' own API server, controller manager and kube-proxy run. The lab still schedules and runs the Pods.
+    `kubectl logs`, proxying to Pods outside the host's network and the embedded server's faults do not work then."""
 
 
 class AgentSettings(msgspec.Struct, frozen=True):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import contextlib
 import random
 import secrets
@@ -15,7 +14,6 @@ from types import TracebackType
 from typing import Self
 
 import anyio
-import msgspec
 import uvicorn
 from typing_extensions import override
 
@@ -25,6 +23,7 @@ from chaos.lab.apiserver.faults import Faults
 from chaos.lab.apiserver.podio import PodIo
 from chaos.lab.apiserver.store import SERVICE_NETWORK, Store
 from chaos.lab.apiserver.tls import ServerCertificate, make_certificate
+from chaos.lab.kubeconfig import kubeconfig_text
 
 _NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1", "::1")
 _START_NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
@@ -149,18 +148,9 @@ class ApiServer:
 
     def kubeconfig(self, server_url: str | None = None, token: str | None = None) -> str:
         """A kubeconfig (JSON, which is YAML) for the admin or the bearer of another token."""
-        cluster = {"server": server_url or self.base_url}
-        if self._tls:
-            cluster["certificate-authority-data"] = _base64(self.ca_pem)
-        document = {
-            "apiVersion": "v1",
-            "kind": "Config",
-            "clusters": [{"name": "lab", "cluster": cluster}],
-            "users": [{"name": "lab", "user": {"token": token or self.admin_token}}],
-            "contexts": [{"name": "lab", "context": {"cluster": "lab", "user": "lab"}}],
-            "current-context": "lab",
-        }
-        return msgspec.json.format(msgspec.json.encode(document), indent=2).decode() + "\n"
+        return kubeconfig_text(
+            server_url or self.base_url, self.ca_pem if self._tls else "", token or self.admin_token
+        )
 
     def _first_objects(self) -> None:
         kinds = self.store.kinds
@@ -278,7 +268,3 @@ def _cut(server: uvicorn.Server) -> None:
         transport = getattr(connection, "transport", None)
         if transport is not None:
             transport.abort()
-
-
-def _base64(text: str) -> str:
-    return base64.b64encode(text.encode()).decode()

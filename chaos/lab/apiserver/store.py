@@ -226,6 +226,8 @@ class Store:
                 if "status" in old.obj:
                     new["status"] = copy.deepcopy(old.obj["status"])
             self._complete(kind, new, old.obj)
+            # A write through another version of a custom kind is no change by itself.
+            new["apiVersion"] = old.obj["apiVersion"]
             if kind.generation and _content(new) != _content(old.obj):
                 meta["generation"] = before.get("generation", 0) + 1
         new["metadata"]["resourceVersion"] = before["resourceVersion"]
@@ -265,7 +267,7 @@ class Store:
 
     def _retyped(self, kind: Kind, new: Obj, patch: Any) -> Obj:
         """A patched object. Its version is a precondition only where the patch itself names one."""
-        new = self._typed(kind, new)
+        new = self._typed(kind, {**new, "apiVersion": kind.api_version} if kind.custom else new)
         named = isinstance(patch, list) or "resourceVersion" in (patch.get("metadata") or {})
         if not named:
             new["metadata"].pop("resourceVersion", None)

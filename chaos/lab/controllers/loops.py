@@ -51,6 +51,8 @@ class Controllers:
 
     def __init__(self, api: ApiClient, settings: LabSettings) -> None:
         self._api = api
+        # A real controller manager leaves only the scheduler's work.
+        self._only_schedule = settings.kubernetes == "real"
         self._rng = random.Random(0)
         self._events = EventRecorder(api, component="lab-controllers", rng=self._rng)
         self._changed = anyio.Event()
@@ -87,8 +89,9 @@ class Controllers:
                 tasks.start_soon(run, self._on_any)
             tasks.start_soon(self._slices.run, self._on_slice)
             tasks.start_soon(self._leases.run, self._on_lease)
-            tasks.start_soon(self._watch_nodes)
-            tasks.start_soon(self._serve)
+            if not self._only_schedule:
+                tasks.start_soon(self._watch_nodes)
+                tasks.start_soon(self._serve)
             while True:
                 with anyio.move_on_after(self._view.expiry_s):
                     await self._changed.wait()
@@ -147,6 +150,9 @@ class Controllers:
         if not all(reflector.synced for reflector in everything):
             return
         nodes = [self._nodes.store[key] for key in sorted(self._nodes.store)]
+        if self._only_schedule:
+            await self._schedule(nodes)
+            return
         for daemons in list(self._daemons.store.values()):
             await self._daemon_set(daemons, nodes)
         for deployment in list(self._deployments.store.values()):

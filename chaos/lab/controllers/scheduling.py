@@ -7,6 +7,8 @@ from collections.abc import Iterable, Mapping
 from chaos.lab.objects.nodes import Node, Taint
 from chaos.lab.objects.pods import Pod, PodSpec, Toleration
 
+_CORDON = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
+
 
 def tolerates(tolerations: Iterable[Toleration], taint: Taint) -> bool:
     """Does one of the tolerations match the taint (k8s.io/component-helpers ToleratesTaint)?"""
@@ -21,7 +23,10 @@ def tolerates(tolerations: Iterable[Toleration], taint: Taint) -> bool:
 
 
 def selected(spec: PodSpec, node: Node) -> bool:
-    """Does the node carry every label of the Pod's nodeSelector?"""
+    """Does the node carry every label of the Pod's nodeSelector, and meet its node affinity?"""
+    terms = spec.affinity.node_affinity.required.node_selector_terms
+    if terms and not any(term.selects(node.metadata.name, node.metadata.labels) for term in terms):
+        return False
     return all(node.metadata.labels.get(k) == v for k, v in spec.node_selector.items())
 
 
@@ -34,7 +39,7 @@ def runs_daemon(spec: PodSpec, node: Node) -> bool:
 
 def feasible(spec: PodSpec, node: Node) -> str:
     """Why a Pod cannot go to a node; empty when it can."""
-    if node.spec.unschedulable:
+    if node.spec.unschedulable and not tolerates(spec.tolerations, _CORDON):
         return "node(s) were unschedulable"
     if not node.ready:
         return "node(s) were not ready"
@@ -51,6 +56,13 @@ def owner_uid(pod: Pod) -> str:
     return next((o.uid for o in pod.metadata.owner_references if o.controller), "")
 
 
+def _avoids(pod: Pod, other: Pod) -> bool:
+    return pod.metadata.namespace == other.metadata.namespace and any(
+        term.label_selector.selects(other.metadata.name, other.metadata.labels)
+        for term in pod.spec.affinity.pod_anti_affinity.required
+    )
+
+
 def choose(pod: Pod, nodes: Iterable[Node], pods: Iterable[Pod]) -> tuple[str | None, Mapping[str, int]]:
     """The node with the fewest Pods of the same owner, then the fewest of all, then the first by name.
 
@@ -63,10 +75,12 @@ def choose(pod: Pod, nodes: Iterable[Node], pods: Iterable[Pod]) -> tuple[str | 
     for node in nodes:
         name = node.metadata.name
         reason = feasible(pod.spec, node)
+        here = [p for p in alive if p.spec.node_name == name]
+        if not reason and any(_avoids(pod, p) or _avoids(p, pod) for p in here):
+            reason = "node(s) didn't match pod anti-affinity rules"
         if reason:
             reasons[reason] = reasons.get(reason, 0) + 1
             continue
-        here = [p for p in alive if p.spec.node_name == name]
         same = sum(1 for p in here if own and owner_uid(p) == own and p.metadata.deletion_timestamp is None)
         candidates.append((same, len(here), name))
     return (min(candidates)[2] if candidates else None), reasons

@@ -22,6 +22,7 @@ from chaos.lab import kernel
 from chaos.lab.channel import Reply, Request, log_elsewhere, serve
 from chaos.lab.clock import now_micro, now_text
 from chaos.lab.errors import LabError
+from chaos.lab.kubernetes.proxy import run_proxy
 from chaos.lab.node.applier import Applier
 from chaos.lab.node.conntrack import forget_all
 from chaos.lab.objects.nodes import Node
@@ -105,13 +106,19 @@ class Agent:
         await self._register()
         self._tasks.start_soon(self._events.run)
         self._tasks.start_soon(self._heartbeat)
-        applier = Applier(self._plan, note=_note, ipv6=self._settings.lab.ipv6)
-        self._tasks.start_soon(applier.run)
         by_node = f"spec.nodeName={self._plan.name}"
         self._tasks.start_soon(self._reflector("/api/v1/pods", Pod, by_node).run, self._on_pod)
         self._tasks.start_soon(
             self._reflector("/api/v1/nodes", Node, f"metadata.name={self._plan.name}").run, self._on_node
         )
+        if self._settings.lab.kubernetes == "real":
+            self._tasks.start_soon(run_proxy, self._plan, self._settings)
+        else:
+            self._start_data_path()
+
+    def _start_data_path(self) -> None:
+        applier = Applier(self._plan, note=_note, ipv6=self._settings.lab.ipv6)
+        self._tasks.start_soon(applier.run)
         services = self._reflector("/api/v1/services", Service, "")
         slices = self._reflector("/apis/discovery.k8s.io/v1/endpointslices", EndpointSlice, "")
         self._tasks.start_soon(services.run, applier.on_service)

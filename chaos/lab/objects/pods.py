@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from chaos.lab.objects.affinity import Affinity
 from chaos.lab.objects.base import Condition, Meta, Object
 from cluster.objects import ObjectMeta
 
@@ -188,6 +189,7 @@ class PodSpec(Object, frozen=True):
     volumes: list[Volume] = []
     node_name: str = ""
     node_selector: dict[str, str] = {}
+    affinity: Affinity = Affinity()
     tolerations: list[Toleration] = []
     host_network: bool = False
     restart_policy: str = "Always"

@@ -6,43 +6,49 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from bench import controlplane, controlplane_programs
-from bench.controlplane_server import CONTROLLER, ControlPlane
+from bench import controlplane
 from bench.limits import Limit
 from bench.pages import cost
+from chaos.lab.errors import LabError
+from chaos.lab.kubernetes import programs
+from chaos.lab.kubernetes.audit import AuditLog
 from chaos.results import figure
 
 
 def test_a_program_that_is_there_is_not_built(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("VIPRING_CONTROLPLANE", str(tmp_path))
+    monkeypatch.setenv("KUBEBUILDER_ASSETS", str(tmp_path))
     (tmp_path / "etcd").write_text("#!/bin/sh\n")
     (tmp_path / "etcd").chmod(0o755)
-    assert controlplane_programs.program("etcd") == tmp_path / "etcd"
+    assert programs.program("etcd") == tmp_path / "etcd"
 
 
 def test_a_missing_go_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in ("PATH", "VIPRING_CONTROLPLANE"):
+    for name in ("PATH", "KUBEBUILDER_ASSETS", "VIPRING_CONTROLPLANE"):
         monkeypatch.setenv(name, str(tmp_path))
-    monkeypatch.setattr(controlplane_programs, "CACHE", tmp_path)
-    with pytest.raises(SystemExit, match=r"^etcd is missing, and Go to build it: install Go 1\.\d+ or later"):
-        controlplane_programs.program("etcd")
+    monkeypatch.setattr(programs, "CACHE", tmp_path)
+    with pytest.raises(LabError, match=r"^etcd is missing: install Go 1\.\d+ or later"):
+        programs.program("etcd")
 
 
 def test_only_what_the_controller_asks_for_counts(tmp_path: Path) -> None:
-    def entry(verb: str, what: dict[str, str], user: str = CONTROLLER) -> str:
-        return json.dumps({"verb": verb, "user": {"username": user}, "objectRef": what}) + "\n"
+    def entry(verb: str, what: dict[str, str], user: str = "system:serviceaccount:a:controller") -> str:
+        return (
+            json.dumps(
+                {"verb": verb, "stage": "ResponseStarted", "user": {"username": user}, "objectRef": what}
+            )
+            + "\n"
+        )
 
     status = {"resource": "services", "subresource": "status"}
-    plane = ControlPlane()
-    plane.directory = tmp_path
-    log = tmp_path / "audit.log"
+    audit = AuditLog(tmp_path)
+    log = audit.path
     log.write_text(entry("patch", status))
-    before = plane.written()
+    before = audit.mark()
     with log.open("a") as file:
         file.write(entry("patch", status) * 2 + entry("create", {"resource": "events"}))
         file.write(entry("watch", {"resource": "services"}) + entry("update", {"resource": "leases"}))
         file.write(entry("create", {"resource": "services"}, "admin"))
-    assert plane.requests(before) == {"patch services/status": 2, "create events": 1}
+    assert audit.work("controller", before) == {"patch services/status": 2, "create events": 1}
 
 
 def test_the_table_has_both_controllers() -> None:

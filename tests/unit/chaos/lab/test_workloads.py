@@ -166,3 +166,16 @@ def test_a_bound_pod_has_its_node_at_once() -> None:
     view = PodView(store)
     view.bound(store["default/a"], "n2", 0.0)
     assert [p.spec.node_name for p in view.all(0.0)] == ["n2"]
+
+
+def test_affinity_names_a_node_and_keeps_pods_apart() -> None:
+    required = "requiredDuringSchedulingIgnoredDuringExecution"
+    on_n2 = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n2"]}]}
+    affinity = {
+        "nodeAffinity": {required: {"nodeSelectorTerms": [on_n2]}},
+        "podAntiAffinity": {required: [{"labelSelector": {"matchLabels": {"app": "one"}}}]},
+    }
+    pod = build.pod(affinity=affinity)
+    assert scheduling.choose(pod, NODES, [build.pod("a", node="n2", labels={"app": "two"})])[0] == "n2"
+    chosen, reasons = scheduling.choose(pod, NODES, [build.pod("a", node="n2", labels={"app": "one"})])
+    assert (chosen, reasons["node(s) didn't match pod anti-affinity rules"]) == (None, 1)

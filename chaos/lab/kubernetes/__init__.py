@@ -1,0 +1,1 @@
+"""Kubernetes' own programs, for what the embedded API server cannot prove."""

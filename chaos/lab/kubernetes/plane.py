@@ -1,0 +1,224 @@
+"""A real control plane in the caller's network namespace: etcd, kube-apiserver and kube-controller-manager."""
+
+from __future__ import annotations
+
+import json
+import secrets
+import subprocess
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from datetime import UTC, datetime
+from ipaddress import IPv4Network, IPv6Network
+from pathlib import Path
+from typing import Final, Self
+
+import httpx2
+
+from chaos.lab.apiserver.server import listening_socket
+from chaos.lab.apiserver.store import SERVICE_NETWORK, SERVICE_NETWORK6
+from chaos.lab.apiserver.tls import make_certificate
+from chaos.lab.errors import DeadlineError, LabError
+from chaos.lab.kubeconfig import kubeconfig_text, write_private
+from chaos.lab.kubernetes.audit import POLICY, AuditLog
+from chaos.lab.kubernetes.programs import program
+from cluster.credentials import client_tls
+
+HOUSEKEEPING: Final = ("serviceaccount", "root-ca-cert-publisher", "namespace", "garbagecollector")
+"""The control loops that a cluster without nodes needs."""
+_LOOPBACK: Final = "127.0.0.1"
+_START_WITHIN_S: Final = 120.0
+
+
+class ControlPlane:
+    """A context manager: entering returns when the API server is ready, and leaving ends all programs. Raises LabError.
+
+    `directory` gets their files and their output, NAME.out. Without `controllers` no controller manager runs.
+    `token` and `kubeconfig` are an administrator's.
+    """
+
+    def __init__(
+        self,
+        directory: Path,
+        *,
+        address: str = _LOOPBACK,
+        port: int = 0,
+        service_networks: Sequence[IPv4Network | IPv6Network] = (SERVICE_NETWORK, SERVICE_NETWORK6),
+        controllers: Sequence[str] = HOUSEKEEPING,
+        server_flags: Sequence[str] = (),
+        manager_flags: Sequence[str] = (),
+    ) -> None:
+        free, etcd, peer = _free_ports(3)
+        names = [address, _LOOPBACK, *(str(network[1]) for network in service_networks)]
+        self._certificate = make_certificate(names, datetime.now(UTC))
+        self.directory = directory
+        self.url = f"https://{address}:{port or free}"
+        self.etcd_url = f"http://{_LOOPBACK}:{etcd}"
+        self.token = secrets.token_hex()
+        self.ca_pem = self._certificate.ca_pem
+        self.kubeconfig = directory / "admin.kubeconfig"
+        self.audit = AuditLog(directory)
+        self._peer_url = f"http://{_LOOPBACK}:{peer}"
+        self._server_flags = [
+            f"--bind-address={address}",
+            f"--advertise-address={address}",
+            f"--secure-port={port or free}",
+            f"--service-cluster-ip-range={','.join(map(str, service_networks))}",
+            *server_flags,
+        ]
+        self._controllers = controllers
+        self._manager_flags = manager_flags
+        self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        self._server = ExitStack()
+        self._stack = ExitStack()
+
+    def __enter__(self) -> Self:
+        write_private(self.kubeconfig, kubeconfig_text(self.url, self.ca_pem, self.token))
+        with ExitStack() as stack:
+            stack.enter_context(self.running("etcd", self._etcd()))
+            stack.callback(self.stop_server)
+            self.start_server()
+            if self._controllers:
+                stack.enter_context(self.running("kube-controller-manager", self._manager()))
+                self._wait_for(
+                    "/api/v1/namespaces/default/serviceaccounts/default", "kube-controller-manager"
+                )
+            self._stack = stack.pop_all()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stack.close()
+
+    def start_server(self, *flags: str) -> None:
+        """Start the API server again, with more flags, and wait until it is ready."""
+        self._server.enter_context(self.running("kube-apiserver", [*self._apiserver(), *flags]))
+        self._wait_for("/readyz", "kube-apiserver")
+        self._wait_for("/api/v1/namespaces/default/services/kubernetes", "kube-apiserver")
+
+    def stop_server(self) -> None:
+        """Kill the API server. etcd keeps the objects."""
+        self._server.close()
+
+    @contextmanager
+    def running(self, name: str, command: Sequence[str]) -> Iterator[subprocess.Popen[bytes]]:
+        """A process that is killed at the end of the block, or when this process ends."""
+        with (
+            (self.directory / f"{name}.out").open("ab") as out,
+            subprocess.Popen(
+                ["setpriv", "--pdeathsig", "KILL", *command], stdin=subprocess.DEVNULL, stdout=out, stderr=out
+            ) as process,
+        ):
+            self._processes[name] = process
+            try:
+                yield process
+            finally:
+                process.kill()
+
+    def output(self, name: str) -> str:
+        """What the processes of this name have printed."""
+        return (self.directory / f"{name}.out").read_text(encoding="utf-8", errors="replace")
+
+    def token_of(self, namespace: str, account: str, *, bound_to: str = "") -> str:
+        """A token of a service account. With `bound_to` it is valid only while the Secret of that name exists."""
+        spec: dict[str, object] = {"expirationSeconds": 86400}
+        if bound_to:
+            spec["boundObjectRef"] = {"apiVersion": "v1", "kind": "Secret", "name": bound_to}
+        with self._client() as http:
+            answer = http.post(
+                f"/api/v1/namespaces/{namespace}/serviceaccounts/{account}/token", json={"spec": spec}
+            )
+        if not answer.is_success:
+            raise LabError(f"a token for {namespace}/{account}: {answer.json()['message']}")
+        return str(answer.json()["status"]["token"])
+
+    def kubeconfig_of(self, namespace: str, account: str) -> Path:
+        """A kubeconfig of a service account. As in a Pod, its token is in a file: ACCOUNT.token beside it."""
+        token = self._file(f"{account}.token", self.token_of(namespace, account))
+        return self._file(f"{account}.kubeconfig", kubeconfig_text(self.url, self.ca_pem, token))
+
+    def _client(self) -> httpx2.Client:
+        return httpx2.Client(
+            base_url=self.url,
+            verify=client_tls(ca_data=self.ca_pem.encode()),
+            headers={"authorization": f"Bearer {self.token}"},
+            timeout=30,
+            trust_env=False,
+        )
+
+    def _wait_for(self, path: str, name: str) -> None:
+        deadline = time.monotonic() + _START_WITHIN_S
+        with self._client() as http:
+            while time.monotonic() < deadline:
+                with suppress(httpx2.TransportError):
+                    if http.get(path).is_success:
+                        return
+                for needed in ("etcd", name):
+                    if self._processes[needed].poll() is not None:
+                        raise LabError(f"{needed} has ended: {self.output(needed)[-600:]}")
+                time.sleep(0.1)
+        raise DeadlineError(f"{name} is not ready after {_START_WITHIN_S:g} s: {self.output(name)[-600:]}")
+
+    def _file(self, name: str, text: str) -> Path:
+        write_private(self.directory / name, text)
+        return self.directory / name
+
+    def _etcd(self) -> list[str]:
+        etcd = str(program("etcd"))
+        known = subprocess.run([etcd, "--help"], capture_output=True, text=True, check=False)
+        # kubeadm's interval, where etcd has the flag: before 3.6 there are no notifications without a request.
+        progress = "--watch-progress-notify-interval"
+        return [
+            etcd,
+            "--name=lab",
+            f"--data-dir={self.directory / 'etcd'}",
+            f"--listen-client-urls={self.etcd_url}",
+            f"--advertise-client-urls={self.etcd_url}",
+            f"--listen-peer-urls={self._peer_url}",
+            f"--initial-advertise-peer-urls={self._peer_url}",
+            f"--initial-cluster=lab={self._peer_url}",
+            "--unsafe-no-fsync",
+            "--log-level=warn",
+            *([f"{progress}=5s"] if f"\n  {progress}" in known.stdout + known.stderr else []),
+        ]
+
+    def _apiserver(self) -> list[str]:
+        certificate = self._file("server.crt", self._certificate.certificate_pem)
+        key = self._file("server.key", self._certificate.key_pem)
+        tokens = self._file("tokens.csv", f"{self.token},admin,1,system:masters\n")
+        return [
+            str(program("kube-apiserver")),
+            f"--etcd-servers={self.etcd_url}",
+            f"--tls-cert-file={certificate}",
+            f"--tls-private-key-file={key}",
+            f"--token-auth-file={tokens}",
+            "--authorization-mode=RBAC",
+            "--allow-privileged",
+            "--service-account-issuer=https://kubernetes.default.svc",
+            f"--service-account-key-file={certificate}",
+            f"--service-account-signing-key-file={key}",
+            # The plugin adds a projected volume. The lab's nodes mount tokens without one.
+            "--disable-admission-plugins=ServiceAccount",
+            "--endpoint-reconciler-type=none",
+            "--profiling=false",
+            f"--audit-policy-file={self._file('audit.json', json.dumps(POLICY))}",
+            f"--audit-log-path={self.audit.path}",
+            *self._server_flags,
+        ]
+
+    def _manager(self) -> list[str]:
+        return [
+            str(program("kube-controller-manager")),
+            f"--kubeconfig={self.kubeconfig}",
+            f"--root-ca-file={self._file('ca.crt', self.ca_pem)}",
+            f"--controllers={','.join(self._controllers)}",
+            "--leader-elect=false",
+            "--secure-port=0",
+            "--kube-api-qps=200",
+            "--kube-api-burst=200",
+            *self._manager_flags,
+        ]
+
+
+def _free_ports(count: int) -> list[int]:
+    with ExitStack() as stack:
+        return [stack.enter_context(listening_socket(_LOOPBACK)).getsockname()[1] for _ in range(count)]

@@ -1,0 +1,95 @@
+"""The programs of a real control plane: found on this machine, or built once by Go.
+
+`python -m chaos.lab.kubernetes.programs` says where they are, and builds what is missing. It looks in the directories
+$KUBEBUILDER_ASSETS and $VIPRING_CONTROLPLANE, in the cache that it fills, and in $PATH.
+"""
+
+import fcntl
+import json
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from chaos.lab.errors import LabError
+
+
+class Source(NamedTuple):
+    """A Go module, and where a program is in it."""
+
+    module: str
+    version: str
+    package: str = ""
+
+
+KUBERNETES: Final = Source("k8s.io/kubernetes", "v1.35.4")
+PROGRAMS: Final = {
+    "kube-apiserver": KUBERNETES._replace(package="/cmd/kube-apiserver"),
+    "etcd": Source("go.etcd.io/etcd/server/v3", "v3.6.5"),
+    "kube-controller-manager": KUBERNETES._replace(package="/cmd/kube-controller-manager"),
+    "kube-proxy": KUBERNETES._replace(package="/cmd/kube-proxy"),
+}
+CACHE: Final = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "vipring" / "controlplane"
+
+
+def program(name: str, source: Source | None = None) -> Path:
+    """Where a program is; it is built if it is nowhere. `source` is for one that `PROGRAMS` does not list."""
+    given = [os.environ.get(variable, "") for variable in ("KUBEBUILDER_ASSETS", "VIPRING_CONTROLPLANE")]
+    places = [*given, str(CACHE), os.environ.get("PATH", "")]
+    if found := shutil.which(name, path=os.pathsep.join(place for place in places if place)):
+        return Path(found).absolute()
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with (CACHE / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (CACHE / name).exists():
+            _build(name, source or PROGRAMS[name])
+    return CACHE / name
+
+
+def _build(name: str, source: Source) -> None:
+    go = shutil.which("go")
+    if go is None:
+        raise LabError(
+            f"{name} is missing: install Go 1.25 or later from https://go.dev/dl to build it, "
+            "or name its directory in KUBEBUILDER_ASSETS"
+        )
+    print(f"building {name} {source.version} into {CACHE}; minutes, once", file=sys.stderr)
+    # Programs of one module share the versions of their libraries, so Go compiles each library once.
+    module = CACHE / ("kubernetes-module" if name in PROGRAMS else f"{name}-module")
+    module.mkdir(exist_ok=True)
+    environment = {"GOGC": "400", "CGO_ENABLED": "0", **os.environ}
+
+    def run(*arguments: str) -> str:
+        command = ["nice", go, *arguments]
+        done = subprocess.run(
+            command, cwd=module, env=environment, stdout=subprocess.PIPE, text=True, check=False
+        )
+        if done.returncode:
+            raise LabError(f"{' '.join(command)}: failed in {module}")
+        return done.stdout
+
+    if not (module / "go.mod").exists():
+        run("mod", "init", "controlplane")
+    # What the program's own go.mod replaces counts only there. Kubernetes takes its libraries from its source tree.
+    kept = json.loads(run("mod", "download", "-json", f"{source.module}@{source.version}"))["GoMod"]
+    for replaced in json.loads(run("mod", "edit", "-json", kept)).get("Replace") or ():
+        old, new = replaced["Old"]["Path"], replaced["New"]
+        if "Version" in new:
+            run("mod", "edit", f"-replace={old}={new['Path']}@{new['Version']}")
+        elif source.module == KUBERNETES.module:
+            run("mod", "edit", f"-replace={old}={old}@v0{source.version[2:]}")
+    package = source.module + source.package
+    run("get", "-tool", f"{package}@{source.version}")
+    link = f"-ldflags=-s -w -X k8s.io/component-base/version.gitVersion={KUBERNETES.version}"
+    run("build", "-trimpath", "-gcflags=all=-dwarf=false", link, "-o", name, package)
+    (module / name).rename(CACHE / name)
+
+
+if __name__ == "__main__":
+    try:
+        for one in PROGRAMS:
+            print(program(one))
+    except LabError as error:
+        sys.exit(str(error))
