@@ -71,7 +71,7 @@ def show_peers(console: Console, statuses: list[SpeakerStatus], now: datetime) -
                 rows,
                 status.node,
                 peer.peer,
-                str(peer.peer_asn),
+                str(peer.peer_asn or "-"),
                 peer.state,
                 since,
                 routes,

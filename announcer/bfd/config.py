@@ -9,10 +9,12 @@ class Key(NamedTuple):
     """Names a session. Addresses are text as `str(ip_address(…))` gives it: BFD's process does without that module.
 
     `local` is where packets come from; empty leaves that to the kernel. A link-local peer needs its interface: `fe80::1%eth0`.
+    `vrf` is the device of the VRF that the peer is in.
     """
 
     peer: str
     local: str = ""
+    vrf: str = ""
 
 
 class SessionConfig(NamedTuple):

@@ -23,9 +23,9 @@ def decode_sessions(line: bytes) -> dict[Key, SessionConfig]:
     width = len(Key._fields) + len(SessionConfig._fields)
     sessions = {}
     for start in range(0, len(fields) - 1, width):
-        peer, local, *texts = fields[start : start + width]
+        peer, local, vrf, *texts = fields[start : start + width]
         rx, tx, multiplier, echo_interval, echo, passive, ttl, multihop = map(int, texts)
-        sessions[Key(peer, local)] = SessionConfig(
+        sessions[Key(peer, local, vrf)] = SessionConfig(
             rx, tx, multiplier, echo_interval, bool(echo), bool(passive), ttl, bool(multihop)
         )
     return sessions
@@ -38,6 +38,6 @@ def encode_report(report: Report) -> bytes:
 
 def decode_report(line: bytes) -> Report:
     """The reverse of `encode_report`."""
-    peer, local, path, reason, problem, *counts = line.decode().removesuffix("\n").split("\t")
+    peer, local, vrf, path, reason, problem, *counts = line.decode().removesuffix("\n").split("\t")
     received, sent, ups, downs = map(int, counts)
-    return Report(Key(peer, local), Path(path), reason, problem, received, sent, ups, downs)
+    return Report(Key(peer, local, vrf), Path(path), reason, problem, received, sent, ups, downs)

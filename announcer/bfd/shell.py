@@ -64,8 +64,8 @@ class _Shell:
         self._poll = select.poll()
         self._poll.register(_INPUT, select.POLLIN)
         self._command = b""
-        self._receivers: dict[tuple[int, int], socket.socket] = {}
-        """By family and port."""
+        self._receivers: dict[tuple[int, int, str], socket.socket] = {}
+        """By family, port and VRF."""
         self._deaf = False
         """Whether a receiver is missing."""
         self._senders: dict[Key, socket.socket] = {}
@@ -83,9 +83,9 @@ class _Shell:
         ready = self._poll.poll(None if deadline is None else max(0.0, deadline - monotonic()) * 1000)
         # Whatever arrived before this moment is read before a timer is handled, however late this process runs.
         now = monotonic()
-        for (_, port), receiver in self._receivers.items():
+        for (_, port, vrf), receiver in self._receivers.items():
             for _ in range(_DATAGRAMS_A_TURN):
-                datagram = _receive(receiver, multihop=port == MULTIHOP_PORT)
+                datagram = _receive(receiver, vrf, multihop=port == MULTIHOP_PORT)
                 if datagram is None:
                     break
                 self._table.receive(datagram, now)
@@ -109,10 +109,11 @@ class _Shell:
     def _open_receivers(self) -> None:
         self._deaf = False
         for key, config in self._wanted.items():
-            place = _family(key.peer), _port(multihop=config.multihop)
+            place = _family(key.peer), _port(multihop=config.multihop), key.vrf
             if place not in self._receivers:
+                beside = [one for other, one in self._receivers.items() if other[:2] == place[:2]]
                 try:
-                    opened = self._receivers[place] = _receiver(*place)
+                    opened = self._receivers[place] = _receiver(*place, beside)
                     self._poll.register(opened, select.POLLIN)
                 except OSError as error:
                     self._deaf = True
@@ -138,7 +139,17 @@ class _Shell:
                 self._senders[key] = _sender(key)
             self._senders[key].sendto(output.data, _endpoint(key.peer, _port(multihop=output.multihop)))
         except OSError as error:
-            self._table.failed(key, f"a packet could not be sent: {error.strerror}")
+            self._table.failed(key, f"a packet could not be sent: {error.strerror or error}")
+            if key.vrf and key in self._senders:
+                self._reopen(key)
+
+    def _reopen(self, key: Key) -> None:
+        """Have the sockets of a session opened again: they stay bound to the old device when a VRF is made anew."""
+        self._senders.pop(key).close()
+        for place in [place for place in self._receivers if place[2] == key.vrf]:
+            self._poll.unregister(self._receivers[place])
+            self._receivers.pop(place).close()
+        self._open_receivers()
 
     def _tell(self) -> None:
         """Write reports as far as the pipe takes them; it takes such a short line whole or not at all (pipe(7))."""
@@ -169,8 +180,8 @@ def _endpoint(address: str, port: int) -> tuple[str, int] | tuple[str, int, int,
     return (host, port, 0, socket.if_nametoindex(interface)) if interface else (host, port)
 
 
-def _receiver(family: int, port: int) -> socket.socket:
-    """Receives what comes to the port, with the address that it came to and its TTL."""
+def _receiver(family: int, port: int, vrf: str, beside: list[socket.socket]) -> socket.socket:
+    """Receives what comes to the port, with the address that it came to and its TTL. `beside` have the port in other VRFs."""
     opened = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     try:
         if family == socket.AF_INET6:
@@ -180,11 +191,29 @@ def _receiver(family: int, port: int) -> socket.socket:
         else:
             opened.setsockopt(socket.IPPROTO_IP, _IP_RECVTTL, 1)
             opened.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
-        opened.bind(("", port))
+        _enter(opened, vrf)
+        _bind_beside(opened, port, beside)
     except OSError:
         opened.close()
         raise
     return opened
+
+
+def _enter(opened: socket.socket, vrf: str) -> None:
+    if vrf:
+        opened.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, vrf.encode())
+
+
+def _bind_beside(opened: socket.socket, port: int, beside: list[socket.socket]) -> None:
+    """Share the port for this moment only: another BFD daemon that shared it would take packets away unnoticed."""
+    sharing = [opened, *beside] if beside else []
+    for one in sharing:
+        one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    try:
+        opened.bind(("", port))
+    finally:
+        for one in sharing:
+            one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 0)
 
 
 def _sender(key: Key) -> socket.socket:
@@ -198,6 +227,7 @@ def _sender(key: Key) -> socket.socket:
         else:
             opened.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, DIRECT_TTL)
             opened.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, _NETWORK_CONTROL)
+        _enter(opened, key.vrf)
         _bind_source(opened, key.local)
     except OSError:
         opened.close()
@@ -217,7 +247,7 @@ def _bind_source(opened: socket.socket, local: str) -> None:
             return
 
 
-def _receive(receiver: socket.socket, *, multihop: bool) -> Datagram | None:
+def _receive(receiver: socket.socket, vrf: str, *, multihop: bool) -> Datagram | None:
     """Read one datagram; None where there is none."""
     try:
         data, extras, _, source = receiver.recvmsg(_DATAGRAM_BYTES, _EXTRA_BYTES)
@@ -228,11 +258,14 @@ def _receive(receiver: socket.socket, *, multihop: bool) -> Datagram | None:
     if len(source) == 2:
         (ttl,) = struct.unpack("=i", values[socket.IPPROTO_IP, socket.IP_TTL])
         local = socket.inet_ntop(socket.AF_INET, values[socket.IPPROTO_IP, _IP_PKTINFO][8:12])
-        return Datagram(data, source[0], local, ttl, multihop)
+        return Datagram(data, source[0], local, ttl, multihop, vrf)
     (ttl,) = struct.unpack("=i", values[socket.IPPROTO_IPV6, socket.IPV6_HOPLIMIT])
     address, interface = struct.unpack("=16si", values[socket.IPPROTO_IPV6, socket.IPV6_PKTINFO])
-    local = _with_interface(socket.inet_ntop(socket.AF_INET6, address), interface)
-    return Datagram(data, _with_interface(source[0], source[3]), local, ttl, multihop)
+    try:
+        local = _with_interface(socket.inet_ntop(socket.AF_INET6, address), interface)
+        return Datagram(data, _with_interface(source[0], source[3]), local, ttl, multihop, vrf)
+    except OSError:  # The interface is gone.
+        return None
 
 
 def _with_interface(address: str, interface: int) -> str:

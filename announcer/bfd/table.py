@@ -26,6 +26,7 @@ class Datagram(NamedTuple):
     local: str
     ttl: int
     multihop: bool
+    vrf: str = ""
 
 
 class Transmit(NamedTuple):
@@ -151,12 +152,13 @@ class Table:
         if isinstance(packet, Packet) and packet.yours:
             entry = self._discriminators.get(packet.yours)
         else:
-            entry = self._entries.get(Key(datagram.peer, datagram.local)) or self._entries.get(
-                Key(datagram.peer)
+            entry = self._entries.get(Key(datagram.peer, datagram.local, datagram.vrf)) or self._entries.get(
+                Key(datagram.peer, vrf=datagram.vrf)
             )
         if entry is None or entry.session.config.multihop != datagram.multihop:
             return None
-        return entry if entry.report.key.peer == datagram.peer else None
+        key = entry.report.key
+        return entry if (key.peer, key.vrf) == (datagram.peer, datagram.vrf) else None
 
     def _collect(self, entry: _Entry) -> None:
         """Take over what a session wants done."""

@@ -38,7 +38,9 @@ class Terms:
         """The next hop of a route, None where the peer can take none that this node has."""
         if wanted is not None:
             return wanted if self._takes(family, wanted) else None
-        candidates = (self.own.get(family), self.own.get(Family.IPV6))
+        same, six = self.own.get(family), self.own.get(Family.IPV6)
+        # An unnumbered peer need not have a route to any other address of this node.
+        candidates = (six, same) if six is not None and six.is_link_local else (same, six)
         return next((one for one in candidates if one is not None and self._takes(family, one)), None)
 
     def _takes(self, family: Family, hop: Address) -> bool:

@@ -26,7 +26,7 @@ CONNECT_WAIT_S: Final = 10.0
 OPEN_WAIT_S: Final = 30.0
 """For the peer's OPEN. The RFC suggests four minutes; a router that is as slow as that is better asked again."""
 RETRY_S: Final = (0.5, 0.5, 1.0, 1.0, 2.0, 2.0, 2.0, 4.0, 8.0, 15.0)
-"""Pauses before one attempt after the other, the last one from then on. A router that restarts is back within ten seconds."""
+"""Pauses before one attempt after the other, `longest_pause_s` from then on. A router that restarts is back within ten seconds."""
 STEADY_S: Final = 10.0
 """A session that stood for so long begins again with the shortest pause."""
 BUSY_ATTEMPTS: Final = 6
@@ -98,14 +98,17 @@ class PeerConfig:
 
     `keepalive_s` None is a third of the hold time. `restart_s`: the peer is asked to keep the routes for so long while this
     side restarts (RFC 4724), None for not at all. `signed`: the connection has a password.
+    `peer_as` None is any AS but `my_as`. `longest_pause_s`: the pauses between attempts grow up to this. `families` are offered.
     """
 
     my_as: int
-    peer_as: int
+    peer_as: int | None
     hold_time_s: int = 90
     keepalive_s: float | None = None
     restart_s: int | None = None
     signed: bool = False
+    longest_pause_s: float = RETRY_S[-1]
+    families: frozenset[Family] = frozenset(Family)
 
     @property
     def internal(self) -> bool:
@@ -180,14 +183,14 @@ class Session:
         if self.config.restart_s is not None:
             # The kernel of this node forwards whether or not a speaker runs.
             restart = GracefulRestart(
-                restarting=self._restarted, time_s=self.config.restart_s, kept=frozenset(Family)
+                restarting=self._restarted, time_s=self.config.restart_s, kept=self.config.families
             )
         ours = Open(
             asn=self.config.my_as,
             hold_time_s=self.config.hold_time_s,
             router_id=router_id,
-            families=frozenset(Family),
-            next_hops_v6=True,
+            families=self.config.families,
+            next_hops_v6=Family.IPV4 in self.config.families,
             graceful_restart=restart,
         )
         self._send([ours.encode()])
@@ -289,7 +292,10 @@ class Session:
 
     def _opened(self, peer: Open, now: float) -> None:
         config = self.config
-        if peer.asn != config.peer_as:
+        if config.peer_as is None:
+            if peer.asn in (0, config.my_as):
+                raise PeerError(Code.OPEN, 2, f"AS number {peer.asn}, and an external one is configured")
+        elif peer.asn != config.peer_as:
             raise PeerError(Code.OPEN, 2, f"AS number {peer.asn}, and {config.peer_as} is configured")
         if config.internal and peer.router_id == self._router_id:
             raise PeerError(Code.OPEN, 3, f"the router ID {peer.router_id}, which is this node's own")
@@ -311,7 +317,7 @@ class Session:
         terms = Terms(
             local_as=None if config.internal else config.my_as,
             four_byte_asn=peer.four_byte_asn,
-            families=peer.families,
+            families=peer.families & config.families,
             own=self._own,
             next_hops_v6=peer.next_hops_v6,
         )
@@ -377,7 +383,9 @@ class Session:
     def _fail(self, reason: str, now: float, state: State) -> None:
         self.peer = None
         self._expires_at = self._keepalive_at = self._update_at = None
-        pause = RETRY_S[min(self._failures, len(RETRY_S) - 1)]
+        pause = self.config.longest_pause_s
+        if self._failures < len(RETRY_S):
+            pause = min(pause, RETRY_S[self._failures])
         self._failures += 1
         self._attempt_at = now + pause * self._rng.uniform(0.75, 1.0)
         if reason:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import array
 import asyncio
+import errno
 import fcntl
 import os
 import socket
@@ -17,6 +18,7 @@ from typing import Final
 
 from typing_extensions import override
 
+from announcer.bgp.neighbour import Neighbour
 from announcer.bgp.outgoing import Route
 from announcer.bgp.ownaddresses import addresses_v6, own_addresses, router_id_of
 from announcer.bgp.session import Changed, Close, Connect, Oddity, Send, Session, Told
@@ -42,12 +44,22 @@ _HOPS: Final = 255
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Remote:
-    """Where a peer listens, and how it is called. `password` is the key of TCP MD5 (RFC 2385)."""
+    """Where a peer listens, and how it is called. `password` is the key of TCP MD5 (RFC 2385).
 
-    address: Address
+    Without an `address` the peer is the router at the other end of `interface`. `vrf` is the device of the VRF that it is in.
+    """
+
+    address: Address | None
     port: int = 179
     source: Address | None = None
     password: str = field(default="", repr=False)
+    interface: str = ""
+    vrf: str = ""
+
+    @property
+    def device(self) -> str:
+        """What the connection is bound to, empty for nothing. An interface implies its VRF."""
+        return self.interface or self.vrf
 
 
 News = Changed | Oddity | Told
@@ -69,6 +81,9 @@ class Peering:
         self.session: Final = session
         self.local: Address | None = None
         """This node's address in the session."""
+        self.address = remote.address
+        """The peer's; None until an unnumbered one is found."""
+        self._neighbour = Neighbour(remote.interface)
         self._node = node
         self._router_id = router_id
         self._on_news = on_news
@@ -85,6 +100,7 @@ class Peering:
     def stop(self, why: Notification | None) -> None:
         """End for good: with a notification, or without one where the peer is to keep the routes."""
         self.session.stop(why, self._loop.time())
+        self._neighbour.close()
         self.perform()
 
     def change(self, changes: Mapping[Prefix, Route | None]) -> None:
@@ -127,9 +143,10 @@ class Peering:
 
     async def _dial(self) -> None:
         try:
-            caller = _socket_to(self.remote)
+            address = self.address = self.remote.address or await self._neighbour.find()
+            caller = _socket_to(self.remote, address)
             try:
-                await self._loop.sock_connect(caller, (str(self.remote.address), self.remote.port))
+                await self._loop.sock_connect(caller, (str(address), self.remote.port))
                 if hold_time_s := self.session.config.hold_time_s:
                     # A peer that takes nothing in any more sees no sign of life either (RFC 9687).
                     caller.setsockopt(socket.IPPROTO_TCP, _TCP_USER_TIMEOUT, hold_time_s * 1000)
@@ -203,14 +220,16 @@ class _Link(asyncio.Protocol):
         asyncio.get_running_loop().call_later(LAST_WORDS_S, self._transport.abort)
 
 
-def _socket_to(remote: Remote) -> socket.socket:
+def _socket_to(remote: Remote, address: Address) -> socket.socket:
     """A socket that may call the peer. Raises OSError."""
-    if mistake := _mistake(remote):
+    if mistake := _mistake(remote, address):
         raise OSError(mistake)
-    six = isinstance(remote.address, IPv6Address)
+    six = isinstance(address, IPv6Address)
     caller = socket.socket(socket.AF_INET6 if six else socket.AF_INET, socket.SOCK_STREAM)
     try:
         caller.setblocking(False)
+        if remote.device:
+            caller.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, remote.device.encode())
         if six:
             caller.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_TCLASS, _CLASS)
             caller.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_UNICAST_HOPS, _HOPS)
@@ -218,7 +237,7 @@ def _socket_to(remote: Remote) -> socket.socket:
             caller.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, _CLASS)
             caller.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, _HOPS)
         if remote.password:
-            caller.setsockopt(socket.IPPROTO_TCP, _TCP_MD5SIG, _md5_key(remote))
+            caller.setsockopt(socket.IPPROTO_TCP, _TCP_MD5SIG, _md5_key(remote.password, address))
         if remote.source is not None:
             caller.bind((str(remote.source), 0))
     except BaseException:
@@ -227,23 +246,23 @@ def _socket_to(remote: Remote) -> socket.socket:
     return caller
 
 
-def _mistake(remote: Remote) -> str:
+def _mistake(remote: Remote, address: Address) -> str:
     """Why nobody can be called so, empty where it is possible."""
-    if remote.source is not None and remote.source.version != remote.address.version:
+    if remote.source is not None and remote.source.version != address.version:
         return f"the source address {remote.source} is of another IP version than the peer"
-    if isinstance(remote.address, IPv6Address) and remote.address.is_link_local:
+    if isinstance(address, IPv6Address) and address.is_link_local and not remote.interface:
         return "the peer's address is a link-local one, which does not say on which interface it is"
     if len(remote.password.encode()) > MAX_PASSWORD_BYTES:
         return f"the password has more than {MAX_PASSWORD_BYTES} bytes"
     return ""
 
 
-def _md5_key(remote: Remote) -> bytes:
-    key = remote.password.encode()
-    if isinstance(remote.address, IPv6Address):
-        address = struct.pack("=HHI16sI", socket.AF_INET6, 0, 0, remote.address.packed, 0)
+def _md5_key(password: str, peer: Address) -> bytes:
+    key = password.encode()
+    if isinstance(peer, IPv6Address):
+        address = struct.pack("=HHI16sI", socket.AF_INET6, 0, 0, peer.packed, 0)
     else:
-        address = struct.pack("=HH4s", socket.AF_INET, 0, remote.address.packed)
+        address = struct.pack("=HH4s", socket.AF_INET, 0, peer.packed)
     return _MD5SIG.pack(address, 0, 0, len(key), 0, key)
 
 
@@ -251,7 +270,9 @@ def _in_words(error: OSError, remote: Remote) -> str:
     """Why there is no connection."""
     said = os.strerror(error.errno) if error.errno else str(error)
     reason = said[:1].lower() + said[1:]
-    if error.errno == 99 and remote.source is not None:
+    if error.errno == errno.ENODEV and remote.device:
+        return f"this node has no {'interface' if remote.interface else 'VRF'} {remote.device}"
+    if error.errno == errno.EADDRNOTAVAIL and remote.source is not None:
         return f"this node does not have the source address {remote.source}"
     return reason
 

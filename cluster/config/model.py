@@ -293,6 +293,15 @@ class Peer:
     both_families: bool = True
     """The router gets routes of both IP families, and not only those of its session's."""
 
+    @property
+    def shown_asn(self) -> int:
+        """The AS that the router sees, in the session and in the routes' paths."""
+        return self.local_asn or self.my_asn
+
+    def gets(self, version: int) -> bool:
+        """Whether the router gets routes of IP version 4 or 6."""
+        return self.both_families or self.peer_address is None or self.peer_address.version == version
+
     def selects(self, labels: Mapping[str, str]) -> bool:
         """Whether a node with these labels opens a session to this router: any selector suffices."""
         return any(selector.matches(labels) for selector in self.node_selectors)

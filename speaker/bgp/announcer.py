@@ -235,9 +235,7 @@ class Bgp:
 
     def peers(self, wall: Callable[[float], str]) -> Iterable[PeerStatus]:
         """The routers of the configuration that are for this node."""
-        return [
-            router.status(wall, self._routers.watch.state(router.config)) for router in self.routers.values()
-        ]
+        return [router.status(wall, self._routers.watch.state(router)) for router in self.routers.values()]
 
     def process(self) -> None:
         """There is none beside this one."""
@@ -248,7 +246,7 @@ class Bgp:
         from speaker.bgp.metrics import bfd_metrics, bgp_metrics
 
         yield from bgp_metrics(self.routers)
-        yield from bfd_metrics(self._routers.watch.reports())
+        yield from bfd_metrics(self.routers, self._routers.watch.reports())
 
     # Life
 

@@ -11,8 +11,8 @@ def session_line(peer: str, router: Router, change: Changed) -> Line | None:
     """The line of a session that came up, ended or failed. A failure is told once, until the reason is another one."""
     fields: Fields = {
         "peer": peer,
-        "localASN": router.config.my_asn,
-        "peerASN": router.config.peer_asn,
+        "localASN": router.config.shown_asn,
+        "peerASN": router.asn,
     }
     if change.state is State.ESTABLISHED:
         router.told_error = ""

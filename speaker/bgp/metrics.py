@@ -11,7 +11,7 @@ from announcer.bfd.session import Path
 from announcer.bfd.table import Report
 from announcer.bgp.session import State
 from announcer.bgp.wire.framing import Kind
-from speaker.bgp.router import Router
+from speaker.bgp.router import Router, place_of
 
 _GAUGES: Final[tuple[tuple[str, str, Callable[[Router], float]], ...]] = (
     ("session_up", "1 while the session is established.", lambda one: one.state is State.ESTABLISHED),
@@ -46,22 +46,25 @@ _BFD: Final[tuple[tuple[str, str, Callable[[Report], float]], ...]] = (
 def bgp_metrics(routers: Mapping[str, Router]) -> Iterator[Metric]:
     """Those of the sessions, by router."""
     for name, text, value in _GAUGES:
-        yield _metric(f"bgp_{name}", text, "gauge", {peer: value(one) for peer, one in routers.items()})
+        yield _metric(f"bgp_{name}", text, "gauge", {one: value(one) for one in routers.values()})
     for name, text, value in _COUNTERS:
-        yield _metric(f"bgp_{name}", text, "unknown", {peer: value(one) for peer, one in routers.items()})
+        yield _metric(f"bgp_{name}", text, "unknown", {one: value(one) for one in routers.values()})
 
 
-def bfd_metrics(reports: Mapping[str, Report]) -> Iterator[Metric]:
+def bfd_metrics(routers: Mapping[str, Router], reports: Mapping[str, Report]) -> Iterator[Metric]:
     """Those of BFD, by router."""
-    up = {peer: one.path is Path.UP for peer, one in reports.items()}
+    up = {routers[peer]: one.path is Path.UP for peer, one in reports.items()}
     yield _metric("bfd_session_up", "1 while the session is up.", "gauge", up)
     for name, text, value in _BFD:
-        yield _metric(f"bfd_{name}", text, "unknown", {peer: value(one) for peer, one in reports.items()})
+        yield _metric(
+            f"bfd_{name}", text, "unknown", {routers[peer]: value(one) for peer, one in reports.items()}
+        )
 
 
-def _metric(name: str, text: str, kind: str, values: Mapping[str, float]) -> Metric:
+def _metric(name: str, text: str, kind: str, values: Mapping[Router, float]) -> Metric:
     """MetalLB's counters lack the suffix that this library insists on for counters: hence the kind "unknown" for them."""
     metric = Metric(f"metallb_{name}", text, kind)
-    for peer, value in values.items():
-        metric.add_sample(f"metallb_{name}", {"peer": peer}, value)
+    for router, value in values.items():
+        vrf = {"vrf": router.config.vrf} if router.config.vrf else {}
+        metric.add_sample(f"metallb_{name}", {"peer": place_of(router.config), **vrf}, value)
     return metric

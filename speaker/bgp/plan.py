@@ -19,7 +19,8 @@ from speaker.diagnosis import parse
 
 class RoutePlan(msgspec.Struct, frozen=True):
     """One route. `next_hop` is null where the node has no address of the family; `localpref` is sent to peers of the same AS only.
-    Communities are as `64512:100`."""
+    Communities are as `64512:100` or `large:64512:1:2`. `next_hop` is also null where only the node knows it: for an unnumbered
+    peer, and in a VRF."""
 
     prefix: str
     next_hop: str | None
@@ -51,15 +52,17 @@ def planned_routes(decider: Decider) -> dict[str, dict[str, tuple[RoutePlan, ...
 
 
 def _name(peer: Peer, peers: Collection[Peer]) -> str:
-    """The address of a peer, with its port where another one has the same address."""
-    alone = [other.peer_address for other in peers].count(peer.peer_address) == 1
-    return str(peer.peer_address) if alone else key_of(peer)
+    """The address or interface of a peer, with its port and VRF where another one has the same."""
+    host = peer.peer_address or peer.interface
+    alone = [other.peer_address or other.interface for other in peers].count(host) == 1
+    return str(host) if alone else key_of(peer)
 
 
 def _routes(
     routes: Routes, peer: Peer, next_hop: Address | None, own: Mapping[Family, Address]
 ) -> Iterator[RoutePlan]:
-    terms = Terms(local_as=None, four_byte_asn=True, families=frozenset(Family), own=own)
+    known = {} if peer.interface or peer.vrf else own
+    terms = Terms(local_as=None, four_byte_asn=True, families=frozenset(Family), own=known)
     for prefix, route in routes.all_for(peer, next_hop).items():
         yield _plan(prefix, route, terms)
 
@@ -80,5 +83,8 @@ def _plan(prefix: Prefix, route: Route, terms: Terms) -> RoutePlan:
         prefix=str(prefix),
         next_hop=str(hop) if hop is not None else None,
         localpref=route.local_pref,
-        communities=tuple(f"{value >> 16}:{value & 0xFFFF}" for value in sorted(route.communities)),
+        communities=(
+            *(f"{value >> 16}:{value & 0xFFFF}" for value in sorted(route.communities)),
+            *("large:{}:{}:{}".format(*parts) for parts in sorted(route.large_communities)),
+        ),
     )

@@ -12,11 +12,11 @@ from ipaddress import IPv6Address
 from typing import Final
 
 from announcer.bgp.outgoing import Outgoing, Route
-from announcer.bgp.session import Changed, PeerConfig, Session, State
+from announcer.bgp.session import RETRY_S, Changed, PeerConfig, Session, State
 from announcer.bgp.shell import News, Peering, Remote
 from announcer.bgp.wire.framing import Kind
 from announcer.bgp.wire.notification import Cease, Notification
-from announcer.bgp.wire.prefixes import Prefix
+from announcer.bgp.wire.prefixes import Family, Prefix
 from announcer.bgp.wire.routes import Path
 from cluster.address import Address
 from cluster.config.model import NodeSelector, Peer
@@ -27,10 +27,29 @@ RESTART_S: Final = 20
 """How long a router keeps the routes of a speaker that restarts."""
 
 
+def place_of(peer: Peer) -> str:
+    """What metrics call a router: its address or interface, and its port."""
+    host = f"[{peer.peer_address}]" if isinstance(peer.peer_address, IPv6Address) else peer.peer_address
+    return f"{host or peer.interface}:{peer.peer_port}"
+
+
 def key_of(peer: Peer) -> str:
-    """What logs and metrics call a router: its address and port."""
-    host = f"[{peer.peer_address}]" if isinstance(peer.peer_address, IPv6Address) else str(peer.peer_address)
-    return f"{host}:{peer.peer_port}"
+    """What logs and status call a router: the same, with its VRF if it has one."""
+    return place_of(peer) + (f"@{peer.vrf}" if peer.vrf else "")
+
+
+def session_config(peer: Peer) -> PeerConfig:
+    """How to speak with a router."""
+    return PeerConfig(
+        my_as=peer.shown_asn,
+        peer_as={"": peer.peer_asn, "internal": peer.my_asn, "external": None}[peer.dynamic_asn],
+        hold_time_s=peer.hold_time_s,
+        keepalive_s=peer.keepalive_time_s,
+        restart_s=RESTART_S if peer.graceful_restart else None,
+        signed=bool(peer.password),
+        longest_pause_s=peer.connect_time_s or RETRY_S[-1],
+        families=frozenset(family for family in Family if peer.gets(4 if family is Family.IPV4 else 6)),
+    )
 
 
 class Router:
@@ -39,7 +58,6 @@ class Router:
     def __init__(
         self, config: Peer, node: str, *, rng: random.Random, on_news: Callable[[News], None]
     ) -> None:
-        assert config.peer_address is not None
         self.config = config
         self.since = time.monotonic()
         """When the session came into its state."""
@@ -48,25 +66,15 @@ class Router:
         self.told_error = ""
         """The last error that has a log line; a session that has come up forgets it."""
         self._on_news = on_news
-        session = Session(
-            PeerConfig(
-                my_as=config.my_asn,
-                peer_as=config.peer_asn,
-                hold_time_s=config.hold_time_s,
-                keepalive_s=config.keepalive_time_s,
-                restart_s=RESTART_S,
-                signed=bool(config.password),
-            ),
-            Outgoing(),
-            rng=rng,
-            restarted=True,
-        )
+        session = Session(session_config(config), Outgoing(), rng=rng, restarted=True)
         self._peering = Peering(
             Remote(
                 address=config.peer_address,
                 port=config.peer_port,
                 source=config.source_address,
                 password=config.password,
+                interface=config.interface,
+                vrf=config.vrf,
             ),
             session,
             node=node,
@@ -91,7 +99,7 @@ class Router:
         Of another configuration it is not told, so that it forwards until the next session has announced them again.
         """
         changes = why is not None and why.subcode == Cease.CONFIGURATION_CHANGED
-        self._peering.stop(None if changes else why)
+        self._peering.stop(None if changes and self.config.graceful_restart else why)
 
     def change(self, changes: Mapping[Prefix, Route | None]) -> None:
         """Announce these prefixes so, None: not at all."""
@@ -105,6 +113,17 @@ class Router:
     def state(self) -> State:
         """The state of the session."""
         return self._peering.session.state
+
+    @property
+    def address(self) -> Address | None:
+        """The router's address; None until an unnumbered one is found."""
+        return self._peering.address
+
+    @property
+    def asn(self) -> int:
+        """The router's AS. Where any external one will do, it is 0 without a session."""
+        session = self._peering.session
+        return session.peer.asn if session.peer is not None else session.config.peer_as or 0
 
     @property
     def local(self) -> Address | None:
@@ -140,8 +159,8 @@ class Router:
         """How the session is, and that of BFD. `wall` turns monotonic seconds into RFC 3339."""
         return PeerStatus(
             peer=key_of(self.config),
-            my_asn=self.config.my_asn,
-            peer_asn=self.config.peer_asn,
+            my_asn=self.config.shown_asn,
+            peer_asn=self.asn,
             state=self.state,
             since=wall(self.since),
             error=self.last_error,
@@ -156,7 +175,9 @@ class Router:
         peer, path = key_of(self.config), self.told.get(prefix)
         if path is not None:
             return PeerRoute(peer, str(prefix), str(path.next_hop))
-        if prefix not in self.wanted:
+        if not self.config.gets(prefix.version):
+            why = f"the peer gets IPv{prefix.version} routes only with dualStackAddressFamily"
+        elif prefix not in self.wanted:
             why = "its advertisement is for other peers"
         elif self.state is not State.ESTABLISHED:
             why = f"no session: {self.last_error or self.state}"
@@ -168,8 +189,7 @@ class Router:
 
     def _heard(self, news: News) -> None:
         if isinstance(news, Changed):
-            peer = self.config
-            news = explained(news, self.last_error, self._peering.local, peer.peer_address, peer.peer_port)
+            news = explained(news, self.last_error, self._peering.local, self.address, self.config.peer_port)
             self.last_error = news.reason or self.last_error
             if news.state is not news.previous:
                 self.since = time.monotonic()

@@ -10,7 +10,7 @@ from typing import Final
 
 import structlog
 
-from announcer.bgp.session import State
+from announcer.bgp.session import Changed, State
 from announcer.bgp.shell import News
 from announcer.bgp.wire.notification import Cease, cease
 from announcer.bgp.wire.prefixes import Prefix
@@ -97,7 +97,7 @@ class Routers:
     # Inside
 
     def _begin(self, name: str, peer: Peer) -> None:
-        log.info("peerAdded", peer=name, localASN=peer.my_asn, peerASN=peer.peer_asn)
+        log.info("peerAdded", peer=name, localASN=peer.shown_asn, peerASN=peer.peer_asn)
         heard = partial(self._heard, name)
         router = self.by_name[name] = Router(peer, self._node, rng=self._rng, on_news=heard)
         # A router that kept the routes of a speaker that was restarted is to be told all of them at once.
@@ -129,6 +129,9 @@ class Routers:
     def _heard(self, name: str, news: News) -> None:
         """In the event loop at any time: the decision loop has it in its turn."""
         self._put(partial(self._on_news, name, news))
+        if isinstance(news, Changed) and name in self.by_name and self.by_name[name].config.interface:
+            # The router may have been found, or be another one now.
+            self._put(partial(self.watch.follow, self.by_name))
 
     def _lost(self, name: str) -> None:
         if name in self.by_name:

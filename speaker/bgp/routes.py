@@ -84,7 +84,7 @@ class Routes:
             for made, each in self._prefixes[address]
             if made == prefix and (not each.peers or peer.name in each.peers)
         }
-        if not meant:
+        if not meant or not peer.gets(prefix.version):
             return None
         stands_in = next_hop is not None and next_hop.version == prefix.version
         communities = frozenset[int]().union(*(each.communities for each in meant))
@@ -94,6 +94,7 @@ class Routes:
             next_hop=next_hop if stands_in and self._local.isdisjoint(self._addresses[prefix]) else None,
             local_pref=max(each.localpref for each in meant),
             communities=communities,
+            large_communities=frozenset(value for each in meant for value in each.large_communities),
         )
 
     def all_for(self, peer: Peer, next_hop: Address | None = None) -> Mapping[Prefix, Route]:

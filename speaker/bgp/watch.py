@@ -28,13 +28,13 @@ class Watch:
 
     def follow(self, routers: Mapping[str, Router]) -> None:
         """These are all routers there are."""
-        configs = {name: router.config for name, router in routers.items() if router.config.bfd is not None}
-        self._names = {_key(config): name for name, config in configs.items()}
-        self._bfd.want({_key(config): _session(config) for config in configs.values()})
+        self._names = {key: name for name, router in routers.items() if (key := _key(router)) is not None}
+        self._bfd.want({key: _session(routers[name].config) for key, name in self._names.items()})
 
-    def state(self, config: Peer) -> str:
+    def state(self, router: Router) -> str:
         """How the BFD session with a router is, empty without one."""
-        report = self._bfd.reports.get(_key(config)) if config.bfd is not None else None
+        key = _key(router)
+        report = self._bfd.reports.get(key) if key is not None else None
         return str(report.path) if report is not None else ""
 
     async def run(self, scope: anyio.CancelScope) -> None:
@@ -63,8 +63,13 @@ class Watch:
         return {name: found[key] for key, name in self._names.items() if key in found}
 
 
-def _key(peer: Peer) -> Key:
-    return Key(str(peer.peer_address), str(peer.source_address or ""))
+def _key(router: Router) -> Key | None:
+    """None without BFD, and while an unnumbered router is not found."""
+    peer, address = router.config, router.address
+    if peer.bfd is None or address is None:
+        return None
+    scope = f"%{peer.interface}" if peer.interface and address.version == 6 else ""
+    return Key(f"{address}{scope}", str(peer.source_address or ""), peer.vrf)
 
 
 def _session(peer: Peer) -> SessionConfig:

@@ -43,6 +43,9 @@ def announce(
     IPv4 routes with an IPv4 next hop have the form that every peer knows; all others that of RFC 4760.
     """
     hop = path.next_hop.packed
+    if path.next_hop.version == 6 and path.next_hop.is_link_local:
+        # A link-local address follows a global one (RFC 2545 section 3). Here it stands for that too, as FRR sends it.
+        hop *= 2
     plain = family is family_of(path.next_hop) is Family.IPV4
     attributes = b"".join(_attributes(path, hop if plain else None, four_byte_asn=four_byte_asn))
     if plain:

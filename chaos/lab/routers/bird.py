@@ -43,7 +43,11 @@ def _lines(config: RouterConfig) -> Iterator[str]:
 def _neighbour(neighbour: Neighbour, config: RouterConfig) -> Iterator[str]:
     # BIRD knows a protocol by its name when it takes another configuration.
     name = "peer_" + re.sub(r"\W", "_", neighbour.address)
+    if neighbour.interface:
+        yield f'protocol radv {{ interface "{neighbour.interface}" {{ default lifetime 0; }}; }}'
     yield f"protocol bgp {name} {{"
+    if neighbour.interface:
+        yield f'  interface "{neighbour.interface}";'
     yield f"  local {neighbour.local_address} port {config.port} as {config.asn};"
     if neighbour.is_range:
         yield f"  neighbor range {neighbour.address} as {neighbour.asn};"

@@ -39,6 +39,8 @@ class Neighbour:
     passive: bool = False
     """Never connect, but wait for the neighbour to do so."""
     graceful_restart: GracefulRestart = "helper"
+    interface: str = ""
+    """The link of an unnumbered neighbour. FRR finds it there by itself, BIRD needs its link-local `address`; not for GoBGP."""
 
     @property
     def is_range(self) -> bool:

@@ -57,7 +57,7 @@ def commands(before: RouterConfig | None, after: RouterConfig) -> list[str]:
 
 
 def _name(neighbour: Neighbour) -> str:
-    return f"from-{neighbour.address}" if neighbour.is_range else neighbour.address
+    return f"from-{neighbour.address}" if neighbour.is_range else neighbour.interface or neighbour.address
 
 
 def _profile_name(neighbour: Neighbour) -> str:
@@ -77,6 +77,8 @@ def _neighbour(neighbour: Neighbour) -> Iterator[str]:
     name = _name(neighbour)
     if neighbour.is_range:
         yield f"neighbor {name} peer-group"
+    if neighbour.interface:
+        yield f"neighbor {name} interface"
     yield f"neighbor {name} remote-as {neighbour.asn}"
     if neighbour.password:
         yield f"neighbor {name} password {neighbour.password}"

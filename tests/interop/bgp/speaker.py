@@ -18,7 +18,10 @@ import msgspec
 import structlog
 
 from cluster.config.configmap import config_of
-from cluster.objects import ConfigMap, EndpointSlice, Node, Service
+from cluster.config.model import Config
+from cluster.config.resources.kinds import CONFIGURING, Resource
+from cluster.config.resources.whole import read_resources
+from cluster.objects import ConfigMap, EndpointSlice, Node, ObjectMeta, Service
 from election.order import Order
 from speaker.announcer import Loop
 from speaker.bgp.announcer import Bgp
@@ -26,18 +29,34 @@ from speaker.decide import Decider
 from tests.unit.speaker.builders import node, piece, service
 
 NODE = "node"
+NET_RAW_ALONE = ["setpriv", "--bounding-set=-all,+net_raw", "--inh-caps=-all"]
 LOOK_S = 0.3
 """Between two looks, as in the speaker."""
 
 
 class Command(msgspec.Struct):
-    """What Kubernetes says. `gone` are keys of Services."""
+    """What Kubernetes says. `gone` are keys of Services, `resources` specs by kind and name."""
 
     config: ConfigMap | None = None
+    resources: dict[str, dict[str, dict]] = {}
     nodes: list[Node] = []
     services: list[Service] = []
     slices: list[EndpointSlice] = []
     gone: list[str] = []
+
+
+def config_from(specs):
+    """What resources with these specs say."""
+    resources = {
+        kind: {
+            name: Resource(metadata=ObjectMeta(name=name), spec=spec)
+            for name, spec in specs.get(kind.name, {}).items()
+        }
+        for kind in CONFIGURING
+    }
+    found = read_resources(resources, {}).found
+    assert isinstance(found, Config), found
+    return found
 
 
 class Speaker:
@@ -47,7 +66,7 @@ class Speaker:
         self._output = directory / f"speaker-{time.monotonic_ns()}"
         with self._output.open("w") as output:
             self.process = subprocess.Popen(
-                [*enter, sys.executable, "-m", "tests.interop.bgp.speaker"],
+                [*enter, *NET_RAW_ALONE, sys.executable, "-m", "tests.interop.bgp.speaker"],
                 stdin=subprocess.PIPE,
                 stdout=output,
                 text=True,
@@ -56,10 +75,11 @@ class Speaker:
         stack.callback(self.process.kill)
         stack.callback(self.process.stdin.close)
 
-    def say(self, config=None, services=(), gone=()):
+    def say(self, config=None, services=(), gone=(), resources=None):
         """Give it the text of a ConfigMap, Services as (name, address ...) with an endpoint on the node, and names that are gone."""
         command = Command(
             config=config if config is None else ConfigMap(data={"config": config}),
+            resources=resources or {},
             nodes=[node(NODE)],
             services=[service(*each) for each in services],
             slices=[piece(name, NODE) for name, *_ in services],
@@ -123,6 +143,8 @@ class Program:
     def obey(self, command):
         if command.config is not None:
             self.decider.set_config(config_of(command.config))
+        if command.resources:
+            self.decider.set_config(config_from(command.resources))
         for each in command.nodes:
             self.decider.set_node(each)
         for each in command.services:

@@ -1,0 +1,117 @@
+"""The socket and the clock that find the router at the other end of a link (announcer/bgp/unnumbered.py). Needs CAP_NET_RAW."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import fcntl
+import socket
+import struct
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv4Interface, IPv6Address
+from typing import Final
+
+from announcer.bgp import unnumbered
+from announcer.bgp.wire.prefixes import Address
+
+ADVERTISE_S: Final = 10.0
+"""Between two advertisements of this node, as FRR has it on such links."""
+ANSWER_S: Final = 4.0
+"""A router may put its answer off for 3.5 s (RFC 4861 section 6.2.6)."""
+
+_ICMP6_FILTER: Final = 1
+_SIOCGIFADDR: Final = 0x8915
+_SIOCGIFNETMASK: Final = 0x891B
+_SIOCGIFHWADDR: Final = 0x8927
+_MESSAGE_BYTES: Final = 1500
+
+
+class Neighbour:
+    """The router on one interface. From the first `find` until `close` this node listens for it, and advertises itself."""
+
+    def __init__(self, interface: str) -> None:
+        self._interface = interface
+        self._loop = asyncio.get_running_loop()
+        self._socket: socket.socket | None = None
+        self._alarm: asyncio.TimerHandle | None = None
+        self._address: IPv6Address | None = None
+        self._heard = asyncio.Event()
+
+    async def find(self) -> Address:
+        """The address of the router that was heard last. Raises OSError."""
+        # The interface may have been made anew since the last call.
+        self.close()
+        if (numbered := _other_end(self._interface)) is not None:
+            return numbered
+        opened = self._socket = _open(self._interface)
+        self._loop.add_reader(opened, self._read, opened)
+        self._advertise(opened)
+        try:
+            opened.sendto(unnumbered.SOLICITATION, (unnumbered.ALL_ROUTERS, 0))
+        except OSError as error:
+            if error.errno not in (errno.EADDRNOTAVAIL, errno.ENETUNREACH):
+                raise
+            raise OSError(f"{self._interface} is down, or has no link-local IPv6 address") from None
+        with suppress(TimeoutError):
+            async with asyncio.timeout(ANSWER_S):
+                await self._heard.wait()
+        if self._address is None:
+            raise OSError(f"no router advertisement has come on {self._interface}")
+        return self._address
+
+    def close(self) -> None:
+        """Stop listening and advertising."""
+        if self._alarm is not None:
+            self._alarm.cancel()
+        if self._socket is not None:
+            self._loop.remove_reader(self._socket)
+            self._socket.close()
+        self._socket = self._alarm = None
+
+    def _advertise(self, opened: socket.socket) -> None:
+        self._alarm = self._loop.call_later(ADVERTISE_S, self._advertise, opened)
+        with suppress(OSError):  # `find` reports a link that takes nothing.
+            mac = _ask(self._interface, _SIOCGIFHWADDR)[:6]
+            opened.sendto(unnumbered.advertisement(mac), (unnumbered.ALL_NODES, 0))
+
+    def _read(self, opened: socket.socket) -> None:
+        with suppress(OSError):
+            message, extras, _, (host, _, _, index) = opened.recvmsg(_MESSAGE_BYTES, socket.CMSG_SPACE(4))
+            source = IPv6Address(host)
+            hops = struct.unpack("=i", extras[0][2])[0] if extras else 0
+            # Until it was bound, the socket heard all interfaces.
+            here = index == socket.if_nametoindex(self._interface)
+            if here and unnumbered.is_from_router(message, source, hops):
+                self._address = source
+                self._heard.set()
+
+
+def _open(interface: str) -> socket.socket:
+    """A socket that hears the router advertisements of others on one interface."""
+    blocked = [0xFFFFFFFF] * 8
+    blocked[unnumbered.ADVERTISEMENT // 32] ^= 1 << unnumbered.ADVERTISEMENT % 32
+    opened = socket.socket(socket.AF_INET6, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_ICMPV6)
+    try:
+        opened.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
+        opened.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, struct.pack("=8I", *blocked))
+        opened.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVHOPLIMIT, 1)
+        opened.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, unnumbered.HOPS)
+        opened.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
+    except OSError:
+        opened.close()
+        raise
+    return opened
+
+
+def _other_end(interface: str) -> IPv4Address | None:
+    try:
+        own, mask = (IPv4Address(_ask(interface, what)[2:6]) for what in (_SIOCGIFADDR, _SIOCGIFNETMASK))
+    except OSError:
+        return None
+    return unnumbered.other_end(IPv4Interface(f"{own}/{mask}"))
+
+
+def _ask(interface: str, what: int) -> bytes:
+    """The data of the sockaddr that the kernel answers with (netdevice(7))."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asker:
+        return fcntl.ioctl(asker, what, struct.pack("16s24x", interface.encode()))[18:]

@@ -1,0 +1,144 @@
+"""What only a BGPPeer or BGPAdvertisement can say, with real routers."""
+
+import signal
+
+import pytest
+
+from chaos.lab.routers.config import Bfd
+from tests.interop.bgp.speaker import NODE, Speaker
+from tests.interop.bgp.stage import KINDS, MY_AS, ROUTER_AS, V4, V6, WEB, becomes, stage
+
+pytestmark = [pytest.mark.interop, pytest.mark.anyio]
+both = pytest.mark.parametrize("kind", [pytest.param("frr", marks=pytest.mark.essence), "bird"])
+
+
+def start(on, **peers):
+    """Start a speaker with these BGPPeers."""
+    on.speaker = Speaker(on.network.hosts[NODE].enter, on.directory, on.stack)
+    resources = {
+        "IPAddressPool": {"wan": {"addresses": ["198.19.200.0/21", "2001:2:0:200::/64"]}},
+        "BGPAdvertisement": {"all": {"localPref": 150, "communities": ["64512:7", "large:4200000000:1:2"]}},
+        "BFDProfile": {"usual": {}},
+        "BGPPeer": {name: {"myASN": MY_AS, "connectTime": "1s", **spec} for name, spec in peers.items()},
+    }
+    on.speaker.say(services=[WEB], resources=resources)
+
+
+def cable(on, router, here, there):
+    """A link `p2p` between the node and a router, with these addresses alone."""
+    node, other = on.network.hosts[NODE], on.network.hosts[router]
+    node.run(
+        "ip", "link", "add", "p2p", "type", "veth", "peer", "name", "p2p", "netns", str(other.holder.pid)
+    )
+    for host, address in ((node, here), (other, there)):
+        host.run("ip", "link", "set", "p2p", "addrgenmode", "none")
+        host.run("ip", "address", "add", address, "dev", "p2p", "nodad")
+        host.run("ip", "link", "set", "p2p", "up")
+
+
+async def says(on, peer, field, expected):
+    await becomes(lambda: on.speaker.peers.get(peer, {}).get(field), expected)
+
+
+@both
+async def test_as_numbers_families_communities_and_restart(kind, tmp_path):
+    cases = {
+        # host: what the router has, the BGPPeer, its routes, their AS path
+        "external": ({}, {"dynamicASN": "external", "dualStackAddressFamily": True}, {V4, V6}, (MY_AS,)),
+        "internal": ({"asn": MY_AS, "ipv6": True}, {"dynamicASN": "internal"}, {V6}, ()),
+        "local": ({"my_as": 64999}, {"peerASN": ROUTER_AS, "localASN": 64999, "enableGracefulRestart": False}, {V4}, (64999,)),
+    }  # a table  # fmt: skip
+    async with stage(cases, tmp_path) as on:
+        peers = {}
+        for name, (there, here, _, _) in cases.items():
+            await on.add(name, KINDS[kind], **there)
+            peers[name] = {"peerAddress": on.address(name, ipv6="ipv6" in there), **here}
+        start(on, **peers)
+        for name, (_, _, prefixes, as_path) in cases.items():
+            await becomes(lambda name=name: on.in_kernel(name), prefixes)
+            for path in (await on.paths(name)).values():
+                assert path.as_path == as_path
+                assert (path.communities, path.large_communities) == ({"64512:7"}, {"4200000000:1:2"})
+                assert (path.local_pref == 150) == (name == "internal")
+        await says(on, on.key("external"), "peer_asn", ROUTER_AS)
+
+        on.speaker.end()
+        await becomes(lambda: on.prefixes("local"), set())
+        await becomes(lambda: on.stale("external"), {V4, V6})
+
+
+@both
+async def test_an_unnumbered_router_is_found_and_forwards_both_families(kind, tmp_path):
+    async with stage([kind], tmp_path) as on:
+        node, far = on.network.hosts[NODE], on.network.hosts[kind]
+        start(
+            on, tor={"interface": "p2p", "dynamicASN": "external", "bfdProfile": "usual", "password": "both"}
+        )
+        await says(on, "p2p:179", "error", "this node has no interface p2p")
+        cable(on, kind, "fe80::a/64", "fe80::b/64")
+        # The router has no route to this address, so it is no next hop.
+        node.run("ip", "address", "add", "198.18.9.1/32", "dev", "p2p")
+        router = await on.add(kind, address="fe80::a", interface="p2p", bfd=Bfd(), password="both")
+        await becomes(lambda: on.in_kernel(kind), {V4, V6})
+        routes = await router.kernel_routes()
+        assert routes[V4] == routes[V6] == {"fe80::a"}
+        for address in WEB[1:]:
+            node.run("ip", "address", "add", address, "dev", "lo")
+            far.run("ping", "-c", "1", "-w", "10", address)
+        await says(on, "p2p:179", "bfd", "up")
+
+        router.signal(signal.SIGSTOP)
+        await becomes(lambda: ("sessionDown", "BFD session down") in on.speaker.events("p2p:179"), True)
+
+        # Another router, on an interface that is made anew.
+        await router.kill()
+        node.run("ip", "link", "delete", "p2p")
+        cable(on, kind, "fe80::a/64", "fe80::c/64")
+        await router.start()
+        await becomes(lambda: on.in_kernel(kind), {V4, V6})
+        await says(on, "p2p:179", "bfd", "up")
+
+
+async def test_a_link_without_a_router_is_named(tmp_path):
+    async with stage(["host"], tmp_path) as on:
+        cable(on, "host", "fe80::a/64", "fe80::b/64")
+        start(on, tor={"interface": "p2p", "peerASN": ROUTER_AS})
+        await says(on, "p2p:179", "error", "no router advertisement has come on p2p")
+        on.network.hosts[NODE].run("ip", "link", "set", "p2p", "down")
+        await says(on, "p2p:179", "error", "p2p is down, or has no link-local IPv6 address")
+
+
+async def test_frr_is_called_by_ipv4_on_a_link_of_two_addresses(tmp_path):
+    async with stage(["frr"], tmp_path) as on:
+        cable(on, "frr", "198.18.9.0/31", "198.18.9.1/31")
+        on.network.hosts["frr"].run("ip", "address", "add", "fe80::b/64", "dev", "p2p", "nodad")
+        router = await on.add("frr", interface="p2p")
+        start(on, tor={"interface": "p2p", "peerASN": ROUTER_AS})
+        await becomes(lambda: on.in_kernel("frr"), {V4})
+        assert (await router.kernel_routes())[V4] == {"198.18.9.0"}
+
+
+@pytest.mark.essence
+async def test_bgp_and_bfd_keep_to_a_plain_device_that_stands_in_for_a_vrf(tmp_path):
+    """No real VRF, which not every kernel has. Two routers have one address, and only the device tells them apart."""
+    async with stage(["bird", "frr"], tmp_path) as on:
+        twice = on.address("bird")
+        on.network.hosts["frr"].run("ip", "link", "delete", "eth0")
+        cable(on, "frr", "198.18.0.99/23", f"{twice}/23")
+        on.network.hosts[NODE].run("sh", "-c", "echo 2 >/proc/sys/net/ipv4/conf/p2p/rp_filter")
+        await on.add("bird", bfd=Bfd())
+        await on.add("frr", address="198.18.0.99", bfd=Bfd())
+        peer = {"peerAddress": twice, "peerASN": ROUTER_AS, "bfdProfile": "usual"}
+        start(on, plain=peer, bound={**peer, "vrf": "p2p"}, lacking={**peer, "vrf": "red"})
+        for name, key in (("bird", f"{twice}:179"), ("frr", f"{twice}:179@p2p")):
+            await becomes(lambda name=name: on.in_kernel(name), {V4})
+            await says(on, key, "bfd", "up")
+        await says(on, f"{twice}:179@red", "error", "this node has no VRF red")
+
+        await on.routers["frr"].kill()
+        on.network.hosts[NODE].run("ip", "link", "delete", "p2p")
+        await says(on, f"{twice}:179@p2p", "bfd", "down")
+        cable(on, "frr", "198.18.0.99/23", f"{twice}/23")
+        on.network.hosts[NODE].run("sh", "-c", "echo 2 >/proc/sys/net/ipv4/conf/p2p/rp_filter")
+        await on.routers["frr"].start()
+        await says(on, f"{twice}:179@p2p", "bfd", "up")
