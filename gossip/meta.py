@@ -45,6 +45,10 @@ class Meta:
     """The member was started with that order, and has not taken it over from others."""
     ignores_label: bool = False
     """The member was started so that it ignores the label which keeps a node from announcing."""
+    always_ignores_label: bool = False
+    """It does so whatever MetalLB did."""
+    label_inherited: bool = False
+    """The label counts for the member in spite of `ignores_label`, because it counted for the MetalLB that was there."""
     lost: tuple[Network, ...] | None = None
     """The prefixes whose addresses the member cannot announce, since it has lost their segments; None where it does not know that
     one can say so. Who reads `eligible` alone knows of IPv4 only, and takes it for a member without any address: that is False where one
@@ -68,8 +72,8 @@ class Meta:
         }
         if self.order:
             fields |= {"o": self.order, "og": self.order_given}
-        if self.ignores_label:
-            fields["x"] = True
+        label = {"x": self.ignores_label, "xa": self.always_ignores_label, "xi": self.label_inherited}
+        fields |= {key: True for key, said in label.items() if said}
         if self.lost is not None:
             fields["l"] = [prefix.network_address.packed + bytes([prefix.prefixlen]) for prefix in self.lost]
         body: bytes = msgpack.packb(fields, use_bin_type=False)
@@ -111,6 +115,8 @@ class Meta:
             order=texts[2],
             order_given=order_given is True,
             ignores_label=body.get(b"x") is True,
+            always_ignores_label=body.get(b"xa") is True,
+            label_inherited=body.get(b"xi") is True,
             lost=_prefixes(body.get(b"l")),
         )
 

@@ -17,6 +17,7 @@ from cluster.objects import Container, Pod
 from cluster.text import shown
 from election.order import Order
 from gossip.meta import Meta
+from speaker.options import ALWAYS
 
 T = TypeVar("T", bound=Pod)
 
@@ -28,18 +29,24 @@ SERVING_SINCE: Final = (0, 13)
 LABEL_SINCE: Final = (0, 14)
 """The first MetalLB for which the label node.kubernetes.io/exclude-from-external-load-balancers counts."""
 NOBODY_ASKS: Final = "no speaker asks for another"
+INHERITED: Final = (
+    "the label exclude-from-external-load-balancers counts as it did for MetalLB, until all speakers are down at once: "
+    f"remove --ignore-exclude-lb to keep it so, or write --ignore-exclude-lb={ALWAYS}"
+)
 
 _VERSION: Final = re.compile(r"v?(0)\.(\d{1,4})(?![0-9])")
 """Every MetalLB so far is 0.x. What else looks like a version is a mirror's own count."""
 _OVER: Final = frozenset({"Succeeded", "Failed"})
 _TODAY: Final = Meta(software="", version="", order="current")
+_TRUE: Final = frozenset({"", "1", "t", "true", ALWAYS})
+"""What switches a flag on, for Go and for vipring."""
 _COMPONENT: Final = ("component", "app.kubernetes.io/component")
 
 
 class Program(NamedTuple):
     """What the speaker of a pod runs. `version` is MetalLB's, None for vipring and where the image does not tell it; `order`
     is the flag that the speaker was started with, `names_config` whether it was told its ConfigMap, `told_to_ignore` whether it has
-    the flag `--ignore-exclude-lb`."""
+    the flag `--ignore-exclude-lb`, `always_ignores` whether with the value `always`."""
 
     image: str
     ours: bool
@@ -47,6 +54,7 @@ class Program(NamedTuple):
     order: Order | None
     names_config: bool
     told_to_ignore: bool
+    always_ignores: bool = False
 
     @property
     def serves_alike(self) -> bool:
@@ -83,6 +91,7 @@ class Dialect:
     counts. `by_segment`: a node that has lost a segment may own the addresses of others, since every speaker of ours knows of that.
     `ignores_label`: the label that keeps a node from announcing does not (`--ignore-exclude-lb`). A label counts only as long as every
     speaker in the ring holds with it. `given`: the order is this speaker's own flag.
+    `label_inherited`: the label counts whatever that flag says, because it did for the MetalLB that was found.
     `unread` are the MetalLB speakers whose version cannot be read, by image; `against` those that follow another order than the
     flag here says, by how that is known.
     """
@@ -96,6 +105,7 @@ class Dialect:
     given: bool = False
     unread: tuple[Alike, ...] = ()
     against: tuple[Alike, ...] = ()
+    label_inherited: bool = False
 
 
 def dialect_of(
@@ -105,6 +115,8 @@ def dialect_of(
     ignores_label: bool = False,
     members: Mapping[str, Meta | None] | None = None,
     before: Order = Order.CURRENT,
+    always_ignores: bool = False,
+    inherited: bool = False,
 ) -> Dialect:
     """What counts with these speaker pods.
 
@@ -119,6 +131,8 @@ def dialect_of(
         members: what the other members that are present in the ring say of themselves, by name; None for a plain one. Without a
             ring the pods stand for them.
         before: the order that this speaker has followed so far.
+        always_ignores: this speaker was started with `--ignore-exclude-lb=always`.
+        inherited: `label_inherited` so far.
     """
     running: dict[str, Program] = {}
     silent: list[Program] = []
@@ -133,14 +147,18 @@ def dialect_of(
     released = any(not meta.order for _, meta in metas)
     plain = any(not program.ours for program in silent) or None in (members or {}).values()
     order, because, against = _order(flag, running, metas, before)
+    said = [meta for _, meta in metas]
+    inherited = not always_ignores and _inherited(silent, said, released=released, so_far=inherited)
+    ignored = (
+        ignores_label or any(meta.ignores_label for meta in said) or any(one.ignores_label for one in silent)
+    )
     return Dialect(
         order=order,
         serving_alike=released or any(program.serves_alike for program in silent),
         maintenance=not released and not plain,
         by_segment=all(meta.lost is not None for _, meta in metas),
-        ignores_label=ignores_label
-        or any(meta.ignores_label for _, meta in metas)
-        or any(program.ignores_label for program in silent),
+        ignores_label=ignored and not inherited,
+        label_inherited=inherited,
         because=because,
         given=flag is not None,
         unread=_alike(
@@ -150,6 +168,19 @@ def dialect_of(
         ),
         against=against,
     )
+
+
+def _inherited(silent: Sequence[Program], metas: Sequence[Meta], *, released: bool, so_far: bool) -> bool:
+    """Whether the exclude label counts because it does or did for MetalLB (docs/decisions/034-the-exclude-label.md).
+
+    Not beside a speaker that ignores it and does not give way: MetalLB's, one of the first release, or one that was told so.
+    """
+    if any(meta.always_ignores_label for meta in metas) or any(
+        one.always_ignores or (one.ignores_label and (released or not one.ours)) for one in silent
+    ):
+        return False
+    found = any(one.version is not None and not one.ignores_label for one in silent)
+    return found or so_far or any(meta.label_inherited for meta in metas)
 
 
 def _alike(said: Iterable[tuple[str, str]]) -> tuple[Alike, ...]:
@@ -224,13 +255,16 @@ def program_of(pod: Pod) -> Program | None:
     ours = _is_ours(chosen)
     version = None if ours else version_of(chosen.image)
     words = chosen.command + chosen.args
+    flags = {name.lstrip("-"): value.lower() for name, _, value in (word.partition("=") for word in words)}
+    ignore = flags.get("ignore-exclude-lb")
     return Program(
         image=chosen.image,
         ours=ours,
         version=version,
         order=_order_flag(words),
         names_config=any(word.startswith("--config") for word in words),
-        told_to_ignore=any(word in ("--ignore-exclude-lb", "--ignore-exclude-lb=true") for word in words),
+        told_to_ignore=ignore in _TRUE,
+        always_ignores=ignore == ALWAYS,
     )
 
 

@@ -313,6 +313,7 @@ class Speaker:
             others=self.state.decider.others_may_own,
             reach=self.state.reach,
             ignores_label=self._options.ignore_exclude_lb,
+            always_ignores_label=self._options.always_ignore_exclude_lb,
         )
 
     async def _without_ring(self) -> None:

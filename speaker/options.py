@@ -13,6 +13,8 @@ DEFAULT_RING_PORT = 7946
 DEFAULT_HTTP_PORT = 7472
 DEFAULT_KEY_OVERLAP_S = 600.0
 DEFAULT_RING_CONFIG = "/etc/metallb/memberlist/config.json"
+ALWAYS = "always"
+"""The value of `--ignore-exclude-lb` that does not give way to the MetalLB that is found (speaker/dialect.py)."""
 MAX_SECRET_BYTES = 64 * 1024
 SECRET_FILE = "secretkey"  # noqa: S105  (a file name: the key of the Secret that the pod mounts)
 
@@ -72,6 +74,7 @@ class SpeakerOptions:
     ring_missing: tuple[str, ...] = ()
     order: str = ""
     ignore_exclude_lb: bool = False
+    always_ignore_exclude_lb: bool = False
     gratuitous_per_s: int = FRAMES_PER_S
     namespace: str | None = None
     kubeconfig: str | None = None

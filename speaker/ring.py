@@ -66,6 +66,8 @@ def meta(
     order_given: bool = False,
     ignores_label: bool = False,
     lost: Collection[Network] = (),
+    always_ignores_label: bool = False,
+    label_inherited: bool = False,
 ) -> bytes:
     """What this speaker says of itself in the ring; `instance` tells one start of it from the next. With more lost prefixes than there
     is room for it may own no addresses. Who reads `eligible` alone announces no IPv6 address, and need not hear of lost ones."""
@@ -78,6 +80,8 @@ def meta(
         order=order,
         order_given=order_given,
         ignores_label=ignores_label,
+        always_ignores_label=always_ignores_label,
+        label_inherited=label_inherited,
         lost=tuple(sorted(lost, key=str)) if eligible else (),
     )
     try:
@@ -104,6 +108,7 @@ class RingKeeper:
         others: Callable[[Network | None], bool],
         reach: Reach | None = None,
         ignores_label: bool = False,
+        always_ignores_label: bool = False,
         timing: JoinTiming = JoinTiming(),
     ) -> None:
         self._node = node
@@ -131,6 +136,8 @@ class RingKeeper:
         self._ability = Abilities(timing.able_again_s, others)
         self._order = str(Order.CURRENT), False
         self._ignores_label = ignores_label
+        self._always_ignores_label = always_ignores_label
+        self._label_inherited = False
         self.ring: Ring | None = None
 
     @property
@@ -163,6 +170,12 @@ class RingKeeper:
             self._order = order, given
             if self.ring is not None:
                 self.ring.set_meta(self._meta())
+
+    def set_label_inherited(self, inherited: bool) -> None:
+        """The exclude label counts here because it did for MetalLB, or no longer."""
+        self._label_inherited = inherited
+        if self.ring is not None:
+            self.ring.set_meta(self._meta())
 
     def _say_able(self, *, urgent: bool = False) -> None:
         if self.ring is not None:
@@ -280,6 +293,8 @@ class RingKeeper:
             order=order,
             order_given=given,
             ignores_label=self._ignores_label,
+            always_ignores_label=self._always_ignores_label,
+            label_inherited=self._label_inherited,
             lost=self._ability.lost,
         )
 

@@ -17,7 +17,7 @@ from gossip.errors import RejectReason
 from gossip.member import MemberView
 from gossip.meta import Meta
 from gossip.outputs import EventsLost, MemberDoubtful, MembershipEvent, MemberSuspect, PeerRejected, Refuted
-from speaker.dialect import Alike, Dialect, dialect_of
+from speaker.dialect import INHERITED, Alike, Dialect, dialect_of
 from speaker.lines import Line, MemberEvent, event_name, member_line, rejected_line
 from speaker.options import SpeakerOptions
 from speaker.ring import RingKeeper
@@ -160,6 +160,8 @@ class RingNews:
             ignores_label=self._options.ignore_exclude_lb,
             members=_metas(self.ring.members(), self._state.node) if self.ring is not None else None,
             before=before.order,
+            always_ignores=self._options.always_ignore_exclude_lb,
+            inherited=before.label_inherited,
         )
         self._state.decider.set_dialect(
             found.order,
@@ -173,6 +175,10 @@ class RingNews:
             log.info("orderChanged", order=str(found.order), reason=found.because)
         if self.ring is not None:
             self.ring.set_order(str(found.order), given=found.given)
+            if found.label_inherited != before.label_inherited:
+                self.ring.set_label_inherited(found.label_inherited)
+        if found.label_inherited and not before.label_inherited and self._options.ignore_exclude_lb:
+            log.warning("labelInherited", msg=INHERITED)
         self._tell("versionUnknown", found.unread, f"taken for one that elects by the order {found.order}")
         self._tell("orderDiffers", found.against, "some addresses may have no owner, others two")
 

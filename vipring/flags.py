@@ -10,6 +10,8 @@ import argparse
 import ipaddress
 import os
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -22,8 +24,8 @@ from gossip.fastlane.config import (
     PACE_ALLOWED_S,
     FastLaneConfig,
 )
-from speaker.durations import go_duration
 from speaker.options import (
+    ALWAYS,
     DEFAULT_HTTP_PORT,
     DEFAULT_KEY_OVERLAP_S,
     DEFAULT_RING_CONFIG,
@@ -35,8 +37,9 @@ from speaker.options import (
     secret_file,
 )
 from vipring import __version__
-
-Network = ipaddress.IPv4Network | ipaddress.IPv6Network
+from vipring.flagvalues import FlagError as FlagError  # noqa: PLC0414 - released under this name
+from vipring.flagvalues import Network as Network  # noqa: PLC0414 - as well
+from vipring.flagvalues import Source
 
 _LANE: Final = FastLaneConfig()
 
@@ -48,6 +51,39 @@ _RING_ON: Final = {
 """Flags and variables without all of which there is no ring."""
 
 ORDERS = ("current", "v0.9")
+LOG_LEVELS: Final = {"all": 10, "debug": 10, "info": 20, "warn": 30, "error": 40, "none": 50}
+
+# MetalLB's flags and variables for what vipring does not have: Go's profiler, HTTPS, webhooks, FRR.
+_IDLE: Final = (
+    "disable-epslices",
+    "enable-pprof",
+    "pprof-bind-address",
+    "metrics-cert-dir",
+    "tls-min-version",
+    "tls-cipher-suites",
+    "tls-curve-preferences",
+)
+_IDLE_OF_SPEAKER: Final = ("bgp-debounce-timeout", "frrk8s-namespace", "frrk8s-secret-passthrough")
+_IDLE_OF_CONTROLLER: Final = (
+    "ml-secret-name",
+    "deployment",
+    "disable-cert-rotation",
+    "cert-dir",
+    "cert-service-name",
+    "webhook-mode",
+    "webhook-secret",
+    "webhook-http2",
+)
+_IDLE_VARIABLES: Final = (
+    "METALLB_BGP_TYPE",
+    "METALLB_BGP_DEBOUNCE_TIMEOUT",
+    "METALLB_DEPLOYMENT",
+    "METALLB_ML_SECRET_NAME",
+    "FRRK8S_NAMESPACE",
+    "FRR_CONFIG_FILE",
+    "FRR_RELOADER_PID_FILE",
+    "FRR_LOGGING_LEVEL",
+)
 
 HOW_TO_CREATE = (
     "kubectl create secret generic -n metallb-system memberlist "
@@ -55,84 +91,17 @@ HOW_TO_CREATE = (
 )
 
 
-class FlagError(Exception):
-    """A flag, an environment variable or a file it names cannot be used.
+@dataclass(frozen=True, slots=True)
+class ProcessOptions:
+    """What concerns the process around a speaker or controller.
 
-    The text is one line that names the culprit and says what is allowed. `status` is the exit status: 2 for
-    a wrong value, 1 for something that is missing.
+    `log_level` is a level of the module `logging`. `probe_port` is a second port for /healthz and /readyz, None for none.
+    `without_effect` are the flags and variables of MetalLB that were given, and change nothing.
     """
 
-    def __init__(self, text: str, *, status: int = 2) -> None:
-        super().__init__(text)
-        self.status = status
-
-
-class _Source:
-    """A value from its flag, else from its environment variable, else the default; remembers which, for messages."""
-
-    def __init__(self, flags: argparse.Namespace, env: Mapping[str, str]) -> None:
-        self._flags = flags
-        self._env = env
-
-    def text(self, flag: str, variable: str = "", default: str = "") -> tuple[str, str]:
-        """(value, name of where it came from); an empty variable counts as not set."""
-        given: object = getattr(self._flags, flag.replace("-", "_"))
-        if given is not None:
-            return str(given), f"--{flag}"
-        if variable and self._env.get(variable):
-            return self._env[variable], variable
-        return default, f"--{flag}"
-
-    def port(self, flag: str, variable: str, default: int) -> int:
-        """A TCP/UDP port, 1 to 65535."""
-        value, name = self.text(flag, variable, str(default))
-        if not value.isascii() or not value.isdigit() or not 1 <= int(value) <= 65535:
-            raise FlagError(f"{name}: {value!r} is not a port; allowed: 1 to 65535")
-        return int(value)
-
-    def duration(self, flag: str, default: float, allowed: tuple[float, float]) -> float:
-        """Seconds, from a Go duration such as 10m or 1h30m."""
-        value, name = self.text(flag)
-        if not value:
-            return default
-        low, high = allowed
-        seconds = go_duration(value)
-        if seconds is None or not low <= seconds <= high:
-            raise FlagError(
-                f"{name}: {value!r} is no duration from {low:g}s to {high:g}s (write 90s, 10m, 1h30m)"
-            )
-        return seconds
-
-    def number(self, flag: str, default: int, allowed: tuple[int, int]) -> int:
-        """A whole number within bounds."""
-        value, name = self.text(flag, default=str(default))
-        low, high = allowed
-        if not value.isascii() or not value.isdigit() or not low <= int(value) <= high:
-            raise FlagError(f"{name}: {value!r} is no number from {low} to {high}")
-        return int(value)
-
-    def one_of(self, flag: str, variable: str, allowed: Sequence[str], default: str) -> str:
-        """One of a fixed set of words."""
-        value, name = self.text(flag, variable, default)
-        if value not in allowed:
-            raise FlagError(f"{name}: {value!r} is not known; allowed: {', '.join(allowed)}")
-        return value
-
-    def networks(self, flag: str, variable: str) -> tuple[Network, ...] | None:
-        """Addresses and networks with commas between them; None where nothing is set."""
-        value, name = self.text(flag, variable)
-        if not value:
-            return None
-        try:
-            return tuple(ipaddress.ip_network(part.strip(), strict=False) for part in value.split(","))
-        except ValueError:
-            raise FlagError(
-                f"{name}: {value!r} is no list of addresses or networks (write 10.0.0.11,10.1.0.0/16)"
-            ) from None
-
-    def switch(self, flag: str) -> bool:
-        """A flag that may stand alone, as Go's do: --flag, --flag=true or --flag=false."""
-        return self.one_of(flag, "", ("true", "false"), "false") == "true"
+    log_level: int = LOG_LEVELS["info"]
+    probe_port: int | None = None
+    without_effect: tuple[str, ...] = ()
 
 
 def _common(parser: argparse.ArgumentParser) -> None:
@@ -148,17 +117,31 @@ def _common(parser: argparse.ArgumentParser) -> None:
         "`vipring members` comes from the API server",
     )
     parser.add_argument(
-        "--namespace", metavar="NS", help="namespace of the ConfigMap (default: the pod's own)"
+        "--namespace",
+        metavar="NS",
+        help="namespace of the configuration (METALLB_NAMESPACE; default: the pod's own)",
     )
     parser.add_argument("--kubeconfig", metavar="FILE", help="run outside the cluster with this kubeconfig")
-    _without_effect(parser, "log-level", "disable-epslices")
+    parser.add_argument(
+        "--lb-class",
+        metavar="CLASS",
+        help="serve only Services with this loadBalancerClass (default: those without one)",
+    )
+    parser.add_argument("--pod-name", metavar="NAME", help="name of this pod (METALLB_POD_NAME)")
+    parser.add_argument("--log-level", metavar="LEVEL", nargs="?", help=f"{', '.join(LOG_LEVELS)} (info)")
+    parser.add_argument(
+        "--health-probe-port",
+        metavar="PORT",
+        help="a second port for /healthz and /readyz, of a speaker on 127.0.0.1 (default: none)",
+    )
+    _without_effect(parser, *_IDLE)
 
 
 def _without_effect(parser: argparse.ArgumentParser, *names: str) -> None:
-    """Flags that MetalLB has had since v0.10 to v0.12: its arguments may be taken over as they are."""
+    """MetalLB's arguments may be taken over as they are."""
     for name in names:
         parser.add_argument(
-            f"--{name}", metavar="VALUE", nargs="?", help="taken as MetalLB takes it, without effect"
+            f"--{name}", metavar="VALUE", nargs="?", const="true", help="MetalLB's; without effect"
         )
 
 
@@ -242,11 +225,11 @@ def speaker_parser() -> argparse.ArgumentParser:
     )
     parser.add_argument(
         "--ignore-exclude-lb",
-        metavar="BOOL",
+        metavar="BOOL|always",
         nargs="?",
         const="true",
         help="let nodes announce that carry the label node.kubernetes.io/exclude-from-external-load-balancers, "
-        "as kubeadm's control-plane nodes do",
+        "as kubeadm's control-plane nodes do; where the ring comes from a MetalLB for which the label counts, only `always` does",
     )
     parser.add_argument(
         "--gratuitous-rate",
@@ -257,6 +240,7 @@ def speaker_parser() -> argparse.ArgumentParser:
         + f"({FRAMES_PER_S}; where many addresses come at once, a slow rate leaves out repeats)",
     )
     parser.add_argument("--insecure-ring", action="store_true", help="run the ring without encryption")
+    _without_effect(parser, *_IDLE_OF_SPEAKER)
     return parser
 
 
@@ -270,7 +254,14 @@ def controller_parser() -> argparse.ArgumentParser:
         epilog="example: vipring controller --port=7472 --config=config",
     )
     _common(parser)
-    _without_effect(parser, "ml-secret-name", "deployment")
+    parser.add_argument(
+        "--require-lease",
+        metavar="BOOL",
+        nargs="?",
+        const="true",
+        help="never work without the Lease, even where the right to it is missing; needed with more than one replica",
+    )
+    _without_effect(parser, *_IDLE_OF_CONTROLLER)
     return parser
 
 
@@ -288,12 +279,16 @@ def _parse(parser: argparse.ArgumentParser, argv: Sequence[str]) -> argparse.Nam
 def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions:
     """Options of a speaker. Raises FlagError; SystemExit 0 after --help."""
     flags = _parse(speaker_parser(), argv)
-    source = _Source(flags, env)
+    source = Source(flags, env)
     node_name, _ = source.text("node-name", "METALLB_NODE_NAME")
     if not node_name:
         raise FlagError(
             "no node name: give --node-name or METALLB_NODE_NAME (in a pod: spec.nodeName)", status=1
         )
+    if flags.config is None and not source.text("ml-namespace", "METALLB_ML_NAMESPACE")[0]:
+        # MetalLB 0.13 dropped both flags: its ring is in the pod's namespace.
+        flags.ml_namespace = _own_namespace(source)
+    ignore = source.one_of("ignore-exclude-lb", "", ("true", "false", ALWAYS), "false")
     return SpeakerOptions(
         node_name=node_name,
         config_name=source.text("config", default="config")[0],
@@ -303,9 +298,12 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
         ring=_ring(source, insecure=bool(flags.insecure_ring)),
         ring_missing=_ring_missing(source),
         order=source.one_of("order", "", ORDERS, "") if flags.order is not None else "",
-        ignore_exclude_lb=source.switch("ignore-exclude-lb"),
+        ignore_exclude_lb=ignore != "false",
+        always_ignore_exclude_lb=ignore == ALWAYS,
         gratuitous_per_s=source.number("gratuitous-rate", FRAMES_PER_S, FRAMES_PER_S_ALLOWED),
-        namespace=source.text("namespace")[0] or None,
+        namespace=source.text("namespace", "METALLB_NAMESPACE")[0] or None,
+        lb_class=source.text("lb-class")[0],
+        pod_name=source.text("pod-name", "METALLB_POD_NAME")[0],
         kubeconfig=source.text("kubeconfig")[0] or None,
         version=__version__,
     )
@@ -313,19 +311,50 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
 
 def parse_controller(argv: Sequence[str], env: Mapping[str, str]) -> ControllerOptions:
     """Options of a controller. Raises FlagError; SystemExit 0 after --help."""
-    source = _Source(_parse(controller_parser(), argv), env)
+    source = Source(_parse(controller_parser(), argv), env)
     return ControllerOptions(
         config_name=source.text("config", default="config")[0],
         http_host=_host(source),
         http_port=source.port("port", "", DEFAULT_HTTP_PORT),
         status_from=source.networks("status-from", "VIPRING_STATUS_FROM"),
-        namespace=source.text("namespace")[0] or None,
+        namespace=source.text("namespace", "METALLB_NAMESPACE")[0] or None,
+        lb_class=source.text("lb-class")[0],
+        pod_name=source.text("pod-name", "METALLB_POD_NAME")[0],
         kubeconfig=source.text("kubeconfig")[0] or None,
+        require_lease=source.switch("require-lease"),
         version=__version__,
     )
 
 
-def _host(source: _Source) -> str:
+def parse_process(
+    parser: argparse.ArgumentParser, argv: Sequence[str], env: Mapping[str, str]
+) -> ProcessOptions:
+    """Options of either process, by its parser. Raises FlagError."""
+    flags = _parse(parser, argv)
+    given = {name.replace("_", "-") for name, value in vars(flags).items() if value is not None}
+    idle = [f"--{name}" for name in (*_IDLE, *_IDLE_OF_SPEAKER, *_IDLE_OF_CONTROLLER) if name in given]
+    if flags.log_level and flags.log_level not in LOG_LEVELS:
+        # The first release started with any value.
+        idle.append(f"--log-level={flags.log_level} (allowed: {', '.join(LOG_LEVELS)})")
+    probes = flags.health_probe_port not in (None, "0")
+    return ProcessOptions(
+        log_level=LOG_LEVELS.get(flags.log_level, LOG_LEVELS["info"]),
+        probe_port=Source(flags, env).port("health-probe-port", "", 0) if probes else None,
+        without_effect=(*idle, *(name for name in _IDLE_VARIABLES if env.get(name))),
+    )
+
+
+def _own_namespace(source: Source) -> str:
+    """Empty outside of a pod, unless it is given."""
+    from cluster.credentials import SERVICE_ACCOUNT_DIR
+
+    given, _ = source.text("namespace", "METALLB_NAMESPACE")
+    with suppress(OSError):
+        return given or (SERVICE_ACCOUNT_DIR / "namespace").read_text(encoding="utf-8").strip()
+    return ""
+
+
+def _host(source: Source) -> str:
     value, name = source.text("host", "METALLB_HOST")
     if value:
         _address(value, name)
@@ -339,13 +368,13 @@ def _address(value: str, name: str) -> None:
         raise FlagError(f"{name}: {value!r} is not an IP address") from None
 
 
-def _ring_missing(source: _Source) -> tuple[str, ...]:
+def _ring_missing(source: Source) -> tuple[str, ...]:
     return tuple(
         f"{variable} (--{flag})" for flag, variable in _RING_ON.items() if not source.text(flag, variable)[0]
     )
 
 
-def _ring(source: _Source, *, insecure: bool) -> RingOptions | None:
+def _ring(source: Source, *, insecure: bool) -> RingOptions | None:
     (bind, bind_name), (labels, _), (namespace, _) = (source.text(*pair) for pair in _RING_ON.items())
     port = source.port("ml-bindport", "METALLB_ML_BIND_PORT", DEFAULT_RING_PORT)
     key_size = int(source.one_of("ring-key-size", "", ("16", "32"), "32"))
@@ -373,7 +402,7 @@ def _ring(source: _Source, *, insecure: bool) -> RingOptions | None:
     )
 
 
-def _fast_lane(source: _Source, default: str) -> FastLaneConfig | None:
+def _fast_lane(source: Source, default: str) -> FastLaneConfig | None:
     on = source.one_of("fast-lane", "", ("on", "off"), default) == "on"
     misses = source.number("fast-lane-misses", _LANE.misses, MISSES_ALLOWED)
     pace_s = source.duration("fast-lane-pace", _LANE.pace_s, PACE_ALLOWED_S)
@@ -390,7 +419,7 @@ def _fast_lane(source: _Source, default: str) -> FastLaneConfig | None:
     return lane if on else None
 
 
-def _secret(source: _Source) -> tuple[bytes, str | None]:
+def _secret(source: Source) -> tuple[bytes, str | None]:
     """The secret, and where to read it again."""
     text, name = source.text("ml-secret-key", "METALLB_ML_SECRET_KEY")
     path, path_name = source.text("ml-secret-key-path", "METALLB_ML_SECRET_KEY_PATH")

@@ -158,10 +158,10 @@ class _Lenient(io.RawIOBase):
             self._out.flush()
 
 
-def configure(out: BinaryIO | None = None, **fields: object) -> None:
+def configure(out: BinaryIO | None = None, *, least: int = logging.INFO, **fields: object) -> None:
     """Set up structlog for this process; `fields` are put on every line (the node's name).
 
-    Call it once, before the first line. Library loggers are heard from warning on.
+    Call it once, before the first line. Lines below the level `least` are left out. Library loggers are heard from warning on.
     """
     structlog.contextvars.bind_contextvars(**fields)
     structlog.configure(
@@ -181,7 +181,7 @@ def configure(out: BinaryIO | None = None, **fields: object) -> None:
             _operation,
             structlog.processors.JSONRenderer(serializer=_encode),
         ],
-        wrapper_class=structlog.make_filtering_bound_logger(logging.INFO),
+        wrapper_class=structlog.make_filtering_bound_logger(least),
         logger_factory=structlog.BytesLoggerFactory(cast("BinaryIO", _Lenient(out or sys.stdout.buffer))),
         cache_logger_on_first_use=False,
     )

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from announcer.layer2.process.handle import Responder
     from controller.options import ControllerOptions
     from speaker.options import SpeakerOptions
+    from vipring.flags import ProcessOptions
     from vipring.serve import Pages
 
 EXIT_FAILED = 1
@@ -45,19 +46,21 @@ def speaker(argv: Sequence[str]) -> int:
 
     from announcer.errors import AnnouncerError
     from announcer.layer2.process.launch import launch_both, require_raw_sockets
+    from speaker.excluded import excluded_interfaces
 
     try:
-        responder, ndp = launch_both()
+        responder, ndp = launch_both(excluded_interfaces())
     except AnnouncerError as error:
         return fail("speaker", str(error), EXIT_FAILED)
 
-    from vipring.flags import FlagError, parse_speaker
+    from vipring.flags import FlagError, parse_process, parse_speaker, speaker_parser
 
     try:
         options = parse_speaker(argv, os.environ)
+        process = parse_process(speaker_parser(), argv, os.environ)
         require_raw_sockets()
         responder.pace(options.gratuitous_per_s)
-        return _speaker(options, responder, ndp)
+        return _speaker(options, responder, ndp, process)
     except FlagError as error:
         return fail("speaker", str(error), error.status)
     except AnnouncerError as error:
@@ -67,15 +70,15 @@ def speaker(argv: Sequence[str]) -> int:
         ndp.close()
 
 
-def _speaker(options: SpeakerOptions, responder: Responder, ndp: Responder) -> int:
+def _speaker(options: SpeakerOptions, responder: Responder, ndp: Responder, process: ProcessOptions) -> int:
     from vipring.logs import configure
 
-    configure(node=options.node_name)
+    configure(least=process.log_level, node=options.node_name)
     from speaker.main import Speaker
     from speaker.metrics import registry
     from vipring.serve import Pages
 
-    async def main(listener: socket.socket) -> None:
+    async def main(listeners: Sequence[socket.socket]) -> None:
         made = Speaker(options, responder, ndp=ndp)
         pages = Pages(
             registry=registry(made.state),
@@ -84,32 +87,33 @@ def _speaker(options: SpeakerOptions, responder: Responder, ndp: Responder) -> i
             status=made.status,
             status_from=options.status_from,
         )
-        await _live(pages, listener, made.run, made.stop)
+        await _live(pages, listeners, made.run, made.stop)
 
-    return _run("speaker", options.http_host, options.http_port, main)
+    return _run("speaker", options.http_host, options.http_port, main, process)
 
 
 def controller(argv: Sequence[str]) -> int:
     """Run a controller until SIGTERM or SIGINT; the exit status."""
     _end_on_sigterm()
 
-    from vipring.flags import FlagError, parse_controller
+    from vipring.flags import FlagError, controller_parser, parse_controller, parse_process
 
     try:
         options = parse_controller(argv, os.environ)
+        process = parse_process(controller_parser(), argv, os.environ)
     except FlagError as error:
         return fail("controller", str(error), error.status)
-    return _controller(options)
+    return _controller(options, process)
 
 
-def _controller(options: ControllerOptions) -> int:
+def _controller(options: ControllerOptions, process: ProcessOptions) -> int:
     from vipring.logs import configure
 
-    configure()
+    configure(least=process.log_level)
     from controller.main import Controller
     from vipring.serve import Pages
 
-    async def main(listener: socket.socket) -> None:
+    async def main(listeners: Sequence[socket.socket]) -> None:
         made = Controller(options)
         pages = Pages(
             registry=made.registry(),
@@ -118,13 +122,21 @@ def _controller(options: ControllerOptions) -> int:
             status=made.status,
             status_from=options.status_from,
         )
-        await _live(pages, listener, made.run, made.stop)
+        await _live(pages, listeners, made.run, made.stop)
 
-    return _run("controller", options.http_host, options.http_port, main)
+    return _run("controller", options.http_host, options.http_port, main, process)
 
 
-def _run(program: str, host: str, port: int, main: Callable[[socket.socket], Awaitable[None]]) -> int:
-    """Open the HTTP port, run `main` in an event loop, and turn what ends it into lines and an exit status."""
+def _run(
+    program: str,
+    host: str,
+    port: int,
+    main: Callable[[Sequence[socket.socket]], Awaitable[None]],
+    process: ProcessOptions,
+) -> int:
+    """Open the HTTP ports, run `main` in an event loop, and turn what ends it into lines and an exit status."""
+    from contextlib import ExitStack
+
     import anyio
     import structlog
 
@@ -133,20 +145,32 @@ def _run(program: str, host: str, port: int, main: Callable[[socket.socket], Awa
     from vipring.serve import listen
 
     log = structlog.get_logger()
-    try:
-        listener = listen(host, port)
-    except OSError as error:
-        return fail(program, f"--port {port}: cannot listen on {host or '*'}: {error.strerror}", EXIT_FAILED)
+    wanted = [("--port", host, port)]
+    if process.probe_port is not None and process.probe_port != port:
+        wanted.append(
+            ("--health-probe-port", "127.0.0.1" if program == "speaker" else "", process.probe_port)
+        )
+    opened, listeners = ExitStack(), []
+    for flag, at, number in wanted:
+        try:
+            listeners.append(opened.enter_context(listen(at, number)))
+        except OSError as error:
+            opened.close()
+            return fail(
+                program, f"{flag} {number}: cannot listen on {at or '*'}: {error.strerror}", EXIT_FAILED
+            )
     log.info(
         "startup", op="startup", program=program, version=__version__, pid=os.getpid(), http=f"{host}:{port}"
     )
+    if process.without_effect:
+        log.warning("flagsIgnored", flags=process.without_effect, msg="these have no effect in vipring")
     # What is imported lives for ever; a full collection need not walk it and stall the loop.
     gc.collect()
     gc.freeze()
     failure: Exception | None = None
     try:
-        with listener:
-            anyio.run(main, listener)
+        with opened:
+            anyio.run(main, listeners)
     except Exception as error:  # noqa: BLE001  (whatever ends the process is told in its log)
         failure = error
     for leaf in leaves(failure) if failure is not None else ():
@@ -164,10 +188,17 @@ def leaves(error: BaseException) -> list[BaseException]:
 
 
 async def _live(
-    pages: Pages, listener: socket.socket, run: Callable[[], Awaitable[None]], stop: Callable[[], None]
+    pages: Pages,
+    listeners: Sequence[socket.socket],
+    run: Callable[[], Awaitable[None]],
+    stop: Callable[[], None],
 ) -> None:
-    """Serve the pages while `run` lives; the first SIGTERM or SIGINT asks it to stop, the second ends it at once."""
+    """Serve the pages while `run` lives; the first SIGTERM or SIGINT asks it to stop, the second ends it at once.
+
+    Listeners after the first are for probes alone.
+    """
     import signal
+    from functools import partial
 
     import anyio
 
@@ -186,6 +217,7 @@ async def _live(
 
         stopping: list[int] = []
         tasks.start_soon(obey)
-        tasks.start_soon(serve, pages, listener)
+        for listener in listeners:
+            tasks.start_soon(partial(serve, pages, listener, probes_only=listener is not listeners[0]))
         await run()
         tasks.cancel_scope.cancel()

@@ -74,18 +74,7 @@ def application(pages: Pages) -> Starlette:
             headers={"content-type": content_type},
         )
 
-    def probe(check: Callable[[], str | None]) -> Callable[[Request], Awaitable[Response]]:
-        async def answer(_request: Request) -> Response:
-            missing = check()
-            return PlainTextResponse(f"{missing or 'ok'}\n", status_code=503 if missing else 200)
-
-        return answer
-
-    routes = [
-        Route("/metrics", metrics),
-        Route("/healthz", probe(pages.healthy)),
-        Route("/readyz", probe(pages.ready)),
-    ]
+    routes = [Route("/metrics", metrics), *_probes(pages)]
     if pages.status is not None:
         build = pages.status
 
@@ -101,6 +90,17 @@ def application(pages: Pages) -> Starlette:
 
         routes.append(Route("/status", status))
     return Starlette(routes=routes)
+
+
+def _probes(pages: Pages) -> list[Route]:
+    def probe(check: Callable[[], str | None]) -> Callable[[Request], Awaitable[Response]]:
+        async def answer(_request: Request) -> Response:
+            missing = check()
+            return PlainTextResponse(f"{missing or 'ok'}\n", status_code=503 if missing else 200)
+
+        return answer
+
+    return [Route("/healthz", probe(pages.healthy)), Route("/readyz", probe(pages.ready))]
 
 
 def _not_shown(client: str) -> Response:
@@ -203,10 +203,10 @@ def _listener(host: str, port: int) -> socket.socket:
     return socket.create_server(("", port), backlog=BACKLOG)
 
 
-async def serve(pages: Pages, listener: socket.socket) -> None:
-    """Serve until cancelled."""
+async def serve(pages: Pages, listener: socket.socket, *, probes_only: bool = False) -> None:
+    """Serve until cancelled; with `probes_only` nothing but /healthz and /readyz."""
     config = uvicorn.Config(
-        application(pages),
+        Starlette(routes=_probes(pages)) if probes_only else application(pages),
         log_config=None,
         access_log=False,
         lifespan="off",

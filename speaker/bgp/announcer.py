@@ -48,8 +48,6 @@ class Bgp:
     def __init__(
         self, node: str, decider: Decider, loop: Loop, settled: Callable[[], bool], *, rng: random.Random
     ) -> None:
-        self.on_advertised: Callable[[Iterable[Address]], None] = lambda _: None
-        """Hears the addresses for which `advertised_to` may have changed."""
         self._announced = Announced(lambda _: False)
         self._node = node
         self._decider = decider
@@ -103,7 +101,6 @@ class Bgp:
         for address in here:
             notices += self._known(address)
         self._routers.tell(changed)
-        self.on_advertised(here | gone)
         return notices
 
     def look(self) -> None:
@@ -122,7 +119,6 @@ class Bgp:
         self._config, self._labels, self._hops = decider.config, labels, hops
         if self._routers.follow(peers, labels):
             self._loop.tell(self._announced.interfaces_changed(self._routers.up(), "peerRemoved"))
-        self.on_advertised(self._routes.addresses())
 
     def _announces(self, address: Address) -> bool:
         return any(offer.protocol == BGP for offer in self._decider.offers(address))
@@ -133,7 +129,7 @@ class Bgp:
         for address in addresses:
             self._leaving_at.pop(address, None)
             changed |= self._routes.set_leaving(address, leaving=False)
-            pool, local = self._decider.pool_of(address), self._decider.is_local(address)
+            pool, local = self._decider.advertised(address, self._node), self._decider.is_local(address)
             changed |= self._routes.set_address(address, pool, local=local)
         return changed
 
@@ -161,7 +157,6 @@ class Bgp:
         self._routers.tell(self._withdraw(left))
         for address in left:
             self._loop.tell(self._announced.silenced(address))
-        self.on_advertised(left)
 
     def _hop(self, peer: Peer) -> Address | None:
         return self._decider.next_hop(self._node, peer)
@@ -188,7 +183,6 @@ class Bgp:
                     self._loop.say(session_line(name, router, news))
                 if news.previous is State.ESTABLISHED:
                     self._loop.tell(self._announced.interfaces_changed(self._routers.up(), "sessionDown"))
-                    self.on_advertised(self._routes.addresses())
             case Oddity():
                 log.warning("peerOddity", peer=name, problem=news.problem)
 
@@ -197,10 +191,8 @@ class Bgp:
         part = list(islice(prefixes, SLICE))
         for prefix, there in part:
             report = self._announced.reported if there else self._announced.left
-            under = self._routes.under(prefix)
-            for address in under:
+            for address in self._routes.under(prefix):
                 self._loop.tell(report(address, name))
-            self.on_advertised(under)
         if len(part) == SLICE:
             self._loop.put(partial(self._told, name, prefixes))
 

@@ -35,10 +35,10 @@ def planned_routes(decider: Decider) -> dict[str, dict[str, tuple[RoutePlan, ...
         return {}
     nodes = {name: Routes() for name in sorted(decider.election.eligible)}
     for address in sorted(decider.in_use(), key=by_number):
-        pool, local = decider.pool_of(address), decider.is_local(address)
+        local = decider.is_local(address)
         for name, refusal in decider.everywhere(address).items():
             if refusal is None:
-                nodes[name].set_address(address, pool, local=local)
+                nodes[name].set_address(address, decider.advertised(address, name), local=local)
     return {
         name: {
             _name(peer, peers): tuple(

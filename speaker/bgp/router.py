@@ -117,7 +117,7 @@ class Router:
     @property
     def address(self) -> Address | None:
         """The router's address; None until an unnumbered one is found."""
-        return self._peering.address
+        return self.config.peer_address or self._peering.address
 
     @property
     def asn(self) -> int:

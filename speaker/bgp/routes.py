@@ -82,7 +82,7 @@ class Routes:
             each
             for address in self._addresses.get(prefix, ())
             for made, each in self._prefixes[address]
-            if made == prefix and (not each.peers or peer.name in each.peers)
+            if made == prefix and each.goes_to(peer)
         }
         if not meant or not peer.gets(prefix.version):
             return None
@@ -104,6 +104,4 @@ class Routes:
 
 
 def _prefix(address: Address, advertisement: BgpAdvertisement) -> Prefix:
-    four = address.version == 4
-    length = advertisement.aggregation_length if four else advertisement.aggregation_length_v6
-    return ip_network((address, length), strict=False)
+    return ip_network((address, advertisement.length(address.version)), strict=False)

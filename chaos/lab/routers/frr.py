@@ -75,10 +75,8 @@ def _profile(neighbour: Neighbour) -> Iterator[str]:
 
 def _neighbour(neighbour: Neighbour) -> Iterator[str]:
     name = _name(neighbour)
-    if neighbour.is_range:
-        yield f"neighbor {name} peer-group"
-    if neighbour.interface:
-        yield f"neighbor {name} interface"
+    if neighbour.is_range or neighbour.interface:
+        yield f"neighbor {name} {'peer-group' if neighbour.is_range else 'interface'}"
     yield f"neighbor {name} remote-as {neighbour.asn}"
     if neighbour.password:
         yield f"neighbor {name} password {neighbour.password}"

@@ -21,7 +21,7 @@ from cluster.config.configmap import config_of
 from cluster.config.model import Config
 from cluster.config.resources.kinds import CONFIGURING, Resource
 from cluster.config.resources.whole import read_resources
-from cluster.objects import ConfigMap, EndpointSlice, Node, ObjectMeta, Service
+from cluster.objects import ConfigMap, EndpointSlice, Node, Service
 from election.order import Order
 from speaker.announcer import Loop
 from speaker.bgp.announcer import Bgp
@@ -49,7 +49,7 @@ def config_from(specs):
     """What resources with these specs say."""
     resources = {
         kind: {
-            name: Resource(metadata=ObjectMeta(name=name), spec=spec)
+            name: msgspec.convert({"metadata": {"name": name}, "spec": spec}, Resource)
             for name, spec in specs.get(kind.name, {}).items()
         }
         for kind in CONFIGURING

@@ -384,7 +384,7 @@ def test_running_speakers_say_whether_the_label_counts():
     assert remark.startswith("the speakers run without --ignore-exclude-lb")
     assert remark.endswith(" keeps n1 from announcing")
     assert read(text, ignore_exclude_label=True).owners["198.18.1.10"].node == "n1"
-    assert read(text.replace("any", "metallb/speaker:v0.14.9"), ignore_exclude_label=True).remarks == []
+    assert read(text.replace("any", "metallb/speaker:v0.14.9"), ignore_exclude_label=True).remarks == [remark]
 
 
 def test_a_configuration_without_a_namespace_beside_the_real_one_is_named():

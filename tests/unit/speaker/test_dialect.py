@@ -1,5 +1,7 @@
 """Which order of election counts, from pods and from what the ring says."""
 
+from dataclasses import replace
+
 import pytest
 
 from cluster.objects import Container, ObjectMeta, Pod, PodSpec, PodStatus
@@ -157,6 +159,49 @@ def test_the_exclude_label_counts_only_where_every_speaker_holds_with_it() -> No
     assert ignored(flagged, members={"node-of-flagged": released})
     telling = Meta(software="vipring", version="1", order="current", ignores_label=True)
     assert ignored(NEW, members={"n2": today, "n3": telling})
+
+
+@pytest.mark.parametrize(
+    ("tag", "args", "counts"),
+    [
+        ("v0.13.7", [], False),
+        ("v0.14.9", [], True),
+        ("v0.16.1", ["--ignore-exclude-lb"], False),
+        ("v0.15.2", ["-ignore-exclude-lb=True"], False),
+        ("v0.15.2", ["--ignore-exclude-lb", "--ignore-exclude-lb=false"], True),
+        ("main", [], False),
+    ],
+)
+def test_the_label_counts_as_for_the_metallb_that_was_found(tag, args, counts):
+    containers = [
+        Container("frr", "frrouting/frr:9.1.0"),
+        Container("speaker", f"metallb/speaker:{tag}", args=args),
+    ]
+    chart = Pod(
+        metadata=ObjectMeta(name="metallb-speaker-x", labels={"app.kubernetes.io/component": "speaker"}),
+        spec=PodSpec(node_name="n2", containers=containers),
+    )
+    beside = dialect_of(speaker_pods([chart]), ignores_label=True, members={"n2": None})
+    alone = dialect_of([], ignores_label=True, members={}, inherited=beside.label_inherited)
+    told = Meta.decode(
+        replace(says("current"), ignores_label=True, label_inherited=alone.label_inherited).encode()
+    )
+    restarted = dialect_of([], ignores_label=True, members={"n1": told})
+    assert [not each.ignores_label for each in (beside, alone, restarted)] == [counts] * 3
+
+
+def test_what_ends_an_inherited_label():
+    def ended(*pods, **said):
+        return dialect_of(pods, ignores_label=True, inherited=True, **said).ignores_label
+
+    flagged = pod("x", "vipring", [*OURS, "--ignore-exclude-lb"])
+    assert ended(always_ignores=True)
+    assert ended(members={"n2": Meta.decode(replace(says("current"), always_ignores_label=True).encode())})
+    assert ended(pod("x", "vipring", [*OURS, "--ignore-exclude-lb=always"]))
+    assert ended(pod("x", "metallb/speaker:v0.13.7", []))
+    assert ended(flagged, members={"node-of-x": says("")})
+    # The ring may still list MetalLB's member when the next pod of its node is there.
+    assert not ended(flagged, members={"node-of-x": None})
 
 
 def test_many_speakers_of_one_image_are_one_matter() -> None:

@@ -9,7 +9,15 @@ from pathlib import Path
 import pytest
 
 from gossip.fastlane.config import FastLaneConfig
-from vipring.flags import FlagError, parse_controller, parse_speaker
+from vipring.flags import (
+    FlagError,
+    ProcessOptions,
+    controller_parser,
+    parse_controller,
+    parse_process,
+    parse_speaker,
+    speaker_parser,
+)
 
 RING = {
     "METALLB_NODE_NAME": "n1",
@@ -282,4 +290,40 @@ def test_who_may_read_the_status():
     assert parse_controller([], {"VIPRING_STATUS_FROM": "198.18.0.11,2001:2::/64"}).status_from == every
     assert str(refused(["--insecure-ring", "--status-from=master1"], RING)) == (
         "--status-from: 'master1' is no list of addresses or networks (write 10.0.0.11,10.1.0.0/16)"
+    )
+
+
+def test_a_speaker_takes_what_metallb_016_is_started_with(tmp_path, monkeypatch):
+    (tmp_path / "namespace").write_text("lb")
+    monkeypatch.setattr("cluster.credentials.SERVICE_ACCOUNT_DIR", tmp_path)
+    env = {**RING, "METALLB_ML_NAMESPACE": "", "METALLB_POD_NAME": "speaker-x", "METALLB_BGP_TYPE": "frr"}
+    argv = [
+        "--log-level=warn",
+        "--lb-class=a/b",
+        "--health-probe-port=17472",
+        "--enable-pprof",
+        "--insecure-ring",
+    ]
+    options = parse_speaker(argv, env)
+    assert (options.lb_class, options.pod_name, options.ring.namespace) == ("a/b", "speaker-x", "lb")
+    assert parse_speaker(argv, {**env, "METALLB_NAMESPACE": "other"}).ring.namespace == "other"
+    assert parse_speaker([*argv, "--config=config"], env).ring is None
+    assert parse_process(speaker_parser(), argv, env) == ProcessOptions(
+        30, 17472, ("--enable-pprof", "METALLB_BGP_TYPE")
+    )
+
+
+def test_a_controller_takes_what_metallb_016_is_started_with():
+    argv = [
+        "--lb-class=a/b",
+        "--pod-name=c",
+        "--webhook-mode=disabled",
+        "--tls-min-version=VersionTLS12",
+        "--log-level=loud",
+    ]
+    options = parse_controller(argv, {"METALLB_NAMESPACE": "lb"})
+    assert (options.lb_class, options.pod_name, options.namespace) == ("a/b", "c", "lb")
+    level = "--log-level=loud (allowed: all, debug, info, warn, error, none)"
+    assert parse_process(controller_parser(), argv, {}) == ProcessOptions(
+        20, None, ("--tls-min-version", "--webhook-mode", level)
     )

@@ -1,0 +1,56 @@
+"""The interfaces that MetalLB's ConfigMap `metallb-excludel2` keeps from layer 2, where it is mounted.
+
+Imports next to nothing: the list is needed before the responder is forked.
+"""
+
+from __future__ import annotations
+
+import os
+
+from announcer.errors import ResponderError
+
+FILE = "/etc/metallb/excludel2.yaml"
+KEY = "announcedInterfacesToExclude"
+
+
+def excluded_interfaces(path: str = FILE) -> list[str] | None:
+    """The regular expressions of the file, None without it. Raises ResponderError.
+
+    A child process reads it, or the YAML library would stay in the responder for ever.
+    """
+    if not os.path.exists(path):
+        return None
+    reading, writing = os.pipe()
+    pid = os.fork()
+    if pid == 0:
+        status = 1
+        try:
+            status = _write(path, writing)
+        finally:
+            os._exit(status)
+    os.close(writing)
+    with open(reading, encoding="utf-8") as pipe:
+        said = pipe.read()
+    if os.waitpid(pid, 0)[1]:
+        raise ResponderError(f"{path}: {said or 'cannot be read'}")
+    return said.split("\0")[:-1]
+
+
+def _write(path: str, descriptor: int) -> int:
+    """Write the expressions with a zero after each, or what is wrong; the exit status."""
+    import re
+
+    import msgspec
+
+    from announcer.layer2.segment.interfaces import compile_exclude
+
+    with open(descriptor, "w", encoding="utf-8") as pipe, open(path, "rb") as file:
+        try:
+            document = msgspec.yaml.decode(file.read(), type=dict[str, object] | None) or {}
+            patterns = msgspec.convert(document.get(KEY) or [], list[str])
+            compile_exclude(patterns)
+        except (msgspec.DecodeError, ResponderError, re.error) as error:
+            pipe.write(f"{KEY} must be a list of regular expressions: {' '.join(str(error).split())}")
+            return 1
+        pipe.writelines(f"{pattern}\0" for pattern in patterns)
+    return 0

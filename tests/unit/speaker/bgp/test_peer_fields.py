@@ -1,0 +1,106 @@
+"""What the fields of a BGPPeer do to a session, in memory. A VRF is tested in the core alone."""
+
+from dataclasses import replace
+from ipaddress import IPv4Address, IPv4Interface, IPv6Address
+from random import Random
+
+import pytest
+from scapy.layers.inet6 import ICMPv6ND_RA, ICMPv6NDOptSrcLLAddr
+
+from announcer.bfd.config import Key, SessionConfig
+from announcer.bfd.session import Path
+from announcer.bfd.table import Datagram, Report, Table, Transmit
+from announcer.bgp import unnumbered
+from announcer.bgp.outgoing import Outgoing
+from announcer.bgp.session import PeerConfig, Session
+from announcer.bgp.wire.prefixes import Family
+from cluster.config.model import Peer
+from speaker.bgp.metrics import bgp_metrics
+from speaker.bgp.router import Router, key_of, session_config
+from tests.unit.announcer.bgp.pair import UP, Pair
+
+PEER = Peer(64512, 64500, IPv4Address("198.18.0.2"))
+
+
+@pytest.mark.parametrize(
+    ("dynamic", "asn", "error"),
+    [
+        ("external", 4200000000, ""),
+        ("external", 64512, "the peer sent AS number 64512, and an external one is configured"),
+        ("internal", 64512, ""),
+        ("internal", 64500, "the peer sent AS number 64500, and 64512 is configured"),
+    ],
+)
+def test_a_dynamic_as_is_our_own_or_any_other(dynamic, asn, error):
+    ours = session_config(replace(PEER, peer_asn=0, dynamic_asn=dynamic))
+    pair = Pair(ours, PeerConfig(my_as=asn, peer_as=64512)).start()
+    assert (pair.left.session.last_error, pair.states == UP) == (error, not error)
+
+
+def test_a_session_of_one_family_offers_no_other():
+    offered = Pair(session_config(replace(PEER, both_families=False))).start().right.session.peer
+    assert offered.families == offered.graceful_restart.kept == {Family.IPV4}
+
+
+@pytest.mark.parametrize(("given", "longest"), [(None, 15), (1, 1), (120, 120)])
+def test_pauses_grow_up_to_the_connect_time(given, longest):
+    session = Session(session_config(replace(PEER, connect_time_s=given)), Outgoing(), rng=Random(1))
+    now, pauses = 0.0, []
+    session.start(now)
+    for _ in range(20):
+        session.refused("connection refused", now)
+        pauses.append(session.next_deadline() - now)
+        session.handle_timer(now := session.next_deadline())
+    assert 0.75 * longest <= pauses[-1] <= max(pauses) <= longest
+
+
+def test_the_advertisement_makes_nobody_route_through_this_node():
+    read = ICMPv6ND_RA(unnumbered.advertisement(bytes.fromhex("020000000001")))
+    assert read.layers() == [ICMPv6ND_RA, ICMPv6NDOptSrcLLAddr]
+    assert (read.type, read.routerlifetime, read.chlim, read.lladdr) == (134, 0, 0, "02:00:00:00:00:01")
+
+
+def test_only_an_advertisement_from_the_link_names_the_router():
+    message, near = bytes(ICMPv6ND_RA(cksum=1)), IPv6Address("fe80::1")
+    assert unnumbered.is_from_router(message, near, 255)
+    assert not unnumbered.is_from_router(message, near, 254)
+    assert not unnumbered.is_from_router(message, IPv6Address("2001:2::1"), 255)
+    assert not unnumbered.is_from_router(message[:15], near, 255)
+    assert not unnumbered.is_from_router(unnumbered.SOLICITATION * 2, near, 255)
+
+
+@pytest.mark.parametrize(
+    ("own", "other"), [("1/31", "198.18.0.0"), ("1/30", "198.18.0.2"), ("1/29", None), ("1/32", None)]
+)
+def test_the_other_end_of_a_numbered_link(own, other):
+    assert unnumbered.other_end(IPv4Interface(f"198.18.0.{own}")) == (other and IPv4Address(other))
+
+
+def test_core_alone_a_bfd_packet_counts_only_in_its_vrf():
+    red, blue = Key("198.18.0.2", vrf="red"), Key("198.18.0.2", vrf="blue")
+    ours, router, paths = Table(Random(1)), Table(Random(2)), {}
+    ours.want(dict.fromkeys([red, blue], SessionConfig()), 0)
+    router.want({Key("198.18.0.1"): SessionConfig()}, 0)
+    for now in (tenth / 10 for tenth in range(50)):
+        ours.handle_timer(now)
+        router.handle_timer(now)
+        for output in ours.take_outputs():
+            if isinstance(output, Report):
+                paths[output.key] = output.path
+            elif output.key == red:
+                router.receive(Datagram(output.data, "198.18.0.1", red.peer, 255, False), now)
+        for output in router.take_outputs():
+            if isinstance(output, Transmit):
+                ours.receive(Datagram(output.data, red.peer, "198.18.0.1", 255, False, "red"), now)
+    assert paths == {red: Path.UP, blue: Path.WAITING}
+
+
+@pytest.mark.anyio
+async def test_metrics_name_interface_and_vrf():
+    peers = [PEER, replace(PEER, vrf="red"), replace(PEER, peer_address=None, interface="eth1")]
+    routers = {key_of(peer): Router(peer, "n1", rng=Random(1), on_news=print) for peer in peers}
+    assert [sample.labels for sample in next(bgp_metrics(routers)).samples] == [
+        {"peer": "198.18.0.2:179"},
+        {"peer": "198.18.0.2:179", "vrf": "red"},
+        {"peer": "eth1:179"},
+    ]
