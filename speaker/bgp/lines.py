@@ -12,7 +12,7 @@ def session_line(peer: str, router: Router, change: Changed) -> Line | None:
     fields: Fields = {
         "peer": peer,
         "localASN": router.config.shown_asn,
-        "peerASN": router.asn,
+        "peerASN": router.config.peer_asn or router.asn,
     }
     if change.state is State.ESTABLISHED:
         router.told_error = ""

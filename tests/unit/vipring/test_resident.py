@@ -101,7 +101,7 @@ def test_without_the_capability_for_raw_sockets_it_says_so() -> None:
 
 def test_the_responder_is_told_its_pace(monkeypatch: pytest.MonkeyPatch) -> None:
     responder = Mock()
-    monkeypatch.setattr(launch, "launch_both", lambda: (responder, Mock()))
+    monkeypatch.setattr(launch, "launch_both", lambda _: (responder, Mock()))
     monkeypatch.setattr(launch, "require_raw_sockets", lambda: None)
     monkeypatch.setattr(resident, "_speaker", lambda *_: 0)
     monkeypatch.setattr(resident, "_end_on_sigterm", lambda: None)
