@@ -143,6 +143,11 @@ def controlplane_table(text: bytes) -> list[str]:
             f" {burst.services} Services created within {burst.created_in_s:.0f} s: all have their address {addresses}, "
             f"their Event {events}; {burst.without_event} without one."
         )
+    if facts.restart is not None:
+        limits = [
+            [one.what, f"{one.found:.3g} {one.unit}", f"{one.bound:g} {one.unit}"] for one in facts.limits
+        ]
+        lines += ["", *table(["", "measured", "limit"], limits)]
     return lines
 
 

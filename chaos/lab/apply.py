@@ -14,6 +14,8 @@ from chaos.lab.waiting import wait
 from cluster.client import ApiClient
 from cluster.errors import ApiError, ClusterError
 
+_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+
 
 class _Resource(msgspec.Struct, frozen=True):
     name: str
@@ -65,7 +67,7 @@ def documents(what: Path | str | Mapping[str, object] | Iterable[Mapping[str, ob
         if isinstance(what, Path):
             what = what.read_text(encoding="utf-8")
         if isinstance(what, str):
-            return [document for document in yaml.safe_load_all(what) if document is not None]
+            return [document for document in yaml.load_all(what, _LOADER) if document is not None]
     except (OSError, yaml.YAMLError) as error:
         raise LabError(f"apply: {' '.join(str(error).split())}") from error
     return list(what)

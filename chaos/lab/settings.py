@@ -50,7 +50,7 @@ class LabSettings(msgspec.Struct, frozen=True):
     """Images beside those of the lab, or in the place of one, by their whole name."""
     kubernetes: Literal["embedded", "real"] = "embedded"
     """With "real", Kubernetes' own API server, controller manager and kube-proxy run. The lab still schedules and runs the Pods.
-    `kubectl logs`, proxying to Pods outside the host's network and the embedded server's faults do not work then."""
+    `kubectl logs` and the embedded server's faults do not work then."""
 
 
 class AgentSettings(msgspec.Struct, frozen=True):

@@ -118,11 +118,11 @@ class Api:
         return events
 
 
-def eventually(what: str, condition: Callable[[], bool]) -> None:
+def eventually(what: str, condition: Callable[[], bool], seconds: float = DEADLINE_S) -> None:
     """Wait until a condition holds."""
-    deadline = time.monotonic() + DEADLINE_S
+    deadline = time.monotonic() + seconds
     while not condition():
-        assert time.monotonic() < deadline, f"not within {DEADLINE_S} s: {what}"
+        assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
         time.sleep(0.05)  # between two looks
 
 

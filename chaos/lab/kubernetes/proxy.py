@@ -15,7 +15,7 @@ from chaos.lab.tools import exited, nft, tool_environment
 
 async def run_proxy(node: NodePlan, settings: AgentSettings) -> None:
     """Run kube-proxy until the node is powered off. Raises LabError if it ends before."""
-    # A network plugin does this in a cluster: the API server has no route to the Pods.
+    # A network plugin's rule: the API server's answers to Pods must come back over the management network.
     await nft(
         "add table ip plugin\n"
         "add chain ip plugin out { type nat hook postrouting priority srcnat; }\n"

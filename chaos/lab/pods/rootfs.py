@@ -55,7 +55,8 @@ def build(tree: Tree) -> None:
     for path in tree.needed:
         if path.parts[1] in _OWN_TREES:
             _bind(path, root / path.relative_to("/"))
-    for target, mount in zip(targets, tree.mounts, strict=True):
+    # Outer volumes first, or they would hide those that are mounted inside of them.
+    for target, mount in sorted(zip(targets, tree.mounts, strict=True), key=lambda pair: len(pair[0].parts)):
         _bind(Path(mount.source), root / target.relative_to("/"))
     kernel.make_read_only(tree.root)
     writable = [] if tree.read_only else [place for place in _SCRATCH if Path(f"{tree.root}{place}").is_dir()]
