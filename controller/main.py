@@ -1,18 +1,12 @@
-"""The controller process: watches feed the reconciler, one loop takes its steps, a few workers write statuses.
-
-    API server -> Reflectors -> Reconciler -> decision loop -> logs, events, queue of keys -> writers -> API server
-
-Everything runs in one thread and nothing of the reconciler is awaited, so there are no locks. What a writer writes is
-asked of the reconciler at the last moment: a key in the queue is a hint, never a value.
-"""
+"""The controller process: it stands by until it has the Lease, and works (`term.py`) until another has it."""
 
 from __future__ import annotations
 
 import random
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from functools import partial
-from typing import Final, Never
+from typing import Final
 
 import anyio
 import anyio.lowlevel
@@ -20,48 +14,22 @@ import msgspec
 import structlog
 from prometheus_client import CollectorRegistry
 
-from cluster.backoff import Backoff
 from cluster.client import ApiClient
-from cluster.config.sources import Reading
-from cluster.configwatch import ConfigWatch
-from cluster.errors import ApiError, ClusterError, UnreachableError
-from cluster.events import EventRecorder, reference
-from cluster.objects import Namespace, ObjectMeta, Service
-from cluster.recall import REASON as FOREIGN_STATUS
-from cluster.recall import contested_addresses
-from cluster.reflector import Reflector
-from cluster.status import StatusWriter
+from cluster.events import EventRecorder
 from cluster.troubles import Troubles
-from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
-from controller.contests import Contests
-from controller.metrics import Counts, EventCounts, registry
+from cluster.watch import ObjectSkipped, Recovered, Trouble
+from controller.leasing import Leasing
+from controller.metrics import Counts, Duty, EventCounts, registry
 from controller.options import ControllerOptions
-from controller.outcome import LogFact, Step
-from controller.reconcile import Reconciler
 from controller.status import controller_status
-from controller.verdicts import Verdicts
-from controller.workqueue import WorkQueue
+from controller.term import Term
 
 log = structlog.get_logger()
 
-WRITERS: Final = 4
-"""Statuses written at the same time."""
-STEPS_A_TURN: Final = 100
-"""Services looked at between two turns of the other tasks."""
 MOST_EVENTS: Final = 20_000
 """Events of one reason that may wait to be posted: one for each Service of a large cluster."""
 FLUSH_S: Final = 1.0
 """How long the end of the process waits for Events to be posted."""
-RECALL_S: Final = 10.0
-"""How long the first decision waits for Events of an earlier process."""
-REMIND_S: Final = 3000.0
-"""Between two Events about what is still wrong: the API server forgets one after an hour by default."""
-STUCK_S: Final = 10.0
-"""A decision loop with work that takes no step for so long is stuck."""
-
-_CONFIG_WARNINGS = {"configStale", "configUnused", "noConfig"}
-_SERVER_WIDE = {401, 429, 503, 504}
-"""HTTP statuses that say something of the server, not of the object."""
 
 
 class Controller:
@@ -70,20 +38,11 @@ class Controller:
     def __init__(self, options: ControllerOptions, *, rng: random.Random | None = None) -> None:
         self._options = options
         self._rng = rng or random.Random()  # noqa: S311  (jitter)
-        self._core = Reconciler(options.lb_class)
         self._counts = Counts()
-        self._writes = WorkQueue(self._rng)
-        self._contests = Contests()
+        self._lease = Leasing(options, partial(self._trouble, "leases"))
+        self._term = self._new_term()
         self._events: EventRecorder | None = None
-        self._about = reference("ConfigMap", ObjectMeta(name=options.config_name))
-        self._news = anyio.Event()
-        self._write_news = anyio.Event()
         self._stop = anyio.Event()
-        self._listed = anyio.Event()
-        self._needs_namespaces = anyio.Event()
-        self._named: dict[str, str] = {}
-        """What warnings about the configuration say of its source."""
-        self._last_step = time.monotonic()
         self._api_errors: dict[str, str] = {}
         self._troubles = Troubles()
 
@@ -91,36 +50,45 @@ class Controller:
 
     def registry(self) -> CollectorRegistry:
         """The metrics of this process."""
-        return registry(self._core, self._counts, self._event_counts)
+        return registry(self._duty, self._counts, self._event_counts)
 
     def _event_counts(self) -> EventCounts:
         events = self._events
         return EventCounts() if events is None else EventCounts(events.posted, events.pending, events.dropped)
 
+    def _duty(self) -> Duty:
+        candidate = self._lease.candidate
+        return Duty(self._term.core, self._lease.may_write(), candidate.standing_by, candidate.holder)
+
     def ready(self) -> str | None:
-        """None once services and configuration were read from the API, else what is missing."""
-        if not self._core.services_synced:
-            return f"services are not listed yet: {self._api_errors.get('services', 'waiting for the API server')}"
-        if not self._core.config_seen:
-            return f"the ConfigMap is not read yet: {self._api_errors.get('configmaps', 'waiting for the API server')}"
-        return None
+        """None once services and configuration were read from the API, or another controller is at work; else what is missing."""
+        core, errors = self._term.core, self._api_errors
+        if self._lease.candidate.standing_by:
+            return None
+        why = next(iter(errors.values()), "waiting for the API server")
+        if not core.services_synced:
+            return f"services are not listed yet: {errors.get('services', why)}"
+        if core.config_seen:
+            return None
+        if errors and "configmaps" not in errors:
+            return f"the configuration is not read yet: {why}"
+        return f"the ConfigMap is not read yet: {errors.get('configmaps', why)}"
 
     def healthy(self) -> str | None:
         """None while the decision loop turns."""
-        idle_s = time.monotonic() - self._last_step
-        return f"no step for {idle_s:.0f} s" if self._core.busy and idle_s > STUCK_S else None
+        return self._term.healthy()
 
     async def status(self, _params: Mapping[str, str]) -> bytes:
         """The body of /status."""
         return msgspec.json.encode(
             controller_status(
-                self._core,
+                self._duty(),
                 version=self._options.version,
                 ready=self.ready() is None,
-                waiting_writes=len(self._writes),
+                waiting_writes=len(self._term.writes),
                 api_errors=dict(self._api_errors),
                 events=self._event_counts(),
-                contested=self._contests.present(time.monotonic()),
+                contested=self._term.contests.present(time.monotonic()),
             )
         )
 
@@ -132,136 +100,46 @@ class Controller:
 
     async def run(self) -> None:
         """Run until `stop`. Raises ClusterError for credentials that cannot be used, and nothing for a server away."""
-        async with self._client() as client, anyio.create_task_group() as tasks:
+        # The Lease has a client of its own, so that a renewal never waits for its turn behind writes.
+        async with (
+            self._client() as client,
+            self._client() as lease_client,
+            anyio.create_task_group() as tasks,
+        ):
             events = EventRecorder(client, component="metallb-controller", rng=self._rng, most=MOST_EVENTS)
             self._events = events
             tasks.start_soon(events.run)
-            tasks.start_soon(self._recall, client)
-            config = self._config_watch(client)
-            tasks.start_soon(self._watch_services, client, config)
-            tasks.start_soon(config.run)
-            tasks.start_soon(self._watch_namespaces, client)
-            verdicts = Verdicts(
-                client,
-                config,
-                events,
-                usage=self._core.allocator.usage,
-                may_write=lambda: self._core.services_synced,
-                rng=self._rng,
-            )
-            tasks.start_soon(verdicts.run)
-            tasks.start_soon(self._decide, events)
-            tasks.start_soon(self._remind, events)
-            writer = StatusWriter(client)
-            for _ in range(WRITERS):
-                tasks.start_soon(self._write, writer)
-            await self._stop.wait()
+            finished = False
+            async with anyio.create_task_group() as work:
+                work.start_soon(self._lease.run, lease_client)
+                work.start_soon(self._work, client, events)
+                await self._stop.wait()
+                finished = await self._term.finish()
+                work.cancel_scope.cancel()
+            if finished:
+                await self._lease.give_up(lease_client)
             await events.flush(FLUSH_S)
             tasks.cancel_scope.cancel()
         events.give_up()
+
+    async def _work(self, client: ApiClient, events: EventRecorder) -> None:
+        """One term after the other."""
+        while not self._stop.is_set():
+            await self._lease.until(self._lease.may_write)
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(self._term.run, client, events)
+                await self._lease.end_of_term()
+                tasks.cancel_scope.cancel()
+            self._term = self._new_term()
+            self._api_errors.clear()
+
+    def _new_term(self) -> Term:
+        return Term(self._options, self._lease, self._counts, self._rng, self._trouble)
 
     def _client(self) -> ApiClient:
         if self._options.kubeconfig is not None:
             return ApiClient.from_kubeconfig(self._options.kubeconfig)
         return ApiClient.from_env()
-
-    # What Kubernetes says
-
-    async def _watch_services(self, client: ApiClient, config: ConfigWatch) -> Never:
-        reflector = Reflector(
-            client,
-            "/api/v1/services",
-            Service,
-            rng=self._rng,
-            on_trouble=partial(self._trouble, "services"),
-        )
-        await reflector.run(partial(self._service, config))
-
-    async def _watch_namespaces(self, client: ApiClient) -> Never:
-        """Watch Namespaces once a pool selects them by labels. Without the right to them the other pools go on working."""
-
-        def changed(change: Change[Namespace]) -> None:
-            match change:
-                case Upserted():
-                    self._core.set_namespace(change.obj)
-                case Deleted():
-                    self._core.remove_namespace(change.obj.metadata.name)
-                case Synced():
-                    pass
-            self._news.set()
-
-        def troubled(trouble: Trouble | Recovered | ObjectSkipped) -> None:
-            # The text of an ApiError begins with its status.
-            self._core.expect_namespaces(
-                not (isinstance(trouble, Trouble) and trouble.error.startswith("403"))
-            )
-            self._trouble("namespaces", trouble)
-            self._news.set()
-
-        self._core.expect_namespaces(True)
-        await self._needs_namespaces.wait()
-        await Reflector(client, "/api/v1/namespaces", Namespace, rng=self._rng, on_trouble=troubled).run(
-            changed
-        )
-
-    async def _recall(self, client: ApiClient) -> None:
-        """Begin to decide once the services are listed, and what was contested before the start is known.
-
-        Events may be out of reach where services are not: the server can keep them in an etcd of their own.
-        """
-        await self._listed.wait()
-        backoff = Backoff(self._rng)
-        error: ClusterError | None = None
-        with anyio.move_on_after(RECALL_S) as patience:
-            while True:
-                try:
-                    self._core.recall(await contested_addresses(client))
-                    error = None
-                    break
-                except ClusterError as found:
-                    error = found
-                if isinstance(error, ApiError) and not error.transient:
-                    break
-                await anyio.sleep(backoff.next_delay())
-        if error is not None or patience.cancelled_caught:
-            log.warning("contested addresses unknown", op="listEvents", error=str(error or "no answer"))
-        self._tell(self._core.set_synced())
-        self._news.set()
-
-    def _config_watch(self, client: ApiClient) -> ConfigWatch:
-        namespace = self._options.namespace or client.namespace
-        self._core.config_name = f"{namespace}/{self._options.config_name}"
-        return ConfigWatch(
-            client,
-            namespace=namespace,
-            config_name=self._options.config_name,
-            rng=self._rng,
-            on_reading=self._configure,
-            on_trouble=self._trouble,
-        )
-
-    def _service(self, config: ConfigWatch, change: Change[Service]) -> None:
-        config.service(change)
-        match change:
-            case Upserted():
-                self._counts.updates += 1
-                self._tell(self._core.set_service(change.obj))
-            case Deleted():
-                self._counts.updates += 1
-                self._contests.remove(change.obj.metadata.key)
-                self._tell(self._core.remove_service(change.obj.metadata.key))
-            case Synced():
-                self._listed.set()
-        self._news.set()
-
-    def _configure(self, reading: Reading) -> None:
-        self._counts.updates += 1
-        self._about = reading.about or self._about
-        self._named = {"configmap": self._options.config_name} if reading.source == "configmap" else {}
-        self._tell([*self._core.take_config(reading.found), *self._core.set_unused(reading.unused)])
-        if self._core.allocator.reservations.needs_labels:
-            self._needs_namespaces.set()
-        self._news.set()
 
     def _trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
         match trouble:
@@ -276,115 +154,6 @@ class Controller:
             case ObjectSkipped():
                 self._counts.update_errors += 1
                 log.warning("objectSkipped", kind=kind, error=trouble.error)
-
-    # What is done about it
-
-    async def _decide(self, events: EventRecorder) -> Never:
-        """Take every step there is, then wait for news."""
-        while True:
-            for _ in range(STEPS_A_TURN):
-                self._last_step = time.monotonic()
-                step = self._core.step()
-                if step is None:
-                    await self._news.wait()
-                    self._news = anyio.Event()
-                    break
-                self._perform(step, events)
-            await anyio.lowlevel.checkpoint()
-
-    async def _remind(self, events: EventRecorder) -> Never:
-        while True:
-            await anyio.sleep(REMIND_S)
-            for service, event in list(self._core.reminders()):
-                about = self._about if service is None else reference("Service", service.metadata)
-                events.event(about, event.type, event.reason, event.message)
-
-    def _perform(self, step: Step, events: EventRecorder) -> None:
-        key = step.service.metadata.key
-        facts, posts = list(step.facts), list(step.events)
-        if step.others is not None:
-            due, fact, event = self._contests.seen(
-                key, list(map(str, step.outcome.addresses)), step.others, time.monotonic()
-            )
-            facts += [fact] if fact else []
-            posts += [event] if event else []
-            self._writes.add_later(key, due)
-        elif step.write:
-            self._writes.add(key)
-        if step.write:
-            # Before all else: who waits for the address should not wait for an Event.
-            self._write_news.set()
-        self._tell(facts)
-        ref = reference("Service", step.service.metadata)
-        for post in posts:
-            events.event(ref, post.type, post.reason, post.message)
-
-    def _tell(self, facts: Iterable[LogFact]) -> None:
-        for fact in facts:
-            if fact.op:
-                log.error(fact.name, op=fact.op, **fact.fields)
-            elif fact.name in _CONFIG_WARNINGS:
-                log.warning(fact.name, **self._named, **fact.fields)
-            elif fact.name == FOREIGN_STATUS:
-                log.warning(fact.name, **fact.fields)
-            else:
-                log.info(fact.name, **fact.fields)
-            if fact.event is not None and self._events is not None:
-                self._events.event(self._about, fact.event.type, fact.event.reason, fact.event.message)
-
-    async def _write(self, writer: StatusWriter) -> Never:
-        """One worker: write statuses, each until it is written or no longer wanted."""
-        while True:
-            key = self._writes.take(time.monotonic())
-            if key is None:
-                await self._wait_for_writes()
-                continue
-            wanted = self._core.wanted(key)
-            try:
-                if wanted is not None:
-                    service, ingress = wanted
-                    annotations = self._core.annotations(key)
-                    if await writer.write(service, ingress, annotations) is not None:
-                        self._counts.status_writes += 1
-                        self._tell(self._core.written(service, ingress, annotations))
-                        self._news.set()
-            except ClusterError as error:
-                self._write_failed(key, error)
-            else:
-                self._writes.done(key)
-
-    async def _wait_for_writes(self) -> None:
-        deadline = self._writes.next_deadline()
-        news = self._write_news
-        with anyio.move_on_after(None if deadline is None else max(0.0, deadline - time.monotonic())):
-            await news.wait()
-        if news is self._write_news and news.is_set():
-            self._write_news = anyio.Event()
-
-    def _write_failed(self, key: str, error: ClusterError) -> None:
-        """Try again later; a server that does not answer, or is overloaded, is left alone for a while.
-
-        Any other failure, a 500 too, may come from this one service (an admission webhook answers so).
-        """
-        everything = isinstance(error, UnreachableError) or (
-            isinstance(error, ApiError) and error.status in _SERVER_WIDE
-        )
-        retry_after_s = error.retry_after_s or 0.0 if isinstance(error, ApiError) else 0.0
-        delay_s = self._writes.failed(
-            key,
-            time.monotonic(),
-            everything=everything,
-            retry_after_s=retry_after_s,
-        )
-        self._counts.update_errors += 1
-        self._write_news.set()
-        log.error(
-            "status not written",
-            op="updateServiceStatus",
-            service=key,
-            error=str(error),
-            retry_s=round(delay_s, 2),
-        )
 
 
 async def run(options: ControllerOptions) -> None:

@@ -24,6 +24,16 @@ class Counts:
     status_writes: int = 0
 
 
+@dataclass(frozen=True, slots=True)
+class Duty:
+    """What the process does now. `core` is empty while it stands by, and `holder` is the pod that has the Lease."""
+
+    core: Reconciler
+    at_work: bool = True
+    standing_by: bool = False
+    holder: str = ""
+
+
 class EventCounts(msgspec.Struct, frozen=True):
     """Kubernetes Events of this process: posted, waiting for their turn, and lost."""
 
@@ -35,14 +45,26 @@ class EventCounts(msgspec.Struct, frozen=True):
 class ControllerCollector(Collector):
     """Turns the reconciler's state into samples; keeps nothing itself, so a vanished pool leaves no series."""
 
-    def __init__(self, core: Reconciler, counts: Counts, events: Callable[[], EventCounts]) -> None:
-        self._core = core
+    def __init__(self, duty: Callable[[], Duty], counts: Counts, events: Callable[[], EventCounts]) -> None:
+        self._duty = duty
         self._events = events
         self._counts = counts
 
     @override
     def collect(self) -> Iterator[Metric]:
         """All samples."""
+        duty = self._duty()
+        yield GaugeMetricFamily(
+            "vipring_controller_at_work",
+            "1 while this controller may give addresses.",
+            value=int(duty.at_work),
+        )
+        yield from self._counted()
+        # Zeros of a controller that stands by would set off alerts on a configuration that is not loaded.
+        if not duty.standing_by:
+            yield from self._decided(duty.core)
+
+    def _decided(self, core: Reconciler) -> Iterator[Metric]:
         total = GaugeMetricFamily(
             "metallb_allocator_addresses_total", "Addresses that a pool can hand out.", labels=["pool"]
         )
@@ -64,8 +86,8 @@ class ControllerCollector(Collector):
             "Addresses of one family of a pool in use.",
             labels=["pool", "family"],
         )
-        usages = self._core.allocator.usage()
-        yield from _by_family(usages if self._core.allocator.source == "resources" else [])
+        usages = core.allocator.usage()
+        yield from _by_family(usages if core.allocator.source == "resources" else [])
         for usage in usages:
             for family, of_family in usage.families.items():
                 sizes.add_metric([usage.pool, family], of_family.capacity)
@@ -77,13 +99,25 @@ class ControllerCollector(Collector):
         yield GaugeMetricFamily(
             "vipring_services_pending",
             "Services that want an address and have none.",
-            value=len(self._core.pending),
+            value=len(core.pending),
         )
         yield GaugeMetricFamily(
             "vipring_services_one_family",
             "Services that are to have an address of each family and have one.",
-            value=len(self._core.lacking),
+            value=len(core.lacking),
         )
+        yield GaugeMetricFamily(
+            "metallb_k8s_client_config_loaded_bool",
+            "1 if a configuration is in force.",
+            value=int(core.config is not None),
+        )
+        yield GaugeMetricFamily(
+            "metallb_k8s_client_config_stale_bool",
+            "1 if the configuration that is written is not the one in force.",
+            value=int(core.config_error is not None),
+        )
+
+    def _counted(self) -> Iterator[Metric]:
         yield CounterMetricFamily(
             "metallb_k8s_client_updates",
             "Changes of Kubernetes objects processed.",
@@ -103,16 +137,6 @@ class ControllerCollector(Collector):
         )
         yield CounterMetricFamily(
             "vipring_events_lost", "Kubernetes Events that were never posted.", value=events.lost
-        )
-        yield GaugeMetricFamily(
-            "metallb_k8s_client_config_loaded_bool",
-            "1 if a configuration is in force.",
-            value=int(self._core.config is not None),
-        )
-        yield GaugeMetricFamily(
-            "metallb_k8s_client_config_stale_bool",
-            "1 if the configuration that is written is not the one in force.",
-            value=int(self._core.config_error is not None),
         )
 
 
@@ -134,11 +158,11 @@ def _by_family(usages: Sequence[PoolUsage]) -> Iterator[Metric]:
 
 
 def registry(
-    core: Reconciler, counts: Counts, events: Callable[[], EventCounts] = EventCounts
+    duty: Callable[[], Duty], counts: Counts, events: Callable[[], EventCounts] = EventCounts
 ) -> CollectorRegistry:
     """All collectors of a controller process."""
     made = CollectorRegistry()
-    made.register(ControllerCollector(core, counts, events))
+    made.register(ControllerCollector(duty, counts, events))
     ProcessCollector(registry=made)
     PlatformCollector(registry=made)
     return made

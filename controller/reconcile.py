@@ -31,18 +31,9 @@ from controller.service import (
     terms_of,
     unclear_status,
 )
+from controller.write import Write
 
 __all__ = ["Reconciler", "Step"]
-
-
-@dataclasses.dataclass(slots=True)
-class _Write:
-    """A status that has to be written, or that the server has and the watch has yet to show: `written_for` is the object for
-    which it was written last, `sent` are the addresses that writes may have brought to the server."""
-
-    outcome: Outcome
-    sent: frozenset[Address] = frozenset()
-    written_for: Service | None = None
 
 
 class Reconciler:
@@ -70,7 +61,7 @@ class Reconciler:
         self.services_synced = False
         self._refused: Config | None = None
         self._services: dict[str, Service] = {}
-        self._writes: dict[str, _Write] = {}
+        self._writes: dict[str, Write] = {}
         self._stood: dict[str, tuple[Address, ...]] = {}
         """The last addresses of a service that the watch has shown in its status."""
         self._recalled: dict[str, tuple[Address, ...]] = {}
@@ -104,7 +95,7 @@ class Reconciler:
             facts = self.remove_service(key)
         self._services[key] = service
         write = self._writes.get(key)
-        if write is not None and write.written_for is not None and _same(service, write.outcome.ingress):
+        if write is not None and write.is_shown(service):
             del self._writes[key]
         wanted = write.outcome.addresses if write else self.allocator.addresses_of(key)
         if wanted and _same(service, ingress_of(wanted)):
@@ -231,7 +222,7 @@ class Reconciler:
         write = ours and self._must_write(service, outcome)
         known = self._writes.get(key)
         if write:
-            self._writes[key] = _Write(outcome, known.sent if known else frozenset())
+            self._writes[key] = Write(outcome, known.sent, known.echoes) if known else Write(outcome)
             if known is None and others is None:
                 events += tuple(change_warnings(service, self.allocator))
         if outcome.address is not None and _same(service, outcome.ingress) and not (write and known):
@@ -261,7 +252,7 @@ class Reconciler:
             or not service.is_of_class(self._lb_class)
         ):
             return None
-        write.sent |= frozenset(write.outcome.addresses)
+        write.send()
         return service, write.outcome.ingress
 
     def annotations(self, key: str) -> dict[str, str | None]:
@@ -273,10 +264,11 @@ class Reconciler:
         service: Service,
         ingress: list[LoadBalancerIngress],
         annotations: Mapping[str, str | None] | None = None,
+        stored: Service | None = None,
     ) -> list[LogFact]:
         """The server has this status now for `service`: addresses that it showed before are free for others.
 
-        Says nothing of another Service that took the same name meanwhile.
+        `stored` is its answer. Says nothing of another Service that took the same name meanwhile.
         """
         key = service.metadata.key
         write = self._writes.get(key)
@@ -287,9 +279,9 @@ class Reconciler:
             self.annotations(key),
         ):
             return []
-        write.written_for = service
+        write.written_for, write.stored = service, stored
         write.sent = frozenset(write.outcome.addresses)
-        if _same(self._services[key], ingress):
+        if write.is_shown(self._services[key]):
             del self._writes[key]
         return self._show(key)
 
@@ -399,7 +391,8 @@ class Reconciler:
         ingress = service.status.load_balancer.ingress
         if outcome.address is None or stood is None or _same(service, outcome.ingress):
             return None
-        if ingress and stood != outcome.addresses:
+        write = self._writes.get(service.metadata.key)
+        if (ingress and stood != outcome.addresses) or (write is not None and write.is_echo(service)):
             return None
         return tuple(entry.ip or entry.hostname for entry in ingress if entry not in outcome.ingress)
 

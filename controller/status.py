@@ -5,8 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from controller.allocator import FamilyUsage
-from controller.metrics import EventCounts
-from controller.reconcile import Reconciler
+from controller.metrics import Duty, EventCounts
 
 
 class ConfigStatus(msgspec.Struct, frozen=True):
@@ -39,7 +38,8 @@ class ControllerStatus(msgspec.Struct, frozen=True):
     `pending` names each service that wants an address and has none, with the reason, and `lacking` each that has one and is to
     have one of each family. `contested` names those whose status
     another controller writes, with what it puts there. `events` counts the Kubernetes Events of this process.
-    `warnings` is what else is wrong, by service.
+    `warnings` is what else is wrong, by service. `holder` is the pod that has the Lease. A controller that stands by
+    is not `at_work`, and knows no pools or services.
     """
 
     version: str
@@ -54,10 +54,12 @@ class ControllerStatus(msgspec.Struct, frozen=True):
     events: EventCounts = EventCounts()
     warnings: dict[str, list[str]] = {}
     lacking: dict[str, str] = {}
+    at_work: bool = True
+    holder: str = ""
 
 
 def controller_status(
-    core: Reconciler,
+    duty: Duty,
     *,
     version: str,
     ready: bool,
@@ -67,6 +69,7 @@ def controller_status(
     events: EventCounts,
 ) -> ControllerStatus:
     """The document as of now. `api_errors` are the present failures by kind of object."""
+    core = duty.core
     return ControllerStatus(
         version=version,
         ready=ready,
@@ -90,4 +93,6 @@ def controller_status(
         events=events,
         warnings=core.warnings,
         lacking=dict(sorted(core.lacking.items())),
+        at_work=duty.at_work,
+        holder=duty.holder,
     )

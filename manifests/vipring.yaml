@@ -157,6 +157,9 @@ rules:
 - apiGroups: [metallb.io]
   resources: [ipaddresspools/status, l2advertisements/status, bgpadvertisements/status, bgppeers/status, bfdprofiles/status, communities/status]
   verbs: [patch]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [get, create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -294,9 +297,10 @@ metadata:
   namespace: metallb-system
   labels: {app: metallb, component: controller}
 spec:
-  replicas: 1
+  # One is at work, and the other takes over when its Lease runs out.
+  replicas: 2
   revisionHistoryLimit: 3
-  # Two allocators at once could hand out one address twice.
+  # MetalLB's controller and earlier ones of vipring know no Lease. Beside one of them, an address could be handed out twice.
   strategy: {type: Recreate}
   selector:
     matchLabels: {app: metallb, component: controller}
@@ -308,6 +312,15 @@ spec:
         prometheus.io/port: "7472"
     spec:
       serviceAccountName: controller
+      # Preferred, not required: a cluster of one node runs both.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {app: metallb, component: controller}
       terminationGracePeriodSeconds: 10
       nodeSelector:
         kubernetes.io/os: linux
@@ -324,7 +337,7 @@ spec:
       - name: controller
         image: vipring/vipring:v0.1.0
         imagePullPolicy: IfNotPresent
-        args: [controller, --port=7472, --config=config]
+        args: [controller, --port=7472, --config=config, --require-lease]
         ports:
         - {name: monitoring, containerPort: 7472}
         livenessProbe:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from cluster.text import shown
@@ -13,6 +13,22 @@ if TYPE_CHECKING:
 
 ASKED_FOR = frozenset({"noIPAllocated", "ipNotAllowed", "noConfig", "noPools"})
 """Problems of a Service (ServiceDiagnosis.problem) that are the controller's business."""
+
+
+def hindrance_among(
+    key: str, namespace: str, pods: Sequence[RunningPod], answers: Mapping[str, ControllerStatus | str]
+) -> str:
+    """`hindrance` by the controller at work, or else by the one that should be. `answers` are statuses or errors, by pod."""
+    statuses = {name: answer for name, answer in answers.items() if not isinstance(answer, str)}
+    working = {name for name, status in statuses.items() if status.at_work}
+    named = working or {status.holder for status in statuses.values()}
+    if not pods:
+        return hindrance(key, namespace, pods, None)
+    pod = max(pods, key=lambda pod: (pod.metadata.name in named, pod.metadata.name in statuses, pod.ready))
+    answer = answers.get(pod.metadata.name, "")
+    if isinstance(answer, str):
+        return hindrance(key, namespace, [pod], None, answer)
+    return hindrance(key, namespace, [pod], answer)
 
 
 def hindrance(
@@ -30,6 +46,9 @@ def hindrance(
     pod = next((pod for pod in pods if pod.ready), pods[0])
     if status is None:
         return _unwell(pod, silence or "it does not answer")
+    if not status.at_work:
+        why = status.api_errors.get("leases", "one takes the Lease over within some 10 s")
+        return f"no controller is at work: {shown(why, 500)}"
     if status.config.error and not status.config.pools_sound:
         stands = (
             "the last one counts until it is restarted"

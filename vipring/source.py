@@ -161,23 +161,31 @@ def fetch_hindrance(where: Where, service: str) -> str:
 
 
 async def _hindrance(where: Where, service: str) -> str:
+    import anyio
+
     from cluster.client import ApiClient
     from controller.status import ControllerStatus
-    from vipring.allocating import hindrance
+    from vipring.allocating import hindrance_among
 
-    status, silence = None, ""
+    answers: dict[str, ControllerStatus | str] = {}
+
+    async def one(pod: RunningPod) -> None:
+        try:
+            answers[pod.metadata.name] = status = await _get(client, where, pod, ControllerStatus)
+            if status.at_work:
+                tasks.cancel_scope.cancel()
+        except (ClusterError, TimeoutError) as error:
+            answers[pod.metadata.name] = str(error) or f"nothing within {where.ask_s:g} s"
+
     try:
         async with ApiClient.from_kubeconfig(where.kubeconfig) as client:
             pods = await _pods(client, where.namespace, CONTROLLER_LABELS)
-            asked = next((pod for pod in pods if pod.ready), next(iter(pods), None))
-            if asked is not None:
-                try:
-                    status = await _get(client, where, asked, ControllerStatus)
-                except (ClusterError, TimeoutError) as error:
-                    silence = str(error) or f"nothing within {where.ask_s:g} s"
+            async with anyio.create_task_group() as tasks:
+                for pod in sorted(pods, key=lambda pod: not pod.ready)[:MOST_ASKED]:
+                    tasks.start_soon(one, pod)
     except ClusterError as error:
         raise SourceError(str(error)) from None
-    return hindrance(service, where.namespace, pods, status, silence)
+    return hindrance_among(service, where.namespace, pods, answers)
 
 
 async def _get(client: ApiClient, where: Where, pod: RunningPod, model: type[T], **params: str) -> T:

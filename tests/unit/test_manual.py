@@ -12,7 +12,7 @@ from itertools import pairwise
 
 from prometheus_client import CollectorRegistry
 
-from controller.metrics import Counts
+from controller.metrics import Counts, Duty
 from controller.metrics import registry as controller_registry
 from controller.reconcile import Reconciler
 from election.model import Reason
@@ -115,7 +115,7 @@ def test_every_kubernetes_event_is_explained_with_its_type() -> None:
 
 def test_every_metric_is_explained_with_its_labels() -> None:
     speaker = speaker_registry(replace(state(), ring_counters=Counters()))
-    controller = controller_registry(Reconciler(), Counts())
+    controller = controller_registry(lambda: Duty(Reconciler()), Counts())
     # These three have the suffix of no type, and their label only with a sample.
     shown = {re.sub(r"^(metallb_layer2_\w+)$", r"\1{ip}", name) for name in metrics(speaker)}
     routers = {f"{metric.name}{{peer}}" for metric in (*bgp_metrics({}), *bfd_metrics({}))}

@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
+import dataclasses
 from ipaddress import ip_network
 from typing import Any
 
 import msgspec
 
-from cluster.config.model import Pool
-from cluster.objects import ConfigMap, Service
+from cluster.config.model import Config, Pool, Reservation, Selector
+from cluster.objects import (
+    ConfigMap,
+    LoadBalancerIngress,
+    LoadBalancerStatus,
+    Namespace,
+    ObjectMeta,
+    Service,
+    ServiceStatus,
+)
 
 
 def pool(name: str, *networks: str, auto: bool = True, avoid_buggy: bool = False) -> Pool:
@@ -21,12 +30,44 @@ def pool(name: str, *networks: str, auto: bool = True, avoid_buggy: bool = False
     )
 
 
+def kept(plain: Pool, priority: int = 0, *, names: str = "", teams: str = "", apps: str = "") -> Pool:
+    """The pool for Namespaces of these names or with these labels `team`, and for Services with these labels `app`."""
+    reservation = Reservation(
+        frozenset(names.split()),
+        tuple(Selector((("team", team),)) for team in teams.split()),
+        tuple(Selector((("app", app),)) for app in apps.split()),
+    )
+    return dataclasses.replace(plain, priority=priority, reservation=reservation)
+
+
+def resources(*pools: Pool) -> Config:
+    return Config(pools, source="resources")
+
+
+def team(namespace: str, name: str) -> Namespace:
+    return Namespace(ObjectMeta(name=namespace, labels={"team": name}))
+
+
+def patched(each: Service, ingress: list[LoadBalancerIngress], annotations: dict[str, str | None]) -> Service:
+    """The Service after a write of its status."""
+    merged = {
+        key: value for key, value in (each.metadata.annotations | annotations).items() if value is not None
+    }
+    return Service(
+        msgspec.structs.replace(each.metadata, annotations=merged),
+        each.spec,
+        ServiceStatus(LoadBalancerStatus(ingress)),
+    )
+
+
 def service(
     name: str = "web",
     *,
     ingress: Any = (),
     ports: Any = ("TCP/80",),
     annotations: dict[str, str] | None = None,
+    namespace: str = "default",
+    labels: dict[str, str] | None = None,
     uid: str = "",
     version: str = "",
     **spec: Any,
@@ -37,7 +78,8 @@ def service(
         {
             "metadata": {
                 "name": name,
-                "namespace": "default",
+                "namespace": namespace,
+                "labels": labels or {},
                 "uid": uid or f"uid-{name}",
                 "resourceVersion": version,
                 "annotations": annotations or {},

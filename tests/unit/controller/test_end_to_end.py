@@ -93,9 +93,11 @@ async def bench(tmp_path: Path) -> AsyncIterator[Bench]:
 
 
 @asynccontextmanager
-async def controller(bench: Bench) -> AsyncIterator[Controller]:
+async def controller(bench: Bench, **options: Any) -> AsyncIterator[Controller]:
     """A running controller; it is stopped as by SIGTERM."""
-    made = Controller(ControllerOptions(namespace=SYSTEM, kubeconfig=str(bench.kubeconfig), version="test"))
+    made = Controller(
+        ControllerOptions(namespace=SYSTEM, kubeconfig=str(bench.kubeconfig), version="test", **options)
+    )
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(made.run)
         yield made
@@ -245,8 +247,9 @@ async def test_the_api_server_may_be_away_at_the_start_and_in_the_middle(bench: 
     async with controller(bench) as made:
 
         async def troubled() -> bool:
-            return set((await status(made)).api_errors) >= {"services", "configmaps"}
+            return set((await status(made)).api_errors) >= kinds
 
+        kinds = {"leases"}
         await until(troubled)
         missing = made.ready()
         assert missing is not None
@@ -254,6 +257,7 @@ async def test_the_api_server_may_be_away_at_the_start_and_in_the_middle(bench: 
         await bench.server.resume()
         await bench.addresses_become({"a": ["198.18.1.0"]})
         await bench.server.pause()
+        kinds = {"leases", "services", "configmaps"}
         await until(troubled)
         assert made.ready() is None
         await bench.server.resume()

@@ -11,7 +11,7 @@ import pytest
 
 from chaos.lab.apiserver.faults import Faults
 from cluster.objects import Service
-from controller import main
+from controller import term
 from tests.unit.controller.test_end_to_end import (
     SERVICES,
     SYSTEM,
@@ -149,7 +149,7 @@ async def test_a_missing_configuration_is_told_to_services_that_wait(bench: Benc
 
 
 async def test_events_out_of_reach_hold_up_no_address(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(main, "RECALL_S", 0.2)
+    monkeypatch.setattr(term, "RECALL_S", 0.2)
     bench.server.set_faults(Faults(error_code=500, resources=("events",)))
     await bench.config("198.18.1.0/31")
     await bench.service("web")

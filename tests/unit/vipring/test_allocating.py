@@ -98,3 +98,23 @@ def test_users_text_stays_text(tmp_path):
         told = CliRunner().invoke(app, ["explain", "new", "--kubeconfig", api.kubeconfig])
     assert "\x1b" not in told.stdout
     assert told.stdout.splitlines()[-1].endswith("… (9004 characters)")
+
+
+@pytest.mark.parametrize(
+    ("holder", "said"),
+    [
+        ([controller(pending={"default/new": "full"})], "the controller cannot give it an address: full"),
+        (
+            [FakePod("n2", 503, component="controller")],
+            "the controller's pod controller-n2 runs, but is not well",
+        ),
+        ([controller(at_work=False, api_errors={"leases": "403"})], "no controller is at work: 403"),
+        ([], "no controller is at work: one takes the Lease over"),
+    ],
+    ids=["at work", "silent", "cannot renew", "gone"],
+)
+def test_of_two_controllers_the_holder_of_the_lease_counts(tmp_path, holder, said):
+    idle = json.dumps({**GOOD, "at_work": False, "holder": "controller-n2"}).encode()
+    with fake_api(tmp_path, SPEAKER, FakePod("n0", idle, component="controller"), *holder) as api:
+        told = CliRunner().invoke(app, ["explain", "new", "--kubeconfig", api.kubeconfig])
+    assert told.stdout.splitlines()[-1].startswith(said)

@@ -1,0 +1,156 @@
+"""The shell of `controller.lease`: sends its requests, and stops writes when the Lease runs out."""
+
+from __future__ import annotations
+
+import secrets
+import socket
+import time
+import zlib
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime
+from typing import Final, Never
+
+import anyio
+import structlog
+
+from cluster.client import ApiClient
+from cluster.errors import ApiError, ClusterError, UnreachableError
+from cluster.objects import Object, ObjectMeta
+from cluster.watch import Recovered, Trouble
+from controller.lease import LEASE_S, Candidate, Claim, Read, Record
+from controller.options import ControllerOptions
+
+log = structlog.get_logger()
+
+NAME: Final = "vipring-controller"
+ANSWER_S: Final = 4.5
+"""How long a request may take. After a renewal that hangs there is just time for another."""
+GIVE_UP_S: Final = 1.0
+
+
+class _Spec(Object, frozen=True):
+    holder_identity: str | None = None
+
+
+class _Lease(Object, frozen=True):
+    metadata: ObjectMeta = ObjectMeta()
+    spec: _Spec = _Spec()
+
+
+class Leasing:
+    """Keeps `candidate` up to date while `run` runs."""
+
+    def __init__(self, options: ControllerOptions, on_trouble: Callable[[Trouble | Recovered], None]) -> None:
+        pod = options.pod_name or socket.gethostname()
+        self.candidate = Candidate(pod, secrets.token_hex(4), required=options.require_lease)
+        # Controllers of different classes all work. A class may have characters that a name must not.
+        self._name = f"{NAME}-{zlib.crc32(options.lb_class.encode()):08x}" if options.lb_class else NAME
+        self._namespace = options.namespace
+        self._on_trouble = on_trouble
+        self._writes: set[anyio.CancelScope] = set()
+        self._news = anyio.Event()
+
+    def may_write(self) -> bool:
+        """Whether this process is at work now, by its own clock."""
+        return time.monotonic() < self.candidate.write_until
+
+    async def until(self, condition: Callable[[], bool]) -> None:
+        """Wait for a condition that an answer about the Lease makes true."""
+        while not condition():
+            await self._news.wait()
+
+    async def end_of_term(self) -> None:
+        """Wait until another controller may have written."""
+        term = self.candidate.term
+        await self.until(lambda: self.candidate.term != term)
+
+    @contextmanager
+    def guard(self) -> Iterator[anyio.CancelScope]:
+        """A scope that is cancelled when the Lease runs out: a request may wait long for its turn or its connection."""
+        with anyio.CancelScope(deadline=self._deadline()) as scope:
+            self._writes.add(scope)
+            try:
+                yield scope
+            finally:
+                self._writes.remove(scope)
+
+    async def run(self, client: ApiClient) -> Never:
+        """Run until cancelled."""
+        core = self.candidate
+        while True:
+            await anyio.sleep(max(0.0, (core.next_deadline() or 0.0) - time.monotonic()))
+            core.handle_timer(time.monotonic())
+            for request in core.take_outputs():
+                before = core.record.holder, core.term, core.unguarded
+                await self._perform(client, request)
+                if before != (core.record.holder, core.term, core.unguarded):
+                    self._tell()
+            for scope in self._writes:
+                scope.deadline = self._deadline()
+            self._news.set()
+            self._news = anyio.Event()
+
+    async def give_up(self, client: ApiClient) -> None:
+        """Let another controller begin at once. `run` and all writes must have ended. If this fails, the Lease runs out."""
+        if self.candidate.unguarded:
+            return
+        with anyio.move_on_after(GIVE_UP_S), suppress(ClusterError):
+            # A claim may have been on its way.
+            record = await self._read(client)
+            if record.holder == self.candidate.identity:
+                await self._write(client, "", record.version)
+                log.info("leaseGivenUp", lease=self._name)
+
+    def _deadline(self) -> float:
+        return anyio.current_time() + self.candidate.write_until - time.monotonic()
+
+    def _tell(self) -> None:
+        if self.candidate.unguarded:
+            log.warning("withoutLease", lease=self._name)
+        elif self.candidate.standing_by:
+            log.info("standingBy", lease=self._name, holder=self.candidate.holder)
+        elif self.candidate.term is not None:
+            log.info("atWork", lease=self._name)
+
+    async def _perform(self, client: ApiClient, request: Read | Claim) -> None:
+        core = self.candidate
+        try:
+            with anyio.move_on_after(ANSWER_S) as patience:
+                if isinstance(request, Read):
+                    core.receive_read(await self._read(client), time.monotonic())
+                else:
+                    core.receive_claimed(await self._write(client, core.identity, request.version))
+            if patience.cancelled_caught:
+                raise UnreachableError(f"Lease {self._name}: no answer within {ANSWER_S:g} s")
+        except ClusterError as error:
+            core.request_failed(error, time.monotonic())
+            expected = core.unguarded or (isinstance(error, ApiError) and error.conflict)
+            self._on_trouble(Recovered() if expected else Trouble(str(error), 0.0))
+        else:
+            if isinstance(request, Claim) or core.standing_by:
+                self._on_trouble(Recovered())
+
+    def _path(self, client: ApiClient) -> str:
+        return f"/apis/coordination.k8s.io/v1/namespaces/{self._namespace or client.namespace}/leases"
+
+    async def _read(self, client: ApiClient) -> Record:
+        try:
+            lease = await client.get(f"{self._path(client)}/{self._name}", _Lease)
+        except ApiError as error:
+            if error.not_found:
+                return Record()
+            raise
+        return Record(lease.spec.holder_identity or "", lease.metadata.resource_version)
+
+    async def _write(self, client: ApiClient, holder: str, version: str) -> str:
+        now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
+        spec = {"holderIdentity": holder, "leaseDurationSeconds": LEASE_S, "renewTime": now}
+        if version:
+            body = {"metadata": {"resourceVersion": version}, "spec": spec}
+            lease = await client.patch(f"{self._path(client)}/{self._name}", body, _Lease)
+        else:
+            lease = await client.create(
+                self._path(client), {"metadata": {"name": self._name}, "spec": spec}, _Lease
+            )
+        return lease.metadata.resource_version

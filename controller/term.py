@@ -1,0 +1,354 @@
+"""A controller at work: watches feed the reconciler, one loop takes its steps, a few workers write statuses.
+
+    API server -> Reflectors -> Reconciler -> decision loop -> logs, events, queue of keys -> writers -> API server
+
+Everything runs in one thread and nothing of the reconciler is awaited, so there are no locks. What a writer writes is
+asked of the reconciler at the last moment: a key in the queue is a hint, never a value.
+"""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Final, Never
+
+import anyio
+import anyio.lowlevel
+import structlog
+
+from cluster.backoff import Backoff
+from cluster.client import ApiClient
+from cluster.config.sources import Reading
+from cluster.configwatch import ConfigWatch
+from cluster.errors import ApiError, ClusterError, UnreachableError
+from cluster.events import EventRecorder, reference
+from cluster.objects import Namespace, ObjectMeta, Service
+from cluster.recall import REASON as FOREIGN_STATUS
+from cluster.recall import contested_addresses
+from cluster.reflector import Reflector
+from cluster.status import StatusWriter
+from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
+from controller.contests import Contests
+from controller.leasing import Leasing
+from controller.metrics import Counts
+from controller.options import ControllerOptions
+from controller.outcome import LogFact, Step
+from controller.reconcile import Reconciler
+from controller.verdicts import Verdicts
+from controller.workqueue import WorkQueue
+
+log = structlog.get_logger()
+
+WRITERS: Final = 4
+"""Statuses written at the same time."""
+STEPS_A_TURN: Final = 100
+"""Services looked at between two turns of the other tasks."""
+FINISH_S: Final = 1.0
+"""How long the end of the process waits for the answers to its writes."""
+RECALL_S: Final = 10.0
+"""How long the first decision waits for Events of an earlier process."""
+REMIND_S: Final = 3000.0
+"""Between two Events about what is still wrong: the API server forgets one after an hour by default."""
+STUCK_S: Final = 10.0
+"""A decision loop with work that takes no step for so long is stuck."""
+
+_CONFIG_WARNINGS = {"configStale", "configUnused", "noConfig"}
+_SERVER_WIDE = {401, 429, 503, 504}
+"""HTTP statuses that say something of the server, not of the object."""
+
+
+class Term:
+    """One spell of work. It begins with no knowledge, and lists everything: another controller may have written until now."""
+
+    def __init__(
+        self,
+        options: ControllerOptions,
+        lease: Leasing,
+        counts: Counts,
+        rng: random.Random,
+        on_trouble: Callable[[str, Trouble | Recovered | ObjectSkipped], None],
+    ) -> None:
+        self.core = Reconciler(options.lb_class)
+        self.writes = WorkQueue(rng)
+        self.contests = Contests()
+        self._options = options
+        self._lease = lease
+        self._counts = counts
+        self._rng = rng
+        self._trouble = on_trouble
+        self._events: EventRecorder | None = None
+        self._about = reference("ConfigMap", ObjectMeta(name=options.config_name))
+        self._news = anyio.Event()
+        self._write_news = anyio.Event()
+        self._listed = anyio.Event()
+        self._needs_namespaces = anyio.Event()
+        self._named: dict[str, str] = {}
+        """What warnings about the configuration say of its source."""
+        self._last_step = time.monotonic()
+        self._finishing = False
+        self._under_way = 0
+
+    def healthy(self) -> str | None:
+        """None while the decision loop turns."""
+        idle_s = time.monotonic() - self._last_step
+        return (
+            f"no step for {idle_s:.0f} s"
+            if self.core.busy and self._may_write() and idle_s > STUCK_S
+            else None
+        )
+
+    async def run(self, client: ApiClient, events: EventRecorder) -> None:
+        """Run until cancelled."""
+        self._events = events
+        config = self._config_watch(client)
+        verdicts = Verdicts(
+            client,
+            config,
+            events,
+            usage=self.core.allocator.usage,
+            may_write=lambda: self.core.services_synced and self._lease.may_write(),
+            rng=self._rng,
+        )
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._recall, client)
+            tasks.start_soon(self._watch_services, client, config)
+            tasks.start_soon(self._watch_namespaces, client)
+            tasks.start_soon(config.run)
+            tasks.start_soon(verdicts.run)
+            tasks.start_soon(self._decide, events)
+            tasks.start_soon(self._remind, events)
+            writer = StatusWriter(client)
+            for _ in range(WRITERS):
+                tasks.start_soon(self._write, writer)
+
+    async def finish(self) -> bool:
+        """Begin no more writes, and wait for those under way. Whether all of them have ended."""
+        self._finishing = True
+        with anyio.move_on_after(FINISH_S):
+            while self._under_way:  # noqa: ASYNC110  (once, at the end of the process)
+                await anyio.sleep(0.005)
+        return not self._under_way
+
+    def _may_write(self) -> bool:
+        return not self._finishing and self._lease.may_write()
+
+    # What Kubernetes says
+
+    async def _watch_services(self, client: ApiClient, config: ConfigWatch) -> Never:
+        reflector = Reflector(
+            client,
+            "/api/v1/services",
+            Service,
+            rng=self._rng,
+            on_trouble=partial(self._trouble, "services"),
+        )
+        await reflector.run(partial(self._service, config))
+
+    async def _watch_namespaces(self, client: ApiClient) -> Never:
+        """Watch Namespaces once a pool selects them by labels. Without the right to them the other pools go on working."""
+
+        def changed(change: Change[Namespace]) -> None:
+            match change:
+                case Upserted():
+                    self.core.set_namespace(change.obj)
+                case Deleted():
+                    self.core.remove_namespace(change.obj.metadata.name)
+                case Synced():
+                    pass
+            self._news.set()
+
+        def troubled(trouble: Trouble | Recovered | ObjectSkipped) -> None:
+            # The text of an ApiError begins with its status.
+            self.core.expect_namespaces(
+                not (isinstance(trouble, Trouble) and trouble.error.startswith("403"))
+            )
+            self._trouble("namespaces", trouble)
+            self._news.set()
+
+        self.core.expect_namespaces(True)
+        await self._needs_namespaces.wait()
+        await Reflector(client, "/api/v1/namespaces", Namespace, rng=self._rng, on_trouble=troubled).run(
+            changed
+        )
+
+    async def _recall(self, client: ApiClient) -> None:
+        """Begin to decide once the services are listed, and what was contested before the start is known.
+
+        Events may be out of reach where services are not: the server can keep them in an etcd of their own.
+        """
+        await self._listed.wait()
+        backoff = Backoff(self._rng)
+        error: ClusterError | None = None
+        with anyio.move_on_after(RECALL_S) as patience:
+            while True:
+                try:
+                    self.core.recall(await contested_addresses(client))
+                    error = None
+                    break
+                except ClusterError as found:
+                    error = found
+                if isinstance(error, ApiError) and not error.transient:
+                    break
+                await anyio.sleep(backoff.next_delay())
+        if error is not None or patience.cancelled_caught:
+            log.warning("contested addresses unknown", op="listEvents", error=str(error or "no answer"))
+        self._tell(self.core.set_synced())
+        self._news.set()
+
+    def _config_watch(self, client: ApiClient) -> ConfigWatch:
+        namespace = self._options.namespace or client.namespace
+        self.core.config_name = f"{namespace}/{self._options.config_name}"
+        return ConfigWatch(
+            client,
+            namespace=namespace,
+            config_name=self._options.config_name,
+            rng=self._rng,
+            on_reading=self._configure,
+            on_trouble=self._trouble,
+        )
+
+    def _service(self, config: ConfigWatch, change: Change[Service]) -> None:
+        config.service(change)
+        match change:
+            case Upserted():
+                self._counts.updates += 1
+                self._tell(self.core.set_service(change.obj))
+            case Deleted():
+                self._counts.updates += 1
+                self.contests.remove(change.obj.metadata.key)
+                self._tell(self.core.remove_service(change.obj.metadata.key))
+            case Synced():
+                self._listed.set()
+        self._news.set()
+
+    def _configure(self, reading: Reading) -> None:
+        self._counts.updates += 1
+        self._about = reading.about or self._about
+        self._named = {"configmap": self._options.config_name} if reading.source == "configmap" else {}
+        self._tell([*self.core.take_config(reading.found), *self.core.set_unused(reading.unused)])
+        if self.core.allocator.reservations.needs_labels:
+            self._needs_namespaces.set()
+        self._news.set()
+
+    # What is done about it
+
+    async def _decide(self, events: EventRecorder) -> Never:
+        """Take every step there is, then wait for news."""
+        while True:
+            # A decision is told in Events and the log at once, so it needs the Lease as a write does.
+            await self._lease.until(self._may_write)
+            for _ in range(STEPS_A_TURN):
+                self._last_step = time.monotonic()
+                step = self.core.step()
+                if step is None:
+                    await self._news.wait()
+                    self._news = anyio.Event()
+                    break
+                self._perform(step, events)
+            await anyio.lowlevel.checkpoint()
+
+    async def _remind(self, events: EventRecorder) -> Never:
+        while True:
+            await anyio.sleep(REMIND_S)
+            for service, event in list(self.core.reminders()):
+                about = self._about if service is None else reference("Service", service.metadata)
+                events.event(about, event.type, event.reason, event.message)
+
+    def _perform(self, step: Step, events: EventRecorder) -> None:
+        key = step.service.metadata.key
+        facts, posts = list(step.facts), list(step.events)
+        if step.others is not None:
+            due, fact, event = self.contests.seen(
+                key, list(map(str, step.outcome.addresses)), step.others, time.monotonic()
+            )
+            facts += [fact] if fact else []
+            posts += [event] if event else []
+            self.writes.add_later(key, due)
+        elif step.write:
+            self.writes.add(key)
+        if step.write:
+            # Before all else: who waits for the address should not wait for an Event.
+            self._write_news.set()
+        self._tell(facts)
+        ref = reference("Service", step.service.metadata)
+        for post in posts:
+            events.event(ref, post.type, post.reason, post.message)
+
+    def _tell(self, facts: Iterable[LogFact]) -> None:
+        for fact in facts:
+            if fact.op:
+                log.error(fact.name, op=fact.op, **fact.fields)
+            elif fact.name in _CONFIG_WARNINGS:
+                log.warning(fact.name, **self._named, **fact.fields)
+            elif fact.name == FOREIGN_STATUS:
+                log.warning(fact.name, **fact.fields)
+            else:
+                log.info(fact.name, **fact.fields)
+            if fact.event is not None and self._events is not None:
+                self._events.event(self._about, fact.event.type, fact.event.reason, fact.event.message)
+
+    async def _write(self, writer: StatusWriter) -> Never:
+        """One worker: write statuses, each until it is written or no longer wanted."""
+        while True:
+            await self._lease.until(self._may_write)
+            key = self.writes.take(time.monotonic())
+            if key is None:
+                await self._wait_for_writes()
+                continue
+            self._under_way += 1
+            try:
+                with self._lease.guard() as held:
+                    await self._write_one(writer, key)
+            except ClusterError as error:
+                self._write_failed(key, error)
+            else:
+                self.writes.done(key)
+                if held.cancelled_caught:
+                    self.writes.add(key)
+            finally:
+                self._under_way -= 1
+
+    async def _write_one(self, writer: StatusWriter, key: str) -> None:
+        if (wanted := self.core.wanted(key)) is None:
+            return
+        service, ingress = wanted
+        annotations = self.core.annotations(key)
+        if (stored := await writer.write(service, ingress, annotations)) is not None:
+            self._counts.status_writes += 1
+            self._tell(self.core.written(service, ingress, annotations, stored))
+            self._news.set()
+
+    async def _wait_for_writes(self) -> None:
+        deadline = self.writes.next_deadline()
+        news = self._write_news
+        with anyio.move_on_after(None if deadline is None else max(0.0, deadline - time.monotonic())):
+            await news.wait()
+        if news is self._write_news and news.is_set():
+            self._write_news = anyio.Event()
+
+    def _write_failed(self, key: str, error: ClusterError) -> None:
+        """Try again later; a server that does not answer, or is overloaded, is left alone for a while.
+
+        Any other failure, a 500 too, may come from this one service (an admission webhook answers so).
+        """
+        everything = isinstance(error, UnreachableError) or (
+            isinstance(error, ApiError) and error.status in _SERVER_WIDE
+        )
+        retry_after_s = error.retry_after_s or 0.0 if isinstance(error, ApiError) else 0.0
+        delay_s = self.writes.failed(
+            key,
+            time.monotonic(),
+            everything=everything,
+            retry_after_s=retry_after_s,
+        )
+        self._counts.update_errors += 1
+        self._write_news.set()
+        log.error(
+            "status not written",
+            op="updateServiceStatus",
+            service=key,
+            error=str(error),
+            retry_s=round(delay_s, 2),
+        )

@@ -1,0 +1,136 @@
+"""Candidates for one Lease, in virtual time."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from cluster.errors import ApiError, ClusterError, UnreachableError
+from controller.lease import BARRED_S, LEASE_S, LOOK_S, RENEW_S, WRITE_S, Candidate, Read, Record
+from tests.seed import chosen_seed, given_seed
+
+TICK_S = 0.125
+AWAY, FORBIDDEN = UnreachableError("away"), ApiError(403, "Forbidden", "no")
+
+
+class Race:
+    """A server and its candidates. With `rng`, requests and answers are late or lost."""
+
+    def __init__(self, rng: random.Random | None = None) -> None:
+        self.rng, self.now, self.requests = rng, 0.0, 0
+        self.record = Record()
+        self.pods: dict[str, Candidate] = {}
+        self.errors: dict[str, ClusterError] = {}
+        self.under_way = []
+        self.terms = []
+
+    def start(self, *names: str, required: bool = True) -> Race:
+        for name in names:
+            self.pods[name] = Candidate(name, str(self.now), required=required)
+        return self
+
+    def run(self, seconds: float) -> list[str]:
+        """Who may write afterwards. Never two do, and no term goes on after another."""
+        for _ in range(int(seconds / TICK_S)):
+            self.now += TICK_S
+            for name, each in self.pods.items():
+                each.handle_timer(self.now)
+                self.under_way += [self.exchange(name, each, request) for request in each.take_outputs()]
+            self.under_way = [each for each in self.under_way if next(each, False)]
+            writers = [name for name, each in self.pods.items() if self.now < each.write_until]
+            assert len(writers) <= 1
+            for term in ((self.pods[name].identity, self.pods[name].term) for name in writers):
+                if self.terms[-1:] != [term]:
+                    assert term not in self.terms
+                    self.terms.append(term)
+        return writers
+
+    def delay(self) -> list[bool]:
+        return [True] * (self.rng.choice([0] * 9 + [5, 30, 120]) if self.rng else 0)
+
+    def exchange(self, name, each, request):
+        self.requests += 1
+        yield from self.delay()
+        error = self.errors.get(name)
+        if not error and not isinstance(request, Read):
+            if request.version == self.record.version:
+                self.record = Record(each.identity, f"{self.now} {name}")
+            else:
+                error = ApiError(409, "Conflict", "changed")
+        record = self.record
+        yield from self.delay()
+        if error or (self.rng and self.rng.random() < 0.1):
+            each.request_failed(error or AWAY, self.now)
+        elif isinstance(request, Read):
+            each.receive_read(record, self.now)
+        else:
+            each.receive_claimed(record.version)
+
+
+@pytest.fixture
+def race() -> Race:
+    made = Race().start("a", "b")
+    assert made.run(61) == ["a"]
+    return made
+
+
+def test_a_holder_that_is_cut_off_stops_before_the_other_begins(race):
+    race.errors["a"] = AWAY
+    assert race.run(WRITE_S) == []
+    assert race.run(LEASE_S - WRITE_S + LOOK_S) == ["b"]
+    race.errors.clear()
+    assert race.run(60) == ["b"]
+    assert (race.pods["a"].term, race.pods["a"].holder) == (None, "b")
+
+
+def test_the_term_outlasts_an_outage_of_the_server_and_requests_are_bounded(race):
+    race.errors, race.requests = {"a": AWAY, "b": AWAY}, 0
+    assert race.run(600) == []
+    assert race.requests <= 2 * (600 / RENEW_S + 5)
+    for name in "ba":
+        del race.errors[name]
+        race.run(RENEW_S)
+    assert (race.run(1), len(race.terms)) == (["a"], 1)
+
+
+def test_a_restarted_container_goes_on_at_once(race):
+    assert race.start("a").run(2 * TICK_S) == ["a"]
+
+
+def test_a_lease_that_was_given_up_is_taken_at_the_next_look(race):
+    del race.pods["a"]
+    race.record = Record("", "free")
+    assert race.run(LOOK_S + TICK_S) == ["b"]
+
+
+def test_a_deleted_lease_is_made_again_by_its_holder_or_later_by_the_other(race):
+    race.record = Record()
+    assert (race.run(30), len(race.terms)) == (["a"], 1)
+    race.record, race.errors = Record(), {"a": AWAY}
+    assert race.run(LEASE_S + 2 * LOOK_S) == ["b"]
+
+
+@pytest.mark.parametrize("required", [True, False])
+def test_without_the_right_it_works_unless_the_lease_is_required_or_was_seen(required):
+    race = Race().start("a", required=required)
+    race.errors["a"] = FORBIDDEN
+    assert race.run(100) == ([] if required else ["a"])
+    race.errors.clear()
+    assert (race.run(BARRED_S + 1), len(race.terms)) == (["a"], 1)
+    race.errors["a"] = FORBIDDEN
+    assert race.run(WRITE_S) == []
+
+
+def test_never_two_write_whatever_is_late_lost_or_restarted():
+    first = chosen_seed()
+    for seed in range(first, first + (100 if given_seed() is None else 1)):
+        print(f"VIPRING_SEED={seed}")
+        race = Race(rng := random.Random(seed)).start(*"abc")
+        for _ in range(20):
+            race.run(rng.uniform(1, 20))
+            race.errors = dict.fromkeys(rng.sample("abc", rng.randint(0, 2)), rng.choice([AWAY, FORBIDDEN]))
+            if rng.random() < 0.3:
+                race.start(rng.choice("abc"))
+        race.rng, race.errors = None, {}
+        assert len(race.run(60)) == 1

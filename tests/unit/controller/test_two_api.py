@@ -1,0 +1,205 @@
+"""Controllers under the manifest's roles on the embedded API server: the Lease, resources, and rights that are missing."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable
+from pathlib import Path
+
+import anyio
+import pytest
+from prometheus_client import generate_latest
+
+from chaos import install, released
+from chaos.lab.apiserver.faults import Faults
+from chaos.lab.apiserver.server import ApiServer, listening_socket
+from chaos.lab.apply import Applier
+from cluster.client import ApiClient
+from cluster.objects import LoadBalancerIngress, Service
+from cluster.status import StatusWriter
+from controller import lease
+from controller.main import Controller
+from controller.service import FROM_POOL
+from controller.status import ControllerStatus
+from tests.unit.controller.test_end_to_end import SERVICES, SYSTEM, Bench, Event, controller, status, until
+
+FIRST, SECOND, RED = "198.18.1.0", "198.18.1.1", "198.18.2.0"
+LEASE = f"/apis/coordination.k8s.io/v1/namespaces/{SYSTEM}/leases/vipring-controller"
+POOLS = f"/apis/metallb.io/v1beta1/namespaces/{SYSTEM}/ipaddresspools"
+NO_LEASE = Faults(
+    error_code=500, resources=("leases.coordination.k8s.io",), users=("system:serviceaccount:*",)
+)
+
+
+async def apply(bench: Bench, text: str) -> None:
+    await Applier(bench.admin).apply(text)
+
+
+@pytest.fixture
+async def bench(tmp_path: Path, request) -> AsyncIterator[Bench]:
+    async with ApiServer([listening_socket("127.0.0.1")], rbac=True) as server:
+        (tmp_path / "admin").write_text(server.kubeconfig())
+        async with ApiClient.from_kubeconfig(str(tmp_path / "admin")) as admin:
+            made = Bench(server, admin, tmp_path / "controller")
+            await apply(made, install.manifest("namespace.yaml").read_text())
+            await apply(made, getattr(request, "param", install.vipring)())
+            made.kubeconfig.write_text(server.kubeconfig(token=server.mint_token(SYSTEM, "controller")))
+            yield made
+
+
+@pytest.fixture
+def hurried(monkeypatch) -> None:
+    for name in ("WRITE_S", "RENEW_S", "LOOK_S"):
+        monkeypatch.setattr(lease, name, getattr(lease, name) / 7)
+
+
+async def says(made: Controller, condition: Callable[[ControllerStatus], object]) -> None:
+    async def holds() -> bool:
+        return bool(condition(await status(made)))
+
+    await until(holds)
+
+
+async def pools(bench: Bench) -> None:
+    """One for everybody, and one for the team of Namespace default."""
+    await apply(bench, install.manifest("crds.yaml").read_text())
+    await bench.admin.patch("/api/v1/namespaces/default", {"metadata": {"labels": {"team": "red"}}}, dict)
+    kept = {"serviceAllocation": {"namespaceSelectors": [{"matchLabels": {"team": "red"}}]}}
+    for name, spec in (
+        ("all", {"addresses": [f"{FIRST}/31"]}),
+        ("red", {"addresses": [f"{RED}/31"], **kept}),
+    ):
+        kind = {"apiVersion": "metallb.io/v1beta1", "kind": "IPAddressPool"}
+        await bench.admin.create(POOLS, {**kind, "metadata": {"name": name}, "spec": spec}, dict)
+
+
+async def test_one_works_and_gives_the_lease_up_at_its_end(bench, monkeypatch):
+    monkeypatch.setattr(lease, "LEASE_S", 3600)
+    await bench.config(f"{FIRST}/31")
+    await bench.service("z")
+    async with controller(bench, pod_name="one") as one:
+        await bench.addresses_become({"z": [FIRST]})
+        async with controller(bench, pod_name="two") as two:
+            await says(two, lambda said: (said.ready, said.at_work, said.holder) == (True, False, "one"))
+            text = generate_latest(two.registry()).decode()
+            assert "vipring_controller_at_work 0.0" in text
+            assert "config_loaded_bool" not in text
+            one.stop()
+            await says(two, lambda said: said.at_work)
+            await bench.service("a")
+            await bench.addresses_become({"z": [FIRST], "a": [SECOND]})
+    assert bench.status_writes() == 2
+
+
+async def test_a_holder_that_cannot_renew_writes_nothing_and_keeps_its_configuration(bench, hurried):
+    await bench.config(f"{FIRST}/31")
+    async with controller(bench) as made:
+        await says(made, lambda said: said.ready)
+        bench.server.set_faults(NO_LEASE)
+        await says(made, lambda said: not said.at_work)
+        await bench.service("a")
+        await bench.config("nonsense", first=False)
+        refused = bench.server.audit.count(resource=NO_LEASE.resources[0])
+        await says(
+            made,
+            lambda said: (
+                said.config.stale and bench.server.audit.count(resource=NO_LEASE.resources[0]) > refused + 1
+            ),
+        )
+        assert bench.status_writes() == 0
+        bench.server.set_faults(Faults())
+        await bench.addresses_become({"a": [FIRST]})
+
+
+async def test_a_write_that_waits_is_cancelled_with_the_lease_and_made_later(bench, hurried, monkeypatch):
+    cancelled = anyio.Event()
+
+    async def waiting(*_):
+        bench.server.set_faults(NO_LEASE)
+        try:
+            await anyio.sleep_forever()
+        finally:
+            cancelled.set()
+
+    monkeypatch.setattr(StatusWriter, "write", waiting)
+    await bench.config(f"{FIRST}/31")
+    await bench.service("a")
+    async with controller(bench) as made:
+        await says(made, lambda _: cancelled.is_set())
+        monkeypatch.undo()
+        bench.server.set_faults(Faults())
+        await bench.addresses_become({"a": [FIRST]})
+
+
+async def test_who_gets_the_lease_back_knows_what_its_watch_never_showed(bench, hurried):
+    await bench.config(f"{FIRST}/31")
+    async with controller(bench) as made:
+        await says(made, lambda said: said.ready)
+        bench.server.set_faults(Faults(half_open_watches=True))
+        await bench.admin.patch(LEASE, {"spec": {"holderIdentity": "other"}}, dict)
+        await says(made, lambda said: said.holder == "other")
+        for name in "az":
+            await bench.service(name)
+        await StatusWriter(bench.admin).write(
+            await bench.admin.get(f"{SERVICES}/z", Service), [LoadBalancerIngress(FIRST)]
+        )
+        await bench.admin.patch(LEASE, {"spec": {"holderIdentity": ""}}, dict)
+        await bench.addresses_become({"z": [FIRST], "a": [SECOND]})
+
+
+@pytest.mark.parametrize("bench", [released.manifest], indirect=True)
+async def test_the_released_roles_are_enough_unless_the_lease_is_required(bench):
+    await bench.config(f"{FIRST}/31")
+    await bench.service("a")
+    async with controller(bench, require_lease=True) as made:
+        await says(made, lambda said: "leases" in said.api_errors and not said.at_work)
+        assert "403" in made.ready()
+    async with controller(bench) as made:
+        await bench.addresses_become({"a": [FIRST]})
+        assert (await status(made)).api_errors == {}
+
+
+async def test_the_pool_of_the_namespace_is_used_and_left_when_it_is_deleted(bench):
+    await pools(bench)
+    await bench.service("a")
+    async with controller(bench) as made:
+        for name, ips in (("red", [RED]), ("all", [FIRST]), (None, [])):
+            await bench.addresses_become({"a": ips})
+            assert (await bench.admin.get(f"{SERVICES}/a", Service)).metadata.annotations.get(
+                FROM_POOL
+            ) == name
+            if name:
+                await bench.admin.delete(f"{POOLS}/{name}")
+        assert ((await status(made)).contested, bench.status_writes()) == ({}, 3)
+
+
+async def test_without_the_right_to_namespaces_the_other_pools_work(bench):
+    await pools(bench)
+    await bench.service("a")
+    bench.server.set_faults(Faults(error_code=403, resources=("namespaces",)))
+    async with controller(bench) as made:
+        await bench.addresses_become({"a": [FIRST]})
+        assert "namespaces" in (await status(made)).api_errors
+
+
+async def test_the_annotation_is_written_after_a_conflict_too(bench):
+    await bench.service("a")
+    old = await bench.admin.get(f"{SERVICES}/a", Service)
+    await bench.admin.patch(f"{SERVICES}/a", {"metadata": {"annotations": {"mine": "x"}}}, dict)
+    for value, rest in (("p", {FROM_POOL: "p"}), (None, {})):
+        written = await StatusWriter(bench.admin).write(old, [], {FROM_POOL: value})
+        assert written.metadata.annotations == {"mine": "x", **rest}
+
+
+async def test_the_source_that_is_not_in_force_is_named(bench):
+    await pools(bench)
+    await bench.config("198.18.7.0/31")
+    async with controller(bench) as made:
+        await says(made, lambda said: said.config.source == "configmap" and said.config.unused)
+
+        async def told() -> bool:
+            found, _ = await bench.admin.list("/api/v1/events", Event)
+            return ("configUnused", (await status(made)).config.unused) in [
+                (each.reason, each.message) for each in found
+            ]
+
+        await until(told)
