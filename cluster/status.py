@@ -14,6 +14,8 @@ from cluster.objects import LoadBalancerIngress, LoadBalancerStatus, Service
 from cluster.wire import decoded
 
 _ATTEMPTS = 5
+_AFTER_PATCH = 2
+"""Attempts of a StatusWriter. Its caller tries again too, and pauses in between."""
 _NONE: Mapping[str, str | None] = MappingProxyType({})
 
 
@@ -59,7 +61,12 @@ class StatusWriter:
                 if not (forbidden or error.conflict):
                     raise
         written = await write_ingress(
-            self._client, metadata.key, ingress, uid=metadata.uid, annotations=annotations
+            self._client,
+            metadata.key,
+            ingress,
+            uid=metadata.uid,
+            annotations=annotations,
+            attempts=_AFTER_PATCH,
         )
         # A webhook may forbid a single write: the right is missing only where the same by PUT is allowed.
         self._may_patch = self._may_patch and not forbidden
@@ -72,6 +79,7 @@ async def write_ingress(
     ingress: Sequence[LoadBalancerIngress],
     *,
     uid: str = "",
+    attempts: int = _ATTEMPTS,
     annotations: Mapping[str, str | None] = _NONE,
 ) -> Service | None:
     """Make status.loadBalancer.ingress of the Service `namespace/name` equal to `ingress`.
@@ -80,11 +88,11 @@ async def write_ingress(
     (a PUT to /status takes labels, finalizers and conditions from the body too); on a conflict it is read
     again. Returns the Service as it is on the server then, or None when it is gone, or is another object than
     the one of `uid`. Writes nothing when the status is right already. Raises ClusterError: of the client, or
-    the last conflict after 5.
+    the last conflict after `attempts`.
     """
     namespace, _, name = key.partition("/")
     path = f"/api/v1/namespaces/{namespace}/services/{name}"
-    for attempt in range(_ATTEMPTS):
+    for attempt in range(attempts):
         try:
             data = await client.raw("GET", path)
             service = decoded(data, Service, path)
@@ -98,7 +106,7 @@ async def write_ingress(
         except ApiError as error:
             if error.not_found:
                 return None
-            if not error.conflict or attempt == _ATTEMPTS - 1:
+            if not error.conflict or attempt == attempts - 1:
                 raise
     raise AssertionError("the last attempt returns or raises")
 
