@@ -7,7 +7,7 @@ from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 
 from announcer.bgp.wire.prefixes import Address, Family, Prefix, family_of
-from announcer.bgp.wire.routes import LargeCommunity, Path, announce, end_of_routes, withdraw
+from announcer.bgp.wire.routes import COMMUNITY_ROOM, LargeCommunity, Path, announce, end_of_routes, withdraw
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -18,6 +18,11 @@ class Route:
     local_pref: int = 0
     communities: frozenset[int] = frozenset()
     large_communities: frozenset[LargeCommunity] = frozenset()
+
+    @property
+    def fits(self) -> bool:
+        """Whether one message holds its communities, which many advertisements may have added up."""
+        return 4 * len(self.communities) + 12 * len(self.large_communities) <= COMMUNITY_ROOM
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -75,7 +80,7 @@ class Outgoing:
 
     @property
     def untold(self) -> AbstractSet[Prefix]:
-        """What this peer cannot be told: it does not take the family, or this node has no next hop for it."""
+        """What this peer cannot be told: it does not take the family, this node has no next hop for it, or it does not fit."""
         return self._untold
 
     def take_news(self) -> dict[Prefix, bool]:
@@ -167,7 +172,7 @@ class Outgoing:
 
 def _path(route: Route, family: Family, terms: Terms) -> Path | None:
     hop = terms.next_hop(family, route.next_hop)
-    if hop is None:
+    if hop is None or not route.fits:
         return None
     return Path(
         next_hop=hop,

@@ -181,6 +181,8 @@ class Router:
             why = "its advertisement is for other peers"
         elif self.state is not State.ESTABLISHED:
             why = f"no session: {self.last_error or self.state}"
+        elif not self.wanted[prefix].fits:
+            why = "its advertisements have more communities than a BGP message holds"
         elif prefix in self.untold:
             why = f"the peer takes no IPv{prefix.version} routes, or this node has no address for them in its network"
         else:

@@ -118,7 +118,7 @@ def test_every_metric_is_explained_with_its_labels() -> None:
     controller = controller_registry(lambda: Duty(Reconciler()), Counts())
     # These three have the suffix of no type, and their label only with a sample.
     shown = {re.sub(r"^(metallb_layer2_\w+)$", r"\1{ip}", name) for name in metrics(speaker)}
-    routers = {f"{metric.name}{{peer}}" for metric in (*bgp_metrics({}), *bfd_metrics({}))}
+    routers = {f"{metric.name}{{peer}}" for metric in (*bgp_metrics({}), *bfd_metrics({}, {}))}
     compare("metrics.md", "metrics", {*shown, *routers, *metrics(controller)})
 
 

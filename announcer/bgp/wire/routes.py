@@ -16,6 +16,8 @@ LargeCommunity: TypeAlias = tuple[int, int, int]
 
 ROOM: Final = MAX_BYTES - HEADER_BYTES - 4
 """Bytes of an UPDATE for withdrawn routes, attributes and prefixes together."""
+COMMUNITY_ROOM: Final = ROOM - 128
+"""What is left of it for communities, beside all other attributes and one prefix."""
 
 _SEQUENCE: Final = 2
 

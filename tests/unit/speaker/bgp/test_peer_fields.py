@@ -1,7 +1,7 @@
 """What the fields of a BGPPeer do to a session, in memory. A VRF is tested in the core alone."""
 
 from dataclasses import replace
-from ipaddress import IPv4Address, IPv4Interface, IPv6Address
+from ipaddress import IPv4Address, IPv4Interface, IPv6Address, ip_network
 from random import Random
 
 import pytest
@@ -11,7 +11,7 @@ from announcer.bfd.config import Key, SessionConfig
 from announcer.bfd.session import Path
 from announcer.bfd.table import Datagram, Report, Table, Transmit
 from announcer.bgp import unnumbered
-from announcer.bgp.outgoing import Outgoing
+from announcer.bgp.outgoing import Outgoing, Route
 from announcer.bgp.session import PeerConfig, Session
 from announcer.bgp.wire.prefixes import Family
 from cluster.config.model import Peer
@@ -52,6 +52,14 @@ def test_pauses_grow_up_to_the_connect_time(given, longest):
         pauses.append(session.next_deadline() - now)
         session.handle_timer(now := session.next_deadline())
     assert 0.75 * longest <= pauses[-1] <= max(pauses) <= longest
+
+
+@pytest.mark.parametrize(("count", "told"), [(328, True), (384, False)])
+def test_too_many_communities_cost_the_route_and_not_the_session(count, told):
+    pair, prefix = Pair(), ip_network("2001:2:0:200::1/128")
+    outgoing = pair.left.session.outgoing
+    outgoing.want({prefix: Route(large_communities=frozenset((1, 1, number) for number in range(count)))})
+    assert (pair.start().states, prefix in outgoing.told) == (UP, told)
 
 
 def test_the_advertisement_makes_nobody_route_through_this_node():
