@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 from typing import ClassVar, Final
 
 import yaml
@@ -10,13 +11,15 @@ import yaml
 _LOADER: Final = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 MAX_DEPTH: Final = 500
 """Levels of a document. The parser in C recurses for each, and beyond some 20,000 the process ends without a word."""
+_WITH_COLONS: Final = ("tag:yaml.org,2002:str", re.compile(r"[0-9]+(?::[0-9]+)+$"))
+"""The community 64512:50 is text for kubectl, and would be a number of base 60 for PyYAML."""
 
 
 class _Values:
     """What both parsers make of values. Kubernetes has no date type: a timestamp without quotes is text."""
 
     yaml_implicit_resolvers: ClassVar = {
-        first: [rule for rule in rules if rule[0] != "tag:yaml.org,2002:timestamp"]
+        first: [rule for rule in (_WITH_COLONS, *rules) if rule[0] != "tag:yaml.org,2002:timestamp"]
         for first, rules in yaml.SafeLoader.yaml_implicit_resolvers.items()
     }
 

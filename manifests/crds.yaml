@@ -627,6 +627,8 @@ spec:
             - {rule: (has(self.peerAddress) && self.peerAddress != '') != (has(self.interface) && self.interface != ''), message: must have either peerAddress or interface}
             - {rule: '!((has(self.password) && self.password != '''') && has(self.passwordSecret) && (has(self.passwordSecret.name) && self.passwordSecret.name != ''''))', message: must not have both password and passwordSecret}
             - {rule: '!((has(self.ebgpMultiHop) && self.ebgpMultiHop != false) && has(self.peerASN) && self.peerASN == self.myASN)', message: ebgpMultiHop must be left out where peerASN is myASN}
+            - {rule: '!((has(self.interface) && self.interface != '''') && ((has(self.sourceAddress) && self.sourceAddress != '''') || (has(self.ebgpMultiHop) && self.ebgpMultiHop != false)))', message: sourceAddress and ebgpMultiHop must be left out with interface}
+            - {rule: '!has(self.localASN) || !((has(self.peerASN) && self.peerASN == self.myASN) || (has(self.dynamicASN) && self.dynamicASN == ''internal''))', message: localASN must be left out for a router of the same AS}
             - {rule: '!(has(self.holdTime) && self.holdTime.matches(''^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$'') && has(self.keepaliveTime) && self.keepaliveTime.matches(''^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$'')) || duration(self.keepaliveTime) <= duration(self.holdTime)', message: keepaliveTime must not be above holdTime}
           status:
             type: object
@@ -770,6 +772,8 @@ spec:
             - {rule: (has(self.peerAddress) && self.peerAddress != '') != (has(self.interface) && self.interface != ''), message: must have either peerAddress or interface}
             - {rule: '!((has(self.password) && self.password != '''') && has(self.passwordSecret) && (has(self.passwordSecret.name) && self.passwordSecret.name != ''''))', message: must not have both password and passwordSecret}
             - {rule: '!((has(self.ebgpMultiHop) && self.ebgpMultiHop != false) && has(self.peerASN) && self.peerASN == self.myASN)', message: ebgpMultiHop must be left out where peerASN is myASN}
+            - {rule: '!((has(self.interface) && self.interface != '''') && ((has(self.sourceAddress) && self.sourceAddress != '''') || (has(self.ebgpMultiHop) && self.ebgpMultiHop != false)))', message: sourceAddress and ebgpMultiHop must be left out with interface}
+            - {rule: '!has(self.localASN) || !((has(self.peerASN) && self.peerASN == self.myASN) || (has(self.dynamicASN) && self.dynamicASN == ''internal''))', message: localASN must be left out for a router of the same AS}
             - {rule: '!(has(self.holdTime) && self.holdTime.matches(''^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$'') && has(self.keepaliveTime) && self.keepaliveTime.matches(''^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$'')) || duration(self.keepaliveTime) <= duration(self.holdTime)', message: keepaliveTime must not be above holdTime}
           status:
             type: object

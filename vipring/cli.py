@@ -22,6 +22,8 @@ from vipring.announcing import Announcement, announcement
 from vipring.drill.command import EXAMPLES, drill
 from vipring.peering import EXAMPLES as PEERS_EXAMPLES
 from vipring.peering import peers, show_route
+from vipring.planning import CONVERT_EXAMPLES, PLAN_EXAMPLES, convert, plan
+from vipring.planning import OrderName as OrderName  # noqa: PLC0414 - released under this name
 from vipring.source import NO_SERVICE, SourceError, Where, fetch_hindrance, fetch_status
 from vipring.terminal import (
     Json,
@@ -50,13 +52,6 @@ Url = Annotated[
     str | None, typer.Option("--url", metavar="URL", help="Ask this speaker, e.g. http://10.0.0.11:7472.")
 ]
 NodeName = Annotated[str | None, typer.Option("--node", help="Ask the speaker of this node (default: any).")]
-
-
-class OrderName(StrEnum):
-    """Who owns an address: MetalLB's order since 0.11, or that of v0.9."""
-
-    CURRENT = "current"
-    V09 = "v0.9"
 
 
 class Switch(StrEnum):
@@ -293,89 +288,12 @@ app.command(
 )(drill)
 
 
-@app.command(
-    short_help="Work out allocations and owners for objects in files.",
-    epilog=examples(
-        "vipring plan -f config.yaml -f services.yaml",
-        "(kubectl get nodes,svc,endpointslices,cm -A -o json; kubectl get pods -n metallb-system -o json) | "
-        "vipring plan -f - --ignore-exclude-lb",
-    ),
+app.command(short_help="Work out addresses, owners and routes, also after a change.", epilog=PLAN_EXAMPLES)(
+    plan
 )
-def plan(
-    files: Annotated[
-        list[str],
-        typer.Option(
-            "--file",
-            "-f",
-            metavar="FILE",
-            help="YAML or JSON of Kubernetes objects; a directory means all such files in it, - standard input.",
-        ),
-    ],
-    members: Annotated[
-        str | None,
-        typer.Option(
-            "--members",
-            metavar="NODE,...",
-            help="Nodes with a live speaker (default: those of the speaker pods, without pods all Nodes).",
-        ),
-    ] = None,
-    order: Annotated[
-        OrderName | None,
-        typer.Option(
-            "--order",
-            help="The speakers' --order, if they are started with it (default: as speakers read it from their pods).",
-        ),
-    ] = None,
-    ignore_exclude_lb: Annotated[
-        bool,
-        typer.Option(
-            "--ignore-exclude-lb",
-            help="Nodes labelled exclude-from-external-load-balancers announce too, as with manifests/vipring.yaml.",
-        ),
-    ] = False,
-    as_json: Json = False,
-) -> None:
-    """Say what would be allocated and announced for the objects in files. Exit 1 on errors."""
-    from election.order import Order
-    from vipring.objectfiles import load
-    from vipring.plan import plan as work_out
-
-    paths = [path for name in files for path in _files(name)]
-    documents = [("stdin" if path == "-" else path, _text(path)) for path in paths]
-    live = [name.strip() for name in members.split(",") if name.strip()] if members is not None else None
-    objects = load(documents)
-    if live is None and not objects.nodes:
-        typer.echo("no Node in the files: give some, or name the nodes with --members", err=True)
-    result = work_out(
-        objects, live, Order(order.value) if order else None, ignore_exclude_label=ignore_exclude_lb
-    )
-    if as_json:
-        print_json(result)
-    else:
-        render.plan(console, result)
-    if result.errors:
-        raise typer.Exit(1)
 
 
-def _files(name: str) -> list[str]:
-    """A directory's YAML and JSON files in the order of their names, as kubectl takes them; else the name itself."""
-    if name == "-" or not Path(name).is_dir():
-        return [name]
-    found = sorted(path for path in Path(name).iterdir() if path.suffix in {".yaml", ".yml", ".json"})
-    if not found:
-        fail(f"{name}: no .yaml, .yml or .json file in it", 2)
-    return [str(path) for path in found]
-
-
-def _text(name: str) -> str:
-    from vipring.objectfiles import text_of
-
-    try:
-        return text_of(sys.stdin.buffer.read() if name == "-" else Path(name).read_bytes())
-    except OSError as error:
-        fail(f"{name}: {error.strerror}", 2)
-    except ValueError as error:
-        fail(f"{name}: {error}", 2)
+app.command(short_help="Write a ConfigMap as metallb.io resources.", epilog=CONVERT_EXAMPLES)(convert)
 
 
 @app.command(

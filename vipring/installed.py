@@ -25,19 +25,20 @@ class Installed:
     config_namespace: str | None = None
     config_name: str | None = None
     error: str | None = None
+    lb_class: str = ""
 
 
 def installed(pods: Iterable[Pod]) -> Installed:
     """What the pods of `vipring controller` and `vipring speaker` tell; pods of MetalLB tell nothing of vipring."""
     found = sorted(
-        (_PARTS.index(part), pod.metadata.namespace, pod.metadata.name, _config_map(pod, words))
+        (_PARTS.index(part), pod.metadata.namespace, pod.metadata.name, _config_map(pod, words), words)
         for pod in pods
         if pod.status.phase not in _OVER
         for part, words in _ours(pod)
     )
     if not found:
         return Installed()
-    _, home, first, config_map = found[0]
+    _, home, first, config_map, flags = found[0]
     other = next((each for each in found if each[1] == home and each[3] != config_map), None)
     error = None
     if other is not None:
@@ -45,7 +46,7 @@ def installed(pods: Iterable[Pod]) -> Installed:
             f"pod {shown(first)} reads ConfigMap {_named(config_map)}, pod {shown(other[2])} reads {_named(other[3])}: "
             "controller and speakers need the same --config and --namespace"
         )
-    return Installed(home, *config_map, error)
+    return Installed(home, *config_map, error, _flag(flags, "--lb-class") or "")
 
 
 def _ours(pod: Pod) -> Iterable[tuple[str, list[str]]]:

@@ -8,6 +8,7 @@ from typing import Final
 
 from cluster.config.schema import FIELDS
 from cluster.text import quoted, shown
+from vipring.resourcefiles import in_group, misnamed
 
 Tree = Mapping[str, object]
 
@@ -20,10 +21,6 @@ _GROUPS: Final = {
     "Pod": "v1",
 }
 """The kinds that are read, and their apiVersion. Other programs have kinds of these names too."""
-_NOT_YET: Final = (
-    "metallb.io resources are not read yet: write the pools into ConfigMap metallb-system/config, as in "
-    "manifests/example-config.yaml"
-)
 _CONFIG_MAP: Final = frozenset({"apiVersion", "kind", "metadata", "data", "binaryData", "immutable"})
 """The fields of a ConfigMap. kubectl refuses others; where it was told not to, the API server drops them without a word."""
 _CHOICES: Final = {
@@ -52,8 +49,8 @@ def mistake(kind: str, tree: Tree) -> str | None:
         if FIELDS & tree.keys():
             return "a bare configuration: it has to be in a ConfigMap, under data.config, as in manifests/example-config.yaml"
         return "no kind: every Kubernetes object has one"
-    if str(tree.get("apiVersion", "")).startswith("metallb.io/"):
-        return _NOT_YET
+    if in_group(tree):
+        return misnamed(kind, tree) or _no_text(tree)
     for known in ("List", *_GROUPS):
         if kind != known and _letters(kind) in {known.lower(), f"{known.lower()}s"}:
             return f"kind {quoted(kind, only_ascii=True)} must be {known}: the API server refuses it"

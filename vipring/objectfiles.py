@@ -30,6 +30,7 @@ from vipring.clusterips import after_change, lacks_cluster_ip, with_cluster_ips
 from vipring.objecterrors import is_read, mistake, title
 from vipring.placing import PlacedNode
 from vipring.pods import RunningPod
+from vipring.resourcefiles import ResourceFiles, belongs
 
 T = TypeVar("T", bound=Object)
 Tree = Mapping[str, object]
@@ -85,12 +86,13 @@ class Objects:
     places: dict[str, Place] = field(default_factory=dict)
     errors: list[str] = field(default_factory=list)
     _trees: dict[tuple[str, str, str], Tree] = field(default_factory=dict)
+    custom: ResourceFiles = field(default_factory=ResourceFiles)
 
     def add(self, tree: object, where: str) -> None:
         """Take over one document: an object or a List of objects. Kinds that vipring does not read are passed over."""
         for kind, item in _items(tree):
             problem = mistake(kind, item)
-            if problem is None and is_read(kind, item):
+            if problem is None and _is_taken(kind, item):
                 try:
                     self._store(kind, self._applied(kind, item), where)
                 except msgspec.ValidationError as error:
@@ -137,7 +139,11 @@ class Objects:
             case "Pod":
                 _put(self.pods, tree, RunningPod, _NAMESPACES[kind])
             case _:
-                pass
+                self.custom.add(kind, _without_nulls(tree), where)
+
+
+def _is_taken(kind: str, tree: Tree) -> bool:
+    return is_read(kind, tree) or belongs(kind, tree)
 
 
 def load(documents: Iterable[tuple[str, str]]) -> Objects:
@@ -150,7 +156,9 @@ def load(documents: Iterable[tuple[str, str]]) -> Objects:
                 if tree is not None:
                     objects.add(tree, where)
                     found += 1
-                if twice is not None and (twice.key in _HEAD or any(is_read(*item) for item in _items(tree))):
+                if twice is not None and (
+                    twice.key in _HEAD or any(_is_taken(*item) for item in _items(tree))
+                ):
                     objects.errors.append(f"{shown(where)}: {twice.error()}")
         except yaml.YAMLError as error:
             line, problem = yaml_problem(error, text)

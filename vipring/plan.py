@@ -6,7 +6,7 @@ copy of any rule here.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
@@ -16,7 +16,7 @@ from cluster.text import few, shown
 from controller.allocator import FamilyUsage
 from controller.outcome import Outcome
 from controller.reconcile import Reconciler, Step
-from controller.service import is_ours
+from controller.service import annotations_for, is_ours
 from election.order import Order
 from speaker.bgp.plan import RoutePlan, planned_routes
 from speaker.decide import Decider
@@ -33,6 +33,7 @@ from vipring.planconfig import (
     refusal_while_in_use,
     without_config,
 )
+from vipring.planresources import Configured, configured, namespaces
 
 LINE = 1000
 """Characters of a message that are shown: more than any that a configuration of sane names brings about."""
@@ -77,11 +78,25 @@ class PoolPlan(msgspec.Struct):
     families: dict[str, FamilyUsage] = {}
 
 
+class Change(msgspec.Struct):
+    """One difference that an overlay makes.
+
+    `what` is `address` (of a Service), `owner` (of an address), `route` (the nodes that announce it), `attributes` (of a route
+    whose nodes stay) or `source`.
+    """
+
+    what: str
+    of: str
+    before: list[str]
+    after: list[str]
+
+
 class PlanResult(msgspec.Struct):
     """Allocations by `namespace/name`, owners by address, and what is wrong, one line each.
 
     `remarks` are lines on what is right and yet good to know. `order` is the order of election that counts. `routes` are those
-    that each node announces by BGP, by node and address of the peer.
+    that each node announces by BGP, by node and address of the peer. `source` is the kind of configuration in force, and
+    `refused` says that running processes would not take it. JSON has `changes` only with an overlay.
     """
 
     allocations: dict[str, Allocation]
@@ -91,6 +106,9 @@ class PlanResult(msgspec.Struct):
     pools: list[PoolPlan] = []
     order: str = Order.CURRENT
     routes: dict[str, dict[str, tuple[RoutePlan, ...]]] = {}
+    source: str = "configmap"
+    refused: bool = False
+    changes: list[Change] | msgspec.UnsetType = msgspec.UNSET
 
 
 def plan(
@@ -100,42 +118,54 @@ def plan(
     *,
     ignore_exclude_label: bool = False,
     config_name: str | None = None,
+    namespace: str | None = None,
+    lb_class: str | None = None,
 ) -> PlanResult:
     """What the cluster of `objects` comes to, as after a restart of controller and speakers.
 
     `members` are the nodes with a live speaker; if None those of the speaker pods, and without such pods all Nodes. Without
     Nodes too, the ring counts as off. With members and no Node among the objects, every member counts as a healthy Node.
     `order` is the speakers' `--order`; without it the speaker pods decide, as they do in a speaker. `ignore_exclude_label` is
-    the speakers' `--ignore-exclude-lb` where no pod of vipring tells it. `config_name` is the `--config` of all; pods tell it too.
+    the speakers' `--ignore-exclude-lb` where no pod of vipring tells it. The last three are the `--config`, `--namespace` and
+    `--lb-class` of all; pods tell them too.
     """
     running = installed(objects.pods.values())
     config_name = config_name or running.config_name or CONFIG_NAME
-    chosen = chosen_config(objects, config_name, running.config_namespace)
-    core = Reconciler()
+    namespace = namespace or running.config_namespace
+    lb_class = running.lb_class if lb_class is None else lb_class
+    chosen = chosen_config(objects, config_name, namespace)
+    both = configured(objects, chosen, namespace)
+    core = Reconciler(lb_class)
     core.config_name = config_name
-    steps = _reconcile(core, objects, chosen)
-    errors, remarks = _controller_says(core, steps, objects, chosen)
+    steps = _reconcile(core, objects, both)
+    errors, remarks, refused = _configuration_says(core, objects, chosen, both)
+    if core.config is not None:
+        _controller_says(core, steps, objects, errors, remarks)
     if running.error is not None:
         errors.append(running.error)
-    home = running.namespace or chosen.namespace
+    home = running.namespace or both.namespace
     pods = speaker_pods(pod for pod in objects.pods.values() if pod.metadata.namespace == home)
     told = any(program is not None and program.ours for program in map(program_of, pods))
     dialect = dialect_of(pods, flag=order, ignores_label=ignore_exclude_label and not told)
-    decider = Decider(node="", order=dialect.order, ignore_exclude_label=dialect.ignores_label)
+    decider = Decider(
+        node="", order=dialect.order, ignore_exclude_label=dialect.ignores_label, lb_class=lb_class
+    )
     decider.set_dialect(
         dialect.order, serving_alike=dialect.serving_alike, maintenance=dialect.maintenance, cause="plan"
     )
     of_service: dict[str, list[Step]] = {}
     for step in steps:
         of_service.setdefault(step.service.metadata.key, []).append(step)
-    outcomes = {key: taken[-1].outcome for key, taken in of_service.items()}
+    outcomes = {
+        key: taken[-1].outcome for key, taken in of_service.items() if is_ours(taken[-1].service, lb_class)
+    }
     speakers = Speakers(tuple(members)) if members is not None else live_speakers(pods, objects.nodes)
     _decide(decider, core.config, objects, outcomes, speakers.live)
     if ignore_exclude_label and not dialect.ignores_label:
         remarks += _excluded_remarks(objects)
     remarks += [*speakers.remarks, *_order_remarks(dialect), *_speakers_remarks(decider, objects)]
     allocations = {
-        key: _allocation(service, of_service.get(key, ()), decider)
+        key: _allocation(service, of_service.get(key, ()), decider, lb_class)
         for key, service in sorted(objects.services.items())
         if service.spec.type == "LoadBalancer"
     }
@@ -147,26 +177,38 @@ def plan(
         _pools(core),
         str(dialect.order),
         planned_routes(decider),
+        both.reading.source,
+        refused,
     )
 
 
-def _controller_says(
-    core: Reconciler, steps: Sequence[Step], objects: Objects, chosen: Chosen
-) -> tuple[list[str], list[str]]:
-    """What is wrong in the files and for the controller, and what else it warns of."""
-    errors, remarks = [*objects.errors, *chosen.errors], list(chosen.remarks)
-    if core.config_error is not None:
-        errors.append(chosen.located(core.config_error))
+def _configuration_says(
+    core: Reconciler, objects: Objects, chosen: Chosen, both: Configured
+) -> tuple[list[str], list[str], bool]:
+    """What is wrong in the files and their configuration, remarks on it, and whether running processes refuse it."""
+    errors, remarks = [*objects.errors, *both.errors], list(both.remarks)
+    of_config_map, refused = both.reading.source == "configmap", core.config_error is not None
+    if of_config_map:
+        errors += chosen.errors
+        remarks += chosen.remarks
+        if core.config_error is not None:
+            errors.append(chosen.located(core.config_error))
     if core.config is None:
-        return errors, [*remarks, *without_config(objects)]
+        return errors, [*remarks, *without_config(objects)], refused
     if not core.config.pools:
         remarks.append("the configuration has no address-pools: no Service gets an address")
     remarks += core.config.remarks
     if (other := other_controller(objects, core.config)) is not None:
         remarks.append(other)
-    refusal = refusal_while_in_use(objects, core.config)
-    if refusal is not None:
-        errors.append(chosen.located(refusal))
+    if of_config_map and (refusal := refusal_while_in_use(objects, core.config)) is not None:
+        return [*errors, chosen.located(refusal)], remarks, True
+    return errors, remarks, refused
+
+
+def _controller_says(
+    core: Reconciler, steps: Sequence[Step], objects: Objects, errors: list[str], remarks: list[str]
+) -> None:
+    """Add what is wrong with Services for the controller, and what else it warns of."""
     waiting: dict[str, str] = {}
     for step in steps:
         key = step.service.metadata.key
@@ -195,7 +237,6 @@ def _controller_says(
         for key, service in sorted(objects.services.items())
         if len(service.spec.ip_families) > 1 and service.spec.ip_family_policy in (None, "SingleStack")
     ]
-    return errors, remarks
 
 
 def _named(key: str, message: str) -> str:
@@ -203,11 +244,13 @@ def _named(key: str, message: str) -> str:
     return message if f'"{key}"' in message else f"{shown(key)}: {message}"
 
 
-def _reconcile(core: Reconciler, objects: Objects, chosen: Chosen) -> list[Step]:
+def _reconcile(core: Reconciler, objects: Objects, both: Configured) -> list[Step]:
     """All that the controller does until nothing is left to do."""
     for key in sorted(objects.services):
         core.set_service(objects.services[key])
-    core.set_config(chosen.config_map)
+    for each in namespaces(objects):
+        core.set_namespace(each)
+    core.take_config(both.reading.found)
     core.set_synced()
     steps: list[Step] = []
     while look := list(iter(core.step, None)):
@@ -215,15 +258,16 @@ def _reconcile(core: Reconciler, objects: Objects, chosen: Chosen) -> list[Step]
         # The controller goes on while its writes are on their way: an address that is given up is free only after them.
         for step in look:
             if step.write:
+                annotations = annotations_for(step.outcome, core.allocator)
                 core.written(step.service, step.outcome.ingress)
-                core.set_service(_written(step.service, step.outcome))
+                core.set_service(_annotated(_written(step.service, step.outcome), annotations))
     return steps
 
 
-def _allocation(service: Service, steps: Sequence[Step], decider: Decider) -> Allocation:
+def _allocation(service: Service, steps: Sequence[Step], decider: Decider, lb_class: str) -> Allocation:
     """What the steps of a service came to."""
     before = [entry.ip for entry in service.status.load_balancer.ingress if entry.ip]
-    if not is_ours(service):
+    if not is_ours(service, lb_class):
         return Allocation(
             before, None, f"loadBalancerClass {shown(service.spec.load_balancer_class or '')} is another's"
         )
@@ -332,8 +376,18 @@ def _pools(core: Reconciler) -> list[PoolPlan]:
     ]
 
 
+def _annotated(service: Service, annotations: Mapping[str, str | None]) -> Service:
+    """The service with the annotations that the controller writes; None removes one."""
+    kept = {
+        key: value
+        for key, value in {**service.metadata.annotations, **annotations}.items()
+        if value is not None
+    }
+    return msgspec.structs.replace(
+        service, metadata=msgspec.structs.replace(service.metadata, annotations=kept)
+    )
+
+
 def _written(service: Service, outcome: Outcome) -> Service:
     """The service with the status that the controller writes."""
-    if not is_ours(service):
-        return service
     return msgspec.structs.replace(service, status=ServiceStatus(LoadBalancerStatus(outcome.ingress)))

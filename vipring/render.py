@@ -15,7 +15,7 @@ from cluster.text import shown
 from speaker.diagnosis import why_nobody
 from speaker.status import ClaimStatus, ServiceDiagnosis, SpeakerStatus, VipStatus
 from vipring.announcing import Announcement
-from vipring.plan import Allocation, OwnerPlan, PlanResult
+from vipring.plan import Allocation, Change, OwnerPlan, PlanResult
 from vipring.timeline import NEWS_S, Phase, Sighting, Timeline, moment
 
 _FEW: Final = 3
@@ -394,18 +394,33 @@ _UNANNOUNCED: Final = {
 
 
 def plan(console: Console, result: PlanResult) -> None:
-    """Allocations, owners, pools, remarks and errors of a plan."""
-    if result.allocations:
+    """Allocations, owners, pools, remarks and errors of a plan. With an overlay its changes take the place of the tables."""
+    if isinstance(result.changes, list):
+        _changes(console, result.changes, result)
+    elif result.allocations:
         _allocations(console, result)
     else:
         say(console, "no Service of type LoadBalancer in the files")
-    if result.pools:
+    if result.pools and not isinstance(result.changes, list):
         console.print()
         _pools(console, result)
     for remark in result.remarks:
         say(console, f"note: {remark}", "yellow")
     for error in result.errors:
         say(console, f"error: {error}", "red")
+
+
+def _changes(console: Console, changes: Sequence[Change], result: PlanResult) -> None:
+    rows = table("CHANGE", "OF", "BEFORE", "AFTER", "REASON")
+    for each in changes:
+        why = _reason(result.allocations[each.of]) if each.of in result.allocations else "-"
+        add_row(rows, each.what, each.of, _some(each.before, ",") or "-", _some(each.after, ",") or "-", why)
+    if changes:
+        print_table(console, rows)
+    elif result.refused:
+        say(console, "this configuration would be refused")
+    else:
+        say(console, "no address, owner or route would change")
 
 
 def _pools(console: Console, result: PlanResult) -> None:

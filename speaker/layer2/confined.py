@@ -32,9 +32,10 @@ class Confined:
 
     def ended(self, touched: Iterable[Address]) -> list[Address]:
         """Of these addresses the confined ones that no Service has any more; they are forgotten."""
-        if not self._told:
-            return []
-        return [each for each in touched if not self._decider.is_elected(each) and self._told.pop(each, None)]
+        gone = [each for each in touched if each in self._told and not self._decider.is_elected(each)]
+        for address in gone:
+            del self._told[address]
+        return gone
 
     def stranded(self, interfaces: Collection[str]) -> set[Address]:
         """This node's addresses that have none of their interfaces among these, each once while that lasts."""

@@ -50,6 +50,11 @@ def peer_of(resource: Resource, profiles: Mapping[str, BfdProfile], secrets: Map
         (bool(spec.peer_address) == bool(spec.interface), specs.ONE_ADDRESS),
         (bool(spec.password and secret), specs.ONE_PASSWORD),
         (spec.ebgp_multi_hop and spec.peer_asn == spec.my_asn, specs.MULTIHOP),
+        (bool(spec.interface and (spec.source_address or spec.ebgp_multi_hop)), specs.DIRECT),
+        (
+            spec.local_asn is not None and (spec.peer_asn == spec.my_asn or spec.dynamic_asn == "internal"),
+            specs.EXTERNAL,
+        ),
     ):
         if broken:
             raise ConfigError(f"spec: {rule}")
@@ -81,7 +86,7 @@ def peer_of(resource: Resource, profiles: Mapping[str, BfdProfile], secrets: Map
         graceful_restart=spec.enable_graceful_restart,
         multihop=spec.ebgp_multi_hop,
         vrf=spec.vrf,
-        both_families=spec.dual_stack_address_family or bool(spec.interface),
+        both_families=spec.dual_stack_address_family,
     )
 
 

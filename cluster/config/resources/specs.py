@@ -32,6 +32,8 @@ ONE_ASN: Final = "must have either peerASN or dynamicASN"
 ONE_ADDRESS: Final = "must have either peerAddress or interface"
 ONE_PASSWORD: Final = "must not have both password and passwordSecret"  # noqa: S105 - a message
 MULTIHOP: Final = "ebgpMultiHop must be left out where peerASN is myASN"
+DIRECT: Final = "sourceAddress and ebgpMultiHop must be left out with interface"
+EXTERNAL: Final = "localASN must be left out for a router of the same AS"
 HOLD_TIME: Final = "must be a duration such as 90s, 0 or 3 to 65535 seconds"
 KEEPALIVE_TIME: Final = "must be a duration such as 30s, at most 21845 seconds"
 KEEPALIVE_ABOVE: Final = "keepaliveTime must not be above holdTime"
@@ -196,6 +198,11 @@ PEER_RULES: Final = rules(
     (f"{given('peerAddress')} != {given('interface')}", ONE_ADDRESS),
     (f"!({given('password')} && has(self.passwordSecret) && {given('passwordSecret.name')})", ONE_PASSWORD),
     (f"!({given('ebgpMultiHop', 'false')} && has(self.peerASN) && self.peerASN == self.myASN)", MULTIHOP),
+    (f"!({given('interface')} && ({given('sourceAddress')} || {given('ebgpMultiHop', 'false')}))", DIRECT),
+    (
+        "!has(self.localASN) || !((has(self.peerASN) && self.peerASN == self.myASN) || (has(self.dynamicASN) && self.dynamicASN == 'internal'))",
+        EXTERNAL,
+    ),
     (f"!({_TIMERS}) || duration(self.keepaliveTime) <= duration(self.holdTime)", KEEPALIVE_ABOVE),
 )
 

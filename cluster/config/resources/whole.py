@@ -219,7 +219,7 @@ def _idle(pool: Pool, peers: Mapping[str, Peer]) -> Iterable[str]:
     told = [peer for peer in peers.values() if any(each.goes_to(peer) for each in pool.bgp_advertisements)]
     if not told:
         yield "no BGPPeer gets its routes"
-    elif not any(peer.both_families for peer in told):
-        spoken = {peer.peer_address.version for peer in told if peer.peer_address is not None}
-        for version in {network.version for network in pool.networks} - spoken:
+        return
+    for version in sorted({network.version for network in pool.networks}):
+        if not any(peer.gets(version) for peer in told):
             yield f"no BGPPeer gets its IPv{version} routes: add one of that family, or set dualStackAddressFamily"

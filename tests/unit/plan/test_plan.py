@@ -173,7 +173,17 @@ def test_a_config_map_elsewhere_or_without_a_namespace_does() -> None:
 
 def test_the_result_is_json() -> None:
     document = msgspec.json.decode(msgspec.json.encode(run(service("a", "", "node-a"))))
-    assert set(document) == {"allocations", "owners", "errors", "remarks", "pools", "order", "routes"}
+    assert set(document) == {
+        "allocations",
+        "owners",
+        "errors",
+        "remarks",
+        "pools",
+        "order",
+        "routes",
+        "source",
+        "refused",
+    }
     assert document["allocations"]["default/a"] == {"ips": ["10.20.30.1"], "pool": "default", "reason": None}
     assert set(document["owners"]["10.20.30.1"]) == {"node", "ranking", "excluded"}
 

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from cluster.watch import Deleted, Upserted
+from cluster.config.reading import read_config
 from controller.reconcile import Reconciler
 from speaker.feed import KubernetesFeed
 from speaker.options import SpeakerOptions
@@ -57,7 +57,7 @@ def test_a_bad_configuration(data: str) -> None:
     core, feed = in_force(objects(f"data: {{config: '{GOOD}'}}"))
     bad = objects(data)
     core.set_config(bad.config_maps["metallb-system/config"])
-    feed._config_map(Upserted(bad.config_maps["metallb-system/config"], None))
+    feed._configure(read_config(bad.config_maps["metallb-system/config"]))
     assert core.config_error
     assert feed._state.config_error == core.config_error
     assert any(core.config_error in error for error in plan(bad).errors)
@@ -66,11 +66,10 @@ def test_a_bad_configuration(data: str) -> None:
 def test_a_deleted_configuration() -> None:
     good = objects(f"data: {{config: '{GOOD}'}}")
     core, feed = in_force(good)
-    deleted = Deleted(good.config_maps["metallb-system/config"])
     core.set_config(None)
-    feed._config_map(deleted)
+    feed._configure(read_config(None))
     assert feed._state.config_error == core.config_error == "the ConfigMap is missing"
     core.config = feed._state.decider.config = None
     core.set_config(None)
-    feed._config_map(deleted)
+    feed._configure(read_config(None))
     assert feed._state.config_error is core.config_error is None, "nobody can go on with an earlier one"

@@ -1,0 +1,90 @@
+"""Which of a ConfigMap and resources is in force."""
+
+import msgspec
+import pytest
+
+from cluster.config.reading import MISSING, Refusal
+from cluster.config.resources.kinds import POOL, Resource
+from cluster.objects import ConfigMap
+from tests.resources import config_map, l2, pool, sources
+from tests.unit.speaker.builders import service
+
+OLD, BOTH, NEW, FOREIGN = "198.18.1.1", "198.18.2.1", "198.18.3.1", "198.18.9.1"
+
+
+def written(addresses="198.18.1.0/24, 198.18.2.0/24"):
+    return msgspec.convert(config_map(addresses), ConfigMap)
+
+
+def cluster(*shown):
+    made = sources(pool(addresses="198.18.2.0/23"), l2())
+    made.set_config_map(written())
+    for address in shown:
+        made.set_service(address, service("web", address))
+    return made
+
+
+@pytest.mark.parametrize(
+    ("shown", "source"),
+    [
+        ((), "configmap"),
+        ((BOTH,), "configmap"),
+        ((OLD, BOTH), "configmap"),
+        ((NEW, BOTH), "resources"),
+        ((OLD, NEW), "configmap"),
+        ((FOREIGN,), "configmap"),
+        ((NEW, FOREIGN), "resources"),
+    ],
+)
+def test_the_addresses_in_use_decide_and_the_other_source_is_named(shown, source):
+    reading = cluster(*shown).reading()
+    assert reading.source == reading.found.source == source
+    assert reading.unused.startswith(
+        "ConfigMap config is not"
+        if source == "resources"
+        else "the metallb.io resources (IPAddressPool a) are not"
+    )
+
+
+def test_only_a_service_that_tips_the_balance_is_news():
+    made = cluster(OLD, NEW)
+    assert made.reading().source == "configmap"
+    assert not made.set_service("other", service("other", BOTH))
+    assert made.set_service(OLD, None)
+    assert made.reading().source == "resources"
+
+
+def test_a_new_status_is_no_news():
+    assert not sources(pool()).set_resource(
+        POOL, "a", msgspec.convert({**pool(), "status": {"assignedIPv4": 1}}, Resource)
+    )
+
+
+@pytest.mark.parametrize(("shown", "source"), [(BOTH, "configmap"), (NEW, "resources")])
+def test_a_mistake_does_not_put_the_other_source_in_force(shown, source):
+    made = sources(pool(addresses="198.18.2.0/23, nonsense"), into=cluster(shown))
+    made.set_config_map(written("nonsense"))
+    assert made.reading().source == source
+    assert isinstance(made.reading().found, Refusal)
+
+
+def test_a_deleted_config_map_stays_while_it_alone_holds_an_address():
+    made = cluster(OLD, BOTH)
+    made.set_config_map(None)
+    assert made.reading().found == MISSING
+    assert made.set_service(OLD, None)
+    assert (made.reading().source, made.reading().unused) == ("resources", "")
+
+
+def test_a_config_map_without_pools_does_not_count():
+    made = cluster()
+    made.set_config_map(ConfigMap())
+    assert made.reading().source == "resources"
+
+
+def test_the_last_pool_is_deleted_like_any_other():
+    made = sources(pool())
+    assert made.reading().found.pools
+    made.set_resource(POOL, "a", None)
+    assert made.reading().found.pools == ()
+    assert sources(l2()).reading().found == MISSING

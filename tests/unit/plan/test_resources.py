@@ -1,0 +1,164 @@
+"""`vipring plan` with resources and with an overlay, and `vipring convert`."""
+
+import dataclasses
+import json
+
+import msgspec
+import pytest
+import yaml
+from typer.testing import CliRunner
+
+from chaos import install
+from cluster.config.configmap import config_of
+from cluster.objects import ConfigMap
+from tests.resources import RACK, RIGHT, bgp, config, config_map, l2, peer, pool
+from vipring.cli import app
+
+CLUSTER = [
+    *(
+        {"apiVersion": "v1", "kind": "Node", "metadata": {"name": f"n{rack}", "labels": {"rack": rack}}}
+        for rack in "ab"
+    ),
+    install.echo_service("web"),
+    install.echo_slice("web", ["na"]),
+]
+
+
+@pytest.fixture
+def run(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    def command(words, objects, overlay=(), code=0):
+        (tmp_path / "a.yaml").write_text(yaml.safe_dump_all(objects))
+        (tmp_path / "b.yaml").write_text(yaml.safe_dump_all(overlay))
+        result = CliRunner().invoke(
+            app,
+            [*words.split(), "-f", "a.yaml", *(["--overlay", "b.yaml"] if overlay else [])],
+            catch_exceptions=False,
+        )
+        assert result.exit_code == code, result.output
+        return json.loads(result.stdout) if "--json" in words else result.output
+
+    return command
+
+
+def test_resources_alone(run):
+    found = run("plan --json", [*CLUSTER, *RIGHT])
+    assert (found["source"], found["owners"]["198.18.1.240"]["ranking"]) == ("resources", ["na", "nb"])
+
+
+@pytest.mark.parametrize(
+    ("more", "words"),
+    [
+        (pool(name="b", namespace="default"), "a.yaml: IPAddressPool default/b: nobody reads it"),
+        (pool(namespace=None), "names no namespace: metallb-system is assumed"),
+        (
+            l2("nodeSelectors: [{}, {matchLabels: {rack: z}}]"),
+            "L2Advertisement a: spec.nodeSelectors[1]: selects no Node",
+        ),
+        (l2("serviceSelectors: [{matchLabels: {a: z}}]"), "spec.serviceSelectors[0]: selects no Service"),
+        (
+            pool(name="b", addresses="198.18.2.0/24", more="serviceAllocation: {namespaceSelectors: [{}]}"),
+            "selects no Namespace: the files hold none",
+        ),
+        (config_map("198.18.9.0/24"), "are not in force, ConfigMap config is"),
+    ],
+)
+def test_what_has_no_effect(run, more, words):
+    (remark,) = run("plan --json", [*CLUSTER, pool(), l2(), more])["remarks"]
+    assert words in remark
+
+
+@pytest.mark.parametrize(
+    ("more", "words"),
+    [
+        ({**l2(), "apiVersion": "metallb.io/v1beta2"}, "apiVersion: must be metallb.io/v1beta1"),
+        ({**l2(), "kind": "l2advertisement"}, "must be one of IPAddressPool, L2Advertisement"),
+        ({**l2(), "interfaces": ["eth0"]}, "must be indented below spec"),
+        (peer("bfdProfile: x"), "BGPPeer a: spec.bfdProfile"),
+    ],
+)
+def test_errors_name_their_file(run, more, words):
+    (error,) = run("plan --json", [*CLUSTER, pool(), more], code=1)["errors"]
+    assert error.startswith("a.yaml: ")
+    assert words in error
+
+
+VIP, ROUTE = "198.18.1.0", "198.18.1.0/32 to 198.18.0.1"
+
+
+@pytest.mark.parametrize(
+    ("overlay", "code", "changes"),
+    [
+        (pool(addresses="198.18.0.0/23"), 0, []),
+        (l2("nodeSelectors: [{matchLabels: {rack: b}}]"), 0, [("owner", VIP, ["na"], ["nb"])]),
+        (bgp(RACK), 0, [("route", ROUTE, ["na", "nb"], ["na"])]),
+        (bgp("communities: ['1:1']"), 0, [("attributes", ROUTE, ["na", "nb"], ["na", "nb"])]),
+        (
+            pool(addresses="'2001:2::/64'"),
+            1,
+            [
+                ("address", "default/web", [VIP], []),
+                ("owner", VIP, ["na"], []),
+                ("route", ROUTE, ["na", "nb"], []),
+            ],
+        ),
+        (pool(name="b"), 1, []),
+    ],
+)
+def test_an_overlay_says_what_would_change(run, overlay, code, changes):
+    present = [*CLUSTER, pool(), l2(RACK), bgp(), peer()]
+    assert [
+        tuple(each.values()) for each in run("plan --json", present, [overlay], code)["changes"]
+    ] == changes
+    assert run("plan", present, [overlay], code).startswith(
+        "CHANGE" if changes else "this configuration would be refused" if code else "no address"
+    )
+
+
+WHOLE = """
+bgp-communities: {quiet: "65535:65282"}
+bfd-profiles: [{name: fast, receive-interval: 100, passive-mode: true}]
+peers:
+- {my-asn: 1, peer-asn: 2, peer-address: 198.18.0.1, peer-port: 180, source-address: 198.18.0.2, hold-time: 9s, keepalive-time: 2s,
+   router-id: 198.18.0.3, password: "0123", ebgp-multihop: true, bfd-profile: fast,
+   node-selectors: [{match-labels: {a: b}, match-expressions: [{key: c, operator: In, values: [d]}]}]}
+address-pools:
+- {name: lan, protocol: layer2, addresses: [198.18.1.3-198.18.1.9, "2001:2::/64"], auto-assign: false, avoid-buggy-ips: true}
+- name: wan
+  protocol: bgp
+  addresses: [198.18.2.0/24, 198.18.4.0/24]
+  bgp-advertisements: [{aggregation-length: 24, localpref: 9, communities: [quiet, "64512:50"]}, {}]
+"""
+
+
+def test_converted_resources_say_the_same(run):
+    tree = {**config_map(""), "data": {"config": WHOLE}}
+    tree["metadata"]["annotations"] = {
+        "vipring.io/ping": "lan",
+        "vipring.io/next-hops": "198.18.0.8-198.18.0.9/24",
+    }
+    old, new = (
+        config_of(msgspec.convert(tree, ConfigMap)),
+        config(*yaml.safe_load_all(run("convert", [tree]))),
+    )
+    assert [dataclasses.replace(each, name="") for each in new.peers] == list(old.peers)
+    assert new.communities == old.communities
+    for one, other in zip(old.pools, new.pools, strict=True):
+        assert one.ranges() == other.ranges()
+        assert one == dataclasses.replace(other, networks=one.networks)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "code", "words"),
+    [
+        ("name: lan", "name: My_Lan", 0, '"My_Lan" becomes "my-lan"'),
+        ("name: lan", "name: WAN", 1, "rename it"),
+        ("port: 180", "port: 20000", 1, "spec.peerPort: must be at most 16384"),
+        ("layer2", "arp", 1, "unknown protocol"),
+    ],
+)
+def test_what_cannot_be_converted_as_it_is(run, old, new, code, words):
+    assert words in run(
+        "convert", [{**config_map(""), "data": {"config": WHOLE.replace(old, new)}}], code=code
+    )

@@ -1,0 +1,170 @@
+"""The configuration of a ConfigMap, written as `metallb.io` resources with the names that MetalLB's converter gives. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import Any
+
+import msgspec
+
+from cluster.config import nexthops, ping
+from cluster.config.model import BfdProfile, BgpAdvertisement, Config, Peer, Pool, Selector
+from cluster.config.resources import kinds, specs
+from cluster.config.resources.fields import Expression, LabelSelector, Part
+from cluster.config.resources.whole import read_resources
+from cluster.errors import ConfigError
+from cluster.text import quoted
+
+Tree = dict[str, Any]
+
+
+def converted(config: Config, namespace: str) -> tuple[list[Tree], list[str]]:
+    """The objects, and a sentence on each thing that works otherwise with them. Raises ConfigError where they would be refused."""
+    writer = _Writer(config, namespace)
+    for peer in dict.fromkeys(config.peers):
+        writer.peer(peer)
+    for pool in config.pools:
+        writer.pool(pool)
+    if config.communities:
+        aliases = (
+            specs.Alias(str(name), _community(value)) for name, value in sorted(config.communities.items())
+        )
+        writer.add(kinds.COMMUNITY, specs.CommunitySpec(tuple(aliases)), "communities")
+    automatic = [_name(pool.name) for pool in config.pools if pool.auto_assign]
+    if automatic != sorted(automatic):
+        writer.notes.append(
+            "new Services get addresses from the pools in the order of their names: serviceAllocation.priority changes that"
+        )
+    resources = {
+        kind: msgspec.convert(trees, dict[str, kinds.Resource]) for kind, trees in writer.made.items()
+    }
+    if errors := read_resources(resources, {}).errors:
+        raise ConfigError(f"as resources it would be refused: {errors[0].line}")
+    return [tree for trees in writer.made.values() for tree in trees.values()], writer.notes
+
+
+class _Writer:
+    def __init__(self, config: Config, namespace: str) -> None:
+        # What others refer to comes first, and pools last: with them the resources may come into force.
+        self.made: dict[kinds.Kind, dict[str, Tree]] = {kind: {} for kind in reversed(kinds.CONFIGURING)}
+        self.notes: list[str] = []
+        self._namespace = namespace
+        self._profiles: dict[BfdProfile, str] = {}
+        self._aliases = {value: str(name) for name, value in config.communities.items() if ":" not in name}
+
+    def add(
+        self, kind: kinds.Kind, spec: Part, name: str = "", annotations: dict[str, str] | None = None
+    ) -> str:
+        """One more object; its name. Without one it is numbered."""
+        name = name or f"{'peer' if kind is kinds.PEER else kind.name.lower()}{len(self.made[kind]) + 1}"
+        metadata = {
+            "name": name,
+            "namespace": self._namespace,
+            **({"annotations": annotations} if annotations else {}),
+        }
+        plain = msgspec.json.decode(msgspec.json.encode(spec))
+        defaults = {field.encode_name: field.default for field in msgspec.structs.fields(spec)}
+        said = {key: value for key, value in plain.items() if value != defaults[key]}
+        self.made[kind][name] = {
+            "apiVersion": kind.api_version,
+            "kind": kind.name,
+            "metadata": metadata,
+            "spec": said,
+        }
+        return name
+
+    def peer(self, peer: Peer) -> None:
+        spec = specs.PeerSpec(
+            my_asn=peer.my_asn,
+            peer_asn=peer.peer_asn,
+            peer_address=str(peer.peer_address),
+            source_address=str(peer.source_address or ""),
+            peer_port=peer.peer_port,
+            hold_time=f"{peer.hold_time_s}s",
+            keepalive_time=f"{peer.keepalive_time_s}s" if peer.keepalive_time_s else "",
+            router_id=str(peer.router_id or ""),
+            node_selectors=() if Selector() in peer.node_selectors else _selectors(peer.node_selectors),
+            password=peer.password,
+            bfd_profile=self._profile(peer.bfd) if peer.bfd is not None else "",
+            ebgp_multi_hop=peer.multihop,
+            dual_stack_address_family=True,
+        )
+        hops = peer.next_hops
+        text = (
+            ", ".join(f"{each}/{hops.network.prefixlen}" for each in hops.addresses)
+            if hops is not None
+            else ""
+        )
+        self.add(kinds.PEER, spec, annotations={nexthops.ANNOTATION: text} if text else None)
+
+    def _profile(self, profile: BfdProfile) -> str:
+        if profile not in self._profiles:
+            spec = specs.BfdSpec(
+                receive_interval=profile.receive_interval_ms,
+                transmit_interval=profile.transmit_interval_ms,
+                detect_multiplier=profile.detect_multiplier,
+                echo_interval=profile.echo_interval_ms,
+                passive_mode=profile.passive_mode,
+                minimum_ttl=profile.minimum_ttl,
+            )
+            self._profiles[profile] = self.add(kinds.BFD_PROFILE, spec)
+            if profile.echo_mode:
+                self.notes.append("echo-mode is left out: vipring has no echo function")
+        return self._profiles[profile]
+
+    def pool(self, pool: Pool) -> None:
+        name = _name(pool.name)
+        if not name or name in self.made[kinds.POOL]:
+            raise ConfigError(
+                f"pool {quoted(pool.name)}: must differ from the other pools in letters a to z or digits: rename it"
+            )
+        if name != pool.name:
+            self.notes.append(
+                f'pool {quoted(pool.name)} becomes "{name}": Services that ask for the old name lose their address until you change that'
+            )
+        spec = specs.PoolSpec(
+            tuple(pool.ranges()),
+            pool.auto_assign,
+            pool.avoid_buggy_ips,
+            specs.ServiceAllocation(pool.priority) if pool.priority else None,
+        )
+        self.add(kinds.POOL, spec, name, {ping.ANNOTATION: "true"} if pool.ping else None)
+        for each in pool.advertisements:
+            if isinstance(each, BgpAdvertisement):
+                self.add(kinds.BGP_ADVERTISEMENT, self._routed(name, each))
+            else:
+                self.add(kinds.L2_ADVERTISEMENT, specs.L2Spec((name,)))
+
+    def _routed(self, pool: str, advertisement: BgpAdvertisement) -> specs.BgpSpec:
+        return specs.BgpSpec(
+            (pool,),
+            aggregation_length=advertisement.aggregation_length,
+            aggregation_length_v6=advertisement.aggregation_length_v6,
+            local_pref=advertisement.localpref,
+            communities=tuple(
+                self._aliases.get(each) or _community(each) for each in sorted(advertisement.communities)
+            ),
+        )
+
+
+def _name(text: str) -> str:
+    """The nearest name that Kubernetes takes for an object."""
+    parts = (re.sub("[^a-z0-9-]+", "-", part).strip("-") for part in text.lower()[:253].split("."))
+    return ".".join(filter(None, parts))
+
+
+def _community(value: int) -> str:
+    return f"{value >> 16}:{value & 0xFFFF}"
+
+
+def _selectors(selectors: Iterable[Selector]) -> tuple[LabelSelector, ...]:
+    return tuple(
+        LabelSelector(
+            {str(key): value for key, value in each.match_labels},
+            tuple(
+                Expression(one.key, one.operator, tuple(sorted(one.values))) for one in each.match_expressions
+            ),
+        )
+        for each in dict.fromkeys(selectors)
+    )

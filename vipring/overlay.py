@@ -1,0 +1,58 @@
+"""`vipring plan --overlay`: what differs between the plan of a cluster and its plan after a change. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+
+import msgspec
+
+from cluster.objects import LoadBalancerIngress, LoadBalancerStatus, ServiceStatus
+from speaker.bgp.plan import RoutePlan
+from vipring.objectfiles import Objects
+from vipring.plan import Change, PlanResult
+
+
+def overlaid(present: Objects, changed: Objects, plan: Callable[[Objects], PlanResult]) -> PlanResult:
+    """The plan of `changed`, with its `changes`. Services begin with the addresses that the plan of `present` gives them."""
+    before = plan(present)
+    for key, allocation in before.allocations.items():
+        status = ServiceStatus(LoadBalancerStatus([LoadBalancerIngress(ip) for ip in allocation.ips]))
+        changed.services[key] = msgspec.structs.replace(changed.services[key], status=status)
+    after = plan(changed)
+    # Processes that run go on with the last good configuration.
+    after.changes = [] if after.refused else list(_changes(before, after))
+    return after
+
+
+def _changes(before: PlanResult, after: PlanResult) -> Iterator[Change]:
+    if before.source != after.source and before.pools:
+        yield Change("source", "configuration", [before.source], [after.source])
+    yield from _differing(
+        "address", *({key: each.ips for key, each in one.allocations.items()} for one in (before, after))
+    )
+    yield from _differing(
+        "owner",
+        *({ip: [each.node] for ip, each in one.owners.items() if each.node} for one in (before, after)),
+    )
+    old, new = _routes(before), _routes(after)
+    for key in old | new:
+        if old.get(key) != new.get(key):
+            were, are = list(old.get(key, ())), list(new.get(key, ()))
+            yield Change("attributes" if were == are else "route", key, were, are)
+
+
+def _differing(
+    what: str, before: Mapping[str, list[str]], after: Mapping[str, list[str]]
+) -> Iterator[Change]:
+    for key in {**before, **after}:
+        if before.get(key, []) != after.get(key, []):
+            yield Change(what, key, before.get(key, []), after.get(key, []))
+
+
+def _routes(result: PlanResult) -> dict[str, dict[str, RoutePlan]]:
+    found: dict[str, dict[str, RoutePlan]] = {}
+    for node, peers in result.routes.items():
+        for peer, routes in peers.items():
+            for route in routes:
+                found.setdefault(f"{route.prefix} to {peer}", {})[node] = route
+    return found

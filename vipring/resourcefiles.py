@@ -1,0 +1,78 @@
+"""The `metallb.io` resources among the objects of some files, and the Secrets and Namespaces that they refer to. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+import msgspec
+
+from cluster.config.resources.kinds import CONFIGURING, GROUP, KINDS, Kind, Resource, Secret
+from cluster.objects import Namespace
+from cluster.text import quoted
+
+Tree = Mapping[str, object]
+
+
+class Filed(NamedTuple):
+    """A resource, and the name of the file that has it."""
+
+    kind: Kind
+    resource: Resource
+    file: str
+
+
+@dataclass(slots=True)
+class ResourceFiles:
+    """Resources by kind and `namespace/name`, Secrets by the latter, Namespaces by name."""
+
+    resources: dict[tuple[Kind, str], Filed] = field(default_factory=dict)
+    secrets: dict[str, Secret] = field(default_factory=dict)
+    namespaces: dict[str, Namespace] = field(default_factory=dict)
+
+    def add(self, kind: str, tree: object, where: str) -> None:
+        """Take over an object for which `belongs` holds. Raises msgspec.ValidationError for a resource alone."""
+        if kind in KINDS:
+            resource = msgspec.convert(tree, Resource)
+            if not resource.metadata.name:
+                raise msgspec.ValidationError("metadata.name is missing")
+            self.resources[KINDS[kind], resource.metadata.key] = Filed(KINDS[kind], resource, where)
+            return
+        # Most Secrets belong to other programs, and some are encrypted in their files.
+        with suppress(msgspec.ValidationError):
+            if kind == "Secret":
+                secret = msgspec.convert(tree, Secret)
+                self.secrets[secret.metadata.key] = secret
+            else:
+                namespace = msgspec.convert(tree, Namespace)
+                self.namespaces[namespace.metadata.name] = namespace
+
+
+def belongs(kind: str, tree: Tree) -> bool:
+    """Whether `ResourceFiles` takes this object."""
+    if kind in ("Secret", "Namespace"):
+        return tree.get("apiVersion") == "v1"
+    return KINDS.get(kind) in CONFIGURING and in_group(tree)
+
+
+def in_group(tree: Tree) -> bool:
+    """Whether an object means to be one of `metallb.io`."""
+    return str(tree.get("apiVersion", "")).strip().lower().partition("/")[0] == GROUP
+
+
+def misnamed(kind: str, tree: Tree) -> str | None:
+    """Why the API server would refuse an object of `metallb.io` before it looks at `spec`."""
+    if kind == "AddressPool":
+        return "MetalLB gave this kind up in 0.14, and vipring does not read it: write an IPAddressPool and an advertisement"
+    if kind not in KINDS:
+        return f"kind {quoted(kind, only_ascii=True)} must be one of {', '.join(each.name for each in CONFIGURING)}"
+    allowed = [f"{GROUP}/{version}" for version in KINDS[kind].versions]
+    if tree["apiVersion"] not in allowed:
+        return f"apiVersion: must be {' or '.join(allowed)}"
+    if strays := [
+        str(key) for key in tree if key not in ("apiVersion", "kind", "metadata", "spec", "status")
+    ]:
+        return f"unknown field {quoted(strays[0], only_ascii=True)}: settings must be indented below spec"
+    return None
