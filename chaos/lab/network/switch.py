@@ -170,6 +170,9 @@ def node_script(node: NodePlan, plan: LabPlan) -> list[str]:
         *_interface("eth0", node.address, node.mac, ipv6=plan.ipv6),
         *_interface("mgmt0", node.mgmt_address, node.mgmt_mac, ipv6=plan.ipv6),
         *_route("default", "default", ROUTER, ipv6=plan.ipv6),
+        # As Calico does. A packet for a Pod that is not up yet would circle between this node and the router.
+        f"route add blackhole {node.pod_network}",
+        *([f"route add blackhole {node.pod_network6}"] if plan.ipv6 else []),
     ]
     for other in plan.nodes:
         if other != node:
