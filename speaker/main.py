@@ -403,7 +403,8 @@ class Speaker:
             if isinstance(notice, ServiceAnnounced):
                 offer = notice.offer
                 if offer.protocol not in EVERYWHERE:
-                    self._events.announced(offer.service)
+                    named = self.state.config_source == "resources"
+                    self._events.announced(offer.service, offer.protocol if named else "")
                 elif nodes := self.state.decider.tells_of(offer):
                     self._events.announced_by(offer.service, offer.protocol, nodes)
 

@@ -33,9 +33,10 @@ class ServiceEvents:
         """Whether this node was in maintenance at the last look."""
         self._maintenance: Standing[str] = Standing(settled_s=MOVED_S, again_s=0.0)
 
-    def announced(self, service: str) -> None:
-        """An address of the service is announced here."""
-        self.record(service, "Normal", "nodeAssigned", f'announcing from node "{self._node}"')
+    def announced(self, service: str, protocol: str = "") -> None:
+        """An address of the service is announced here. MetalLB names the protocol since it has resources."""
+        how = f' with protocol "{protocol}"' if protocol else ""
+        self.record(service, "Normal", "nodeAssigned", f'announcing from node "{self._node}"{how}')
 
     def announced_by(self, service: str, protocol: str, nodes: int) -> None:
         """An address of the service is announced by so many nodes, and this one tells of it."""

@@ -79,6 +79,8 @@ class ExplainDocument(msgspec.Struct, omit_defaults=True):
     announcements: dict[str, Announcement]
     controller: str | None = None
     routes: list[RouteStatus] = []
+    unused: str = ""
+    """Which of a ConfigMap and resources is not in force, where the cluster has both."""
 
 
 @app.callback(invoke_without_command=True)
@@ -226,7 +228,9 @@ def explain(
     teller, routes = _routes(where, key, status)
     hindrance = _hindrance(where, key, status)
     if as_json:
-        print_json(ExplainDocument(status.node, status.service, vips, found, hindrance, routes))
+        print_json(
+            ExplainDocument(status.node, status.service, vips, found, hindrance, routes, status.config.unused)
+        )
     else:
         for route in routes:
             show_route(console, route, teller)

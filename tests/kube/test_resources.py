@@ -1,0 +1,132 @@
+"""A cluster with a real control plane goes from a ConfigMap to resources, and `vipring plan --live` knows each step before."""
+
+import json
+import sys
+import time
+
+import anyio
+import yaml
+
+from chaos import install
+from chaos.lab.lab import Lab
+from chaos.lab.settings import LabSettings
+from chaos.stage import Stage, until
+from cluster.config.resources.kinds import L2_STATUS, POOL, STATE
+from tests.resources import NAMESPACE, config_map, l2, pool
+
+SOON_S = 30
+
+
+class Cluster:
+    def __init__(self, lab):
+        self.lab = lab
+
+    async def vipring(self, *words, given=()):
+        command = [
+            sys.executable,
+            "-m",
+            "vipring",
+            *words,
+            "--json",
+            "--kubeconfig",
+            str(self.lab.kubeconfig),
+        ]
+        done = await anyio.run_process(command, input=yaml.safe_dump_all(given).encode(), check=False)
+        assert done.stdout, done.stderr
+        return json.loads(done.stdout)
+
+    async def statuses(self, kind):
+        items, _ = await self.lab.api.list(kind.path(NAMESPACE), dict)
+        return {each["metadata"]["name"]: each.get("status", {}) for each in items}
+
+    async def shows(self, kind, read, wanted):
+        async def there():
+            return [read(each) for each in (await self.statuses(kind)).values() if each] == wanted
+
+        await until(f"{kind.name} does not show {wanted}", there, SOON_S)
+
+    async def owned_by(self, node, address):
+        """The status object names the node, and a client that asks anew gets its MAC."""
+        await self.shows(L2_STATUS, lambda each: each["node"], [node])
+
+        async def answers():
+            return self.lab.node_mac(node) in await self.asked(address)
+
+        await until(f"{node} does not answer for {address}", answers, SOON_S)
+
+    async def asked(self, address):
+        script = f"ip neigh flush all; ping -nqc1 -W0.3 {address}; ip neigh show {address}"
+        return (await self.lab.run("client", ["sh", "-c", script]))[1]
+
+    async def event(self, reason):
+        async def there():
+            return bool(
+                (await self.lab.api.list("/api/v1/events", dict, field_selector=f"reason={reason}"))[0]
+            )
+
+        await until(f"no Event {reason}", there, SOON_S)
+
+    async def change(self, *objects):
+        """Apply objects, and wait until the cluster is as the plan said. Returns address and owner."""
+        plan = await self.vipring("plan", "--live", "--overlay", "-", given=objects)
+        assert plan["changes"]
+        assert not plan["errors"]
+        (address,) = plan["allocations"]["default/web"]["ips"]
+        await self.lab.apply(list(objects))
+        await self.owned_by(plan["owners"][address]["node"], address)
+        assert await Stage(self.lab).services() == {"web": address}
+        return address, plan["owners"][address]["node"]
+
+
+async def test_from_a_config_map_to_resources_and_through_their_changes():
+    async with Lab(3, settings=LabSettings(kubernetes="real")) as lab:
+        stage, cluster = Stage(lab), Cluster(lab)
+        for name in ("namespace.yaml", "crds.yaml", "vipring.yaml"):
+            await lab.apply(install.manifest(name))
+        await lab.apply([install.secret(install.random_key()), config_map("198.18.1.0/28")])
+        await lab.apply(install.echo_objects(stage.nodes, {"web": ()}))
+        await stage.ring_is(stage.nodes, 90)
+        address = (await stage.external_ips(["web"], 60))["web"]
+        await cluster.event("nodeAssigned")
+
+        await lab.apply((await cluster.vipring("convert", "--live"))["items"])
+        await cluster.event("configUnused")
+        await cluster.shows(POOL, lambda each: each["conditions"][0]["reason"], ["NotInForce"])
+        assert "are not in force" in (await cluster.vipring("explain", "web"))["unused"]
+        owner = (await cluster.vipring("plan", "--live"))["owners"][address]["node"]
+        await lab.api.delete(f"/api/v1/namespaces/{NAMESPACE}/configmaps/config")
+        await cluster.owned_by(owner, address)
+        await cluster.shows(POOL, lambda each: (each["assignedIPv4"], each["availableIPv4"]), [(1, 15)])
+        await cluster.shows(STATE, lambda each: each["result"], ["Valid"] * 4)
+
+        await lab.apply(pool(name="second"))
+        began = time.monotonic()
+        await cluster.shows(POOL, lambda each: each["conditions"][0]["status"], ["False"] * 2)
+        await cluster.shows(STATE, lambda each: "overlaps with" in each.get("errorSummary", ""), [True] * 4)
+        print(f"all statuses had the error after {time.monotonic() - began:.2f} s")
+        await cluster.event("ConfigurationError")
+        await cluster.owned_by(owner, address)
+        await lab.api.delete(f"{POOL.path(NAMESPACE)}/second")
+        await lab.api.delete(f"{STATE.path(NAMESPACE)}/controller")
+        await cluster.shows(STATE, lambda each: each["result"], ["Valid"] * 4)
+
+        address, owner = await cluster.change(pool(name="old", addresses="198.18.2.0/28"))
+        other, heir = (node for node in stage.nodes if node != owner)
+        weights = (
+            f"{{weight: {weight}, preference: {{matchLabels: {{kubernetes.io/hostname: {node}}}}}}}"
+            for node, weight in ((other, 9), (heir, 5))
+        )
+        preferring = l2(
+            f"interfaces: [eth0], preferredNodeSelectors: [{', '.join(weights)}]", "l2advertisement1"
+        )
+        assert await cluster.change(preferring) == ("198.18.2.0", other)
+
+        await lab.power_off(other)
+        await cluster.owned_by(heir, address)
+        await cluster.shows(L2_STATUS, lambda each: each["interfaces"], [[{"name": "eth0"}]])
+
+        preferring["spec"]["interfaces"] = ["eth7"]
+        await lab.apply(preferring)
+        await cluster.event("announceFailed")
+        await cluster.shows(L2_STATUS, dict, [])
+        assert "lladdr" not in await cluster.asked(address)
