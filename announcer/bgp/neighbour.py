@@ -7,6 +7,7 @@ import errno
 import fcntl
 import socket
 import struct
+from collections.abc import Iterator
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address
 from typing import Final
@@ -16,6 +17,8 @@ from announcer.bgp.wire.prefixes import Address
 
 ADVERTISE_S: Final = 10.0
 """Between two advertisements of this node, as FRR has it on such links."""
+FIRST_PAUSES_S: Final = (0.5, 1.0, 1.0, 2.0, 2.0)
+"""Before that, at each attempt to connect: a router that is just starting misses the first ones."""
 ANSWER_S: Final = 4.0
 """A router may put its answer off for 3.5 s (RFC 4861 section 6.2.6)."""
 
@@ -45,7 +48,7 @@ class Neighbour:
             return numbered
         opened = self._socket = _open(self._interface)
         self._loop.add_reader(opened, self._read, opened)
-        self._advertise(opened)
+        self._advertise(opened, iter(FIRST_PAUSES_S))
         try:
             opened.sendto(unnumbered.SOLICITATION, (unnumbered.ALL_ROUTERS, 0))
         except OSError as error:
@@ -68,8 +71,8 @@ class Neighbour:
             self._socket.close()
         self._socket = self._alarm = None
 
-    def _advertise(self, opened: socket.socket) -> None:
-        self._alarm = self._loop.call_later(ADVERTISE_S, self._advertise, opened)
+    def _advertise(self, opened: socket.socket, pauses: Iterator[float]) -> None:
+        self._alarm = self._loop.call_later(next(pauses, ADVERTISE_S), self._advertise, opened, pauses)
         with suppress(OSError):  # `find` reports a link that takes nothing.
             mac = _ask(self._interface, _SIOCGIFHWADDR)[:6]
             opened.sendto(unnumbered.advertisement(mac), (unnumbered.ALL_NODES, 0))

@@ -95,7 +95,8 @@ async def test_an_unnumbered_router_is_found_and_forwards_both_families(kind, tm
         node.run("ip", "link", "delete", "p2p")
         cable(on, kind, "fe80::a/64", "fe80::c/64")
         await router.start()
-        await becomes(lambda: on.in_kernel(kind), {V4, V6})
+        # An attempt on the old interface may have to run out first.
+        await becomes(lambda: on.in_kernel(kind), {V4, V6}, within_s=40)
         await says(on, "p2p:179", "bfd", "up")
 
 
