@@ -219,3 +219,10 @@ def test_a_patch_cannot_rename(api: Api, ns: str) -> None:
 def test_a_patch_of_what_is_not_there_is_not_found(api: Api, ns: str) -> None:
     for media in (MERGE, STRATEGIC):
         api.refused("PATCH", f"{ns}/configmaps/none", {}, code=404, reason="NotFound", media=media)
+
+
+def test_a_patch_of_a_services_status_takes_annotations(api: Api, ns: str) -> None:
+    api.post(f"{ns}/services", service("annotated"))
+    for value, expected in (("b", {"a": "b"}), (None, None)):
+        found = api.patch(f"{ns}/services/annotated/status", {"metadata": {"annotations": {"a": value}}})
+        assert found["metadata"].get("annotations") == expected

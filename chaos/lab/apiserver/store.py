@@ -213,8 +213,8 @@ class Store:
         if status:
             rest = {k: v for k, v in old.obj.items() if k != "status"}
             new = {**copy.deepcopy(rest), "status": new.get("status") or {}}
-            if kind.resource == "services" and new["spec"].get("type") != "LoadBalancer":
-                new["status"] = {**new["status"], "loadBalancer": {}}
+            if kind.resource == "services":
+                _finish_service_status(new, meta)
         else:
             new["metadata"] = meta = {k: v for k, v in meta.items() if k not in ("managedFields", "selfLink")}
             for field in ("name", "namespace", *_SYSTEM_FIELDS):
@@ -365,6 +365,16 @@ class Store:
         self.owners.forget(kind.resource, record)
         lifecycle.after_remove(self, kind, record)
         return last
+
+
+def _finish_service_status(new: Obj, sent_meta: Obj) -> None:
+    """A write to a Service's status keeps the spec, but takes labels and annotations."""
+    for field in ("labels", "annotations"):
+        new["metadata"].pop(field, None)
+        if sent_meta.get(field):
+            new["metadata"][field] = sent_meta[field]
+    if new["spec"].get("type") != "LoadBalancer":
+        new["status"] = {**new["status"], "loadBalancer": {}}
 
 
 def _content(obj: Obj) -> Obj:
