@@ -27,6 +27,7 @@ from controller.service import (
     current_addresses,
     left_alone,
     reassert,
+    settled,
     status_addresses,
     terms_of,
     unclear_status,
@@ -34,6 +35,9 @@ from controller.service import (
 from controller.write import Write
 
 __all__ = ["Reconciler", "Step"]
+
+_MANY = 100
+"""Among more services than this, those that need nothing are looked at last, so that no new one waits for them."""
 
 
 class Reconciler:
@@ -359,6 +363,8 @@ class Reconciler:
                 reassert(self._services[key], addresses, self.allocator)
                 if self._recalled.pop(self._services[key].metadata.uid, None) == addresses:
                     self._stood[key] = addresses
+        if len(order) > _MANY:
+            order.sort(key=lambda key: settled(self._services[key], current[key], self.allocator))
         self._queue = dict.fromkeys(order)
 
     def _after_release(self, before: int) -> list[LogFact]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
 
 from cluster.address import Address
 from cluster.families import missing_version, needs_both, version_in, versions_of
@@ -22,6 +23,9 @@ POOL_ANNOTATIONS = ("metallb.io/address-pool", "metallb.universe.tf/address-pool
 FROM_POOL = "metallb.io/ip-allocated-from-pool"
 """The annotation that names the pool of a service's address, where resources are in force."""
 
+_remembered = lru_cache(maxsize=2**15)(parsed)
+"""`parsed` for clusterIPs and statuses, which are read again at every look. Parsing was a quarter of a start."""
+
 
 def is_ours(service: Service, lb_class: str = "") -> bool:
     """Whether the service is for this load balancer, which has this `--lb-class`."""
@@ -30,7 +34,7 @@ def is_ours(service: Service, lb_class: str = "") -> bool:
 
 def status_addresses(service: Service) -> list[Address | None]:
     """What each ingress entry of the status shows; None for one that is no IP address."""
-    return [parsed(entry.ip) for entry in service.status.load_balancer.ingress]
+    return [_remembered(entry.ip) for entry in service.status.load_balancer.ingress]
 
 
 def current_addresses(service: Service) -> tuple[Address, ...]:
@@ -71,6 +75,18 @@ def reassert(service: Service, current: Iterable[Address], allocator: Allocator)
                 held.append(address)
     if held:
         allocator.hold(key, held, terms)
+
+
+def settled(service: Service, current: tuple[Address, ...], allocator: Allocator) -> bool:
+    """Whether `converge` would neither give nor take an address, after `reassert`."""
+    if _obstacle(service):
+        return not current
+    key = service.metadata.key
+    if allocator.addresses_of(key) != current or len(current) < len(versions_of(service)):
+        return False
+    return len(_keep(service, current, terms_of(service), allocator, Findings(key, allocator.source))) == len(
+        current
+    )
 
 
 def left_alone(service: Service, allocator: Allocator, lb_class: str = "") -> Outcome:
@@ -172,7 +188,7 @@ def _obstacle(service: Service) -> str:
     """Why the service must not have any address, in MetalLB's words; empty if it may."""
     if service.spec.type != "LoadBalancer":
         return "notLoadBalancer"
-    return "" if parsed(service.spec.cluster_ip) else "noClusterIP"
+    return "" if _remembered(service.spec.cluster_ip) else "noClusterIP"
 
 
 def _keep(

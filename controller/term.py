@@ -43,8 +43,8 @@ log = structlog.get_logger()
 
 WRITERS: Final = 4
 """Statuses written at the same time."""
-STEPS_A_TURN: Final = 100
-"""Services looked at between two turns of the other tasks."""
+STEPS_A_TURN: Final = 10
+"""Services looked at between two turns of the other tasks. A single write needs dozens of turns."""
 FINISH_S: Final = 1.0
 """How long the end of the process waits for the answers to its writes."""
 RECALL_S: Final = 10.0

@@ -285,3 +285,14 @@ def test_metrics_count_each_family():
         '6_addresses_in_use_total{pool="both"} 1',
     ):
         assert f"metallb_allocator_ipv{line}.0\n" in text
+
+
+def test_among_many_the_one_that_moves_comes_first_and_then_the_new_one():
+    core = Reconciler()
+    for number in range(200):
+        core.set_service(service(f"s{number}", ingress=[f"198.18.1.{number}"]))
+    core.set_service(service("new"))
+    core.set_service(service("z", ingress=["198.18.1.200"], loadBalancerIP="198.18.1.201"))
+    core.take_config(resources(pool("a", f"{A0}/24")))
+    core.set_synced()
+    assert [str(core.step().outcome.address) for _ in range(2)] == ["198.18.1.201", "198.18.1.202"]
