@@ -96,12 +96,14 @@ class ConfigWatch:
         return (self._listed | self._absent).issuperset(plurals)
 
     def _decided(self) -> bool:
-        if not self._known("configmaps", POOL.plural) or (self.sources.both and not self._known("services")):
+        services_decide = self.sources.both or self.sources.barred
+        if not self._known("configmaps", POOL.plural) or (services_decide and not self._known("services")):
             return False
         return self.sources.source() == "configmap" or self.complete
 
     def _synced(self, plural: str) -> None:
         self._listed.add(plural)
+        self.sources.barred &= plural != POOL.plural
         self._news.set()
 
     def _watch_kind(self, tasks: TaskGroup, kind: Kind) -> None:
@@ -143,6 +145,7 @@ class ConfigWatch:
             barred = trouble.error.startswith("403") and plural == POOL.plural and plural not in self._listed
             if barred or trouble.error.startswith("404"):
                 self._absent.add(plural)
+                self.sources.barred = barred
                 self._news.set()
                 trouble = Recovered()
         self._on_trouble(plural, trouble)

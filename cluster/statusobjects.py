@@ -83,6 +83,7 @@ class StatusObjects:
         pod: Callable[[], ObjectMeta | None] = lambda: None,
         may_write: Callable[[], bool] = lambda: True,
     ) -> None:
+        self.pause_s = PAUSE_S
         self._client = client
         self._kind = kind
         self._namespace = namespace
@@ -146,7 +147,7 @@ class StatusObjects:
             self._due[name] = None
             return self._failures.failed(self._kind, error)
         self._failures.over()
-        return PAUSE_S if wrote else 0.0
+        return self.pause_s if wrote else 0.0
 
     async def _write(self, name: str) -> bool:
         report, present = self._wanted.get(name), self._reflector.store.get(f"{self._namespace}/{name}")

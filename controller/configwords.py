@@ -10,16 +10,16 @@ def no_config(refusal: Refusal | None, config_name: str) -> str:
     """Why no service gets an address. `config_name` is what messages call the ConfigMap."""
     if refusal is None:
         return f"there is no configuration, ConfigMap {config_name} is missing"
-    if refusal.rest is not None:
+    if refusal.source == "resources":
         return f"there is no configuration, the metallb.io resources are refused: {refusal.error}"
     return f"there is no configuration, ConfigMap {config_name} is refused: {refusal.error}"
 
 
 def stale_pools(refusal: Refusal | None, config_name: str) -> str:
     """What is added to a service's error where the pools in force are not those that are written."""
-    if refusal is None or refusal.pools_sound:
+    if refusal is None:
         return ""
-    if refusal.rest is not None:
+    if refusal.source == "resources":
         return "; the present IPAddressPools are refused"
     if refusal == MISSING:
         return f"; ConfigMap {config_name} is missing"
@@ -28,9 +28,7 @@ def stale_pools(refusal: Refusal | None, config_name: str) -> str:
 
 def stale_event(refusal: Refusal, *, loaded: bool) -> EventFact:
     """The Event on the configuration. `loaded`: one is in force."""
-    if refusal.pools_sound:
-        rest = "the pools are in force, and Services get addresses"
-    elif loaded:
+    if loaded:
         rest = "the last good configuration stays in force until the controller is restarted"
     else:
         rest = "no Service gets an address until it is mended"

@@ -174,14 +174,12 @@ class Reconciler:
         configuration that does not parse, or that has no room for an address in use, changes nothing: the last good one
         stays in force. One refused for an address in use is tried again when something is released.
 
-        Resources are never refused for an address in use, and their pools count even where another object is faulty.
+        Resources are never refused for an address in use.
         """
         self.config_seen = True
         self._refused = None
         if isinstance(found, Config):
             return self._accept(found, tell=True)
-        if found.rest is not None and found.pools_sound:
-            return [self._load(found.rest), *self._stale(found, tell=True)]
         if found == MISSING and self.config is None:
             self.refusal = None
             self._queue_all()

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 
 from cluster.address import Address
+from cluster.config.sources import FROM_POOL
 from cluster.families import missing_version, needs_both, version_in, versions_of
 from cluster.objects import Service
 from cluster.sharing import sharing_key
@@ -20,8 +21,6 @@ from controller.request import choices_of, first_annotation, parsed, requested_a
 
 POOL_ANNOTATIONS = ("metallb.io/address-pool", "metallb.universe.tf/address-pool")
 """Keys of an annotation, the one that wins first, even with an empty value."""
-FROM_POOL = "metallb.io/ip-allocated-from-pool"
-"""The annotation that names the pool of a service's address, where resources are in force."""
 
 _remembered = lru_cache(maxsize=2**15)(parsed)
 """`parsed` for clusterIPs and statuses, which are read again at every look. Parsing was a quarter of a start."""

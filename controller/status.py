@@ -11,7 +11,7 @@ from controller.metrics import Duty, EventCounts
 class ConfigStatus(msgspec.Struct, frozen=True):
     """Whether a configuration is in force, and why the one that is written is not.
 
-    `source` is configmap or resources, and `unused` a sentence on the other one. `pools_sound`: the error does not concern the pools.
+    `source` is configmap or resources, and `unused` a sentence on the other one.
     """
 
     loaded: bool
@@ -19,7 +19,6 @@ class ConfigStatus(msgspec.Struct, frozen=True):
     error: str | None
     source: str | None = None
     unused: str = ""
-    pools_sound: bool = False
 
 
 class PoolStatus(msgspec.Struct, frozen=True):
@@ -79,7 +78,6 @@ def controller_status(
             error=core.config_error,
             source=None if core.config is None else core.config.source,
             unused=core.unused,
-            pools_sound=core.refusal is not None and core.refusal.pools_sound,
         ),
         pools=tuple(
             PoolStatus(usage.pool, usage.capacity, usage.addresses, usage.services, dict(usage.families))

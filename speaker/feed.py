@@ -25,7 +25,6 @@ from cluster.wire import KubeObject
 from speaker.drill import Drill, end
 from speaker.options import SpeakerOptions
 from speaker.state import SpeakerState
-from speaker.views import service_view
 
 T = TypeVar("T", bound=KubeObject)
 
@@ -53,7 +52,6 @@ class KubernetesFeed:
         self._refused: tuple[Config, Address] | None = None
         self._troubles = Troubles()
         self._drill = Drill(options.node_name)
-        self._rest: Config | None = None
         self.looked = anyio.Event()
         self.resources_came = anyio.Event()
 
@@ -136,7 +134,6 @@ class KubernetesFeed:
             log.info("stateSynced", services=len(self._state.decider.services))
             if self._state.decider.config is None and not self._state.config_stale:
                 log.warning("noConfig", configmap=self._options.config_name)
-            self._start_with_rest()
             self.looked.set()
 
     def _service(self, change: Upserted[Service] | Deleted[Service]) -> None:
@@ -183,32 +180,20 @@ class KubernetesFeed:
         self._synced("configmaps")
 
     def _configure(self, found: Config | Refusal) -> None:
-        self._refused = self._rest = None
+        self._refused = None
         if found == MISSING and self._state.decider.config is None:
             self._state.config_stale, self._state.config_error = False, None
             log.warning("noConfig", configmap=self._options.config_name)
         elif isinstance(found, Refusal):
             self._config_refused(found)
-            self._rest = found.rest
-            self._start_with_rest()
+            if found.rest is not None and self._state.decider.config is None:
+                self._state.makeshift = True
+                self._state.decider.set_config(found.rest)
         elif (homeless := self._homeless(found)) is not None:
             self._refused = found, homeless
             self._config_refused(self._without_room(homeless))
         else:
             self._accept(found)
-
-    def _start_with_rest(self) -> None:
-        """A speaker without a last good configuration takes the resources without the faulty ones.
-
-        Only where they advertise every address in use: the other speakers would elect this one for the rest in vain.
-        """
-        rest, decider = self._rest, self._state.decider
-        if rest is None or decider.config is not None or not self._state.looked():
-            return
-        views = filter(None, (service_view(service, ()) for service in decider.services.values()))
-        pools = (rest.pool_of(address) for view in views for address in view.addresses)
-        if all(pool is not None and pool.advertisements for pool in pools):
-            decider.set_config(rest)
 
     def retry_config(self) -> None:
         """To be called a few times a second: a configuration refused for an address is taken once that is used no more."""
@@ -235,6 +220,7 @@ class KubernetesFeed:
 
     def _accept(self, config: Config) -> None:
         self._refused = None
+        self._state.makeshift = False
         self._state.decider.set_config(config)
         self._state.config_stale, self._state.config_error = False, None
         log.info(

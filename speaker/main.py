@@ -107,7 +107,7 @@ class Speaker:
         self._wake = anyio.Event()
         self._stop = anyio.Event()
         self._leaving = False
-        self._lacked_config = False
+        self._may_own = True
         self._ring: RingKeeper | None = None
         started = time.monotonic()
         self._epoch = time.time() - started
@@ -333,7 +333,7 @@ class Speaker:
     def _tell_able(self) -> None:
         if self._ring is not None:
             self._ring.set_able(
-                all(each.able() for each in self._announcers) and not self.state.lacks_config(),
+                all(each.able() for each in self._announcers) and self.state.may_own(),
                 {prefix for each in self._announcers for prefix in each.lost()},
             )
 
@@ -375,8 +375,8 @@ class Speaker:
                 if time.monotonic() >= renewal:
                     break
             self._news.agree()
-            if self._lacked_config != self.state.lacks_config():
-                self._lacked_config = not self._lacked_config
+            if self._may_own != self.state.may_own():
+                self._may_own = not self._may_own
                 self._tell_able()
             # Before the ring was met everything would seem to be ours.
             if self.state.joined and not self._leaving and self.state.decider.pending:

@@ -15,13 +15,15 @@ from cluster.client import ApiClient
 from cluster.config.resources.kinds import BGP_STATUS, L2_STATUS, STATE
 from cluster.config.resources.statuses import BgpStatus, Interface, L2Status, state_of
 from cluster.objects import ObjectMeta
-from cluster.statusobjects import Report, StatusObjects
+from cluster.statusobjects import PAUSE_S, Report, StatusObjects
 from election.order import digest
 from speaker.decide import LAYER2, Decider, Offer
 from speaker.state import SpeakerState
 
 LOOK_S: Final = 0.5
 OFFERS_A_TURN: Final = 200
+BGP_OBJECTS_PER_S: Final = 50
+"""Of all speakers together: each has one for every Service, and a router that reboots changes them all."""
 _LABEL_LENGTH: Final = 63
 
 
@@ -120,6 +122,7 @@ class Reports:
             if number % OFFERS_A_TURN == 0:
                 await anyio.lowlevel.checkpoint()
         self._layer2.want(layer2)
+        self._bgp.pause_s = max(PAUSE_S, len(state.decider.election.eligible) / BGP_OBJECTS_PER_S)
         self._bgp.want(bgp)
 
     def _pod(self) -> ObjectMeta | None:

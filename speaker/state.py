@@ -65,6 +65,9 @@ class SpeakerState:
     api_errors: dict[str, str] = field(default_factory=dict)
     config_stale: bool = False
     config_error: str | None = None
+    makeshift: bool = False
+    """The decider has only the rest of a refused configuration."""
+    stood_in: bool = False
     config_source: str = "configmap"
     config_unused: str = ""
     last_turn: float = 0.0
@@ -85,8 +88,18 @@ class SpeakerState:
         """Whether there is no configuration here though others may go on with an earlier one, and would wait for this node in vain:
         there is one that cannot be used, or a Service has an address. (Else nobody may have one yet.)"""
         if self.decider.config is not None:
-            return False
+            return self.makeshift
         return self.config_stale or (self.looked() and any(map(_has_address, self.decider.services.values())))
+
+    def may_own(self) -> bool:
+        """Whether the configuration lets this node own addresses.
+
+        By a makeshift it might elect other owners than speakers with the last good one. So that counts only once no other node
+        can own anything, as after a power cut of the whole cluster.
+        """
+        if self.makeshift and self.joined and not self.decider.pending and not self.decider.others_may_own():
+            self.stood_in = True
+        return self.stood_in or not self.lacks_config()
 
     def why_not_ready(self) -> str | None:
         """What is missing for service, None when nothing is."""

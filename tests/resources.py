@@ -302,7 +302,7 @@ WRONG = (
         words="must have the key password",
     ),
     by_controller(peer("bfdProfile: x"), field="spec.bfdProfile", words="there is no valid BFDProfile"),
-    by_controller(peer(), peer(name="b"), field="spec", words="is the same as that of"),
+    by_controller(peer(), peer(f"holdTime: 9s, {RACK}", "b"), field="spec", words="names the same router as"),
     by_controller(
         peer(annotations={"vipring.io/next-hops": "x"}),
         field="metadata.annotations.vipring.io/next-hops",

@@ -8,7 +8,7 @@ from typing import Final
 
 from cluster.address import Address
 from cluster.config.configmap import config_of
-from cluster.config.model import Config
+from cluster.config.model import Config, Source
 from cluster.errors import ConfigError
 from cluster.objects import ConfigMap
 
@@ -17,12 +17,12 @@ from cluster.objects import ConfigMap
 class Refusal:
     """Why a configuration is not taken: one line for logs, statuses and Events.
 
-    Of resources, `rest` is the configuration without the faulty objects, and `pools_sound` says that no pool is among those.
+    `rest` is what a speaker without a last good configuration can still announce: resources without the faulty ones, say.
     """
 
     error: str
     rest: Config | None = None
-    pools_sound: bool = False
+    source: Source = "configmap"
 
 
 MISSING: Final = Refusal("the ConfigMap is missing")

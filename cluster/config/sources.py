@@ -5,10 +5,11 @@ Controller, speakers and `vipring plan` all ask here.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
+from cluster.address import Address
 from cluster.aggregation import ObjectReference, reference
 from cluster.config.model import Config, Pool, Source
 from cluster.config.prefixes import parse_address
@@ -17,8 +18,11 @@ from cluster.config.resources.kinds import CONFIGURING, PEER, POOL, Kind, Resour
 from cluster.config.resources.peers import secret_named
 from cluster.config.resources.pools import networks_in
 from cluster.config.resources.whole import Verdict, read_resources
-from cluster.objects import ConfigMap, LoadBalancerIngress, Service
+from cluster.objects import ConfigMap, Service
 from cluster.text import few, shown
+
+FROM_POOL: Final = "metallb.io/ip-allocated-from-pool"
+"""The annotation of a Service that has its address from an IPAddressPool."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,9 +54,11 @@ class Sources:
         self._verdict: Verdict | None = None
         self._all_pools: Pool | None = None
         """The networks of all IPAddressPools; None while `_needed` is out of date."""
-        self._shown: dict[str, Sequence[LoadBalancerIngress]] = {}
-        self._needed: dict[Source, set[str]] = {"configmap": set(), "resources": set()}
-        """The Services with an address that this source alone holds."""
+        self._shown: dict[str, Service] = {}
+        self._needed: dict[Source | None, set[str]] = {"configmap": set(), "resources": set(), None: set()}
+        """The Services with an address that this source alone holds; None for those that neither does."""
+        self.barred = False
+        """The roles do not allow to list pools, so there may be some."""
         self._last: Source = "configmap"
 
     def set_config_map(self, config_map: ConfigMap | None) -> bool:
@@ -87,7 +93,7 @@ class Sources:
         """A Service came or changed; None: it is gone."""
         self._shown.pop(key, None)
         if service is not None and service.status.load_balancer.ingress:
-            self._shown[key] = service.status.load_balancer.ingress
+            self._shown[key] = service
         if self._all_pools is None:
             return False
         before = [bool(keys) for keys in self._needed.values()]
@@ -107,7 +113,7 @@ class Sources:
     def source(self) -> Source:
         """The source whose pools hold all addresses in use; the ConfigMap where both or neither do.
 
-        An address that is in no pool of either does not count: another load balancer gave it.
+        An address outside all pools does not count where its Service has a class: another load balancer gave it.
         """
         if not self.resources[POOL]:
             return self._last if self._config_map is None else "configmap"
@@ -116,13 +122,14 @@ class Sources:
         if self._all_pools is None:
             networks = (network for each in self.resources[POOL].values() for network in networks_in(each))
             self._all_pools = Pool("", networks=tuple(networks))
-            self._needed = {"configmap": set(), "resources": set()}
+            self._needed = {source: set() for source in self._needed}
             for key in self._shown:
                 self._count(key, self._all_pools)
         if self._needed["configmap"]:
             return "configmap"
         empty = isinstance(self._of_config_map, Config) and not self._of_config_map.pools
-        return "resources" if self._needed["resources"] or self._config_map is None or empty else "configmap"
+        holds_all = self._needed["resources"] and not self._needed[None]
+        return "resources" if holds_all or self._config_map is None or empty else "configmap"
 
     def verdict(self) -> Verdict:
         """What the resources say, in force or not."""
@@ -133,7 +140,7 @@ class Sources:
     def reading(self) -> Reading:
         """What is in force from now on."""
         source = self._last = self.source()
-        found = self.verdict().found if source == "resources" else self._of_config_map
+        found = self.verdict().found if source == "resources" else self._guarded(self._of_config_map)
         pools = self.resources[POOL]
         if self._config_map is not None:
             metadata = self._config_map.metadata
@@ -152,11 +159,25 @@ class Sources:
             ObjectReference(POOL.name, first.name, first.namespace, first.uid, POOL.api_version),
         )
 
+    def _guarded(self, found: Config | Refusal) -> Config | Refusal:
+        """The ConfigMap, unless it would take an address that came from an IPAddressPool. Not even a controller that starts may."""
+        if isinstance(found, Refusal):
+            return found
+        if self.both and self._needed["resources"]:
+            why = f"{few(sorted(self._needed['resources']))}, and the IPAddressPools have none for others: delete one of the two"
+        elif self.barred and (
+            lost := [key for key, each in self._shown.items() if _from_other_pool(each, found)]
+        ):
+            why = f"{few(sorted(lost))}, and IPAddressPools may not be listed: apply the roles of manifests/vipring.yaml"
+        else:
+            return found
+        return Refusal(f"the ConfigMap has no pool for {why}", found)
+
     def _unused(self, source: Source, config_map: str) -> str:
         if source == "resources":
             return f"{config_map} is not in force, the metallb.io resources are: delete the ConfigMap, or it may come into force again"
         cure = "delete the ConfigMap to use them"
-        if self._needed["configmap"]:
+        if self._needed["configmap"] or self._needed[None]:
             cure = "their pools lack addresses that Services have"
         pools = few(sorted(self.resources[POOL]))
         return f"the metallb.io resources (IPAddressPool {pools}) are not in force, {config_map} is: {cure}"
@@ -164,11 +185,21 @@ class Sources:
     def _count(self, key: str, all_pools: Pool) -> None:
         for keys in self._needed.values():
             keys.discard(key)
-        for entry in self._shown.get(key, ()):
-            if (address := parse_address(entry.ip)) is not None:
-                old, new = self._last_good.pool_of(address) is not None, all_pools.contains(address)
-                if old != new:
-                    self._needed["resources" if new else "configmap"].add(key)
+        service = self._shown.get(key, Service())
+        for address in _addresses(service):
+            old, new = self._last_good.pool_of(address) is not None, all_pools.contains(address)
+            if old != new:
+                self._needed["resources" if new else "configmap"].add(key)
+            elif not old and service.spec.load_balancer_class is None:
+                self._needed[None].add(key)
+
+
+def _addresses(service: Service) -> Iterator[Address]:
+    return filter(None, (parse_address(entry.ip) for entry in service.status.load_balancer.ingress))
+
+
+def _from_other_pool(service: Service, config: Config) -> bool:
+    return FROM_POOL in service.metadata.annotations and not all(map(config.pool_of, _addresses(service)))
 
 
 def _meaning(resource: Resource | None) -> object:

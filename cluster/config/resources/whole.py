@@ -9,7 +9,7 @@ from types import MappingProxyType
 from typing import NamedTuple, TypeVar
 
 from cluster.config import nexthops
-from cluster.config.model import Advertisement, BgpAdvertisement, Config, LargeCommunity, Peer, Pool
+from cluster.config.model import Advertisement, BgpAdvertisement, Config, LargeCommunity, Peer, Pool, Selector
 from cluster.config.prefixes import MAX_PREFIXES, find_overlap
 from cluster.config.reading import Refusal
 from cluster.config.resources.advertisements import Attached, aliases_of, bgp_of, layer2_of
@@ -66,8 +66,7 @@ def read_resources(resources: Resources, secrets: Mapping[str, Secret]) -> Verdi
     if not errors:
         return Verdict(dataclasses.replace(config, remarks=tuple(each.line for each in remarks)), (), remarks)
     more = f" (and {len(errors) - 1} more: see ConfigurationState controller)" if len(errors) > 1 else ""
-    sound = all(each.kind is not POOL for each in errors)
-    return Verdict(Refusal(errors[0].line + more, config, sound), errors, ())
+    return Verdict(Refusal(errors[0].line + more, config, "resources"), errors, ())
 
 
 class _Reader:
@@ -158,15 +157,26 @@ class _Reader:
                 hops[peer.name] = text
             return peer
 
-        first: dict[Peer, Peer] = {}
+        kept: list[Peer] = []
+        routers: dict[object, list[Peer]] = {}
         for name, peer in self._each(PEER, read).items():
-            if (same := first.setdefault(dataclasses.replace(peer, name=""), peer)) is not peer:
-                self._both(PEER, name, same.name, "spec: is the same as that of", ": delete one of them")
+            known = routers.setdefault((peer.peer_address, peer.interface, peer.peer_port, peer.vrf), [])
+            if same := [each for each in known if _surely_meet(each.node_selectors, peer.node_selectors)]:
+                self._both(
+                    PEER,
+                    name,
+                    same[0].name,
+                    "spec: names the same router as",
+                    ": delete one, or select other nodes",
+                )
+            else:
+                known.append(peer)
+                kept.append(peer)
         # Routers of one network share its next hops, whichever of them names them.
         remarks: list[str] = []
-        given = nexthops.given(first.values(), nexthops.next_hops_of(",".join(hops.values())), remarks)
+        given = nexthops.given(kept, nexthops.next_hops_of(",".join(hops.values())), remarks)
         self.remarks += [Finding(PEER, min(hops), text) for text in remarks]
-        return {peer.name: dataclasses.replace(peer, next_hops=given.get(peer)) for peer in first.values()}
+        return {peer.name: dataclasses.replace(peer, next_hops=given.get(peer)) for peer in kept}
 
     def _preferences(
         self, bgp: dict[str, Attached[BgpAdvertisement]], pools: Mapping[str, WrittenPool]
@@ -176,11 +186,7 @@ class _Reader:
         for (older, (one, ones, _)), (younger, (other, others, _)) in combinations(general, 2):
             if older not in bgp or younger not in bgp or one.localpref == other.localpref:
                 continue
-            if (
-                one.node_selectors
-                and other.node_selectors
-                and set(one.node_selectors).isdisjoint(other.node_selectors)
-            ):
+            if not _surely_meet(one.node_selectors, other.node_selectors):
                 continue
             versions = {network.version for name in ones & others for network in pools[name].pool.networks}
             if any(one.contradicts(other, version) for version in versions):
@@ -206,6 +212,12 @@ class _Reader:
                 )
             elif not chosen:
                 self.remarks.append(Finding(kind, name, "selects no IPAddressPool"))
+
+
+def _surely_meet(ones: Iterable[Selector], others: Iterable[Selector]) -> bool:
+    """Whether two lists select some of the same nodes, as far as that shows without the nodes' labels."""
+    one, other = set(ones), set(others)
+    return not one or not other or Selector() in one | other or bool(one & other)
 
 
 def _idle(pool: Pool, peers: Mapping[str, Peer]) -> Iterable[str]:

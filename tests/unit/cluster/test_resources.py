@@ -35,7 +35,6 @@ def test_each_error_names_object_field_and_rule_and_is_in_the_manual(case):
     assert found.error.startswith(f"{last['kind']} {last['metadata']['name']}: {case.field}: ")
     assert case.words in found.error
     assert "hunter2" not in found.error
-    assert found.pools_sound is (last["kind"] != "IPAddressPool")
     assert re.sub(r"(at (?:least|most)) \d+", r"\1 N", case.words) in PAGE.read_text()
 
 

@@ -2,9 +2,11 @@
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from cluster.config.reading import MISSING, Refusal
 from cluster.config.resources.kinds import POOL, Resource
+from cluster.config.sources import FROM_POOL
 from cluster.objects import ConfigMap
 from tests.resources import config_map, l2, pool, sources
 from tests.unit.speaker.builders import service
@@ -33,7 +35,7 @@ def cluster(*shown):
         ((NEW, BOTH), "resources"),
         ((OLD, NEW), "configmap"),
         ((FOREIGN,), "configmap"),
-        ((NEW, FOREIGN), "resources"),
+        ((NEW, FOREIGN), "configmap"),
     ],
 )
 def test_the_addresses_in_use_decide_and_the_other_source_is_named(shown, source):
@@ -44,6 +46,35 @@ def test_the_addresses_in_use_decide_and_the_other_source_is_named(shown, source
         if source == "resources"
         else "the metallb.io resources (IPAddressPool a) are not"
     )
+
+
+@pytest.mark.parametrize("other", [OLD, FOREIGN])
+def test_where_neither_holds_all_no_address_of_the_resources_is_taken(other):
+    assert cluster(NEW, other).reading().found.error.startswith(f"the ConfigMap has no pool for {NEW}, ")
+
+
+def test_a_service_of_another_class_does_not_count():
+    made, other = cluster(NEW), service("other", FOREIGN)
+    made.set_service("other", replace(other, spec=replace(other.spec, load_balancer_class="x")))
+    assert made.reading().source == "resources"
+
+
+@pytest.mark.parametrize("text", ["198.18.11.0/24", "nonsense"])
+def test_a_slip_in_the_config_map_does_not_wake_leftover_resources(text):
+    running, started = cluster(), sources(pool(addresses="198.18.2.0/23"))
+    for made in (running, started):
+        made.set_service("web", service("web", OLD, BOTH))
+        made.set_config_map(written(text))
+        assert isinstance(made.reading().found, Refusal)
+
+
+@pytest.mark.parametrize("annotations", [{}, {FROM_POOL: "a"}])
+def test_pools_that_may_not_be_listed_keep_their_addresses(annotations):
+    made, web = sources(), service("web", NEW)
+    made.barred = True
+    made.set_config_map(written())
+    made.set_service("web", replace(web, metadata=replace(web.metadata, annotations=annotations)))
+    assert isinstance(made.reading().found, Refusal) is bool(annotations)
 
 
 def test_only_a_service_that_tips_the_balance_is_news():

@@ -258,12 +258,11 @@ def test_only_the_own_class_is_served(flag, field, served):
     assert Cluster(resources(A), service(loadBalancerClass=field), lb_class=flag).writes == served
 
 
-@pytest.mark.parametrize("sound", [True, False])
-def test_refused_resources_give_addresses_if_the_pools_are_sound(sound):
-    refusal = Refusal("faulty", resources(B), sound)
+def test_refused_resources_move_no_address_since_speakers_would_not_follow():
+    refusal = Refusal("faulty", resources(B), "resources")
     started, running = Cluster(refusal, WEB), Cluster(resources(A), WEB, service("x", loadBalancerIP=C0))
     running.core.take_config(refusal)
-    assert (started.ips, running.settle()) == (([B0], [B0]) if sound else ([], [A0]))
+    assert (started.ips, running.settle()) == ([], [A0])
     for core in (started.core, running.core):
         assert core.config_error == "faulty"
         assert "ConfigMap" not in str([event for _, event in core.reminders()])

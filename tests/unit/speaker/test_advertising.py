@@ -150,16 +150,18 @@ def test_status_objects():
     assert len(node_label("n" * 253)) == 63
 
 
-@pytest.mark.parametrize(
-    ("objects", "taken"), [([l2(), peer("bfdProfile: x")], True), ([l2("ipAddressPools: [a, a]")], False)]
-)
-def test_a_speaker_starts_without_the_faulty_objects_if_the_rest_announces_everything(objects, taken):
+def test_a_speaker_that_starts_beside_a_faulty_object_is_not_ready_and_owns_only_as_the_last_one():
     speaker = state()
-    speaker.decider.config = None
-    speaker.synced |= speaker.awaited
+    decider = speaker.decider = decided(l2())
+    decider.config, speaker.joined = None, True
     feed = KubernetesFeed(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
-    feed._read(sources(pool(), *objects).reading())
-    assert speaker.config_stale
-    assert speaker.lacks_config() is not taken
+    feed._read(sources(pool(), l2(), peer("bfdProfile: x")).reading())
+    for members, owns in ((["n2"], False), ([], True), (["n1", "n2"], True), (["n1"], True)):
+        decider.set_members(members, "joined")
+        decider.take(1.0)
+        assert (speaker.may_own(), speaker.lacks_config()) == (owns, True)
+    assert decider.table == {VIP}
+    feed._read(sources(pool(), l2()).reading())
+    assert not speaker.lacks_config()
