@@ -312,7 +312,7 @@ class ClaimBook:
             self._end(address, claim, Reason.TAKEN_OVER)
         elif claim.state in ANSWERING and now - claim.contested >= OFFER_S / 2:
             # A cut has ended that we did not notice: the other goes on answering until it hears of us.
-            claim.contested = now
+            claim.contested = claim.taken = now
             self._outputs.append(Reannounce(address))
 
     def found(self, address: bytes, trailer: Trailer, now: float) -> None:
@@ -330,6 +330,10 @@ class ClaimBook:
         first = self._before(trailer, address)
         if claim.state is State.ANNOUNCING and now - claim.taken < CROSSING_S:
             first = False
+        unoffered = claim.state is State.HANDING_OVER and claim.due == claim.since and claim.let_go is None
+        if unoffered and not first and claim.successor == trailer.name:
+            # It may have given way to us since it said so. Our offer is due, and settles that.
+            return
         if claim.state is State.HANDING_OVER and (first or claim.successor in (trailer.name, ANYONE)):
             self._end(address, claim, Reason.TAKEN_OVER)
         elif claim.state is State.HELD and self._holders.holds(trailer.name, address):

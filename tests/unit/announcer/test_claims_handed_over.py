@@ -77,3 +77,25 @@ def test_what_is_to_be_handed_over_after_a_stall(
     happens(bench.book, bench.now)
     bench.run(0.2)
     assert (bench.last().state, bench.last().holder) == (state, holder)
+
+
+def test_a_successor_that_may_have_given_way_is_offered_the_address_first() -> None:
+    """After a cut both announce. The elected owner ranks second on the wire: by weights, or for a Service's second address."""
+    bench = Bench()
+    bench.meet()
+    bench.own()
+    bench.book.hand_over(VIP, OTHER, bench.now)
+    for answering in (True, False):
+        bench.book.announced(VIP, trailer(Kind.ANNOUNCEMENT), bench.now)
+        bench.run(0.01)
+        assert (bench.answering(), bench.offers) == (answering, 1)
+
+
+def test_an_owner_does_not_give_way_to_a_member_that_has_just_offered_the_address() -> None:
+    bench = Bench()
+    bench.meet()
+    bench.own()
+    bench.book.offered(VIP, trailer(Kind.OFFER, first=True), bench.now)
+    bench.book.announced(VIP, trailer(Kind.ANNOUNCEMENT, first=True), bench.now)
+    bench.take()
+    assert bench.answering()
