@@ -20,6 +20,8 @@ from vipring import __version__, logfiles, render, timeline
 from vipring.allocating import ASKED_FOR
 from vipring.announcing import Announcement, announcement
 from vipring.drill.command import EXAMPLES, drill
+from vipring.migrate.command import EXAMPLES as MIGRATE_EXAMPLES
+from vipring.migrate.command import migrate
 from vipring.peering import EXAMPLES as PEERS_EXAMPLES
 from vipring.peering import peers, show_route
 from vipring.planning import CONVERT_EXAMPLES, PLAN_EXAMPLES, convert, plan
@@ -290,6 +292,9 @@ app.command(short_help="List the BGP sessions of all nodes.", epilog=PEERS_EXAMP
 app.command(
     short_help="Practise a failover: end the owner's speaker, measure what clients notice.", epilog=EXAMPLES
 )(drill)
+
+
+app.command(short_help="Replace MetalLB by vipring, or go back.", epilog=MIGRATE_EXAMPLES)(migrate)
 
 
 app.command(short_help="Work out addresses, owners and routes, also after a change.", epilog=PLAN_EXAMPLES)(

@@ -3,6 +3,8 @@
 What it does is what MetalLB v0.9 and v0.12 do on layer 2: a member of hashicorp/memberlist without meta, keyed by the first 16 bytes of the secret;
 SHA-256 order over the live members; unsigned ARP answers to everybody, from the first moment; gratuitous ARP for five seconds; a goodbye of one
 second at SIGTERM. It holds no claim, asks nobody, and knows nothing of vipring.
+
+As v0.16 it reads the secret from a file and takes 32 bytes of it, answers health probes, and heeds the label that excludes a node.
 """
 
 import argparse
@@ -19,7 +21,7 @@ from functools import partial
 from pathlib import Path
 
 from cluster.client import ApiClient
-from cluster.objects import Object, ObjectMeta, Pod, Service
+from cluster.objects import Node, Object, ObjectMeta, Pod, Service
 from cluster.reflector import Reflector
 from cluster.watch import Deleted, Upserted
 
@@ -29,6 +31,8 @@ ROUNDS = 5
 ROUND_S = 1.1
 LEAVE_S = 1.0
 PACKET_OUTGOING = 4
+HEALTH_PORT = 17472
+EXCLUDE = "node.kubernetes.io/exclude-from-external-load-balancers"
 
 
 class Address(Object, frozen=True):
@@ -67,6 +71,7 @@ class Speaker:
         self.members = set()
         self.services = {}
         self.endpoints = {}
+        self.nodes = {}
         self.announced = {}
         """The tasks that send gratuitous ARP, by address."""
         self.sockets = {}
@@ -102,6 +107,7 @@ class Speaker:
 
     def decide(self):
         wanted = set()
+        excluded = {node.metadata.name for node in self.nodes.values() if EXCLUDE in node.metadata.labels}
         for key, service in self.services.items():
             shown = service.status.load_balancer.ingress
             if service.spec.type != "LoadBalancer" or len(shown) != 1:
@@ -111,7 +117,7 @@ class Speaker:
                 for subset in self.endpoints.get(key, Endpoints()).subsets or ()
                 for address in subset.addresses or ()
             }
-            if owner(self.version, service, shown[0].ip, self.members, ready) == self.node:
+            if owner(self.version, service, shown[0].ip, self.members - excluded, ready) == self.node:
                 wanted.add(shown[0].ip)
         for address in self.announced.keys() - wanted:
             self.announced.pop(address).cancel()
@@ -143,20 +149,32 @@ async def ring(speaker, process):
             speaker.decide()
 
 
+async def healthy(reader, writer):
+    await reader.readuntil(b"\r\n\r\n")
+    writer.write(b"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n")
+    writer.close()
+
+
 async def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--version", required=True)
     parser.add_argument("--member", required=True, help="the program of tests/interop/memberlist")
     parser.add_argument("--port")
     parser.add_argument("--config")
+    parser.add_argument("--log-level")
+    parser.add_argument("--ignore-exclude-lb", action="store_true")
     args = parser.parse_args()
     env = os.environ
-    secret = env["METALLB_ML_SECRET_KEY"].encode()
-    key = (secret + hashlib.sha256().digest())[:16]
     speaker = Speaker(env["METALLB_NODE_NAME"], tuple(int(part) for part in args.version.split(".")[:2]))
+    recent = speaker.version >= (0, 16)
+    if recent:
+        secret = Path(env["METALLB_ML_SECRET_KEY_PATH"], "secretkey").read_bytes()  # noqa: ASYNC240
+    else:
+        secret = env["METALLB_ML_SECRET_KEY"].encode()
+    key = (secret + hashlib.sha256().digest())[: 32 if recent else 16]
     speaker.open()
     async with ApiClient.from_env() as client:
-        path = f"/api/v1/namespaces/{env['METALLB_ML_NAMESPACE']}/pods"
+        path = f"/api/v1/namespaces/{client.namespace}/pods"
         pods, _ = await client.list(path, Pod, label_selector=env["METALLB_ML_LABELS"])
         process = await asyncio.create_subprocess_exec(
             *(args.member, "-plain", "-name", speaker.node, "-bind", env["METALLB_ML_BIND_ADDR"]),
@@ -174,9 +192,12 @@ async def main():
         for kind, what, store in (
             ("services", Service, speaker.services),
             ("endpoints", Endpoints, speaker.endpoints),
+            *([("nodes", Node, speaker.nodes)] if recent and not args.ignore_exclude_lb else []),
         ):
             reflector = Reflector(client, f"/api/v1/{kind}", what, rng=random.Random())
             tasks.append(asyncio.create_task(reflector.run(partial(speaker.changed, store))))
+        if recent:
+            await asyncio.start_server(healthy, "127.0.0.1", HEALTH_PORT)
         await ended.wait()
         # It goes on answering until it is gone, as MetalLB does.
         process.stdin.write(b"leave\n")

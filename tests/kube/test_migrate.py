@@ -1,0 +1,188 @@
+"""`vipring migrate` from MetalLB 0.16's objects and back, while a client sends echoes.
+
+The speakers are those of tests/interop/metallb_speaker.py. MetalLB's controller and frr-k8s are programs that do nothing.
+"""
+
+import json
+import os
+import sys
+from contextlib import asynccontextmanager
+
+import anyio
+import pytest
+
+from chaos import install
+from chaos.instruments import running
+from chaos.kubectl import Kubectl
+from chaos.lab.lab import Lab
+from chaos.lab.settings import LabSettings, Program
+from chaos.stage import Stage, until
+from cluster.objects import Service
+from tests.interop.metallb_speaker import EXCLUDE, owner
+from tests.interop.test_migration import images
+from tests.unit.vipring.migrate.installations import Installation, thing
+from vipring.migrate.objects import CRD, WEBHOOKS, Ref, bare, ref_of
+
+IDLE = Program(("/bin/sh", "-c", "exec sleep 3600", "idle"))
+
+
+class User:
+    def __init__(self, lab, metallb):
+        self.lab, self.metallb, self.stage = lab, metallb, Stage(lab)
+        first = install.POOL.partition("-")[0].partition("/")[0]
+        network, _, host = first.rpartition(".")
+        self.addresses = {f"echo-{number}": f"{network}.{int(host) + number}" for number in range(8)}
+        self.observer = None
+
+    async def kubectl(self, words, *more, stdin=None):
+        return await Kubectl(self.stage, print).run(
+            *words.split(), *more, "-n", self.metallb.namespace, stdin=stdin
+        )
+
+    async def apply(self, objects):
+        """Server-side: what that leaves is the hardest to replace."""
+        await self.kubectl("apply --server-side -f -", stdin="\n".join(map(json.dumps, objects)))
+
+    async def run(self, *words, status=0):
+        done = await anyio.run_process(
+            words, env={**os.environ, "KUBECONFIG": str(self.lab.kubeconfig)}, check=False
+        )
+        print(done.stderr.decode())
+        assert done.returncode == status
+        return done.stdout.decode()
+
+    async def migrate(self, *flags, status=0):
+        words = "migrate", "-n", self.metallb.namespace, "--timeout=90", *flags
+        return await self.run(sys.executable, "-m", "vipring", *words, status=status)
+
+    async def typed(self, *flags):
+        """Run what a dry run prints."""
+        before = await self.installed()
+        script = self.lab.run_dir / "move.sh"
+        script.write_text(await self.migrate("--dry-run", *flags))
+        assert await self.installed() == before
+        await self.run("sh", str(script))
+
+    async def installed(self):
+        within = ("DaemonSet", "Deployment", "Service", "Secret", "ConfigMap", "Role", "RoleBinding", "Lease")
+        kinds = ",".join((*within, "ClusterRole", "ClusterRoleBinding", CRD, WEBHOOKS))
+        return {
+            ref_of(each): bare(each)
+            for each in json.loads(await self.kubectl(f"get {kinds} -o json"))["items"]
+        }
+
+    async def install(self):
+        metallb, api = self.metallb, self.lab.api
+        await self.apply([thing("Namespace", "", metallb.namespace), *metallb.crds()])
+        await self.kubectl("wait --for=condition=Established crd --all")
+        await self.kubectl(f"label node n2 {EXCLUDE}=")
+        await self.apply([*metallb.configuration(self.lab.nodes, install.POOL), *metallb.objects()])
+        controller = (await api.get(metallb.ref("Deployment", "controller").path, dict))["metadata"]
+        holder = {
+            "apiVersion": "apps/v1",
+            "kind": "Deployment",
+            "name": controller["name"],
+            "uid": controller["uid"],
+        }
+        await api.patch(
+            metallb.ref("Secret", "memberlist").path, {"metadata": {"ownerReferences": [holder]}}, dict
+        )
+        await self.lab.apply(install.echo_objects(["n1"], dict.fromkeys(self.addresses, ())))
+        for name, address in self.addresses.items():
+            status = {"status": {"loadBalancer": {"ingress": [{"ip": address}]}}}
+            await api.patch(f"{Ref('Service', 'default', name).path}/status", status, dict)
+        await self.kubectl("rollout status --timeout=90s daemonset", metallb.name("speaker"))
+
+    async def all_is_kept(self):
+        """Each Service has its address, and on the wire only the node answers that MetalLB elects."""
+        with_label, without = (
+            {
+                vip: self.lab.node_mac(owner((0, 16), Service(), vip, nodes, nodes))
+                for vip in self.addresses.values()
+            }
+            for nodes in ({"n1", "n3"}, {"n1", "n2", "n3"})
+        )
+        assert with_label != without
+
+        async def settled():
+            return self.observer.settled(1.0) == (without if self.metallb.flags else with_label)
+
+        await until("other nodes answer", settled, 30)
+        assert self.addresses.items() <= (await self.stage.services()).items()
+
+    async def vipring_works(self):
+        await self.all_is_kept()
+        assert json.loads(await self.migrate("--yes", "--json"))["steps"] == []
+        assert "metallb/" not in await self.kubectl("get pods -o jsonpath={..image}")
+        assert not await self.kubectl("get secrets -o jsonpath={..ownerReferences}")
+        assert not await self.kubectl("get secrets -l owner=helm -o name")
+        await self.kubectl(
+            "label ipaddresspools,l2advertisements,bgppeers.v1beta1.metallb.io --all changed=yes"
+        )
+        await self.lab.apply(install.echo_service("new"))
+        await self.stage.external_ips(["new"], 30)
+
+
+@asynccontextmanager
+async def there_and_back(metallb):
+    """A lab with MetalLB. At the end its objects must be as they were, and every echo answered."""
+    programs = images("0.16.1") | {metallb.image(part): IDLE for part in ("controller", "frr-k8s")}
+    async with Lab(settings=LabSettings(kubernetes="real", images=programs)) as lab:
+        user = User(lab, metallb)
+        await user.install()
+        vips = list(user.addresses.values())
+        user.observer = await running.start_observer(lab.observer_exec, lab.run_dir / "observer.jsonl", vips)
+        probes = []
+
+        async def steady():
+            return all(probe.steady(1.0) for probe in probes)
+
+        try:
+            await user.all_is_kept()
+            before = await user.installed()
+            for vip in {mac: vip for vip, mac in user.observer.settled(1.0).items()}.values():
+                path = lab.run_dir / f"{vip}.jsonl"
+                probes += [
+                    await running.start_probe(lab.client_exec, path, "udp", vip, install.ECHO_PORT, rate=200)
+                ]
+            await until("no steady echoes", steady, 30)
+            began = anyio.current_time()
+            yield user
+            ended = anyio.current_time()
+            await user.all_is_kept()
+            assert await user.installed() == before
+            assert "vipring/" not in await user.kubectl("get pods -o jsonpath={..image}")
+            await until("no steady echoes", steady, 30)
+            assert len(probes) >= 2
+            for probe in probes:
+                await probe.stop()
+                record = probe.record()
+                sent = {each.number for each in record.sent if began < each.at < ended}
+                print(f"{len(sent)} echoes through {record.start.target} in {ended - began:.0f} s")
+                assert sent
+                assert not sent - {each.number for each in record.answered}
+        finally:
+            for instrument in (user.observer, *probes):
+                instrument.kill()
+
+
+async def test_from_the_manifests_after_a_wrong_image_and_back_by_hand(tmp_path):
+    async with there_and_back(Installation()) as user:
+        stopped = json.loads(
+            await user.migrate("--yes", "--json", "--image=missing:1", "--timeout=3", status=1)
+        )
+        assert next(step for step in stopped["steps"] if not step["done"])["title"].startswith(
+            "Replace the controller"
+        )
+        await user.all_is_kept()
+        await user.migrate("--yes", "--image=vipring/vipring:other")
+        await user.vipring_works()
+        await user.typed("--back", f"--files={tmp_path}")
+
+
+async def test_from_helm_with_frr_k8s_by_hand_and_back():
+    async with there_and_back(Installation(16, True, "frr-k8s", "lb", ("--ignore-exclude-lb",))) as user:
+        await user.typed()
+        await user.vipring_works()
+        assert not await user.kubectl("get frrconfigurations,validatingwebhookconfigurations -o name")
+        await user.migrate("--back", "--yes")

@@ -1,0 +1,79 @@
+"""What `vipring migrate` finds out before its first change. No Pod runs here."""
+
+import json
+import os
+import pty
+import subprocess
+import sys
+
+import pytest
+
+from tests.unit.vipring.migrate.installations import Installation, rule, thing
+
+METALLB = Installation(13, mode="frr")
+
+
+@pytest.fixture(scope="module")
+def apply(kubectl):
+    def apply(*objects):
+        kubectl("apply", "-f", "-", stdin="\n".join(map(json.dumps, objects)))
+
+    apply(thing("Namespace", "", METALLB.namespace), *METALLB.crds())
+    kubectl("wait", "--for=condition=Established", "crd", "--all")
+    # Without the webhooks, which would block the changes of these tests.
+    apply(*METALLB.configuration(()), *(each for each in METALLB.objects() if "webhooks" not in each))
+    return apply
+
+
+@pytest.fixture
+def refused(plane, kubectl, apply):
+    def refused(*flags, kubeconfig=plane.kubeconfig, stdin=None):
+        words = [sys.executable, "-m", "vipring", "migrate", "--json", f"--kubeconfig={kubeconfig}", *flags]
+        done = subprocess.run(words, stdin=stdin, capture_output=True, text=True, check=False)
+        assert (done.returncode, done.stderr.splitlines()[-1]) == (1, "vipring: nothing was touched")
+        assert "vipring" not in kubectl("get", "secrets")
+        return json.loads(done.stdout)
+
+    return refused
+
+
+def test_every_missing_right_is_named(plane, kubectl, apply, refused):
+    apply(
+        thing("ServiceAccount", METALLB.namespace, "reader"),
+        thing("ClusterRole", "", "reader", rules=[rule("*", "*")]),
+    )
+    kubeconfig = plane.kubeconfig_of(METALLB.namespace, "reader")
+    assert "your kubeconfig lacks a right: list nodes" in refused("--yes", kubeconfig=kubeconfig)["refusals"]
+    kubectl(
+        "create",
+        "clusterrolebinding",
+        "reader",
+        "--clusterrole=reader",
+        f"--serviceaccount={METALLB.namespace}:reader",
+    )
+    assert {line.partition(": ")[2] for line in refused("--yes", kubeconfig=kubeconfig)["refusals"]} >= {
+        "create secrets in metallb-system",
+        "update daemonsets.apps in metallb-system",
+        "escalate clusterroles.rbac.authorization.k8s.io",
+        "delete customresourcedefinitions.apiextensions.k8s.io",
+    }
+
+
+def test_a_configuration_that_vipring_refuses(kubectl, apply, refused):
+    apply(thing("IPAddressPool", METALLB.namespace, "twin", spec={"addresses": ["198.18.0.0/24"]}))
+    try:
+        assert "twin" in refused("--yes")["refusals"][0]
+    finally:
+        kubectl("delete", "ipaddresspool", "twin")
+
+
+def test_no_at_the_terminal(refused):
+    keyboard, terminal = pty.openpty()
+    try:
+        os.write(keyboard, b"n\n")
+        told = refused(stdin=terminal)
+    finally:
+        os.close(keyboard)
+        os.close(terminal)
+    assert told["found"].startswith("MetalLB 0.13 (frr) from manifests")
+    assert (told["refusals"], told["problem"]) == ([], "you said no")

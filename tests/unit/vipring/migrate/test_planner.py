@@ -1,0 +1,265 @@
+"""The steps of a move, from every starting point."""
+
+import json
+
+import pytest
+
+from tests.unit.vipring.migrate.installations import ALL, Installation
+from tests.unit.vipring.migrate.paper import NODES, SHIPPED, Paper
+from vipring.flags import parse_controller, parse_speaker
+from vipring.migrate import checks
+from vipring.migrate.errors import MigrateError
+from vipring.migrate.objects import BINDINGS, CRD, ROLES, WEBHOOKS, Ref, of_kind
+from vipring.migrate.steps import Delete, Put, Ready
+from vipring.objectfiles import load
+from vipring.plan import plan
+
+everywhere = pytest.mark.parametrize("start", ALL, ids=str)
+SPACE = "metallb-system"
+
+
+def moved(paper, image=None):
+    move = paper.forward(image)
+    assert not move.refusals
+    return paper.take(move.actions)
+
+
+def grants(paper):
+    return {
+        (subject["name"], ref.namespace, json.dumps(rule))
+        for ref, binding in of_kind(paper.objects, *BINDINGS).items()
+        for subject in binding["subjects"]
+        for rule in paper.objects[Ref(binding["roleRef"]["kind"], ref.namespace, binding["roleRef"]["name"])][
+            "rules"
+        ]
+    }
+
+
+@everywhere
+def test_only_vipring_is_left(start):
+    paper = moved(Paper(start), "mirror/vipring:1")
+    assert paper.images() == ["mirror/vipring:1"] * 4
+    assert not of_kind(paper.objects, WEBHOOKS, "Service", "FRRConfiguration")
+    assert {
+        ref: crd for ref, crd in of_kind(paper.objects, CRD).items() if "frrk8s" not in ref.name
+    } == of_kind(SHIPPED, CRD)
+    assert [ref.name for ref in of_kind(paper.objects, "ConfigMap")] == ["metallb-excludel2"]
+    rules = [
+        sorted(str(role["rules"]) for role in of_kind(each, *ROLES).values())
+        for each in (paper.objects, SHIPPED)
+    ]
+    assert rules[0] == rules[1]
+    assert {grant[0] for grant in grants(paper)} == {start.name("speaker"), start.name("controller")}
+    assert "'owner': 'helm'" not in str(of_kind(paper.objects, "Secret"))
+    for word in ("frr", "webhook", "cert", "9120", "127.0.0.1", "shareprocess", "ondelete"):
+        assert word not in str([paper.speaker, paper.controller]).lower()
+    assert not paper.forward().steps
+
+
+@everywhere
+def test_the_speakers_start_in_the_same_ring_with_the_same_owners(start, tmp_path):
+    paper = Paper(start)
+    labels = paper.speaker.env["METALLB_ML_LABELS"]["value"]
+    speaker = moved(paper).speaker
+    (tmp_path / "secretkey").write_text("secret")
+    env = {
+        name: each.get("value", "198.18.0.1").replace("/etc/ml_secret_key", str(tmp_path))
+        for name, each in speaker.env.items()
+    }
+    options = parse_speaker(speaker.container["args"][1:], env)
+    assert (options.ring.labels, options.ring.secret) == (labels, b"secret")
+    assert options.ignore_exclude_lb == (start.minor == 13)
+    assert speaker.pod["volumes"][0]["secret"]["secretName"] == start.name("memberlist")
+    assert parse_controller(paper.controller.container["args"][1:], {}).require_lease
+
+
+@everywhere
+def test_there_and_back_each_program_has_its_rights_while_it_runs(start):
+    paper = Paper(start)
+    needed = {"metallb/speaker": grants(paper), "metallb/controller": grants(paper)}
+    needed["vipring/vipring"] = grants(moved(Paper(start)))
+    for way in (paper.forward, paper.back):
+        for action in way().actions:
+            for image in set(paper.take([action]).images()):
+                assert needed.get(image.partition(":")[0], set()) <= grants(paper), action
+    assert paper.lasting() == Paper(start).lasting()
+
+
+@pytest.mark.parametrize("start", [Installation(13, mode="frr"), Installation(16, True, "frr-k8s")], ids=str)
+def test_after_any_action_a_move_can_go_on_or_turn_round(start):
+    there = Paper(start).forward().actions
+    end = Paper(start).take(there)
+    both = there + end.back().actions
+    for taken in range(1, len(both)):
+        paper = moved(Paper(start).take(both[:taken]))
+        assert paper.lasting() == end.lasting(), taken
+        assert not of_kind(paper.objects, "FRRConfiguration")
+        paper = Paper(start).take(both[:taken])
+        assert paper.take(paper.back().actions).lasting() == Paper(start).lasting(), taken
+
+
+def test_kubernetes_replaces_no_speaker_by_itself_and_never_runs_both_controllers():
+    paper = Paper(Installation())
+    for move in (paper.forward(), moved(paper).back()):
+        specs = {each.tree["kind"]: each.tree.get("spec") for each in move.actions if isinstance(each, Put)}
+        assert specs["DaemonSet"]["updateStrategy"] == {"type": "OnDelete"}
+        assert specs["Deployment"]["strategy"] == {"type": "Recreate"}
+
+
+def test_the_users_changes_stay():
+    flags = ("-lb-class", "inner", "--ignore-exclude-lb", "--ml-bindport=7000", "--port=8000", "--fancy")
+    paper = Paper(Installation(15, mode="frr", flags=flags))
+    own = {
+        "tolerations": [{"operator": "Exists"}],
+        "nodeSelector": {"edge": "yes"},
+        "priorityClassName": "mine",
+    }
+    sidecar = {"name": "logs", "image": "logs", "volumeMounts": [{"name": "reloader", "mountPath": "/logs"}]}
+    paper.speaker.pod.update(own)
+    paper.speaker.pod["containers"].append(sidecar)
+    paper.speaker.container["resources"] = {
+        "requests": {"cpu": "1"},
+        "limits": {"cpu": "1", "memory": "100Mi"},
+    }
+    paper.controller.container["resources"] = {"limits": {"cpu": "1", "memory": "1Gi"}}
+    paper.controller.pod["affinity"] = {"nodeAffinity": {"mine": 1}}
+    paper.add("RoleBinding", "mine", subjects=[{"name": "speaker"}])
+    notes = "\n".join(paper.forward().notes)
+    speaker = moved(paper).speaker
+    assert own.items() <= speaker.pod.items()
+    assert speaker.pod["containers"][1:] == [sidecar]
+    assert [each["name"] for each in speaker.pod["volumes"]] == [
+        "memberlist",
+        "metallb-excludel2",
+        "reloader",
+    ]
+    assert {"--lb-class=inner", "--ignore-exclude-lb", "--port=8000"} <= set(speaker.container["args"])
+    assert [port["containerPort"] for port in speaker.container["ports"]] == [8000, 7000, 7000]
+    assert speaker.container["resources"] == {"requests": {"cpu": "1"}, "limits": {"memory": "256Mi"}}
+    assert paper.controller.container["resources"] == {"limits": {"cpu": "1", "memory": "1Gi"}}
+    assert paper.controller.pod["affinity"].keys() == {"nodeAffinity", "podAntiAffinity"}
+    assert Ref("RoleBinding", SPACE, "mine") in paper.objects
+    for told in ("--fancy is left out", "CPU limit", "from 100Mi", "frr, reloader, frr-metrics"):
+        assert told in notes
+
+
+def test_a_ring_that_was_off_stays_off():
+    paper = Paper(Installation())
+    paper.speaker.container["env"] = [each for name, each in paper.speaker.env.items() if "_ML_" not in name]
+    assert not any(each.ring for each in paper.forward().actions if isinstance(each, Ready))
+    assert not [name for name in moved(paper).speaker.env if "_ML_" in name]
+
+
+def test_another_image_replaces_vipring_and_the_way_back_stays():
+    paper = moved(moved(Paper(Installation()), "v:1"), "v:2")
+    assert paper.images() == ["v:2"] * 4
+    assert paper.speaker.flags["ignore-exclude-lb"] == "false"
+    paper.add("BFDProfile", "fast")
+    assert paper.back().notes[0].endswith("BFDProfile fast")
+    assert paper.take(paper.back().actions).images() == Paper(Installation()).images()
+
+
+def test_nobody_waits_for_a_node_that_is_down():
+    paper = Paper(Installation())
+    paper.objects[Ref("Node", "", "n2")]["status"] = {}
+    waits = [(each.pods.node, each.ring) for each in paper.forward().actions if isinstance(each, Ready)]
+    assert waits == [("", ()), ("n1", ("n1", "n3")), ("n3", ("n1", "n3"))]
+
+
+@pytest.mark.parametrize("shared", [False, True])
+def test_frr_k8s_stops_announcing_node_by_node(shared):
+    paper = Paper(Installation(mode="frr-k8s"))
+    if shared:
+        paper.add("FRRConfiguration", "mine")
+    steps = dict(paper.forward().steps)
+    for node in NODES:
+        gone = [each.ref for each in steps[f"Replace the speaker on {node}"] if isinstance(each, Delete)]
+        assert gone[1].name == f"metallb-{node}"
+        assert [paper.objects[ref]["spec"]["nodeName"] for ref in gone[2:]] == [node] * (not shared)
+    assert (Ref("DaemonSet", SPACE, "frr-k8s-daemon") in moved(paper).objects) == shared
+
+
+@pytest.mark.parametrize(
+    ("minor", "mode", "pool", "peer", "both"),
+    [
+        (14, "frr", "2001:2::/120", {}, True),
+        (14, "frr", "2001:2::/120", {"disableMP": True}, False),
+        (14, "frr", "198.18.1.0/24", {}, False),
+        (14, "native", "2001:2::/120", {}, False),
+        (15, "frr", "2001:2::/120", {}, False),
+    ],
+)
+def test_peers_keep_their_families(minor, mode, pool, peer, both):
+    paper, ref = Paper(Installation(minor, mode=mode)), Ref("BGPPeer", SPACE, "router")
+    paper.add("IPAddressPool", "second", spec={"addresses": [pool]})
+    paper.objects[ref]["spec"] |= peer
+    assert moved(paper).objects[ref]["spec"].get("dualStackAddressFamily", False) == both
+
+
+@pytest.mark.parametrize(
+    ("change", "said"),
+    [
+        (lambda paper: paper.add("AddressPool", "old"), "AddressPool old"),
+        (lambda paper: paper.add("ConfigMap", "bgpextras", data={"extras": "router"}), "ConfigMap bgpextras"),
+        (lambda paper: paper.add("Role", "config-watcher"), "Role config-watcher is not MetalLB's"),
+        (lambda paper: paper.speaker.container.update(image="speaker:v0.12.1"), "older than 0.13"),
+        (
+            lambda paper: paper.speaker.tree["metadata"].update(
+                ownerReferences=[{"kind": "MetalLB", "name": "x"}]
+            ),
+            "operator",
+        ),
+        (
+            lambda paper: paper.take(paper.forward().actions[:1]).speaker.container.update(image="new"),
+            "another MetalLB",
+        ),
+    ],
+)
+def test_refusals(change, said):
+    paper = Paper(Installation())
+    change(paper)
+    (refusal,) = paper.forward().refusals
+    assert said in refusal
+
+
+def test_nothing_to_start_from():
+    paper = Paper(Installation())
+    with pytest.raises(MigrateError, match="no move to undo"):
+        paper.back()
+    paper.add("Secret", "vipring-migration", data={"metallb.json.gz": "AAAA"})
+    with pytest.raises(MigrateError, match="is not what"):
+        paper.back()
+    paper.objects.clear()
+    with pytest.raises(MigrateError, match="--namespace"):
+        paper.forward()
+
+
+SERVICE = {"type": "LoadBalancer", "ports": [{"port": 80}]}
+OLD_CONFIG = "address-pools: [{name: old, protocol: layer2, addresses: [198.18.0.0/24]}]"
+
+
+@pytest.mark.parametrize(
+    ("kind", "fields", "said"),
+    [
+        ("IPAddressPool", {"spec": {"addresses": ["198.18.0.0/24"]}}, "overlap"),
+        ("ConfigMap", {"data": {"config": OLD_CONFIG}}, "MetalLB ignores it"),
+        (
+            "Service",
+            {"spec": SERVICE, "status": {"loadBalancer": {"ingress": [{"ip": "198.19.0.9"}]}}},
+            "would lose",
+        ),
+        ("Service", {"spec": SERVICE | {"loadBalancerIP": "198.19.0.9"}}, None),
+    ],
+)
+def test_what_vipring_would_make_of_the_configuration(kind, fields, said):
+    paper = Paper(Installation())
+    paper.add(kind, "config", **fields)
+    objects = load([("cluster", json.dumps({"kind": "List", "items": list(paper.objects.values())}))])
+    refusals = list(checks.of_configuration(plan(objects, namespace=SPACE)))
+    assert said in refusals[0] if said else not refusals
+
+
+def test_old_kubernetes_and_lost_addresses():
+    assert [len(list(checks.of_kubernetes({"minor": minor}))) for minor in ("24+", "25", "")] == [1, 0, 0]
+    before = {"a/deleted": {"1"}, "a/grown": {"2"}, "a/moved": {"3"}}
+    assert checks.lost(before, {"a/grown": {"2", "5"}, "a/moved": {"4"}}) == "Service a/moved has lost 3"

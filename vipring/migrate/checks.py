@@ -1,0 +1,82 @@
+"""What keeps a move from beginning, and what stops it on the way. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
+
+from cluster.text import few, shown
+from vipring.migrate.metallb import SAVED, MetalLB
+from vipring.migrate.objects import Ref, Store, Tree, at, of_kind
+from vipring.migrate.workloads import Workload
+from vipring.plan import PlanResult
+from vipring.pods import RunningPod
+
+_HOPELESS: Final = frozenset(
+    {"CrashLoopBackOff", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"}
+)
+_SYNCING: Final = {"argocd.argoproj.io/": "Argo CD", "toolkit.fluxcd.io/": "Flux"}
+
+
+def of_kubernetes(version: Tree) -> Iterator[str]:
+    """Why the API server with this /version cannot check the resources without a webhook."""
+    minor = str(version.get("minor")).rstrip("+")
+    if minor.isdigit() and int(minor) < 25:
+        yield f"this is Kubernetes 1.{minor}; vipring's CRDs need 1.25 or later"
+
+
+def of_installation(cluster: Store, metallb: MetalLB, speaker: Workload) -> Iterator[str]:
+    """Why this MetalLB cannot be replaced. `speaker` is its DaemonSet as it is now."""
+    for owner in speaker.tree["metadata"].get("ownerReferences", ()):
+        yield (
+            f"{speaker.ref} belongs to {owner['kind']} {owner['name']}, whose operator would undo the move: "
+            "stop the operator and remove the ownerReferences"
+        )
+    if not metallb.speaker.program.serves_alike:
+        yield "this MetalLB is older than 0.13 and needs only `kubectl apply`: see docs/migration-configmap.md"
+    if not speaker.ours and speaker.program.image != metallb.speaker.program.image:
+        yield f"Secret {SAVED} holds another MetalLB than the one that runs: delete that Secret"
+    for ref in of_kind(cluster, "AddressPool"):
+        yield f"{ref}: vipring does not read this kind: write it as an IPAddressPool with an advertisement"
+    extras = Ref("ConfigMap", metallb.namespace, "bgpextras")
+    if at(cluster.get(extras, {}), "data").get("extras", "").strip():
+        yield f"{extras}: vipring has no FRR that could read it: delete it if your routers can do without"
+
+
+def of_configuration(planned: PlanResult) -> Iterator[str]:
+    """Why vipring would not go on as MetalLB does. A Service that has no address today is no reason."""
+    if planned.refused:
+        yield from planned.errors
+        return
+    if planned.source == "configmap" and planned.pools:
+        yield "ConfigMap config: MetalLB ignores it, but vipring would read it in place of the resources: delete it"
+    for key, allocation in planned.allocations.items():
+        if allocation.released:
+            yield f"Service {shown(key)} would lose {few(allocation.released)}: {allocation.lost}"
+
+
+def synced_by(speaker: Workload) -> list[str]:
+    """The programs that would write MetalLB's objects again."""
+    keys = [*at(speaker.tree, "metadata", "labels"), *at(speaker.tree, "metadata", "annotations")]
+    return [name for mark, name in _SYNCING.items() if any(mark in key for key in keys)]
+
+
+def hopeless(pods: Iterable[RunningPod]) -> str:
+    """Why it is no use to wait for these Pods; else empty."""
+    for pod in pods:
+        for container in pod.status.container_statuses or ():
+            waiting = container.state.waiting if container.state else None
+            if waiting and waiting.get("reason") in _HOPELESS and not pod.metadata.deletion_timestamp:
+                return shown(
+                    f"Pod {pod.metadata.name}: {waiting['reason']}: {waiting.get('message', '')}", 500
+                )
+    return ""
+
+
+def lost(before: Mapping[str, set[str]], now: Mapping[str, set[str]]) -> str:
+    """Which Services have lost an address; else empty. One that was deleted meanwhile has not."""
+    return few(
+        f"Service {key} has lost {few(sorted(gone))}"
+        for key, addresses in before.items()
+        if (gone := addresses - now.get(key, addresses))
+    )

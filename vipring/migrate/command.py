@@ -1,0 +1,202 @@
+"""The command `vipring migrate`."""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, TypeVar
+
+import msgspec
+import typer
+
+from vipring.drill.command import end_as_interrupted
+from vipring.migrate.errors import MigrateError
+from vipring.terminal import Json, Namespace, examples, fail, print_json, tell
+
+if TYPE_CHECKING:
+    from vipring.migrate.objects import Store
+    from vipring.migrate.shell import Cluster
+    from vipring.migrate.steps import Move
+
+T = TypeVar("T")
+
+EXAMPLES = examples(
+    "vipring migrate",
+    "vipring migrate -n metallb --image example/vipring:v0.1.0 --yes --json",
+    "vipring migrate --dry-run --files move    # prints commands to type",
+    "vipring migrate --back",
+)
+
+
+class StepDocument(msgspec.Struct, omit_defaults=True):
+    """One step. Only a dry run has `commands`."""
+
+    title: str
+    done: bool
+    commands: list[str] = []
+
+
+class MigrateDocument(msgspec.Struct):
+    """What `vipring migrate --json` prints. `problem` says why the move did not begin, or stopped."""
+
+    found: str = ""
+    notes: list[str] = []
+    refusals: list[str] = []
+    steps: list[StepDocument] = []
+    problem: str | None = None
+
+
+def migrate(
+    kubeconfig: Annotated[
+        str | None, typer.Option("--kubeconfig", metavar="FILE", help="The cluster, and your rights there.")
+    ] = None,
+    namespace: Namespace = "metallb-system",
+    image: Annotated[
+        str | None,
+        typer.Option(
+            "--image",
+            metavar="IMAGE",
+            help="vipring's image (default: the one that runs, else the manifest's).",
+        ),
+    ] = None,
+    back: Annotated[bool, typer.Option("--back", help="Go back to the MetalLB that was saved.")] = False,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Change nothing; print the steps as kubectl commands.")
+    ] = False,
+    files: Annotated[
+        Path | None,
+        typer.Option(
+            "--files", metavar="DIR", help="With --dry-run: write the objects there, for short commands."
+        ),
+    ] = None,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask before it begins.")] = False,
+    timeout_s: Annotated[
+        int, typer.Option("--timeout", min=1, metavar="SECONDS", help="How long to wait for each Pod.")
+    ] = 300,
+    as_json: Json = False,
+) -> None:
+    """Replace MetalLB 0.13 to 0.16 by vipring while traffic runs, or go back.
+
+    It checks your rights and your configuration, says what it found and will do, and asks. Then it saves MetalLB's objects,
+    and replaces the controller and one speaker after the other. It stops at the first trouble. Run it again to go on.
+
+    Exit 1 where it was refused or has stopped.
+    """
+    if back and image:
+        fail("--back takes MetalLB's images from what was saved: leave out --image", 2)
+    if files and not dry_run:
+        fail("--files needs --dry-run", 2)
+    if not (yes or dry_run or sys.stdin.isatty()):
+        fail("there is no terminal to ask at: --yes begins without a question, --dry-run only looks", 2)
+    end_as_interrupted()
+    run, status = _Run(kubeconfig, namespace, timeout_s, image, back), 1
+    try:
+        move = run.look()
+        run.show(move, with_steps=not dry_run)
+        if dry_run:
+            run.write(move, files, printed=not as_json)
+        elif move.steps:
+            run.take(move, yes=yes)
+    except MigrateError as error:
+        run.document.problem = str(error)
+    except KeyboardInterrupt:
+        run.document.problem, status = "interrupted", 130
+    if as_json:
+        print_json(run.document)
+    if run.document.problem is not None:
+        tell(run.document.problem)
+        fail(run.way_out, status)
+
+
+def shipped() -> Store:
+    """The objects of vipring's manifests. Raises MigrateError."""
+    from chaos.errors import ChaosError
+    from chaos.install import documents, manifest
+    from vipring.migrate.objects import stored
+
+    try:
+        texts = [manifest(name).read_text(encoding="utf-8") for name in ("crds.yaml", "vipring.yaml")]
+    except ChaosError as error:
+        raise MigrateError(f"{error}: use a checkout, or what pipx installed") from None
+    return stored(tree for text in texts for tree in documents(text))
+
+
+class _Run(msgspec.Struct):
+    """One call of the command. Everything raises MigrateError."""
+
+    kubeconfig: str | None
+    namespace: str
+    timeout_s: int
+    image: str | None
+    back: bool
+    document: MigrateDocument = msgspec.field(default_factory=MigrateDocument)
+    way_out: str = "nothing was touched"
+
+    def look(self) -> Move:
+        return self._in_cluster(lambda cluster: cluster.look(shipped(), self.image, back=self.back))
+
+    def show(self, move: Move, *, with_steps: bool) -> None:
+        steps = [StepDocument(step.title, done=False) for step in move.steps]
+        self.document = MigrateDocument(move.found, move.notes, move.refusals, steps)
+        lines = [f"found: {move.found}"] if move.found else []
+        lines += [*(f"note: {line}" for line in move.notes), *(f"error: {line}" for line in move.refusals)]
+        if with_steps and not move.refusals:
+            lines += [f"{number:3}. {step.title}" for number, step in enumerate(steps, 1)]
+        typer.echo("\n".join(lines), err=True)
+        if move.refusals:
+            raise MigrateError("the move cannot begin")
+        if not steps:
+            tell("nothing is left to do")
+
+    def write(self, move: Move, directory: Path | None, *, printed: bool) -> None:
+        from vipring.migrate.script import Script
+
+        script, lines = Script(self.kubeconfig, directory), ["set -e"]
+        for number, (step, told) in enumerate(zip(move.steps, self.document.steps, strict=True), 1):
+            told.commands = [script.command(action) for action in step.actions]
+            lines += ["", f"# {number}. {' '.join(step.title.split())}", *told.commands]
+        for path, text in script.files.items():
+            try:
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.write_text(text, encoding="utf-8")
+            except OSError as error:
+                raise MigrateError(f"--files: {path}: {error.strerror}") from None
+        if printed:
+            typer.echo("\n".join(lines))
+
+    def take(self, move: Move, *, yes: bool) -> None:
+        if not yes:
+            if not typer.confirm("Begin?", err=True):
+                raise MigrateError("you said no")
+            now = self.look()
+            if now.refusals or now.steps != move.steps:
+                raise MigrateError("the cluster has changed since you were asked: start again")
+        words = ["vipring", "migrate", "--back", "-n", self.namespace]
+        words += ["--kubeconfig", self.kubeconfig] if self.kubeconfig else []
+        way_back = "" if self.back else f" The way back: {shlex.join(words)}"
+        self.way_out = f"stopped. The same command goes on from here.{way_back}"
+        done: list[str] = []
+        try:
+            self._in_cluster(lambda cluster: cluster.take(move, done))
+        finally:
+            for step in self.document.steps[: len(done)]:
+                step.done = True
+        tell(f"done: {'MetalLB' if self.back else 'vipring'} runs.{way_back}")
+
+    def _in_cluster(self, work: Callable[[Cluster], Awaitable[T]]) -> T:
+        import anyio
+
+        from cluster.client import ApiClient
+        from cluster.errors import ClusterError
+        from vipring.migrate.shell import Cluster
+
+        async def opened() -> T:
+            async with ApiClient.from_kubeconfig(self.kubeconfig) as client:
+                return await work(Cluster(client, self.namespace, self.timeout_s, tell))
+
+        try:
+            return anyio.run(opened)
+        except ClusterError as error:
+            raise MigrateError(str(error)) from None

@@ -1,0 +1,190 @@
+"""Which objects of a cluster are MetalLB's, and the Secret that keeps them for the way back. Pure."""
+
+from __future__ import annotations
+
+import base64
+import gzip
+import zlib
+from typing import Final
+
+import msgspec
+
+from cluster.config.resources.kinds import CONFIGURING, GROUP, KINDS
+from cluster.text import few
+from vipring.migrate.errors import MigrateError
+from vipring.migrate.objects import BINDINGS, CRD, ROLES, WEBHOOKS, Ref, Store, Tree, at, bare, of_kind
+from vipring.migrate.workloads import Workload
+
+SAVED: Final = "vipring-migration"
+OLD_POOLS: Final = Ref(CRD, "", f"addresspools.{GROUP}")
+CRDS: Final = (*(Ref(CRD, "", f"{kind.plural}.{GROUP}") for kind in KINDS.values()), OLD_POOLS)
+
+_KEY: Final = "metallb.json.gz"
+_FRR_K8S: Final = "frr-k8s"
+_HOST_NAME: Final = "kubernetes.io/hostname"
+
+
+class MetalLB(msgspec.Struct):
+    """An installation as it was before the first change. Later versions of vipring must be able to read it."""
+
+    daemon_set: Tree
+    deployment: Tree
+    rbac: list[Tree] = []
+    crds: list[Tree] = []
+    webhooks: list[Tree] = []
+    leftovers: list[Tree] = []
+    """What nobody needs when the last speaker is replaced."""
+    frr_daemons: list[Tree] = []
+    """The DaemonSet of frr-k8s, where it works for MetalLB alone."""
+    generations: dict[str, int] = {}
+    """Of the configuration's objects, to tell later which have changed."""
+
+    @property
+    def speaker(self) -> Workload:
+        """The speakers."""
+        return Workload(self.daemon_set)
+
+    @property
+    def controller(self) -> Workload:
+        """The controller."""
+        return Workload(self.deployment)
+
+    @property
+    def namespace(self) -> str:
+        """Where it runs."""
+        return self.speaker.ref.namespace
+
+    @property
+    def mode(self) -> str:
+        """`native`, `frr` or `frr-k8s`."""
+        return self.speaker.setting("", "METALLB_BGP_TYPE") or "native"
+
+    @property
+    def release(self) -> str:
+        """Helm's name for it; empty without Helm."""
+        return _release(self.daemon_set)
+
+    @property
+    def title(self) -> str:
+        """What it is, for people."""
+        version = self.speaker.program.version
+        number = f"{version[0]}.{version[1]}" if version else "of unknown version"
+        source = f"the Helm release {self.release}" if self.release else "manifests"
+        return f"MetalLB {number} ({self.mode}) from {source} in {self.namespace}"
+
+    def frr_configuration(self, node: str) -> Ref:
+        """What a speaker writes for frr-k8s."""
+        namespace = self.speaker.setting("frrk8s-namespace", "FRRK8S_NAMESPACE") or self.namespace
+        return Ref("FRRConfiguration", namespace, f"metallb-{node}")
+
+    def is_bound_by(self, binding: Tree) -> bool:
+        """Whether a binding names one of its service accounts."""
+        return any(
+            each["name"] in (self.speaker.account, self.controller.account)
+            and each.get("namespace", self.namespace) == self.namespace
+            for each in binding.get("subjects") or ()
+        )
+
+    def secret(self) -> Tree:
+        """All of it as one object."""
+        packed = base64.b64encode(gzip.compress(msgspec.json.encode(self), mtime=0)).decode()
+        metadata = {"name": SAVED, "namespace": self.namespace}
+        return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": {_KEY: packed}}
+
+
+def saved(cluster: Store, namespace: str) -> MetalLB | None:
+    """What an earlier run has saved. Raises MigrateError."""
+    secret = cluster.get(Ref("Secret", namespace, SAVED))
+    if secret is None:
+        return None
+    try:
+        return msgspec.json.decode(gzip.decompress(base64.b64decode(secret["data"][_KEY])), type=MetalLB)
+    except (KeyError, ValueError, OSError, EOFError, zlib.error, msgspec.DecodeError):
+        raise MigrateError(f"Secret {SAVED}: {_KEY} is not what `vipring migrate` wrote") from None
+
+
+def workloads(cluster: Store, namespace: str) -> tuple[Workload, Workload]:
+    """Speakers and controller as they are now. Raises MigrateError."""
+    daemons = map(Workload, of_kind(cluster, "DaemonSet").values())
+    found = [each for each in daemons if "METALLB_NODE_NAME" in each.env or "node-name" in each.flags]
+    if not found:
+        raise MigrateError(
+            f"no DaemonSet of MetalLB's speakers in {namespace}: --namespace names another one"
+        )
+    if len(found) > 1:
+        names = few(each.ref.name for each in found)
+        raise MigrateError(f"the DaemonSets {names} all run speakers; allowed: one in a namespace")
+    ref = Ref("Deployment", namespace, found[0].ref.name.removesuffix("speaker") + "controller")
+    if ref not in cluster or not Workload(cluster[ref]).container:
+        raise MigrateError(f"{found[0].ref} has no {ref} with a container `controller` beside it")
+    return found[0], Workload(cluster[ref])
+
+
+def generations(cluster: Store) -> dict[str, int]:
+    """How often each object of the configuration has changed."""
+    objects = of_kind(cluster, *(kind.name for kind in CONFIGURING))
+    return {str(ref): tree["metadata"].get("generation", 0) for ref, tree in objects.items()}
+
+
+def found_in(cluster: Store, speaker: Workload, controller: Workload) -> MetalLB:
+    """The installation that these two belong to."""
+    found = MetalLB(bare(speaker.tree), bare(controller.tree), generations=generations(cluster))
+    prefix = speaker.ref.name.removesuffix("speaker")
+
+    def take(*refs: Ref) -> list[Tree]:
+        return [bare(cluster[ref]) for ref in dict.fromkeys(refs) if ref in cluster]
+
+    found.rbac = take(*_rbac(cluster, found, prefix))
+    found.crds = take(*(ref for ref in CRDS if ref != OLD_POOLS))
+    found.webhooks = take(*_webhooks(cluster, found.namespace, GROUP))
+    services = [hook["clientConfig"]["service"]["name"] for one in found.webhooks for hook in one["webhooks"]]
+    found.leftovers = take(
+        OLD_POOLS,
+        Ref("ConfigMap", found.namespace, f"{prefix}frr-startup"),
+        *(Ref("Service", found.namespace, name) for name in (*services, "metallb-webhook-service")),
+    )
+    of_frr = [
+        ref
+        for ref, tree in of_kind(cluster, "DaemonSet", "Deployment", "Service").items()
+        if _FRR_K8S in ref.name and _release(tree) == found.release
+    ]
+    alone = all(
+        ref == found.frr_configuration(at(tree, "spec", "nodeSelector", "matchLabels").get(_HOST_NAME, ""))
+        for ref, tree in of_kind(cluster, "FRRConfiguration").items()
+    )
+    if found.mode == _FRR_K8S and of_frr and alone:
+        found.frr_daemons = take(*(ref for ref in of_frr if ref.kind == "DaemonSet"))
+        hooks = _webhooks(cluster, found.namespace, f"frrk8s.{GROUP}")
+        found.leftovers += take(*hooks, *(ref for ref in of_frr if ref.kind != "DaemonSet"))
+    return found
+
+
+def _release(tree: Tree) -> str:
+    return str(at(tree, "metadata", "annotations").get("meta.helm.sh/release-name", ""))
+
+
+def _rbac(cluster: Store, found: MetalLB, prefix: str) -> list[Ref]:
+    """Roles and bindings with the names of MetalLB's. Others that the user gave to its accounts are not touched."""
+    names = {prefix + name for name in ("controller", "pod-lister", "config-watcher")}
+    owners = (prefix.rstrip("-"), f"{prefix}metallb-system", found.namespace)
+    names |= {f"{owner}:{part}" for owner in owners for part in ("controller", "speaker")}
+    bindings = [
+        ref
+        for ref, tree in of_kind(cluster, *BINDINGS).items()
+        if ref.name in names and found.is_bound_by(tree)
+    ]
+    return [*(ref._replace(kind=ROLES[BINDINGS.index(ref.kind)]) for ref in bindings), *bindings]
+
+
+def _webhooks(cluster: Store, namespace: str, group: str) -> list[Ref]:
+    """The configurations whose webhooks all check this API group and are served from this namespace."""
+    return [
+        ref
+        for ref, tree in of_kind(cluster, WEBHOOKS).items()
+        if tree.get("webhooks")
+        and all(
+            at(hook, "clientConfig", "service").get("namespace") == namespace
+            and any(group in rule["apiGroups"] for rule in hook.get("rules", ()))
+            for hook in tree["webhooks"]
+        )
+    ]

@@ -1,0 +1,120 @@
+"""Whole objects of any kind. A move writes them back, so it must keep the fields that it does not know. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from copy import deepcopy
+from typing import Any, Final, NamedTuple
+
+from typing_extensions import override
+
+from cluster.config.resources.kinds import CONFIGURING
+
+Tree = dict[str, Any]
+
+CRD: Final = "CustomResourceDefinition"
+WEBHOOKS: Final = "ValidatingWebhookConfiguration"
+ROLES: Final = ("ClusterRole", "Role")
+BINDINGS: Final = ("ClusterRoleBinding", "RoleBinding")
+LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
+
+_VERSIONS: Final = {
+    **dict.fromkeys(("Pod", "Service", "Secret", "ConfigMap", "Node", "Namespace"), "v1"),
+    **dict.fromkeys(("DaemonSet", "Deployment"), "apps/v1"),
+    **dict.fromkeys(ROLES + BINDINGS, "rbac.authorization.k8s.io/v1"),
+    **{kind.name: kind.api_version for kind in CONFIGURING},
+    CRD: "apiextensions.k8s.io/v1",
+    WEBHOOKS: "admissionregistration.k8s.io/v1",
+    "EndpointSlice": "discovery.k8s.io/v1",
+    "Lease": "coordination.k8s.io/v1",
+    "AddressPool": "metallb.io/v1beta1",
+    "FRRConfiguration": "frrk8s.metallb.io/v1beta1",
+}
+_PLURALS: Final = {kind.name: kind.plural for kind in CONFIGURING}
+_COUNTERS: Final = ("deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation")
+
+
+class Ref(NamedTuple):
+    """Names an object, or without `name` all of a kind."""
+
+    kind: str
+    namespace: str = ""
+    name: str = ""
+
+    @property
+    def api_version(self) -> str:
+        """Group and version."""
+        return _VERSIONS[self.kind]
+
+    @property
+    def resource(self) -> str:
+        """Plural and group, as kubectl takes them."""
+        plural = _PLURALS.get(self.kind, f"{self.kind.lower()}s")
+        return f"{plural}.{self.api_version.rpartition('/')[0]}".rstrip(".")
+
+    @property
+    def collection(self) -> Ref:
+        """All of its kind in its namespace."""
+        return Ref(self.kind, self.namespace)
+
+    @property
+    def path(self) -> str:
+        """Where the API server has it."""
+        root = "api" if self.api_version == "v1" else "apis"
+        within = f"namespaces/{self.namespace}/" if self.namespace else ""
+        return f"/{root}/{self.api_version}/{within}{self.resource.partition('.')[0]}/{self.name}".rstrip("/")
+
+    @override
+    def __str__(self) -> str:
+        return f"{self.kind} {self.name}"
+
+
+Store = dict[Ref, Tree]
+
+
+def ref_of(tree: Tree) -> Ref:
+    """The name of an object."""
+    return Ref(tree["kind"], tree["metadata"].get("namespace", ""), tree["metadata"]["name"])
+
+
+def stored(trees: Iterable[Tree]) -> Store:
+    """Objects by their names."""
+    return {ref_of(tree): tree for tree in trees}
+
+
+def of_kind(store: Store, *kinds: str) -> Store:
+    """The objects of these kinds, kind by kind."""
+    return {ref: tree for kind in kinds for ref, tree in store.items() if ref.kind == kind}
+
+
+def at(tree: Tree, *keys: str) -> Tree:
+    """The mapping below these keys; empty where one is missing."""
+    for key in keys:
+        tree = tree.get(key) or {}
+    return tree
+
+
+def labelled(tree: Tree, labels: Mapping[str, str]) -> bool:
+    """Whether an object has all these labels."""
+    return labels.items() <= at(tree, "metadata", "labels").items()
+
+
+def bare(tree: Tree) -> Tree:
+    """A copy without what the cluster has written into it."""
+    copy = deepcopy({key: value for key, value in tree.items() if key != "status"})
+    for counter in _COUNTERS:
+        at(copy, "metadata", "annotations").pop(counter, None)
+    kept = ("name", "namespace", "labels", "annotations")
+    copy["metadata"] = {key: value for key in kept if (value := copy["metadata"].get(key))}
+    if copy["kind"] == "Service" and copy["spec"].get("clusterIP") != "None":
+        copy["spec"] = {key: value for key, value in copy["spec"].items() if not key.startswith("clusterIP")}
+    return copy
+
+
+def covers(live: object, wanted: object) -> bool:
+    """Whether `live` is `wanted` but for further fields, such as the API server's defaults."""
+    if isinstance(live, dict) and isinstance(wanted, dict):
+        return all(covers(live[key], value) if key in live else not value for key, value in wanted.items())
+    if isinstance(live, list) and isinstance(wanted, list):
+        return len(live) == len(wanted) and all(map(covers, live, wanted))
+    return live == wanted

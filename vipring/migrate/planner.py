@@ -1,0 +1,304 @@
+"""From the objects of a cluster to the steps of a move (docs/decisions/035-move-in-place.md). Pure.
+
+A step is planned only where the cluster differs from what the step makes. So a move goes on, or back, from wherever it stopped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from copy import deepcopy
+from typing import Final
+
+from cluster.config.resources.kinds import CONFIGURING, PEER, POOL
+from cluster.text import few
+from controller.lease import LEASE_NAME
+from vipring.migrate import checks
+from vipring.migrate.errors import MigrateError
+from vipring.migrate.metallb import CRDS, SAVED, MetalLB, found_in, generations, saved, workloads
+from vipring.migrate.objects import (
+    BINDINGS,
+    CRD,
+    ROLES,
+    Ref,
+    Store,
+    Tree,
+    at,
+    bare,
+    covers,
+    labelled,
+    of_kind,
+    ref_of,
+    stored,
+)
+from vipring.migrate.steps import Action, Delete, End, Move, Observed, Patch, Pods, Put, Ready, Step
+from vipring.migrate.workloads import REVISION, Workload, converted, revision_of
+
+_SHIPPED_IN: Final = "metallb-system"
+_ONE_FAMILY_SINCE: Final = (0, 15)
+"""From this MetalLB on, FRR sends a peer only the routes of its session's family."""
+_BY_HAND: Final = {"type": "OnDelete"}
+
+
+def forward(cluster: Store, namespace: str, shipped: Store, image: str | None = None) -> Move:
+    """The way to vipring. `shipped` are the objects of its manifests. Raises MigrateError where there is no MetalLB to move from."""
+    speaker, controller = workloads(cluster, namespace)
+    before = saved(cluster, namespace)
+    if before is None and (speaker.ours or controller.ours):
+        raise MigrateError(f"vipring runs in {namespace} already, and there is no Secret {SAVED} of a move")
+    metallb = before or found_in(cluster, speaker, controller)
+    draft = _Draft(cluster, metallb)
+    move, rbac = draft.move, _rbac(shipped, metallb)
+    move.refusals += checks.of_installation(cluster, metallb, speaker)
+    # A move that stopped after the controller goes on with the same image.
+    image = image or (controller.container["image"] if controller.ours and not speaker.ours else None)
+    new_speaker, new_controller = (
+        converted(old, Workload(shipped[Ref(old.ref.kind, _SHIPPED_IN, old.part)]), image, move.notes)
+        for old in (speaker, controller)
+    )
+    if before is None:
+        taken = sorted((rbac.keys() & cluster.keys()) - stored(metallb.rbac).keys())
+        move.refusals += [f"{ref} is not MetalLB's, and vipring needs its name: rename it" for ref in taken]
+        draft.step(f"Save MetalLB's objects in the Secret {SAVED}", draft.put([metallb.secret()]))
+    if not speaker.ours:
+        move.notes += _notes(metallb, speaker)
+    draft.step(
+        f"Hide the release {metallb.release} from Helm, since `helm uninstall` would delete your configuration",
+        draft.release("helm", "vipring"),
+    )
+    draft.step("Let the ring's secret outlive the controller", _disowned(cluster, controller))
+    draft.step("Give the service accounts the rights of both programs", draft.unite(rbac.values()))
+    draft.step("Remove MetalLB's webhooks", draft.delete(stored(metallb.webhooks)))
+    crds = [crd for ref, crd in of_kind(shipped, CRD).items() if not covers(cluster.get(ref), crd)]
+    draft.step("Replace the CRDs and their conversion webhook; their objects stay", draft.put(crds))
+    if not controller.ours:
+        draft.step("Let BGP peers keep the routes of both families", _both_families(cluster, metallb))
+    draft.controller(new_controller)
+    draft.step(
+        "Remove the DaemonSet of frr-k8s; each Pod stays until its node's turn",
+        draft.delete(stored(metallb.frr_daemons), orphan=True),
+    )
+    draft.speakers(new_speaker)
+    frr = [pod for daemon in metallb.frr_daemons for pod in Workload(daemon).pods(cluster)]
+    frr += [metallb.frr_configuration(node.name) for node in of_kind(cluster, "Node")]
+    left = [ref for ref in (*frr, *stored(metallb.leftovers)) if ref in draft.cluster]
+    draft.step(f"Remove what is left: {', '.join(map(str, left))}", draft.delete(left, wait=False))
+    draft.step("Take away the rights that only MetalLB needed", draft.narrow(rbac, stored(metallb.rbac)))
+    return move
+
+
+def back(cluster: Store, namespace: str, shipped: Store) -> Move:
+    """The way to the MetalLB that was saved. Raises MigrateError where none was."""
+    metallb = saved(cluster, namespace)
+    if metallb is None:
+        raise MigrateError(f"no Secret {SAVED} in {namespace}: there is no move to undo")
+    draft = _Draft(cluster, metallb)
+    if changed := sorted(name for name, _ in generations(cluster).items() - metallb.generations.items()):
+        draft.move.notes.append(f"changed since the move, so check that MetalLB takes them: {few(changed)}")
+    draft.step("Give the service accounts the rights of both programs", draft.unite(metallb.rbac))
+    missing = [tree for tree in (*metallb.leftovers, *metallb.frr_daemons) if ref_of(tree) not in cluster]
+    draft.step(f"Bring back {', '.join(map(str, stored(missing)))}", draft.put(missing))
+    draft.speakers(metallb.speaker)
+    # MetalLB's controller writes its certificate into the CRD of BGPPeer, so that comes first.
+    draft.step("Bring back MetalLB's CRDs; their objects stay", draft.put(metallb.crds))
+    draft.controller(metallb.controller)
+    draft.step("Bring back MetalLB's webhooks", draft.put(metallb.webhooks))
+    kept = stored(metallb.crds + metallb.leftovers)
+    configuring = {Ref(kind.name).resource for kind in CONFIGURING}
+    added = [ref for ref in CRDS if ref not in kept and ref.name not in configuring]
+    draft.step(
+        "Take away the rights and objects that only vipring needed",
+        draft.narrow(stored(metallb.rbac), _rbac(shipped, metallb))
+        + draft.delete([*added, Ref("Lease", namespace, LEASE_NAME)]),
+    )
+    draft.step(f"Show the release {metallb.release} to Helm again", draft.release("vipring", "helm"))
+    draft.step(f"Remove the Secret {SAVED}", draft.delete([Ref("Secret", namespace, SAVED)]))
+    return draft.move
+
+
+class _Draft:
+    """A move while it is planned, and the cluster as the steps so far leave it."""
+
+    def __init__(self, cluster: Store, metallb: MetalLB) -> None:
+        self.cluster = dict(cluster)
+        self._metallb = metallb
+        pods = metallb.speaker.pods(cluster)
+        ours = sum(revision_of(pod) is not None for pod in pods.values())
+        self.move = Move(f"{metallb.title}; {ours} of {len(pods)} speakers run vipring")
+
+    def step(self, title: str, actions: list[Action]) -> None:
+        if actions:
+            self.move.steps.append(Step(title, actions))
+
+    def put(self, trees: Iterable[Tree]) -> list[Action]:
+        actions: list[Action] = []
+        for ref, tree in stored(trees).items():
+            if ref not in self.cluster or bare(self.cluster[ref]) != tree:
+                actions.append(Put(tree, new=ref not in self.cluster))
+                self.cluster[ref] = tree
+        return actions
+
+    def delete(self, refs: Iterable[Ref], *, orphan: bool = False, wait: bool = True) -> list[Action]:
+        return [Delete(ref, orphan, wait) for ref in refs if self.cluster.pop(ref, None)]
+
+    def release(self, owner: str, next_owner: str) -> list[Action]:
+        """Helm finds the records of a release by the label `owner`."""
+        return [
+            Patch(ref, {"metadata": {"labels": {"owner": next_owner}}})
+            for ref, tree in of_kind(self.cluster, "Secret", "ConfigMap").items()
+            if labelled(tree, {"owner": owner, "name": self._metallb.release})
+        ]
+
+    def unite(self, rbac: Iterable[Tree]) -> list[Action]:
+        """Add these rules and subjects to those that are there."""
+        united = []
+        for ref, tree in stored(rbac).items():
+            key = "rules" if ref.kind in ROLES else "subjects"
+            live = bare(self.cluster.get(ref, tree))
+            there = live.get(key) or []
+            united.append(live | {key: there + [each for each in tree.get(key) or () if each not in there]})
+        return self.put(united)
+
+    def narrow(self, rbac: Store, others: Store) -> list[Action]:
+        """Leave only the first of two sets of roles and bindings."""
+        return self.put(rbac.values()) + self.delete(ref for ref in reversed(others) if ref not in rbac)
+
+    def controller(self, wanted: Workload) -> None:
+        """Two programs that know nothing of each other must never give out addresses at once: hence Recreate."""
+        pods = wanted.pods(self.cluster).values()
+        actions = self._template(wanted, "strategy", {"type": "Recreate"})
+        if actions or not any(revision_of(pod) == wanted.revision and _is_ready(pod) for pod in pods):
+            actions.append(Ready(_pods(wanted)))
+        actions += self._strategy(wanted.ref, "strategy", at(wanted.tree, "spec", "strategy"))
+        self.step(f"Replace the controller by {wanted.container['image']}", actions)
+
+    def speakers(self, wanted: Workload) -> None:
+        """One node after the other, and those first whose speaker does not work anyway."""
+        pods = {ref: pod for ref, pod in wanted.pods(self.cluster).items() if _node(pod)}
+        strategy = at(wanted.tree, "spec", "updateStrategy")
+        if strategy.get("type") == _BY_HAND["type"]:
+            strategy = at(self._metallb.daemon_set, "spec", "updateStrategy")
+        actions = self._template(wanted, "updateStrategy", _BY_HAND)
+        if actions or any(revision_of(pod) != wanted.revision for pod in pods.values()):
+            self.step(
+                f"Write {wanted.container['image']} into {wanted.ref}; no Pod is replaced yet",
+                [*actions, Observed(wanted.ref)],
+            )
+        up = {ref.name for ref, node in of_kind(self.cluster, "Node").items() if _is_ready(node)}
+        working = up & {_node(pod) for pod in pods.values() if _is_ready(pod)}
+        ring = tuple(sorted(working)) if wanted.ours and wanted.has_ring else ()
+        unfinished = at(self.cluster[wanted.ref], "spec", "updateStrategy") != strategy
+        for ref, pod in sorted(pods.items(), key=lambda each: (_is_ready(each[1]), _node(each[1]))):
+            node, old = _node(pod), revision_of(pod) != wanted.revision
+            ready = Ready(_pods(wanted, node), ring)
+            if old and node not in up:
+                self.step(f"Delete the speaker on {node}, a node that is down", [Delete(ref, wait=False)])
+            elif old:
+                self.step(f"Replace the speaker on {node}", [Delete(ref), *self._frr(wanted, node), ready])
+            elif unfinished and node in up:
+                frr = self._frr(wanted, node) if wanted.ours else []
+                self.step(f"Check the speaker on {node}", [*frr, ready])
+        self.step(
+            f"Give {wanted.ref} its update strategy back",
+            self._strategy(wanted.ref, "updateStrategy", strategy),
+        )
+
+    def _frr(self, wanted: Workload, node: str) -> list[Action]:
+        """frr-k8s would go on with the node's sessions, and it holds the ports of BFD. On the way back it starts again to get them."""
+        actions = self.delete([self._metallb.frr_configuration(node)]) if wanted.ours else []
+        for daemon in map(Workload, self._metallb.frr_daemons):
+            if wanted.ours:
+                actions += self.delete(
+                    ref for ref, pod in daemon.pods(self.cluster).items() if _node(pod) == node
+                )
+            else:
+                pods = Pods(daemon.ref.namespace, daemon.selector, node)
+                actions += [End(pods), Ready(pods)]
+        return actions
+
+    def _template(self, wanted: Workload, key: str, strategy: Tree) -> list[Action]:
+        live = self.cluster.get(wanted.ref)
+        if live is not None and (Workload(live).revision, Workload(live).ours) == (
+            wanted.revision,
+            wanted.ours,
+        ):
+            return []
+        return self.put([wanted.tree | {"spec": wanted.tree["spec"] | {key: strategy}}])
+
+    def _strategy(self, ref: Ref, key: str, strategy: Tree) -> list[Action]:
+        return (
+            [] if at(self.cluster[ref], "spec", key) == strategy else [Patch(ref, {"spec": {key: strategy}})]
+        )
+
+
+def _pods(wanted: Workload, node: str = "") -> Pods:
+    """The Pods that are made from this template."""
+    revision = f"{REVISION}={wanted.revision}" if wanted.revision else f"!{REVISION}"
+    return Pods(wanted.ref.namespace, f"{wanted.selector},{revision}", node)
+
+
+def _node(pod: Tree) -> str:
+    return str(pod["spec"].get("nodeName", ""))
+
+
+def _is_ready(tree: Tree) -> bool:
+    """Of a Pod or a Node."""
+    ready = any(
+        covers(each, {"type": "Ready", "status": "True"}) for each in at(tree, "status").get("conditions", ())
+    )
+    return ready and not tree["metadata"].get("deletionTimestamp")
+
+
+def _rbac(shipped: Store, metallb: MetalLB) -> Store:
+    """vipring's roles and bindings, for MetalLB's namespace and service accounts."""
+    accounts = {each.part: each.account for each in (metallb.speaker, metallb.controller)}
+    trees = deepcopy(list(of_kind(shipped, *ROLES, *BINDINGS).values()))
+    for tree in trees:
+        for named in (tree["metadata"], at(tree, "roleRef")):
+            for key in named.keys() & {"name", "namespace"}:
+                named[key] = named[key].replace(_SHIPPED_IN, metallb.namespace)
+        for subject in tree.get("subjects", ()):
+            subject.update(name=accounts[subject["name"]], namespace=metallb.namespace)
+    return stored(trees)
+
+
+def _disowned(cluster: Store, controller: Workload) -> list[Action]:
+    owner = [{"kind": "Deployment", "name": controller.ref.name}]
+    return [
+        Patch(ref, {"metadata": {"ownerReferences": None}})
+        for ref, secret in of_kind(cluster, "Secret").items()
+        if covers(secret["metadata"].get("ownerReferences"), owner)
+    ]
+
+
+def _both_families(cluster: Store, metallb: MetalLB) -> list[Action]:
+    if (
+        metallb.mode == "native"
+        or (metallb.speaker.program.version or _ONE_FAMILY_SINCE) >= _ONE_FAMILY_SINCE
+    ):
+        return []
+    families = {
+        ":" in each for pool in of_kind(cluster, POOL.name).values() for each in pool["spec"]["addresses"]
+    }
+    peers = {ref: at(peer, "spec") for ref, peer in of_kind(cluster, PEER.name).items()}
+    return [
+        Patch(ref, {"spec": {"dualStackAddressFamily": True}})
+        for ref, spec in peers.items()
+        if families - {":" in spec.get("peerAddress", "")}
+        and not (spec.get("disableMP") or spec.get("dualStackAddressFamily"))
+    ]
+
+
+def _notes(metallb: MetalLB, speaker: Workload) -> list[str]:
+    announce = "announce" if speaker.program.ignores_label else "do not announce"
+    notes = [f"as before, nodes labelled exclude-from-external-load-balancers {announce}"]
+    notes += [
+        f"{name} manages MetalLB and would undo the move: suspend it first"
+        for name in checks.synced_by(speaker)
+    ]
+    if speaker.program.version is None:
+        notes.append(f"the image {speaker.program.image} does not tell its version: it counts as 0.16")
+    if metallb.mode == "frr-k8s" and not metallb.frr_daemons:
+        notes.append(
+            "frr-k8s stays, since it is not MetalLB's alone. It keeps the ports of BFD and its own sessions"
+        )
+    return notes

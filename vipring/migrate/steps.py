@@ -1,0 +1,133 @@
+"""What a move consists of, and which rights that takes. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from typing_extensions import override
+
+from vipring.migrate.objects import BINDINGS, ROLES, Ref, Tree, ref_of
+
+
+@dataclass(frozen=True, slots=True)
+class Put:
+    """Create an object, or replace it whole. An apply would leave the fields of other field managers."""
+
+    tree: Tree
+    new: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Patch:
+    """A merge patch."""
+
+    ref: Ref
+    body: Tree
+
+
+@dataclass(frozen=True, slots=True)
+class Delete:
+    """Delete an object if it is there. With `orphan` its Pods stay, with `wait` the move goes on only when it is gone."""
+
+    ref: Ref
+    orphan: bool = False
+    wait: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Observed:
+    """Wait until Kubernetes has seen a DaemonSet's new template. Before that, a deleted Pod comes back as it was."""
+
+    ref: Ref
+
+
+@dataclass(frozen=True, slots=True)
+class Pods:
+    """The Pods that a label selector finds, on one node or on all."""
+
+    namespace: str
+    labels: str
+    node: str = ""
+
+    @property
+    def fields(self) -> str:
+        """The field selector. Pods that have ended, evicted ones for example, can stay for days."""
+        return "status.phase!=Failed,status.phase!=Succeeded" + (self.node and f",spec.nodeName={self.node}")
+
+
+@dataclass(frozen=True, slots=True)
+class End:
+    """Delete these Pods, and wait until they are gone."""
+
+    pods: Pods
+
+
+@dataclass(frozen=True, slots=True)
+class Ready:
+    """Wait until one of these Pods is ready. A speaker of vipring must also have the nodes of `ring` in its ring."""
+
+    pods: Pods
+    ring: tuple[str, ...] = ()
+
+
+Action = Put | Patch | Delete | Observed | End | Ready
+
+
+class Step(NamedTuple):
+    """Actions that the user sees as one."""
+
+    title: str
+    actions: list[Action]
+
+
+@dataclass(slots=True)
+class Move:
+    """What was found, what the user should know, and what is to be done. With a refusal nothing may be done."""
+
+    found: str = ""
+    notes: list[str] = field(default_factory=list)
+    refusals: list[str] = field(default_factory=list)
+    steps: list[Step] = field(default_factory=list)
+
+    @property
+    def actions(self) -> list[Action]:
+        """Those of all steps."""
+        return [action for step in self.steps for action in step.actions]
+
+
+class Right(NamedTuple):
+    """A verb of RBAC on an object, or on all of a kind."""
+
+    verb: str
+    on: Ref
+    subresource: str = ""
+
+    @override
+    def __str__(self) -> str:
+        resource = f"{self.on.resource}/{self.subresource}".rstrip("/")
+        return f"{self.verb} {resource}" + (self.on.namespace and f" in {self.on.namespace}")
+
+
+def rights(action: Action) -> Iterator[Right]:
+    """What an action takes, beside the rights to look at the cluster."""
+    match action:
+        case Put(tree, new):
+            ref = ref_of(tree).collection
+            yield from (Right(verb, ref) for verb in ("get", "create" if new else "update"))
+            if ref.kind in ROLES:
+                yield Right("escalate", ref)
+            if ref.kind in BINDINGS:
+                yield Right("bind", Ref(tree["roleRef"]["kind"], ref.namespace))
+        case Patch(ref):
+            yield Right("patch", ref.collection)
+        case Delete(ref):
+            yield from (Right(verb, ref.collection) for verb in ("get", "delete"))
+        case Observed(ref):
+            yield Right("get", ref.collection)
+        case End(pods):
+            yield from rights(Delete(Ref("Pod", pods.namespace)))
+        case Ready(pods, ring):
+            if ring:
+                yield Right("get", Ref("Pod", pods.namespace), "proxy")

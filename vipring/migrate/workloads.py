@@ -1,0 +1,262 @@
+"""MetalLB's DaemonSet and Deployment, and what they become. Pure.
+
+Each keeps its name and every field that is not about the program. So the user's changes stay without a list of what MetalLB ships.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from copy import deepcopy
+from dataclasses import dataclass
+from typing import Final
+
+import msgspec
+
+from cluster.objects import Pod
+from speaker.dialect import Program, program_of
+from speaker.options import DEFAULT_HTTP_PORT, SECRET_FILE
+from vipring.flags import controller_parser, speaker_parser
+from vipring.migrate.errors import MigrateError
+from vipring.migrate.objects import LAST_APPLIED, Ref, Store, Tree, at, bare, labelled, of_kind, ref_of
+
+REVISION: Final = "vipring.io/revision"
+"""A label of the Pods that a move makes. Its value changes with image and manifest."""
+
+_SIDECARS: Final = re.compile(
+    r"frr|reloader|frr-metrics|kube-rbac-proxy(-frr)?|cp-(frr-files|reloader|metrics|liveness)"
+)
+_VOLUMES: Final = re.compile(r"cert|reloader|metrics|metrics-certs|frr-.*")
+_VARIABLES: Final = re.compile(r"FRR.*|METALLB_(BGP_.*|DEPLOYMENT|ML_SECRET_NAME)")
+_FLAGS: Final = re.compile(
+    r"(webhook|tls|cert|frrk8s|bgp-debounce|metrics-cert|disable-cert|ml-secret-name|deployment).*"
+)
+"""These four match what MetalLB has for FRR, its webhook and its certificates."""
+_METALLB_PORTS: Final = (str(DEFAULT_HTTP_PORT), "9120")
+_UNITS: Final = {"": 1, "k": 1e3, "M": 1e6, "G": 1e9, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30}
+
+
+@dataclass(frozen=True, slots=True)
+class Workload:
+    """The speakers' DaemonSet or the controller's Deployment, whichever program it runs."""
+
+    tree: Tree
+
+    @property
+    def ref(self) -> Ref:
+        """Its name."""
+        return ref_of(self.tree)
+
+    @property
+    def part(self) -> str:
+        """`speaker` or `controller`."""
+        return "speaker" if self.tree["kind"] == "DaemonSet" else "controller"
+
+    @property
+    def pod(self) -> Tree:
+        """The spec of its Pods."""
+        return at(self.tree, "spec", "template", "spec")
+
+    @property
+    def container(self) -> Tree:
+        """The container of the program; empty where none has its name."""
+        return _by_name(self.pod, "containers").get(self.part, {})
+
+    @property
+    def ours(self) -> bool:
+        """Whether it runs vipring."""
+        return self.part in self.container.get("args", ())[:1]
+
+    @property
+    def program(self) -> Program:
+        """What the speakers run."""
+        found = program_of(msgspec.convert({"spec": self.pod}, Pod))
+        assert found is not None
+        return found
+
+    @property
+    def account(self) -> str:
+        """Its service account."""
+        return str(self.pod.get("serviceAccountName", "default"))
+
+    @property
+    def revision(self) -> str | None:
+        """None where no move has written it."""
+        return revision_of(self.tree["spec"]["template"])
+
+    @property
+    def selector(self) -> str:
+        """Selects its Pods."""
+        return ",".join(map("=".join, at(self.tree, "spec", "selector", "matchLabels").items()))
+
+    def pods(self, cluster: Store) -> Store:
+        """Its Pods."""
+        labels = at(self.tree, "spec", "selector", "matchLabels")
+        return {ref: pod for ref, pod in of_kind(cluster, "Pod").items() if labelled(pod, labels)}
+
+    @property
+    def flags(self) -> dict[str, str | None]:
+        """The program's flags in any form that Go takes, by name; None for one without a value."""
+        found: dict[str, str | None] = {}
+        name = ""
+        for word in (*self.container.get("command", ()), *self.container.get("args", ())):
+            if word.startswith("-"):
+                name, equals, value = word.lstrip("-").partition("=")
+                found[name] = value if equals else None
+            elif name and found[name] is None:
+                found[name] = word
+        return found
+
+    @property
+    def env(self) -> dict[str, Tree]:
+        """The program's variables by name."""
+        return _by_name(self.container, "env")
+
+    def setting(self, flag: str, variable: str = "") -> str:
+        """The value of a flag, else that of its variable."""
+        return self.flags.get(flag) or str(at(self.env, variable).get("value", ""))
+
+    @property
+    def has_ring(self) -> bool:
+        """Whether memberlist is on."""
+        bound = "ml-bindaddr" in self.flags or "METALLB_ML_BIND_ADDR" in self.env
+        return bound and bool(self.setting("ml-labels", "METALLB_ML_LABELS"))
+
+
+def revision_of(pod: Tree) -> str | None:
+    """The label REVISION."""
+    return at(pod, "metadata", "labels").get(REVISION)
+
+
+def converted(old: Workload, shipped: Workload, image: str | None, notes: list[str]) -> Workload:
+    """`old` with vipring in it, as `shipped` runs it. Adds to `notes` what is not carried over. Raises MigrateError."""
+    new, shipped = Workload(bare(old.tree)), Workload(deepcopy(shipped.tree))
+    said: list[str] = []
+    at(new.tree, "metadata", "annotations").pop(LAST_APPLIED, None)
+    if image or old.ours:
+        shipped.container["image"] = image or old.container["image"]
+    revision = hashlib.sha256(msgspec.json.encode(shipped.tree)).hexdigest()[:10]
+    meta = new.tree["spec"]["template"]["metadata"]
+    for key, value in shipped.tree["spec"]["template"]["metadata"]["labels"].items():
+        if meta["labels"].setdefault(key, value) != value:
+            said.append(f"its Pods keep their label {key}, so `vipring members` and `explain` need --url")
+    meta["labels"][REVISION] = revision
+
+    flags = _flags(old, shipped, said)
+    new.container["args"] = [old.part, *(f"--{k}" if v is None else f"--{k}={v}" for k, v in flags.items())]
+    _container(new, shipped, said)
+    _pod(new, shipped, said)
+    _environment(new, shipped)
+    _ports(new, shipped)
+    if old.part == "controller" and not old.ours:
+        new.tree["spec"] |= {key: shipped.tree["spec"][key] for key in ("replicas", "strategy")}
+    notes += [f"{old.ref}: {line}" for line in said]
+    return new
+
+
+def _flags(old: Workload, shipped: Workload, said: list[str]) -> dict[str, str | None]:
+    parser = speaker_parser() if old.part == "speaker" else controller_parser()
+    flags = shipped.flags
+    for name, value in old.flags.items():
+        if _FLAGS.fullmatch(name) or (name == "port" and value in (*_METALLB_PORTS, "0")):
+            continue
+        if name.replace("-", "_") in vars(parser.parse_args([])):
+            flags[name] = value
+        else:
+            said.append(f"the flag --{name} is left out, vipring does not have it")
+    if old.setting("port") not in ("", flags["port"]):
+        said.append(f"metrics move from port {old.setting('port')} to plain HTTP on port {flags['port']}")
+    elif flags["port"] != shipped.flags["port"]:
+        said.append(f"it keeps port {flags['port']}, so `vipring members` and `explain` need --url")
+    if old.part == "speaker":
+        flags["ignore-exclude-lb"] = None if old.program.ignores_label else "false"
+    return flags
+
+
+def _container(new: Workload, shipped: Workload, said: list[str]) -> None:
+    container = new.container
+    for key in ("command", "startupProbe"):
+        container.pop(key, None)
+    for key in ("image", "livenessProbe", "readinessProbe"):
+        container[key] = shipped.container[key]
+    container.setdefault("securityContext", shipped.container["securityContext"])
+    if not container.get("resources"):
+        container["resources"] = shipped.container["resources"]
+    limits, needed = at(container, "resources", "limits"), shipped.container["resources"]["limits"]["memory"]
+    if "memory" in limits and _bytes(limits["memory"]) < _bytes(needed):
+        said.append(f"the memory limit rises from {limits['memory']} to {needed}")
+        limits["memory"] = needed
+    if new.part == "speaker" and limits.pop("cpu", None):
+        said.append("the CPU limit is left out, since a throttled speaker is taken for dead")
+
+
+def _bytes(quantity: str) -> float:
+    """Units that are not known here are larger ones."""
+    found = re.fullmatch(r"([\d.]+(?:e\d+)?)(\w*)", quantity)
+    return float(found[1]) * _UNITS[found[2]] if found and found[2] in _UNITS else float("inf")
+
+
+def _pod(new: Workload, shipped: Workload, said: list[str]) -> None:
+    pod = new.pod
+    if "frr" in _by_name(pod, "containers"):
+        pod.pop("shareProcessNamespace", None)
+    if gone := [name for name in _by_name(pod, "containers") if _SIDECARS.fullmatch(name)]:
+        said.append(f"these containers are left out: {', '.join(gone)}")
+    _drop(pod, "containers", _SIDECARS)
+    _drop(pod, "initContainers", _SIDECARS)
+    _drop(new.container, "volumeMounts", _VOLUMES)
+    mounted = {
+        name for each in pod["containers"] + pod["initContainers"] for name in _by_name(each, "volumeMounts")
+    }
+    pod["volumes"] = [each for each in pod.get("volumes", ()) if each["name"] in mounted]
+    grace = "terminationGracePeriodSeconds"
+    pod[grace] = max(pod.get(grace, 0), shipped.pod[grace])
+    if "priorityClassName" in shipped.pod:
+        pod.setdefault("priorityClassName", shipped.pod["priorityClassName"])
+    if "affinity" in shipped.pod:
+        pod["affinity"] = shipped.pod["affinity"] | at(pod, "affinity")
+
+
+def _environment(new: Workload, shipped: Workload) -> None:
+    """Variables, and the volumes of the ring."""
+    _drop(new.container, "env", _VARIABLES)
+    env = new.env
+    key, path = "METALLB_ML_SECRET_KEY", "METALLB_ML_SECRET_KEY_PATH"
+    if new.has_ring and not {key, path, "ml-secret-key", "ml-secret-key-path"} & {*env, *new.flags}:
+        raise MigrateError(f"{new.ref}: memberlist runs without a secret: give it one by {path} first")
+    source = at(env, key, "valueFrom", "secretKeyRef")
+    if source.get("key") == SECRET_FILE and path not in env:
+        # Early 0.13 has the secret in a variable. From a file the speaker can follow its changes.
+        del env[key]
+        env[path] = shipped.env[path]
+        volume = _by_name(shipped.pod, "volumes")["memberlist"]
+        volume["secret"]["secretName"] = source["name"]
+        new.pod["volumes"].append(volume)
+        new.container["volumeMounts"].append(_by_name(shipped.container, "volumeMounts")["memberlist"])
+    for name, variable in shipped.env.items():
+        if name != path and (new.has_ring or not name.startswith("METALLB_ML_")):
+            env.setdefault(name, variable)
+    new.container["env"] = list(env.values())
+
+
+def _ports(new: Workload, shipped: Workload) -> None:
+    http, ring = new.setting("port"), new.setting("ml-bindport", "METALLB_ML_BIND_PORT")
+    new.container["ports"] = []
+    for port in shipped.container["ports"]:
+        of_ring = port["name"].startswith("memberlist")
+        if (number := ring if of_ring else http).isdigit():
+            port["containerPort"] = int(number)
+        if new.has_ring or not of_ring:
+            new.container["ports"].append(port)
+    annotations = at(new.tree, "spec", "template", "metadata", "annotations")
+    if "prometheus.io/scrape" in annotations:
+        annotations["prometheus.io/port"] = http
+        annotations.pop("prometheus.io/scheme", None)
+
+
+def _by_name(tree: Tree, key: str) -> dict[str, Tree]:
+    return {each["name"]: each for each in tree.get(key) or ()}
+
+
+def _drop(tree: Tree, key: str, names: re.Pattern[str]) -> None:
+    tree[key] = [each for each in tree.get(key) or () if not names.fullmatch(each["name"])]
