@@ -9,7 +9,6 @@ import sys
 from contextlib import asynccontextmanager
 
 import anyio
-import pytest
 
 from chaos import install
 from chaos.instruments import running

@@ -9,9 +9,10 @@ from collections.abc import Iterable
 from copy import deepcopy
 from typing import Final
 
+from controller.leasing import NAME as LEASE_NAME
+
 from cluster.config.resources.kinds import CONFIGURING, PEER, POOL
 from cluster.text import few
-from controller.lease import LEASE_NAME
 from vipring.migrate import checks
 from vipring.migrate.errors import MigrateError
 from vipring.migrate.metallb import CRDS, SAVED, MetalLB, found_in, generations, saved, workloads

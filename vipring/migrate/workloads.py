@@ -168,7 +168,7 @@ def _flags(old: Workload, shipped: Workload, said: list[str]) -> dict[str, str |
         said.append(f"metrics move from port {old.setting('port')} to plain HTTP on port {flags['port']}")
     elif flags["port"] != shipped.flags["port"]:
         said.append(f"it keeps port {flags['port']}, so `vipring members` and `explain` need --url")
-    if old.part == "speaker":
+    if old.part == "speaker" and flags.get("ignore-exclude-lb") != "always":
         flags["ignore-exclude-lb"] = None if old.program.ignores_label else "false"
     return flags
 

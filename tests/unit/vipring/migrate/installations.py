@@ -146,7 +146,8 @@ class Installation:
             "clientConfig": {"service": {"namespace": self.namespace, "name": service}},
             "rules": [checked],
         }
-        ports = [{"port": 443, "targetPort": 9443}]
+        # Not the port that the webhook asks for: so the API server fails at once, and calls nobody.
+        ports = [{"port": 8443, "targetPort": 9443}]
         return thing("Service", self.namespace, service, spec={"ports": ports}), thing(
             WEBHOOKS, "", name, webhooks=[hook]
         )
