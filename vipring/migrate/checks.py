@@ -25,6 +25,13 @@ def of_kubernetes(version: Tree) -> Iterator[str]:
         yield f"this is Kubernetes 1.{minor}; vipring's CRDs need 1.25 or later"
 
 
+def of_saved(cluster: Store, metallb: MetalLB) -> Iterator[str]:
+    """Whether somebody has installed another MetalLB since this one was saved."""
+    speaker = Workload(cluster.get(metallb.speaker.ref, metallb.daemon_set))
+    if not speaker.ours and speaker.container.get("image") != metallb.speaker.container["image"]:
+        yield f"Secret {SAVED} holds another MetalLB than the one that runs: delete that Secret"
+
+
 def of_installation(cluster: Store, metallb: MetalLB, speaker: Workload) -> Iterator[str]:
     """Why this MetalLB cannot be replaced. `speaker` is its DaemonSet as it is now."""
     for owner in speaker.tree["metadata"].get("ownerReferences", ()):
@@ -34,8 +41,7 @@ def of_installation(cluster: Store, metallb: MetalLB, speaker: Workload) -> Iter
         )
     if not metallb.speaker.program.serves_alike:
         yield "this MetalLB is older than 0.13 and needs only `kubectl apply`: see docs/migration-configmap.md"
-    if not speaker.ours and speaker.program.image != metallb.speaker.program.image:
-        yield f"Secret {SAVED} holds another MetalLB than the one that runs: delete that Secret"
+    yield from of_saved(cluster, metallb)
     for ref in of_kind(cluster, "AddressPool"):
         yield f"{ref}: vipring does not read this kind: write it as an IPAddressPool with an advertisement"
     extras = Ref("ConfigMap", metallb.namespace, "bgpextras")

@@ -9,10 +9,9 @@ from collections.abc import Iterable
 from copy import deepcopy
 from typing import Final
 
-from controller.leasing import NAME as LEASE_NAME
-
 from cluster.config.resources.kinds import CONFIGURING, PEER, POOL
 from cluster.text import few
+from controller.leasing import NAME as LEASE_NAME
 from vipring.migrate import checks
 from vipring.migrate.errors import MigrateError
 from vipring.migrate.metallb import CRDS, SAVED, MetalLB, found_in, generations, saved, workloads
@@ -93,6 +92,7 @@ def back(cluster: Store, namespace: str, shipped: Store) -> Move:
     if metallb is None:
         raise MigrateError(f"no Secret {SAVED} in {namespace}: there is no move to undo")
     draft = _Draft(cluster, metallb)
+    draft.move.refusals += checks.of_saved(cluster, metallb)
     if changed := sorted(name for name, _ in generations(cluster).items() - metallb.generations.items()):
         draft.move.notes.append(f"changed since the move, so check that MetalLB takes them: {few(changed)}")
     draft.step("Give the service accounts the rights of both programs", draft.unite(metallb.rbac))
