@@ -19,6 +19,7 @@ from chaos.stage import Stage, until
 from cluster.objects import Service
 from tests.interop.metallb_speaker import EXCLUDE, owner
 from tests.interop.test_migration import images
+from tests.kube.test_migrate_checks import answering
 from tests.unit.vipring.migrate.installations import Installation, thing
 from vipring.migrate.objects import CRD, WEBHOOKS, Ref, bare, ref_of
 
@@ -42,17 +43,17 @@ class User:
         """Server-side: what that leaves is the hardest to replace."""
         await self.kubectl("apply --server-side -f -", stdin="\n".join(map(json.dumps, objects)))
 
-    async def run(self, *words, status=0):
+    async def run(self, *words, status=0, stdin=None):
         done = await anyio.run_process(
-            words, env={**os.environ, "KUBECONFIG": str(self.lab.kubeconfig)}, check=False
+            words, env={**os.environ, "KUBECONFIG": str(self.lab.kubeconfig)}, stdin=stdin, check=False
         )
         print(done.stderr.decode())
         assert done.returncode == status
         return done.stdout.decode()
 
-    async def migrate(self, *flags, status=0):
+    async def migrate(self, *flags, **how):
         words = "migrate", "-n", self.metallb.namespace, "--timeout=90", *flags
-        return await self.run(sys.executable, "-m", "vipring", *words, status=status)
+        return await self.run(sys.executable, "-m", "vipring", *words, **how)
 
     async def typed(self, *flags):
         """Run what a dry run prints."""
@@ -66,7 +67,7 @@ class User:
         within = ("DaemonSet", "Deployment", "Service", "Secret", "ConfigMap", "Role", "RoleBinding", "Lease")
         kinds = ",".join((*within, "ClusterRole", "ClusterRoleBinding", CRD, WEBHOOKS))
         return {
-            ref_of(each): bare(each)
+            ref_of(each): None if each["kind"] == "Lease" else bare(each)
             for each in json.loads(await self.kubectl(f"get {kinds} -o json"))["items"]
         }
 
@@ -174,7 +175,8 @@ async def test_from_the_manifests_after_a_wrong_image_and_back_by_hand(tmp_path)
             "Replace the controller"
         )
         await user.all_is_kept()
-        await user.migrate("--yes", "--image=vipring/vipring:other")
+        with answering("y") as terminal:
+            await user.migrate("--image=vipring/vipring:other", stdin=terminal)
         await user.vipring_works()
         await user.typed("--back", f"--files={tmp_path}")
 

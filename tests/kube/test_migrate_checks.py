@@ -5,12 +5,24 @@ import os
 import pty
 import subprocess
 import sys
+from contextlib import contextmanager
 
 import pytest
 
 from tests.unit.vipring.migrate.installations import Installation, rule, thing
 
 METALLB = Installation(13, mode="frr")
+
+
+@contextmanager
+def answering(word):
+    keyboard, terminal = pty.openpty()
+    try:
+        os.write(keyboard, f"{word}\n".encode())
+        yield terminal
+    finally:
+        os.close(keyboard)
+        os.close(terminal)
 
 
 @pytest.fixture(scope="module")
@@ -68,12 +80,7 @@ def test_a_configuration_that_vipring_refuses(kubectl, apply, refused):
 
 
 def test_no_at_the_terminal(refused):
-    keyboard, terminal = pty.openpty()
-    try:
-        os.write(keyboard, b"n\n")
+    with answering("n") as terminal:
         told = refused(stdin=terminal)
-    finally:
-        os.close(keyboard)
-        os.close(terminal)
     assert told["found"].startswith("MetalLB 0.13 (frr) from manifests")
     assert (told["refusals"], told["problem"]) == ([], "you said no")

@@ -2,6 +2,7 @@
 
 import json
 
+import msgspec
 import pytest
 
 from tests.unit.vipring.migrate.installations import ALL, Installation
@@ -13,6 +14,7 @@ from vipring.migrate.objects import BINDINGS, CRD, ROLES, WEBHOOKS, Ref, of_kind
 from vipring.migrate.steps import Delete, Put, Ready
 from vipring.objectfiles import load
 from vipring.plan import plan
+from vipring.pods import RunningPod
 
 everywhere = pytest.mark.parametrize("start", ALL, ids=str)
 SPACE = "metallb-system"
@@ -257,6 +259,15 @@ def test_what_vipring_would_make_of_the_configuration(kind, fields, said):
     objects = load([("cluster", json.dumps({"kind": "List", "items": list(paper.objects.values())}))])
     refusals = list(checks.of_configuration(plan(objects, namespace=SPACE)))
     assert said in refusals[0] if said else not refusals
+
+
+@pytest.mark.parametrize(
+    ("reason", "stops"),
+    [("ContainerCreating", False), ("ImagePullBackOff", True), ("CrashLoopBackOff", True)],
+)
+def test_no_waiting_for_a_pod_that_cannot_start(reason, stops):
+    pod = {"status": {"containerStatuses": [{"state": {"waiting": {"reason": reason}}}]}}
+    assert (reason in checks.hopeless([msgspec.convert(pod, RunningPod)])) == stops
 
 
 def test_old_kubernetes_and_lost_addresses():
