@@ -12,11 +12,14 @@ OWN_SERVERS = ("kubectl", "kubeconfig", "trust")
 
 
 def test_the_contract_suite_passes(plane: ControlPlane) -> None:
+    # A server that has run since its store was empty finds no version too old.
+    plane.stop_server()
+    plane.start_server()
     server = {
         "VIPRING_API_URL": plane.url,
         "VIPRING_API_TOKEN": plane.token,
         "VIPRING_API_CA": str(plane.directory / "ca.crt"),
     }
     left_out = [f"--ignore=tests/contract/test_{name}.py" for name in OWN_SERVERS]
-    command = [sys.executable, "-m", "pytest", "-q", "--durations=5", "tests/contract", *left_out]
+    command = [sys.executable, "-m", "pytest", "-q", "tests/contract", *left_out]
     assert subprocess.run(command, cwd=ROOT, env=os.environ | server, check=False).returncode == 0
