@@ -45,6 +45,8 @@ WRITERS: Final = 4
 """Statuses written at the same time."""
 STEPS_A_TURN: Final = 10
 """Services looked at between two turns of the other tasks. A single write needs dozens of turns."""
+PAGE: Final = 1000
+"""Services listed with one request. No address is given before the last page."""
 FINISH_S: Final = 1.0
 """How long the end of the process waits for the answers to its writes."""
 RECALL_S: Final = 10.0
@@ -142,6 +144,7 @@ class Term:
             "/api/v1/services",
             Service,
             rng=self._rng,
+            page_limit=PAGE,
             on_trouble=partial(self._trouble, "services"),
         )
         await reflector.run(partial(self._service, config))
@@ -178,7 +181,6 @@ class Term:
 
         Events may be out of reach where services are not: the server can keep them in an etcd of their own.
         """
-        await self._listed.wait()
         backoff = Backoff(self._rng)
         error: ClusterError | None = None
         with anyio.move_on_after(RECALL_S) as patience:
@@ -194,6 +196,7 @@ class Term:
                 await anyio.sleep(backoff.next_delay())
         if error is not None or patience.cancelled_caught:
             log.warning("contested addresses unknown", op="listEvents", error=str(error or "no answer"))
+        await self._listed.wait()
         self._tell(self.core.set_synced())
         self._news.set()
 

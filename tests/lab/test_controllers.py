@@ -23,7 +23,7 @@ async def test_the_other_controller_takes_over_from_a_dead_node() -> None:
             [each for each in install.documents(install.vipring()) if each["kind"] != "DaemonSet"]
         )
         await lab.apply(install.echo_service("old"))
-        before = await Stage(lab).external_ips(["old"], SOON_S)
+        before = await Stage(lab).external_ips(["old"], 2 * SOON_S)
         pods, _ = await lab.api.list(f"/api/v1/namespaces/{install.NAMESPACE}/pods", Pod)
         nodes = {pod.metadata.name: pod.spec.node_name for pod in pods}
         assert len(set(nodes.values())) == 2
