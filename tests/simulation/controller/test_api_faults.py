@@ -17,6 +17,7 @@ import pytest
 from chaos.lab.apiserver.faults import Faults
 from chaos.lab.apiserver.server import ApiServer, listening_socket
 from chaos.lab.apply import Applier
+from chaos.lab.kubeconfig import write_private
 from cluster.client import ApiClient
 from cluster.transport import Transport
 from controller.main import Controller
@@ -181,7 +182,7 @@ async def none_left(left: Callable[[], list[str]], seconds: float) -> None:
 
 
 async def install(server: ApiServer, kubeconfig: Path) -> None:
-    await anyio.Path(kubeconfig).write_text(server.kubeconfig())
+    write_private(kubeconfig, server.kubeconfig())
     async with ApiClient.from_kubeconfig(str(kubeconfig)) as admin:
         for what in (*(MANIFESTS / f"{name}.yaml" for name in ("namespace", "crds", "vipring")), POOL):
             await Applier(admin).apply(what)
