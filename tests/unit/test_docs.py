@@ -16,7 +16,9 @@ PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted(DOCS.rglob("*.md"
 SOURCES = [
     path
     for path in (*ROOT.glob("*.*"), ROOT / "Makefile", ROOT / "Dockerfile", *ROOT.glob("[a-z]*/**/*.*"))
-    if path.suffix in ("", ".py", ".sh", ".toml", ".yaml") and path.is_file()
+    if path.suffix in ("", ".py", ".sh", ".toml", ".yaml")
+    and path.is_file()
+    and ROOT / "build" not in path.parents
 ]
 
 
