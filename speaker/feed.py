@@ -186,7 +186,7 @@ class KubernetesFeed:
             log.warning("noConfig", configmap=self._options.config_name)
         elif isinstance(found, Refusal):
             self._config_refused(found)
-            if found.rest is not None and self._state.decider.config is None:
+            if found.rest is not None and (self._state.decider.config is None or self._state.makeshift):
                 self._state.makeshift = True
                 self._state.decider.set_config(found.rest)
         elif (homeless := self._homeless(found)) is not None:

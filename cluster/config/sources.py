@@ -91,11 +91,11 @@ class Sources:
 
     def set_service(self, key: str, service: Service | None) -> bool:
         """A Service came or changed; None: it is gone."""
-        self._shown.pop(key, None)
+        known = self._shown.pop(key, None)
         if service is not None and service.status.load_balancer.ingress:
             self._shown[key] = service
         if self._all_pools is None:
-            return False
+            return self.barred and known is not None and _from_other_pool(known, self._last_good)
         before = [bool(keys) for keys in self._needed.values()]
         self._count(key, self._all_pools)
         return before != [bool(keys) for keys in self._needed.values()]

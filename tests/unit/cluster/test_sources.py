@@ -75,6 +75,7 @@ def test_pools_that_may_not_be_listed_keep_their_addresses(annotations):
     made.set_config_map(written())
     made.set_service("web", replace(web, metadata=replace(web.metadata, annotations=annotations)))
     assert isinstance(made.reading().found, Refusal) is bool(annotations)
+    assert made.set_service("web", None) is bool(annotations)
 
 
 def test_only_a_service_that_tips_the_balance_is_news():
