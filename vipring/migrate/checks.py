@@ -8,7 +8,7 @@ from typing import Final
 from cluster.text import few, shown
 from vipring.migrate.metallb import SAVED, MetalLB
 from vipring.migrate.objects import Ref, Store, Tree, at, of_kind
-from vipring.migrate.workloads import Workload
+from vipring.migrate.workloads import Workload, is_ready, node_of
 from vipring.plan import PlanResult
 from vipring.pods import RunningPod
 
@@ -47,6 +47,32 @@ def of_installation(cluster: Store, metallb: MetalLB, speaker: Workload) -> Iter
     extras = Ref("ConfigMap", metallb.namespace, "bgpextras")
     if at(cluster.get(extras, {}), "data").get("extras", "").strip():
         yield f"{extras}: vipring has no FRR that could read it: delete it if your routers can do without"
+
+
+def of_controllers(cluster: Store, controller: Workload) -> Iterator[str]:
+    """Which Pods would keep a new controller from starting: Recreate waits for their end, which a dead node never confirms."""
+    for ref, pod in controller.pods(cluster).items():
+        node = cluster.get(Ref("Node", "", node_of(pod)))
+        if node is not None and not is_ready(node) and pod["spec"].get("terminationGracePeriodSeconds") != 0:
+            yield f"{ref} is on a node that is down: `kubectl delete pod --force -n {ref.namespace} {ref.name}` first"
+
+
+def of_taints(node: Tree, speaker: Workload) -> Iterator[str]:
+    """Which taints would keep a new speaker off a node that has one today. Every DaemonSet tolerates Kubernetes' own."""
+    for taint in at(node, "spec").get("taints", ()):
+        tolerated = any(
+            each.get("key", "") in ("", taint["key"])
+            and each.get("effect", "") in ("", taint["effect"])
+            and (each.get("operator") == "Exists" or each.get("value", "") == taint.get("value", ""))
+            for each in speaker.pod.get("tolerations", ())
+        )
+        if (
+            taint["effect"] == "NoSchedule"
+            and not tolerated
+            and not taint["key"].startswith("node.kubernetes.io/")
+        ):
+            name = node["metadata"]["name"]
+            yield f"the taint {taint['key']} would leave {name} without a speaker: tolerate it, or say --skip-node {name}"
 
 
 def of_configuration(planned: PlanResult) -> Iterator[str]:

@@ -71,6 +71,12 @@ def migrate(
             "--files", metavar="DIR", help="With --dry-run: write the objects there, for short commands."
         ),
     ] = None,
+    skipped: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--skip-node", metavar="NODE", help="Delete this node's speaker without waiting for the new one."
+        ),
+    ] = None,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask before it begins.")] = False,
     timeout_s: Annotated[
         int, typer.Option("--timeout", min=1, metavar="SECONDS", help="How long to wait for each Pod.")
@@ -91,7 +97,7 @@ def migrate(
     if not (yes or dry_run or sys.stdin.isatty()):
         fail("there is no terminal to ask at: --yes begins without a question, --dry-run only looks", 2)
     end_as_interrupted()
-    run, status = _Run(kubeconfig, namespace, timeout_s, image, back), 1
+    run, status = _Run(kubeconfig, namespace, timeout_s, image, back, skipped or []), 1
     try:
         move = run.look()
         run.show(move, with_steps=not dry_run)
@@ -131,11 +137,14 @@ class _Run(msgspec.Struct):
     timeout_s: int
     image: str | None
     back: bool
+    skipped: list[str]
     document: MigrateDocument = msgspec.field(default_factory=MigrateDocument)
     way_out: str = "nothing was touched"
 
     def look(self) -> Move:
-        return self._in_cluster(lambda cluster: cluster.look(shipped(), self.image, back=self.back))
+        return self._in_cluster(
+            lambda cluster: cluster.look(shipped(), self.image, back=self.back, skipped=self.skipped)
+        )
 
     def show(self, move: Move, *, with_steps: bool) -> None:
         steps = [StepDocument(step.title, done=False) for step in move.steps]
@@ -160,6 +169,7 @@ class _Run(msgspec.Struct):
         for path, text in script.files.items():
             try:
                 path.parent.mkdir(parents=True, exist_ok=True)
+                path.touch(0o600)
                 path.write_text(text, encoding="utf-8")
             except OSError as error:
                 raise MigrateError(f"--files: {path}: {error.strerror}") from None

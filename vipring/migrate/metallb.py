@@ -77,6 +77,20 @@ class MetalLB(msgspec.Struct):
         namespace = self.speaker.setting("frrk8s-namespace", "FRRK8S_NAMESPACE") or self.namespace
         return Ref("FRRConfiguration", namespace, f"metallb-{node}")
 
+    def sparing_frr(self, cluster: Store) -> MetalLB:
+        """The same without the objects of frr-k8s, if the user has FRRConfigurations of their own."""
+        if all(
+            ref == self.frr_configuration(at(tree, "spec", "nodeSelector", "matchLabels").get(_HOST_NAME, ""))
+            for ref, tree in of_kind(cluster, "FRRConfiguration").items()
+        ):
+            return self
+        leftovers = [
+            tree
+            for tree in self.leftovers
+            if tree["kind"] != WEBHOOKS and _FRR_K8S not in tree["metadata"]["name"]
+        ]
+        return msgspec.structs.replace(self, frr_daemons=[], leftovers=leftovers)
+
     def is_bound_by(self, binding: Tree) -> bool:
         """Whether a binding names one of its service accounts."""
         return any(
@@ -148,15 +162,11 @@ def found_in(cluster: Store, speaker: Workload, controller: Workload) -> MetalLB
         for ref, tree in of_kind(cluster, "DaemonSet", "Deployment", "Service").items()
         if _FRR_K8S in ref.name and _release(tree) == found.release
     ]
-    alone = all(
-        ref == found.frr_configuration(at(tree, "spec", "nodeSelector", "matchLabels").get(_HOST_NAME, ""))
-        for ref, tree in of_kind(cluster, "FRRConfiguration").items()
-    )
-    if found.mode == _FRR_K8S and of_frr and alone:
+    if found.mode == _FRR_K8S and of_frr:
         found.frr_daemons = take(*(ref for ref in of_frr if ref.kind == "DaemonSet"))
         hooks = _webhooks(cluster, found.namespace, f"frrk8s.{GROUP}")
         found.leftovers += take(*hooks, *(ref for ref in of_frr if ref.kind != "DaemonSet"))
-    return found
+    return found.sparing_frr(cluster)
 
 
 def _release(tree: Tree) -> str:

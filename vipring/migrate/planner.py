@@ -5,7 +5,7 @@ A step is planned only where the cluster differs from what the step makes. So a 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from copy import deepcopy
 from typing import Final
 
@@ -31,7 +31,7 @@ from vipring.migrate.objects import (
     stored,
 )
 from vipring.migrate.steps import Action, Delete, End, Move, Observed, Patch, Pods, Put, Ready, Step
-from vipring.migrate.workloads import REVISION, Workload, converted, revision_of
+from vipring.migrate.workloads import REVISION, Workload, converted, is_ready, node_of, revision_of
 
 _SHIPPED_IN: Final = "metallb-system"
 _ONE_FAMILY_SINCE: Final = (0, 15)
@@ -39,13 +39,18 @@ _ONE_FAMILY_SINCE: Final = (0, 15)
 _BY_HAND: Final = {"type": "OnDelete"}
 
 
-def forward(cluster: Store, namespace: str, shipped: Store, image: str | None = None) -> Move:
-    """The way to vipring. `shipped` are the objects of its manifests. Raises MigrateError where there is no MetalLB to move from."""
+def forward(
+    cluster: Store, namespace: str, shipped: Store, image: str | None = None, skipped: Collection[str] = ()
+) -> Move:
+    """The way to vipring. Raises MigrateError where there is no MetalLB to move from.
+
+    `shipped` are the objects of its manifests. Nobody waits for a speaker on the `skipped` nodes.
+    """
     speaker, controller = workloads(cluster, namespace)
     before = saved(cluster, namespace)
     if before is None and (speaker.ours or controller.ours):
         raise MigrateError(f"vipring runs in {namespace} already, and there is no Secret {SAVED} of a move")
-    metallb = before or found_in(cluster, speaker, controller)
+    metallb = before.sparing_frr(cluster) if before else found_in(cluster, speaker, controller)
     draft = _Draft(cluster, metallb)
     move, rbac = draft.move, _rbac(shipped, metallb)
     move.refusals += checks.of_installation(cluster, metallb, speaker)
@@ -61,6 +66,10 @@ def forward(cluster: Store, namespace: str, shipped: Store, image: str | None = 
         draft.step(f"Save MetalLB's objects in the Secret {SAVED}", draft.put([metallb.secret()]))
     if not speaker.ours:
         move.notes += _notes(metallb, speaker)
+    if before is None and metallb.release and not draft.release("helm", "vipring"):
+        move.notes.append(
+            f"Helm's records are not in {namespace}: `helm uninstall` would still delete your configuration"
+        )
     draft.step(
         f"Hide the release {metallb.release} from Helm, since `helm uninstall` would delete your configuration",
         draft.release("helm", "vipring"),
@@ -77,7 +86,7 @@ def forward(cluster: Store, namespace: str, shipped: Store, image: str | None = 
         "Remove the DaemonSet of frr-k8s; each Pod stays until its node's turn",
         draft.delete(stored(metallb.frr_daemons), orphan=True),
     )
-    draft.speakers(new_speaker)
+    draft.speakers(new_speaker, skipped)
     frr = [pod for daemon in metallb.frr_daemons for pod in Workload(daemon).pods(cluster)]
     frr += [metallb.frr_configuration(node.name) for node in of_kind(cluster, "Node")]
     left = [ref for ref in (*frr, *stored(metallb.leftovers)) if ref in draft.cluster]
@@ -86,7 +95,7 @@ def forward(cluster: Store, namespace: str, shipped: Store, image: str | None = 
     return move
 
 
-def back(cluster: Store, namespace: str, shipped: Store) -> Move:
+def back(cluster: Store, namespace: str, shipped: Store, skipped: Collection[str] = ()) -> Move:
     """The way to the MetalLB that was saved. Raises MigrateError where none was."""
     metallb = saved(cluster, namespace)
     if metallb is None:
@@ -98,7 +107,7 @@ def back(cluster: Store, namespace: str, shipped: Store) -> Move:
     draft.step("Give the service accounts the rights of both programs", draft.unite(metallb.rbac))
     missing = [tree for tree in (*metallb.leftovers, *metallb.frr_daemons) if ref_of(tree) not in cluster]
     draft.step(f"Bring back {', '.join(map(str, stored(missing)))}", draft.put(missing))
-    draft.speakers(metallb.speaker)
+    draft.speakers(metallb.speaker, skipped)
     # MetalLB's controller writes its certificate into the CRD of BGPPeer, so that comes first.
     draft.step("Bring back MetalLB's CRDs; their objects stay", draft.put(metallb.crds))
     draft.controller(metallb.controller)
@@ -167,14 +176,16 @@ class _Draft:
         """Two programs that know nothing of each other must never give out addresses at once: hence Recreate."""
         pods = wanted.pods(self.cluster).values()
         actions = self._template(wanted, "strategy", {"type": "Recreate"})
-        if actions or not any(revision_of(pod) == wanted.revision and _is_ready(pod) for pod in pods):
+        if actions:
+            self.move.refusals += checks.of_controllers(self.cluster, wanted)
+        if actions or not any(revision_of(pod) == wanted.revision and is_ready(pod) for pod in pods):
             actions.append(Ready(_pods(wanted)))
         actions += self._strategy(wanted.ref, "strategy", at(wanted.tree, "spec", "strategy"))
         self.step(f"Replace the controller by {wanted.container['image']}", actions)
 
-    def speakers(self, wanted: Workload) -> None:
+    def speakers(self, wanted: Workload, skipped: Collection[str]) -> None:
         """One node after the other, and those first whose speaker does not work anyway."""
-        pods = {ref: pod for ref, pod in wanted.pods(self.cluster).items() if _node(pod)}
+        pods = {ref: pod for ref, pod in wanted.pods(self.cluster).items() if node_of(pod)}
         strategy = at(wanted.tree, "spec", "updateStrategy")
         if strategy.get("type") == _BY_HAND["type"]:
             strategy = at(self._metallb.daemon_set, "spec", "updateStrategy")
@@ -184,16 +195,21 @@ class _Draft:
                 f"Write {wanted.container['image']} into {wanted.ref}; no Pod is replaced yet",
                 [*actions, Observed(wanted.ref)],
             )
-        up = {ref.name for ref, node in of_kind(self.cluster, "Node").items() if _is_ready(node)}
-        working = up & {_node(pod) for pod in pods.values() if _is_ready(pod)}
+        up = {ref.name for ref, node in of_kind(self.cluster, "Node").items() if is_ready(node)} - set(
+            skipped
+        )
+        working = up & {node_of(pod) for pod in pods.values() if is_ready(pod)}
         ring = tuple(sorted(working)) if wanted.ours and wanted.has_ring else ()
         unfinished = at(self.cluster[wanted.ref], "spec", "updateStrategy") != strategy
-        for ref, pod in sorted(pods.items(), key=lambda each: (_is_ready(each[1]), _node(each[1]))):
-            node, old = _node(pod), revision_of(pod) != wanted.revision
+        for ref, pod in sorted(pods.items(), key=lambda each: (is_ready(each[1]), node_of(each[1]))):
+            node, old = node_of(pod), revision_of(pod) != wanted.revision
             ready = Ready(_pods(wanted, node), ring)
             if old and node not in up:
-                self.step(f"Delete the speaker on {node}, a node that is down", [Delete(ref, wait=False)])
-            elif old:
+                self.step(
+                    f"Delete the speaker on {node}, a node that is down or skipped", [Delete(ref, wait=False)]
+                )
+            elif old or (unfinished and node in up and not is_ready(pod)):
+                self.move.refusals += checks.of_taints(self.cluster[Ref("Node", "", node)], wanted)
                 self.step(f"Replace the speaker on {node}", [Delete(ref), *self._frr(wanted, node), ready])
             elif unfinished and node in up:
                 frr = self._frr(wanted, node) if wanted.ours else []
@@ -209,7 +225,7 @@ class _Draft:
         for daemon in map(Workload, self._metallb.frr_daemons):
             if wanted.ours:
                 actions += self.delete(
-                    ref for ref, pod in daemon.pods(self.cluster).items() if _node(pod) == node
+                    ref for ref, pod in daemon.pods(self.cluster).items() if node_of(pod) == node
                 )
             else:
                 pods = Pods(daemon.ref.namespace, daemon.selector, node)
@@ -235,18 +251,6 @@ def _pods(wanted: Workload, node: str = "") -> Pods:
     """The Pods that are made from this template."""
     revision = f"{REVISION}={wanted.revision}" if wanted.revision else f"!{REVISION}"
     return Pods(wanted.ref.namespace, f"{wanted.selector},{revision}", node)
-
-
-def _node(pod: Tree) -> str:
-    return str(pod["spec"].get("nodeName", ""))
-
-
-def _is_ready(tree: Tree) -> bool:
-    """Of a Pod or a Node."""
-    ready = any(
-        covers(each, {"type": "Ready", "status": "True"}) for each in at(tree, "status").get("conditions", ())
-    )
-    return ready and not tree["metadata"].get("deletionTimestamp")
 
 
 def _rbac(shipped: Store, metallb: MetalLB) -> Store:

@@ -7,8 +7,10 @@ import shlex
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from vipring.migrate.errors import MigrateError
 from vipring.migrate.objects import Ref, Tree, ref_of
 from vipring.migrate.steps import Action, Delete, End, Observed, Patch, Pods, Put, Ready
+from vipring.migrate.workloads import Workload
 
 
 @dataclass(slots=True)
@@ -40,6 +42,12 @@ class Script:
 
     def _put(self, tree: Tree, verb: str) -> str:
         if self.directory is None:
+            if tree["kind"] == "DaemonSet" and Workload(tree).setting(
+                "ml-secret-key", "METALLB_ML_SECRET_KEY"
+            ):
+                raise MigrateError(
+                    f"{ref_of(tree)} holds the ring's key, which would be printed: add --files DIR"
+                )
             return f"{self._line(verb, '-f', '-')} <<'END'\n{json.dumps(tree)}\nEND"
         ref = ref_of(tree)
         path = (

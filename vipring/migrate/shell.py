@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import Final
@@ -46,7 +46,7 @@ class Cluster:
         self._timeout_s = timeout_s
         self._tell = tell
 
-    async def look(self, shipped: Store, image: str | None, *, back: bool) -> Move:
+    async def look(self, shipped: Store, image: str | None, *, back: bool, skipped: Collection[str]) -> Move:
         """The move, with all reasons against it. Changes nothing."""
         lists = [*(Ref(kind, self._namespace) for kind in _IN_NAMESPACE), *map(Ref, _EVERYWHERE)]
         needed = [Right("get", Ref(CRD)), *(Right("list", ref) for ref in (*lists, *map(Ref, _FOR_PLAN)))]
@@ -54,9 +54,9 @@ class Cluster:
             return Move(refusals=lacking)
         cluster = await self._read(lists)
         if back:
-            move = planner.back(cluster, self._namespace, shipped)
+            move = planner.back(cluster, self._namespace, shipped, skipped)
         else:
-            move = planner.forward(cluster, self._namespace, shipped, image)
+            move = planner.forward(cluster, self._namespace, shipped, image, skipped)
             speaker, _ = workloads(cluster, self._namespace)
             objects = await read_cluster(self._client, self._namespace)
             planned = plan(objects, namespace=self._namespace, lb_class=speaker.setting("lb-class"))

@@ -18,7 +18,18 @@ from speaker.dialect import Program, program_of
 from speaker.options import DEFAULT_HTTP_PORT, SECRET_FILE
 from vipring.flags import controller_parser, speaker_parser
 from vipring.migrate.errors import MigrateError
-from vipring.migrate.objects import LAST_APPLIED, Ref, Store, Tree, at, bare, labelled, of_kind, ref_of
+from vipring.migrate.objects import (
+    LAST_APPLIED,
+    Ref,
+    Store,
+    Tree,
+    at,
+    bare,
+    covers,
+    labelled,
+    of_kind,
+    ref_of,
+)
 
 REVISION: Final = "vipring.io/revision"
 """A label of the Pods that a move makes. Its value changes with image and manifest."""
@@ -128,6 +139,25 @@ def revision_of(pod: Tree) -> str | None:
     return at(pod, "metadata", "labels").get(REVISION)
 
 
+def node_of(pod: Tree) -> str:
+    """Where a Pod runs, or where its DaemonSet wants it while it is Pending; else empty."""
+    wanted = at(pod, "spec", "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
+    named = (
+        each["values"][0]
+        for term in wanted.get("nodeSelectorTerms", ())
+        for each in term.get("matchFields", ())
+    )
+    return str(pod["spec"].get("nodeName") or next(named, ""))
+
+
+def is_ready(tree: Tree) -> bool:
+    """Of a Pod or a Node."""
+    ready = any(
+        covers(each, {"type": "Ready", "status": "True"}) for each in at(tree, "status").get("conditions", ())
+    )
+    return ready and not tree["metadata"].get("deletionTimestamp")
+
+
 def converted(old: Workload, shipped: Workload, image: str | None, notes: list[str]) -> Workload:
     """`old` with vipring in it, as `shipped` runs it. Adds to `notes` what is not carried over. Raises MigrateError."""
     new, shipped = Workload(bare(old.tree)), Workload(deepcopy(shipped.tree))
@@ -160,7 +190,10 @@ def _flags(old: Workload, shipped: Workload, said: list[str]) -> dict[str, str |
     for name, value in old.flags.items():
         if _FLAGS.fullmatch(name) or (name == "port" and value in (*_METALLB_PORTS, "0")):
             continue
-        if name.replace("-", "_") in vars(parser.parse_args([])):
+        if name == "host" and value in ("localhost", "127.0.0.1", "::1"):
+            # The chart sets it where kube-rbac-proxy stands before the metrics.
+            said.append("the flag --host is left out, so its metrics can be read from the network")
+        elif name.replace("-", "_") in vars(parser.parse_args([])):
             flags[name] = value
         else:
             said.append(f"the flag --{name} is left out, vipring does not have it")

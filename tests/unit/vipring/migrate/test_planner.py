@@ -8,9 +8,10 @@ import pytest
 from tests.unit.vipring.migrate.installations import ALL, Installation
 from tests.unit.vipring.migrate.paper import NODES, SHIPPED, Paper
 from vipring.flags import parse_controller, parse_speaker
-from vipring.migrate import checks
+from vipring.migrate import checks, planner
 from vipring.migrate.errors import MigrateError
 from vipring.migrate.objects import BINDINGS, CRD, ROLES, WEBHOOKS, Ref, of_kind
+from vipring.migrate.script import Script
 from vipring.migrate.steps import Delete, Put, Ready
 from vipring.objectfiles import load
 from vipring.plan import plan
@@ -274,3 +275,59 @@ def test_old_kubernetes_and_lost_addresses():
     assert [len(list(checks.of_kubernetes({"minor": minor}))) for minor in ("24+", "25", "")] == [1, 0, 0]
     before = {"a/deleted": {"1"}, "a/grown": {"2"}, "a/moved": {"3"}}
     assert checks.lost(before, {"a/grown": {"2", "5"}, "a/moved": {"4"}}) == "Service a/moved has lost 3"
+
+
+def test_metrics_behind_the_charts_proxy_leave_loopback():
+    assert "host" not in moved(Paper(Installation(14, True, flags=("--host=localhost",)))).speaker.flags
+
+
+def test_a_taint_that_came_after_the_speaker_is_tolerated_or_its_node_skipped():
+    paper = Paper(Installation())
+    paper.objects[Ref("Node", "", "n2")]["spec"] = {"taints": [{"key": "gpu", "effect": "NoSchedule"}]}
+    assert "--skip-node n2" in paper.forward().refusals[0]
+    move = planner.forward(paper.objects, SPACE, SHIPPED, skipped=["n2"])
+    assert not move.refusals
+    assert [each.pods.node for each in move.actions if isinstance(each, Ready)] == ["", "n1", "n3"]
+    paper.speaker.pod["tolerations"] = [{"key": "gpu", "operator": "Exists"}]
+    assert not paper.forward().refusals
+
+
+def test_a_controller_on_a_dead_node_would_keep_the_next_from_starting():
+    paper = moved(Paper(Installation()))
+    (pod,) = paper.controller.pods(paper.objects).values()
+    pod["spec"]["nodeName"], paper.objects[Ref("Node", "", "n2")]["status"] = "n2", {}
+    assert "delete pod --force" in paper.back().refusals[0]
+
+
+def test_a_second_run_begins_with_the_speaker_that_is_still_pending():
+    paper = Paper(Installation())
+    for title, actions in paper.forward().steps:
+        paper.take(actions)
+        if title == "Replace the speaker on n1":
+            break
+    (pod,) = (each for each in paper.speaker.pods(paper.objects).values() if each["spec"]["nodeName"] == "n1")
+    terms = {
+        "nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}]}]
+    }
+    pod.update(
+        status={},
+        spec={"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}},
+    )
+    assert (
+        next(title for title, _ in paper.forward().steps if "speaker on" in title)
+        == "Replace the speaker on n1"
+    )
+
+
+def test_an_upgrade_spares_an_frr_k8s_that_the_user_has_installed_since():
+    paper, ref = Paper(Installation(mode="frr-k8s")), Ref("DaemonSet", SPACE, "frr-k8s-daemon")
+    daemon = paper.objects[ref]
+    moved(paper).objects[ref] = daemon
+    paper.add("FRRConfiguration", "mine")
+    assert ref in moved(paper, "v:2").objects
+
+
+def test_a_dry_run_does_not_print_the_rings_key():
+    actions = Paper(Installation(13, flags=("--ml-secret-key=hunter2",))).forward().actions
+    with pytest.raises(MigrateError, match="add --files"):
+        list(map(Script().command, actions))
