@@ -1,6 +1,6 @@
 """The controller on a real control plane: how soon a Service has its address, and what that costs the API server.
 
-`python -m bench.controlplane [--repeat 40] [--among 2000] [--burst 5000] [--peer] [--json FILE]`, some 5 minutes. kube-apiserver and
+`python -m bench.controlplane [--repeat 40] [--among 2000] [--burst 5000] [--peer] [--json FILE]`, some 6 minutes. kube-apiserver and
 etcd run in a network namespace of their own, and the controller beside them under its own service account. Its pool is an
 IPAddressPool. Services are created one by one, then all at once. The controller is restarted among them. At last most are deleted,
 and each new Service follows a deletion. `--peer` measures MetalLB's controller v0.12.1 on the same server, in turn.

@@ -148,6 +148,7 @@ def controlplane_table(text: bytes) -> list[str]:
             [one.what, f"{one.found:.3g} {one.unit}", f"{one.bound:g} {one.unit}"] for one in facts.limits
         ]
         lines += ["", *table(["", "measured", "limit"], limits)]
+        lines += ["", f"The slowest of {facts.restart.n} restarts took {facts.restart.max:.2f} s."]
     return lines
 
 
