@@ -203,3 +203,11 @@ async def test_the_source_that_is_not_in_force_is_named(bench):
             ]
 
         await until(told)
+
+
+async def test_crds_that_come_after_the_start_are_noticed(bench):
+    await bench.service("a")
+    async with controller(bench) as made:
+        await says(made, lambda said: said.ready and not said.api_errors)
+        await pools(bench)
+        await says(made, lambda said: len(said.pools) == 2 and not said.pending)
