@@ -86,6 +86,12 @@ async def log(lab: Lab, name: str, ending: str = "done\n") -> str:
     return await wait(lab, whole, SOON_S, f"log of {name} ends with {ending!r}")
 
 
+async def visitors(lab: Lab, name: str) -> list[str]:
+    """The source address of each request that curl has made of an nginx Pod. The kubelet's probes are in the same log."""
+    text = (await lab.api.raw("GET", f"{PODS}/{name}/log")).decode()
+    return [line.split()[0] for line in text.splitlines() if '"curl/' in line]
+
+
 async def delete(lab: Lab, *names: str) -> None:
     """Delete Pods and wait until they have gone."""
     for name in names:

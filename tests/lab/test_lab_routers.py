@@ -18,7 +18,7 @@ from chaos.lab.routers.bird import Bird
 from chaos.lab.routers.config import Bfd, Neighbour, RouterConfig
 from chaos.lab.routers.gobgp import GoBgp
 from chaos.lab.routers.router import Router
-from tests.lab.box import PODS, SETTINGS, SOON_S, ready_on, service, wait
+from tests.lab.box import SETTINGS, SOON_S, ready_on, service, visitors, wait
 
 pytestmark = pytest.mark.timeout(120)
 WEB, ECHO = str(ROUTED_POOL[7]), str(ROUTED_POOL[8])
@@ -134,8 +134,8 @@ async def test_the_far_client_reaches_a_service_through_all_nodes_that_announce_
 
         async def kept() -> bool:
             await answers(lab, both, "the router spreads connections over both nodes")
-            logs = [(await lab.api.raw("GET", f"{PODS}/web-{node}/log")).decode() for node in NODES]
-            return all(log.splitlines()[-1].startswith(f"{FAR_CLIENT.address} - - ") for log in logs)
+            seen = [await visitors(lab, f"web-{node}") for node in NODES]
+            return all(each[-1:] == [str(FAR_CLIENT.address)] for each in seen)
 
         await wait(lab, kept, SOON_S, "Pods see the far client's own address under policy Local")
     await through(lab, kind, WEB)

@@ -29,6 +29,7 @@ from tests.lab.box import (
     service,
     shell_pod,
     until,
+    visitors,
     wait,
 )
 
@@ -133,9 +134,13 @@ async def test_nginx_behind_a_service(lab: Lab, family: str) -> None:
     await announce(lab, vip, "n1")
     for _ in range(4):
         assert "X-Pod: web-n1" in (await get(lab, "client", vip))[1]
-    seen = (await lab.api.raw("GET", f"{PODS}/web-n1/log")).decode()
     client = CLIENT.address6 if family == "IPv6" else CLIENT.address
-    assert f"{client} - - " in seen.splitlines()[-1], "policy Local keeps the client's address"
+
+    async def kept() -> bool:
+        return (await visitors(lab, "web-n1"))[-4:] == [str(client)] * 4
+
+    # nginx writes the line after it has answered.
+    await wait(lab, kept, SOON_S, "policy Local keeps the client's address")
 
     await delete(lab, "web-n1", "web-n2", "asks")
 
