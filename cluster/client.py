@@ -271,7 +271,7 @@ class ApiClient:
                 if last_try or not refused or not await self._renew_token():
                     error = await _api_error(response)
                     if error.status == 429:
-                        self._pace.refused(sent_at, time.monotonic(), error.retry_after_s or 0.0)
+                        self._pace.refused(sent_at, time.monotonic(), error.wait_s)
                     raise error
 
     @contextlib.asynccontextmanager

@@ -141,9 +141,8 @@ class ConfigWatch:
 
     def _trouble(self, plural: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
         if isinstance(trouble, Trouble) and plural != "configmaps":
-            # The text of an ApiError begins with its status.
-            barred = trouble.error.startswith("403") and plural == POOL.plural and plural not in self._listed
-            if barred or trouble.error.startswith("404"):
+            barred = trouble.status == 403 and plural == POOL.plural and plural not in self._listed
+            if barred or trouble.status == 404:
                 self._absent.add(plural)
                 self.sources.barred = barred
                 self._news.set()

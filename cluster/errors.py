@@ -6,6 +6,15 @@ from __future__ import annotations
 class ClusterError(Exception):
     """Base of every error raised by `cluster`. Its text is one line, fit for a log."""
 
+    status: int = 0
+    """The HTTP status with which the API server refused a request; 0 for every other error."""
+    retry_after_s: float | None = None
+
+    @property
+    def wait_s(self) -> float:
+        """How long the server asked us to wait before the next request; 0 where it did not."""
+        return self.retry_after_s or 0.0
+
 
 class ConfigError(ClusterError):
     """A configuration that is refused as a whole; the text names the field and says what is allowed."""

@@ -127,8 +127,7 @@ class EventRecorder:
                 self._queue.refused(post, gone=error.not_found or "being terminated" in error.message)
             else:
                 self._queue.failed(post)
-                retry_after_s = error.retry_after_s if isinstance(error, ApiError) else None
-                await anyio.sleep(self._backoff.next_delay(retry_after_s or 0.0))
+                await anyio.sleep(self._backoff.next_delay(error.wait_s))
         else:
             self._posted(post)
 

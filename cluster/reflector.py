@@ -162,10 +162,8 @@ class Reflector(Generic[T]):
                 return
 
     def _failed(self, error: ClusterError) -> None:
-        expired, retry_after_s = False, 0.0
-        if isinstance(error, ApiError):
-            expired, retry_after_s = error.expired, error.retry_after_s or 0.0
-        self._core.request_failed(error, time.monotonic(), expired=expired, retry_after_s=retry_after_s)
+        expired = isinstance(error, ApiError) and error.expired
+        self._core.request_failed(error, time.monotonic(), expired=expired, retry_after_s=error.wait_s)
 
 
 def _ignore(change: object) -> None:

@@ -52,7 +52,7 @@ class Failures:
         """Seconds until the next attempt."""
         if self._troubles.is_new(kind.plural, str(error), time.monotonic()):
             log.warning("statusNotWritten", kind=kind.name, error=str(error))
-        return self._backoff.next_delay(error.retry_after_s or 0.0 if isinstance(error, ApiError) else 0.0)
+        return self._backoff.next_delay(error.wait_s)
 
     def over(self) -> None:
         """A write has succeeded."""

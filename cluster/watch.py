@@ -108,6 +108,8 @@ class Trouble:
 
     error: str
     retry_s: float
+    status: int = 0
+    """The HTTP status of the refused request; 0 for every other trouble."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -302,7 +304,7 @@ class ListWatch(Generic[T]):
         if expired:
             self._relist(str(error), now)
         else:
-            self._retry(str(error), now, retry_after_s)
+            self._retry(str(error), now, retry_after_s, error.status)
 
     def _be_patient(self, now: float) -> None:
         """The watch has just proven to work: how long to wait for its next word."""
@@ -438,11 +440,11 @@ class ListWatch(Generic[T]):
         else:
             self._pause(self._backoff.spread(), now)
 
-    def _retry(self, error: str, now: float, retry_after_s: float = 0.0) -> None:
+    def _retry(self, error: str, now: float, retry_after_s: float = 0.0, status: int = 0) -> None:
         amid_list = self._state is _State.LISTING and self._page_count > 0
         delay = (self._page_backoff if amid_list else self._backoff).next_delay(retry_after_s)
         self._last_error = one_line(error)
-        self._outputs.append(Trouble(self._last_error, delay))
+        self._outputs.append(Trouble(self._last_error, delay, status))
         self._pause(delay, now)
 
     def _pause(self, delay_s: float, now: float) -> None:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from cluster.backoff import MAX_RETRY_AFTER_S
-from cluster.errors import ApiError, ClusterError
+from cluster.errors import ClusterError
 
 LEASE_S: Final = 10
 """A Lease that was watched for so long without a change may be taken."""
@@ -130,9 +130,7 @@ class Candidate:
 
     def request_failed(self, error: ClusterError, now: float) -> None:
         """A request was refused, or got no answer."""
-        status, wait_s = (
-            (error.status, error.retry_after_s or 0.0) if isinstance(error, ApiError) else (0, 0.0)
-        )
+        status, wait_s = error.status, error.wait_s
         if status in (403, 404) and not self._required and self.record == Record():
             self._work(math.inf)
             wait_s = BARRED_S

@@ -126,7 +126,7 @@ class Leasing:
         except ClusterError as error:
             core.request_failed(error, time.monotonic())
             expected = core.unguarded or (isinstance(error, ApiError) and error.conflict)
-            self._on_trouble(Recovered() if expected else Trouble(str(error), 0.0))
+            self._on_trouble(Recovered() if expected else Trouble(str(error), 0.0, error.status))
         else:
             if isinstance(request, Claim) or core.standing_by:
                 self._on_trouble(Recovered())

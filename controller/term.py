@@ -163,10 +163,7 @@ class Term:
             self._news.set()
 
         def troubled(trouble: Trouble | Recovered | ObjectSkipped) -> None:
-            # The text of an ApiError begins with its status.
-            self.core.expect_namespaces(
-                not (isinstance(trouble, Trouble) and trouble.error.startswith("403"))
-            )
+            self.core.expect_namespaces(not (isinstance(trouble, Trouble) and trouble.status == 403))
             self._trouble("namespaces", trouble)
             self._news.set()
 
@@ -336,16 +333,8 @@ class Term:
 
         Any other failure, a 500 too, may come from this one service (an admission webhook answers so).
         """
-        everything = isinstance(error, UnreachableError) or (
-            isinstance(error, ApiError) and error.status in _SERVER_WIDE
-        )
-        retry_after_s = error.retry_after_s or 0.0 if isinstance(error, ApiError) else 0.0
-        delay_s = self.writes.failed(
-            key,
-            time.monotonic(),
-            everything=everything,
-            retry_after_s=retry_after_s,
-        )
+        everything = isinstance(error, UnreachableError) or error.status in _SERVER_WIDE
+        delay_s = self.writes.failed(key, time.monotonic(), everything=everything, retry_after_s=error.wait_s)
         self._counts.update_errors += 1
         self._write_news.set()
         log.error(

@@ -13,6 +13,7 @@ from cluster.config.model import BfdProfile, BgpAdvertisement, Config, Peer, Poo
 from cluster.config.resources import kinds, specs
 from cluster.config.resources.fields import Expression, LabelSelector, Part
 from cluster.config.resources.whole import read_resources
+from cluster.config.values import community_text
 from cluster.errors import ConfigError
 from cluster.text import quoted
 
@@ -28,7 +29,8 @@ def converted(config: Config, namespace: str) -> tuple[list[Tree], list[str]]:
         writer.pool(pool)
     if config.communities:
         aliases = (
-            specs.Alias(str(name), _community(value)) for name, value in sorted(config.communities.items())
+            specs.Alias(str(name), community_text(value))
+            for name, value in sorted(config.communities.items())
         )
         writer.add(kinds.COMMUNITY, specs.CommunitySpec(tuple(aliases)), "communities")
     automatic = [_name(pool.name) for pool in config.pools if pool.auto_assign]
@@ -143,7 +145,7 @@ class _Writer:
             aggregation_length_v6=advertisement.aggregation_length_v6,
             local_pref=advertisement.localpref,
             communities=tuple(
-                self._aliases.get(each) or _community(each) for each in sorted(advertisement.communities)
+                self._aliases.get(each) or community_text(each) for each in sorted(advertisement.communities)
             ),
         )
 
@@ -152,10 +154,6 @@ def _name(text: str) -> str:
     """The nearest name that Kubernetes takes for an object."""
     parts = (re.sub("[^a-z0-9-]+", "-", part).strip("-") for part in text.lower()[:253].split("."))
     return ".".join(filter(None, parts))
-
-
-def _community(value: int) -> str:
-    return f"{value >> 16}:{value & 0xFFFF}"
 
 
 def _selectors(selectors: Iterable[Selector]) -> tuple[LabelSelector, ...]:

@@ -47,6 +47,11 @@ def community(text: str) -> int:
     return numbers[0] << 16 | numbers[1]
 
 
+def community_text(value: int) -> str:
+    """32 bits as `asn:value`: what `community` reads."""
+    return f"{value >> 16}:{value & 0xFFFF}"
+
+
 _UNITS_S = {
     "ns": Decimal("1e-9"), "us": Decimal("1e-6"), "µs": Decimal("1e-6"), "μs": Decimal("1e-6"),
     "ms": Decimal("1e-3"), "s": Decimal(1), "m": Decimal(60), "h": Decimal(3600),

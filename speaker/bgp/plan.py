@@ -10,6 +10,7 @@ from announcer.bgp.outgoing import Route, Terms
 from announcer.bgp.wire.prefixes import Address, Family, Prefix, family_of
 from cluster.address import by_number
 from cluster.config.model import Peer
+from cluster.config.values import community_text
 from cluster.objects import Node
 from speaker.bgp.router import key_of
 from speaker.bgp.routes import Routes
@@ -84,7 +85,7 @@ def _plan(prefix: Prefix, route: Route, terms: Terms) -> RoutePlan:
         next_hop=str(hop) if hop is not None else None,
         localpref=route.local_pref,
         communities=(
-            *(f"{value >> 16}:{value & 0xFFFF}" for value in sorted(route.communities)),
+            *map(community_text, sorted(route.communities)),
             *("large:{}:{}:{}".format(*parts) for parts in sorted(route.large_communities)),
         ),
     )
