@@ -10,7 +10,7 @@ VENV   := .venv
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.stamp
 
-.PHONY: help setup tools test-tools image-tools image demo lab test test-interop test-kube test-bgp test-claims bench bench-failover fuzz lint lock
+.PHONY: help setup tools test-tools image-tools image demo lab test test-interop kube-programs test-kube test-bgp test-claims bench bench-failover fuzz lint lock
 
 help:  ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -48,8 +48,10 @@ test: setup  ## all tests but those of test-interop and test-kube, and a few sch
 test-interop: setup  ## our members in rings with real ones: hashicorp/memberlist (Go 1.25 or later builds it) and serf
 	$(BIN)/python -m pytest -m interop $(ARGS)
 
-test-kube: setup  ## tests on a real Kubernetes (Go 1.25 or later builds it once; KUBEBUILDER_ASSETS names programs that you have)
+kube-programs: $(STAMP)  ## Kubernetes for test-kube (Go 1.25 or later builds it once; KUBEBUILDER_ASSETS names programs that you have)
 	$(BIN)/python -m chaos.lab.kubernetes.programs
+
+test-kube: setup kube-programs  ## tests on a real Kubernetes
 	$(BIN)/python -m pytest -m kube tests/kube $(ARGS)
 
 test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination, of which test-interop plays the essence
