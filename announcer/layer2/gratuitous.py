@@ -62,7 +62,7 @@ class _Burst:
 
 class _Entry(NamedTuple):
     """The next frame of a burst; the fields are in the order that decides whose turn it is. `step` counts the frames to all that
-    went before it."""
+    went before it. `silent`: it is no frame, and only keeps the burst until single hosts have had their turn."""
 
     step: int
     turn: int
@@ -72,6 +72,7 @@ class _Entry(NamedTuple):
     interface: int
     burst: _Burst
     to: Requester | None = None
+    silent: bool = False
 
 
 class GratuitousSchedule:
@@ -215,11 +216,13 @@ class GratuitousSchedule:
             needed = not late and entry.to.address not in burst.answered
             return Due(address, interface, REQUEST, to=entry.to) if needed else None
         burst.waits = False
-        if late:
+        if late or entry.silent:
             self._schedule_next(entry, step, now)
             return None
         if step + 1 < len(self._forms):
             self._enqueue(step + 1, entry.due, address, interface, burst, ready=True)
+        elif step < _DIRECTED_STEP and burst.next_at(now) is None:
+            self._enqueue(_DIRECTED_STEP, entry.due, address, interface, burst, ready=True, silent=True)
         else:
             self._schedule_next(entry, step + 1, now)
         for_members = burst.times is MEMBERS_S and step >= len(self._forms)
@@ -249,9 +252,10 @@ class GratuitousSchedule:
         *,
         ready: bool = False,
         to: Requester | None = None,
+        silent: bool = False,
     ) -> None:
         self._serial += 1
-        entry = _Entry(step, burst.turn, due, self._serial, address, interface, burst, to)
+        entry = _Entry(step, burst.turn, due, self._serial, address, interface, burst, to, silent)
         if ready:
             heapq.heappush(self._ready, entry)
         else:

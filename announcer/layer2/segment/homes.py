@@ -111,10 +111,19 @@ class Homes:
         return bool(forgotten)
 
     def is_in(self, interface: int, prefixes: Iterable[Network]) -> bool:
-        """Whether an interface in use has a prefix that shares addresses with one of these."""
+        """Whether an interface in use has a prefix that shares addresses with one of these.
+
+        A whole family includes an interface that has a link-local address alone, and so no prefix.
+        """
         view = self.interfaces.get(interface)
-        own = self._prefixes.get(view.name, ()) if view is not None else ()
-        return any(_covers(one, two) or _covers(two, one) for one in own for two in prefixes)
+        if view is None:
+            return False
+        own = self._prefixes.get(view.name, ())
+        return any(
+            (two.version == self._version and two.prefixlen == 0)
+            or any(_covers(one, two) or _covers(two, one) for one in own)
+            for two in prefixes
+        )
 
     def missing(self, name: str) -> tuple[Network, ...]:
         """The prefixes of an interface, in use or not, but for those that others cover: one that is gone may have another name, or belong

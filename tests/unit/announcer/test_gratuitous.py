@@ -265,14 +265,22 @@ def test_hosts_are_not_told_what_is_not_so_any_more() -> None:
 
 
 @pytest.mark.parametrize(("at", "expected"), [(0.5, [0.0, 0.5, 1.5]), (10.0, [0.0, 1.0, 10.0])])
-def test_a_repeat_tells_the_hosts_too(at: float, expected: list[float]) -> None:
-    core = schedule()
+@pytest.mark.parametrize("forms", [(REQUEST, REPLY), (REPLY,)], ids=["ARP", "NDP"])
+def test_a_repeat_tells_the_hosts_too(at: float, expected: list[float], forms: tuple[int, ...]) -> None:
+    core = GratuitousSchedule(frames_per_s=1e6, burst=1_000, now=START, forms=forms)
     core.start(VIP, 2, now=START, directed=[HOST])
     before = play(core, until=START + at)
     core.repeat(VIP, 2, now=START + at, directed=[HOST])
     after = play(core, until=START + at + 60, since=START + at)
     told = [when for when, batch in [*before, *after] for due in batch if due.to is not None]
     assert told == pytest.approx(expected, abs=0.001)
+
+
+def test_a_repeat_in_one_form_is_one_frame_to_all() -> None:
+    core = GratuitousSchedule(frames_per_s=10.0, burst=1, now=START, forms=(REPLY,))
+    core.repeat(VIP, 2, now=START, directed=[HOST])
+    assert [due.to for _, batch in play(core, until=START + 60) for due in batch] == [None, HOST]
+    assert core.next_deadline() is None
 
 
 def test_a_repeat_of_what_still_waits_for_its_turn_is_no_burst() -> None:
