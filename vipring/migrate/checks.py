@@ -8,6 +8,7 @@ from typing import Final
 from cluster.text import few, shown
 from vipring.migrate.metallb import SAVED, MetalLB
 from vipring.migrate.objects import Ref, Store, Tree, at, of_kind
+from vipring.migrate.steps import Observed
 from vipring.migrate.workloads import Workload, is_ready, node_of
 from vipring.plan import PlanResult
 from vipring.pods import RunningPod
@@ -91,6 +92,15 @@ def synced_by(speaker: Workload) -> list[str]:
     """The programs that would write MetalLB's objects again."""
     keys = [*at(speaker.tree, "metadata", "labels"), *at(speaker.tree, "metadata", "annotations")]
     return [name for mark, name in _SYNCING.items() if any(mark in key for key in keys)]
+
+
+def unobserved(live: Workload, wanted: Observed) -> str:
+    """What is still to wait for before a Pod of this DaemonSet is deleted; else empty."""
+    if at(live.tree, "status").get("observedGeneration") != live.tree["metadata"]["generation"]:
+        return f"Kubernetes has not seen the change of {wanted.ref}"
+    if live.lacking > wanted.spared:
+        return f"there is no new Pod on {live.lacking} of the nodes: see `kubectl get events -n {wanted.ref.namespace}`"
+    return ""
 
 
 def hopeless(pods: Iterable[RunningPod]) -> str:

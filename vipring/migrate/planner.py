@@ -190,17 +190,24 @@ class _Draft:
         if strategy.get("type") == _BY_HAND["type"]:
             strategy = at(self._metallb.daemon_set, "spec", "updateStrategy")
         actions = self._template(wanted, "updateStrategy", _BY_HAND)
-        if actions or any(revision_of(pod) != wanted.revision for pod in pods.values()):
+        any_old = any(revision_of(pod) != wanted.revision for pod in pods.values())
+        observed = Observed(wanted.ref, len(skipped))
+        if actions or any_old:
             self.step(
                 f"Write {wanted.container['image']} into {wanted.ref}; no Pod is replaced yet",
-                [*actions, Observed(wanted.ref)],
+                [*actions, observed],
             )
+        elif Workload(self.cluster[wanted.ref]).lacking > observed.spared:
+            self.step("Wait until every node has a speaker", [observed])
         up = {ref.name for ref, node in of_kind(self.cluster, "Node").items() if is_ready(node)} - set(
             skipped
         )
         working = up & {node_of(pod) for pod in pods.values() if is_ready(pod)}
         ring = tuple(sorted(working)) if wanted.ours and wanted.has_ring else ()
         unfinished = at(self.cluster[wanted.ref], "spec", "updateStrategy") != strategy
+        if strategy.get("type") == _BY_HAND["type"]:
+            # The user's own strategy is that of a move, so only the Pods tell of one that has stopped.
+            unfinished |= any_old or any(node_of(pod) in up - working for pod in pods.values())
         for ref, pod in sorted(pods.items(), key=lambda each: (is_ready(each[1]), node_of(each[1]))):
             node, old = node_of(pod), revision_of(pod) != wanted.revision
             ready = Ready(_pods(wanted, node), ring)

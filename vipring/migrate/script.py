@@ -31,9 +31,11 @@ class Script:
             case Delete(ref, orphan, wait):
                 flags = ["--cascade=orphan"] * orphan + ["--wait=false"] * (not wait)
                 return self._kubectl("delete", ref, "--ignore-not-found", *flags)
-            case Observed(ref):
-                seen = "go-template={{eq .metadata.generation .status.observedGeneration}}"
-                return _until(self._kubectl("get", ref, "-o", seen), "true")
+            case Observed(ref, spared):
+                seen = "eq .metadata.generation .status.observedGeneration"
+                if not spared:
+                    seen = f"and ({seen}) (ge .status.currentNumberScheduled .status.desiredNumberScheduled)"
+                return _until(self._kubectl("get", ref, "-o", "go-template={{" + seen + "}}"), "true")
             case End(pods):
                 return self._pods("delete", pods)
             case Ready(pods):

@@ -21,6 +21,7 @@ from vipring.migrate.errors import MigrateError
 from vipring.migrate.metallb import CRDS, workloads
 from vipring.migrate.objects import CRD, WEBHOOKS, Ref, Store, Tree, at, covers, ref_of, stored
 from vipring.migrate.steps import Action, Delete, End, Move, Observed, Patch, Pods, Put, Ready, Right, rights
+from vipring.migrate.workloads import Workload
 from vipring.plan import plan
 from vipring.pods import RunningPod
 from vipring.source import NO_SERVICE, SourceError, Where, ask
@@ -145,9 +146,7 @@ class Cluster:
                     )
                 return f"{ref} is still there" if wait and await self._get(ref) else ""
             case Observed(ref):
-                live = await self._client.get(ref.path, Tree)
-                seen = at(live, "status").get("observedGeneration") == live["metadata"]["generation"]
-                return "" if seen else f"Kubernetes has not seen the change of {ref}"
+                return checks.unobserved(Workload(await self._client.get(ref.path, Tree)), action)
             case End(pods):
                 for pod in await self._pods(pods):
                     await self._until(

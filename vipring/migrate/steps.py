@@ -38,9 +38,13 @@ class Delete:
 
 @dataclass(frozen=True, slots=True)
 class Observed:
-    """Wait until Kubernetes has seen a DaemonSet's new template. Before that, a deleted Pod comes back as it was."""
+    """Wait until Kubernetes has seen a DaemonSet's new template. Before that, a deleted Pod comes back as it was.
+
+    Wait also until at most `spared` of its nodes lack a Pod: where new Pods are refused, no further one may be deleted.
+    """
 
     ref: Ref
+    spared: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -106,6 +106,12 @@ class Workload:
         return {ref: pod for ref, pod in of_kind(cluster, "Pod").items() if labelled(pod, labels)}
 
     @property
+    def lacking(self) -> int:
+        """How many nodes should have a Pod of this DaemonSet, and have none."""
+        status = at(self.tree, "status")
+        return int(status.get("desiredNumberScheduled", 0) - status.get("currentNumberScheduled", 0))
+
+    @property
     def flags(self) -> dict[str, str | None]:
         """The program's flags in any form that Go takes, by name; None for one without a value."""
         found: dict[str, str | None] = {}

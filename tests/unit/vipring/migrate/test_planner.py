@@ -12,7 +12,7 @@ from vipring.migrate import checks, planner
 from vipring.migrate.errors import MigrateError
 from vipring.migrate.objects import BINDINGS, CRD, ROLES, WEBHOOKS, Ref, of_kind
 from vipring.migrate.script import Script
-from vipring.migrate.steps import Delete, Put, Ready
+from vipring.migrate.steps import Delete, Observed, Put, Ready
 from vipring.objectfiles import load
 from vipring.plan import plan
 from vipring.pods import RunningPod
@@ -301,11 +301,7 @@ def test_a_controller_on_a_dead_node_would_keep_the_next_from_starting():
 
 def test_a_second_run_begins_with_the_speaker_that_is_still_pending():
     paper = Paper(Installation())
-    for title, actions in paper.forward().steps:
-        paper.take(actions)
-        if title == "Replace the speaker on n1":
-            break
-    (pod,) = (each for each in paper.speaker.pods(paper.objects).values() if each["spec"]["nodeName"] == "n1")
+    pod = paper.objects[stopped_at_n1(paper)]
     terms = {
         "nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}]}]
     }
@@ -317,6 +313,44 @@ def test_a_second_run_begins_with_the_speaker_that_is_still_pending():
         next(title for title, _ in paper.forward().steps if "speaker on" in title)
         == "Replace the speaker on n1"
     )
+
+
+def stopped_at_n1(paper):
+    """Take the steps until the first speaker is replaced; the name of its new Pod."""
+    for title, actions in paper.forward().steps:
+        paper.take(actions)
+        if title == "Replace the speaker on n1":
+            break
+    (ref,) = (
+        ref for ref, pod in paper.speaker.pods(paper.objects).items() if pod["spec"]["nodeName"] == "n1"
+    )
+    return ref
+
+
+def test_a_second_run_begins_with_the_broken_speaker_under_the_users_own_on_delete():
+    paper = Paper(Installation())
+    paper.speaker.tree["spec"]["updateStrategy"] = {"type": "OnDelete"}
+    paper.objects[stopped_at_n1(paper)]["status"] = {}
+    titles = [title for title, _ in paper.forward().steps if "speaker on" in title]
+    assert titles == [f"Replace the speaker on {node}" for node in NODES]
+    assert not moved(paper).forward().steps
+
+
+@pytest.mark.parametrize("left", [2, 0])
+def test_a_second_run_deletes_nothing_while_new_pods_are_refused(left):
+    paper = Paper(Installation())
+    del paper.objects[stopped_at_n1(paper)]
+    for ref in list(paper.speaker.pods(paper.objects))[left:]:
+        del paper.objects[ref]
+    tree = paper.speaker.tree
+    tree["metadata"]["generation"] = 2
+    tree["status"] = {"observedGeneration": 2, "desiredNumberScheduled": 3, "currentNumberScheduled": left}
+    first = paper.forward().actions[0]
+    assert f"no new Pod on {3 - left} of the nodes" in checks.unobserved(paper.speaker, first)
+    skipping = planner.forward(paper.objects, SPACE, SHIPPED, skipped=NODES).actions
+    assert not any(checks.unobserved(paper.speaker, each) for each in skipping if isinstance(each, Observed))
+    tree["status"]["currentNumberScheduled"] = 3
+    assert not checks.unobserved(paper.speaker, first)
 
 
 def test_an_upgrade_spares_an_frr_k8s_that_the_user_has_installed_since():
