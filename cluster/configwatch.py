@@ -37,12 +37,13 @@ class ConfigWatch:
         *,
         namespace: str,
         config_name: str,
+        lb_class: str,
         rng: random.Random,
         on_reading: Callable[[Reading], None],
         on_trouble: Callable[[str, Trouble | Recovered | ObjectSkipped], None],
     ) -> None:
         self.namespace = namespace
-        self.sources = Sources()
+        self.sources = Sources(lb_class)
         self.reading: Reading | None = None
         self._client = client
         self._config_name = config_name
@@ -80,7 +81,9 @@ class ConfigWatch:
             self._watch_kind(tasks, POOL)
             while True:
                 await self._news.wait()
-                if self.reading is not None and sources.resources[POOL]:
+                if self.reading is not None and (
+                    sources.resources[POOL] or self.reading.source == "resources"
+                ):
                     await anyio.sleep(GATHER_S)
                 self._news = anyio.Event()
                 for kind in CONFIGURING if POOL.plural in self._listed else ():

@@ -156,9 +156,19 @@ class StatusObjects:
                 await self._delete(name, {"uid": present.metadata.uid})
             return present is not None
         present = present or await self._create(name, report)
-        if (patch := status_patch(report.status, present.status)) is not None:
+        patch = status_patch(report.status, present.status)
+        if patch is None:
+            return False
+        if not present.status:
+            # The first status names the node for good, and another node may have replaced the object meanwhile.
+            patch["metadata"] = {"resourceVersion": present.metadata.resource_version}
+        try:
             await self._client.patch(f"{self._path}/{name}/status", patch, msgspec.Raw)
-        return patch is not None
+        except ApiError as error:
+            if not error.conflict:
+                raise
+            self._seen.add(name)
+        return True
 
     async def _create(self, name: str, report: Report) -> Resource:
         metadata: dict[str, object] = {"name": name, "labels": {**self._labels, **dict(report.labels)}}

@@ -222,6 +222,10 @@ class Allocator:
         """Whether a pool has addresses of a family at all."""
         return has_family(self._pools.states[pool].pool, version)
 
+    def has_room(self, service: str, pool: str, version: Version, terms: Terms) -> bool:
+        """Whether a pool has an address of a family for the service now."""
+        return self._first(service, self._pools.states[pool], version, terms) is not None
+
     def _nothing_left(
         self,
         service: str,

@@ -5,12 +5,11 @@ from __future__ import annotations
 from ipaddress import IPv6Address, ip_address
 
 from cluster.address import Address, by_number
+from cluster.annotations import ADDRESS_ANNOTATIONS, first_annotation
 from cluster.families import Version, needs_both, versions_of
 from cluster.objects import Service
 from cluster.text import shown
 from controller.errors import AllocationError, RequestError
-
-ADDRESS_ANNOTATIONS = ("metallb.io/loadBalancerIPs", "metallb.universe.tf/loadBalancerIPs")
 
 
 def parsed(text: str) -> Address | None:
@@ -31,12 +30,6 @@ def choices_of(service: Service) -> tuple[tuple[Version, ...], ...]:
         return (versions,)
     both: tuple[Version, ...] = (4, 6)
     return (both,) if needs_both(service) else (both, *((version,) for version in versions))
-
-
-def first_annotation(service: Service, keys: tuple[str, ...]) -> tuple[str, str]:
-    """Key and value of the first of these annotations that is there, even with an empty value."""
-    annotations = service.metadata.annotations
-    return next(((key, annotations[key]) for key in keys if key in annotations), (keys[0], ""))
 
 
 def requested_addresses(service: Service) -> tuple[Address, ...]:

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 
 from cluster.address import Address
-from cluster.config.sources import FROM_POOL
+from cluster.annotations import FROM_POOL, POOL_ANNOTATIONS, first_annotation
 from cluster.families import missing_version, needs_both, version_in, versions_of
 from cluster.objects import Service
 from cluster.sharing import sharing_key
@@ -17,9 +17,8 @@ from controller.errors import AllocationError, RequestError
 from controller.outcome import EventFact, Findings, LogFact, Outcome, cleared, ingress_of
 from controller.pools import Terms
 from controller.reasons import listed
-from controller.request import choices_of, first_annotation, parsed, requested_addresses
+from controller.request import choices_of, parsed, requested_addresses
 
-POOL_ANNOTATIONS = ("metallb.io/address-pool", "metallb.universe.tf/address-pool")
 """Keys of an annotation, the one that wins first, even with an empty value."""
 
 _remembered = lru_cache(maxsize=2**15)(parsed)
@@ -191,7 +190,7 @@ def _obstacle(service: Service) -> str:
 
 
 def _keep(
-    service: Service, current: Iterable[Address], terms: Terms, allocator: Allocator, found: Findings
+    service: Service, current: Sequence[Address], terms: Terms, allocator: Allocator, found: Findings
 ) -> list[Address]:
     """Those of its addresses that the service can keep."""
     kept = []
@@ -205,7 +204,26 @@ def _keep(
             kept.append(address)
         else:
             found.lost(address, *unfit)
+    if len(kept) == 1 < len(current) and (pool := _pool_to_follow(service, kept[0], terms, allocator)):
+        why = f'the Service asks for an address of pool "{shown(pool)}", and one pool must hold both'
+        found.lost(kept.pop(), "differentPoolRequested", why)
     return kept
+
+
+def _pool_to_follow(service: Service, kept: Address, terms: Terms, allocator: Allocator) -> str | None:
+    """The other pool from which a service asks for its second address, if it can have both there."""
+    try:
+        requested = requested_addresses(service)
+        pool = next((allocator.pool_at(each) for each in requested if each.version != kept.version), None)
+        if pool is None or pool == allocator.pool_at(kept) or len(requested) > 1:
+            return None
+        allocator.check(service.metadata.key, requested[0], terms)
+    except AllocationError:
+        return None
+    asked = _asked_pool(service, requested, allocator)
+    if asked not in ("", pool) or allocator.reservations.bar(pool, service):
+        return None
+    return pool if allocator.has_room(service.metadata.key, pool, kept.version, terms) else None
 
 
 def _unfit(service: Service, current: Address, terms: Terms, allocator: Allocator) -> tuple[str, str] | None:

@@ -110,6 +110,7 @@ class Term:
             config,
             events,
             usage=self.core.allocator.usage,
+            refusal=lambda: self.core.config_error,
             may_write=lambda: self.core.services_synced and self._lease.may_write(),
             rng=self._rng,
         )
@@ -204,6 +205,7 @@ class Term:
             client,
             namespace=namespace,
             config_name=self._options.config_name,
+            lb_class=self._options.lb_class,
             rng=self._rng,
             on_reading=self._configure,
             on_trouble=self._trouble,

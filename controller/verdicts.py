@@ -46,13 +46,9 @@ def statuses(
                 message,
                 observed_generation=resource.metadata.generation,
             )
-            yield (
-                kind,
-                resource,
-                _pool_status(valid, None if unused else usage.get(name))
-                if kind is POOL
-                else Checked((valid,)),
-            )
+            # Of a pool that the allocator does not have, nobody has counted the addresses.
+            counted = usage.get(name) if kind is POOL and not unused else None
+            yield kind, resource, Checked((valid,)) if counted is None else _pool_status(valid, counted)
 
 
 def _by_object(findings: Iterable[Finding]) -> dict[tuple[Kind, str], str]:
@@ -62,9 +58,8 @@ def _by_object(findings: Iterable[Finding]) -> dict[tuple[Kind, str], str]:
     return {key: "; ".join(found[:3]) for key, found in texts.items()}
 
 
-def _pool_status(valid: Condition, usage: PoolUsage | None) -> PoolStatus:
-    families = usage.families if usage is not None else {}
-    four, six = (families.get(name, FamilyUsage(0, 0)) for name in ("IPv4", "IPv6"))
+def _pool_status(valid: Condition, usage: PoolUsage) -> PoolStatus:
+    four, six = (usage.families.get(name, FamilyUsage(0, 0)) for name in ("IPv4", "IPv6"))
     return PoolStatus(
         (valid,),
         assigned_ipv4=four.addresses,
@@ -75,7 +70,10 @@ def _pool_status(valid: Condition, usage: PoolUsage | None) -> PoolStatus:
 
 
 class Verdicts:
-    """Writes what differs, while `may_write` holds. In a cluster without resources it asks nothing of the API server."""
+    """Writes what differs, while `may_write` holds. In a cluster without resources it asks nothing of the API server.
+
+    `refusal` gives the reason why the controller has not taken the source in force, if that is so.
+    """
 
     def __init__(
         self,
@@ -84,6 +82,7 @@ class Verdicts:
         events: EventRecorder,
         *,
         usage: Callable[[], Iterable[PoolUsage]],
+        refusal: Callable[[], str | None],
         may_write: Callable[[], bool],
         rng: random.Random,
     ) -> None:
@@ -91,6 +90,7 @@ class Verdicts:
         self._watch = watch
         self._events = events
         self._usage = usage
+        self._refusal = refusal
         self._may_write = may_write
         self._failures = Failures(rng)
         labels = {"metallb.io/component-type": "controller"}
@@ -121,7 +121,9 @@ class Verdicts:
         raise AssertionError("the loop ends by cancellation alone")
 
     async def _write_all(self, verdict: Verdict, unused: str) -> None:
-        state = state_of("poolReconcilerValid", [each.line for each in verdict.errors])
+        refusal = self._refusal()
+        errors = [each.line for each in verdict.errors] or ([refusal] if refusal else [])
+        state = state_of("poolReconcilerValid", errors)
         self._state.want({"controller": Report(state)})
         usage = {each.pool: each for each in self._usage()}
         wanted = list(statuses(self._watch.sources.resources, verdict, unused, usage))

@@ -63,6 +63,7 @@ class KubernetesFeed:
             client,
             namespace=namespace,
             config_name=options.config_name,
+            lb_class=options.lb_class,
             rng=self._rng,
             on_reading=lambda reading: self._put(partial(self._read, reading)),
             on_trouble=self._trouble,

@@ -134,7 +134,7 @@ def plan(
     namespace = namespace or running.config_namespace
     lb_class = running.lb_class if lb_class is None else lb_class
     chosen = chosen_config(objects, config_name, namespace)
-    both = configured(objects, chosen, namespace)
+    both = configured(objects, chosen, namespace, lb_class)
     core = Reconciler(lb_class)
     core.config_name = config_name
     steps = _reconcile(core, objects, both)

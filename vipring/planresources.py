@@ -28,7 +28,7 @@ class Configured(NamedTuple):
     remarks: list[str]
 
 
-def configured(objects: Objects, chosen: Chosen, namespace: str | None) -> Configured:
+def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class: str) -> Configured:
     """The configuration of both sources. `namespace` is the one that vipring reads, if that is known."""
     found = objects.custom
     remarks: list[str] = []
@@ -41,7 +41,7 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None) -> Confi
         remarks.append(
             f"the pools are in namespace {shown(home)}: this plan holds only if controller and speakers run there too"
         )
-    sources, files = Sources(), {}
+    sources, files = Sources(lb_class), {}
     # One without a namespace comes last: with `kubectl apply -n` it replaces the cluster's.
     for kind, resource, file in sorted(
         found.resources.values(), key=lambda each: not each.resource.metadata.namespace

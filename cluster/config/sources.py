@@ -11,6 +11,7 @@ from typing import Final
 
 from cluster.address import Address
 from cluster.aggregation import ObjectReference, reference
+from cluster.annotations import ADDRESS_ANNOTATIONS, FROM_POOL, POOL_ANNOTATIONS, first_annotation
 from cluster.config.model import Config, Pool, Source
 from cluster.config.prefixes import parse_address
 from cluster.config.reading import MISSING, Refusal, read_config
@@ -20,9 +21,6 @@ from cluster.config.resources.pools import networks_in
 from cluster.config.resources.whole import Verdict, read_resources
 from cluster.objects import ConfigMap, Service
 from cluster.text import few, shown
-
-FROM_POOL: Final = "metallb.io/ip-allocated-from-pool"
-"""The annotation of a Service that has its address from an IPAddressPool."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,9 +40,11 @@ class Sources:
     """The objects that configure vipring in its namespace, and the addresses that Services show.
 
     Every input tells whether `reading` may be another one now. A Service costs one look-up, and only where there are both sources.
+    Services of another class than `lb_class` do not count: another load balancer gave their addresses.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, lb_class: str = "") -> None:
+        self._lb_class = lb_class
         self.resources: Final[dict[Kind, dict[str, Resource]]] = {kind: {} for kind in CONFIGURING}
         self._secrets: dict[str, Secret] = {}
         self._config_map: ConfigMap | None = None
@@ -92,7 +92,11 @@ class Sources:
     def set_service(self, key: str, service: Service | None) -> bool:
         """A Service came or changed; None: it is gone."""
         known = self._shown.pop(key, None)
-        if service is not None and service.status.load_balancer.ingress:
+        if (
+            service is not None
+            and service.status.load_balancer.ingress
+            and service.is_of_class(self._lb_class)
+        ):
             self._shown[key] = service
         if self._all_pools is None:
             return self.barred and known is not None and _from_other_pool(known, self._last_good)
@@ -111,10 +115,7 @@ class Sources:
         return any(map(secret_named, self.resources[PEER].values()))
 
     def source(self) -> Source:
-        """The source whose pools hold all addresses in use; the ConfigMap where both or neither do.
-
-        An address outside all pools does not count where its Service has a class: another load balancer gave it.
-        """
+        """The source whose pools hold all addresses in use; the ConfigMap where both or neither do."""
         if not self.resources[POOL]:
             return self._last if self._config_map is None else "configmap"
         if not self.both:
@@ -163,7 +164,12 @@ class Sources:
         """The ConfigMap, unless it would take an address that came from an IPAddressPool. Not even a controller that starts may."""
         if isinstance(found, Refusal):
             return found
+        rest: Config | None = found
         if self.both and self._needed["resources"]:
+            if not self._needed["configmap"]:
+                # The resources hold every address in use that the ConfigMap holds, and more.
+                others = self.verdict().found
+                rest = others.rest if isinstance(others, Refusal) else others
             why = f"{few(sorted(self._needed['resources']))}, and the IPAddressPools have none for others: delete one of the two"
         elif self.barred and (
             lost := [key for key, each in self._shown.items() if _from_other_pool(each, found)]
@@ -171,7 +177,7 @@ class Sources:
             why = f"{few(sorted(lost))}, and IPAddressPools may not be listed: apply the roles of manifests/vipring.yaml"
         else:
             return found
-        return Refusal(f"the ConfigMap has no pool for {why}", found)
+        return Refusal(f"the ConfigMap has no pool for {why}", rest)
 
     def _unused(self, source: Source, config_map: str) -> str:
         if source == "resources":
@@ -187,15 +193,26 @@ class Sources:
             keys.discard(key)
         service = self._shown.get(key, Service())
         for address in _addresses(service):
-            old, new = self._last_good.pool_of(address) is not None, all_pools.contains(address)
+            pool, new = self._last_good.pool_of(address), all_pools.contains(address)
+            old = pool is not None and not (new and _bound_elsewhere(service, pool))
             if old != new:
                 self._needed["resources" if new else "configmap"].add(key)
-            elif not old and service.spec.load_balancer_class is None:
+            elif not old:
                 self._needed[None].add(key)
 
 
 def _addresses(service: Service) -> Iterator[Address]:
     return filter(None, (parse_address(entry.ip) for entry in service.status.load_balancer.ingress))
+
+
+def _bound_elsewhere(service: Service, pool: Pool) -> bool:
+    """Whether a Service asks for its IPAddressPool by a name that this pool of the ConfigMap lacks, and so would lose its address.
+
+    With a ConfigMap, a requested address overrules the name.
+    """
+    asked = first_annotation(service, POOL_ANNOTATIONS)[1]
+    requests = service.spec.load_balancer_ip or first_annotation(service, ADDRESS_ANNOTATIONS)[1]
+    return not requests and asked != pool.name and asked == service.metadata.annotations.get(FROM_POOL)
 
 
 def _from_other_pool(service: Service, config: Config) -> bool:

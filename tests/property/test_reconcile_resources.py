@@ -9,10 +9,10 @@ from itertools import combinations
 
 from msgspec.structs import replace
 
+from cluster.annotations import FROM_POOL
 from cluster.config.model import Pool
 from cluster.objects import Service
 from controller.reconcile import Reconciler
-from controller.service import FROM_POOL
 from tests.property.test_reconcile import shown
 from tests.seed import chosen_seed, given_seed
 from tests.unit.controller.builders import kept, patched, pool, resources, service, stacks, team

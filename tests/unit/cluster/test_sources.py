@@ -4,9 +4,10 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from cluster.annotations import FROM_POOL
 from cluster.config.reading import MISSING, Refusal
 from cluster.config.resources.kinds import POOL, Resource
-from cluster.config.sources import FROM_POOL
+from cluster.config.sources import Sources
 from cluster.objects import ConfigMap
 from tests.resources import config_map, l2, pool, sources
 from tests.unit.speaker.builders import service
@@ -53,10 +54,36 @@ def test_where_neither_holds_all_no_address_of_the_resources_is_taken(other):
     assert cluster(NEW, other).reading().found.error.startswith(f"the ConfigMap has no pool for {NEW}, ")
 
 
-def test_a_service_of_another_class_does_not_count():
-    made, other = cluster(NEW), service("other", FOREIGN)
-    made.set_service("other", replace(other, spec=replace(other.spec, load_balancer_class="x")))
+@pytest.mark.parametrize(("other", "rest"), [(OLD, "configmap"), (FOREIGN, "resources")])
+def test_where_neither_holds_all_a_speaker_that_starts_announces_what_it_can(other, rest):
+    assert cluster(NEW, other).reading().found.rest.source == rest
+
+
+@pytest.mark.parametrize("address", [OLD, FOREIGN])
+@pytest.mark.parametrize(("ours", "theirs"), [(None, "x"), ("x", None), ("x", "y")])
+def test_a_service_of_another_class_does_not_count(address, ours, theirs):
+    made = sources(pool(addresses="198.18.2.0/23"), into=Sources(ours or ""))
+    made.set_config_map(written())
+    for shown, lb_class in ((NEW, ours), (address, theirs)):
+        web = service("web", shown)
+        made.set_service(shown, replace(web, spec=replace(web.spec, load_balancer_class=lb_class)))
     assert made.reading().source == "resources"
+
+
+@pytest.mark.parametrize(
+    ("annotations", "source"),
+    [
+        ({"metallb.io/address-pool": "a", FROM_POOL: "a"}, "resources"),
+        ({"metallb.io/address-pool": "a", FROM_POOL: "a", "metallb.io/loadBalancerIPs": BOTH}, "configmap"),
+        ({"metallb.io/address-pool": "old", FROM_POOL: "old"}, "configmap"),
+        ({"metallb.io/address-pool": "a"}, "configmap"),
+        ({FROM_POOL: "a"}, "configmap"),
+    ],
+)
+def test_a_config_map_does_not_hold_the_address_of_who_asks_for_a_pool_of_another_name(annotations, source):
+    made, web = cluster(), service("web", BOTH)
+    made.set_service("web", replace(web, metadata=replace(web.metadata, annotations=annotations)))
+    assert made.reading().source == source
 
 
 @pytest.mark.parametrize("text", ["198.18.11.0/24", "nonsense"])

@@ -311,6 +311,23 @@ def test_another_pool_is_asked_for_and_both_addresses_move(policy: str) -> None:
     assert list(map(str, step.outcome.addresses)) == ["198.18.2.0", "2001:2::108"]
 
 
+@pytest.mark.parametrize("policy", ["PreferDualStack", "RequireDualStack"])
+@pytest.mark.parametrize(
+    ("had", "other", "now"),
+    [
+        ([A4, A6], "198.18.2.0/31, 2001:2::108/127", ["198.18.2.1", "2001:2::108"]),
+        ([A4, A6], "198.18.2.0/31", [A6]),
+        ([A6], "198.18.2.0/31, 2001:2::108/127", [A6]),
+    ],
+    ids=["both move", "that pool lacks a family", "the only address stays"],
+)
+def test_one_address_is_asked_for_in_another_pool(policy, had, other, now) -> None:
+    config = config_map(f"p: {FOUR}, {SIX}", f"q: {other}")
+    core = running(config, dual(policy=policy, ingress=had, loadBalancerIP="198.18.2.1"))
+    assert status(core) == now
+    assert status(restarted(core, config)) == now
+
+
 def test_a_mistyped_request_leaves_both_addresses_and_adds_none() -> None:
     wrong = {BOTH: "198.18.1.l,2001:2::100"}
     core = running(CONFIGS["both"], dual("a", ingress=[A4, A6], annotations=wrong))

@@ -1,0 +1,18 @@
+"""The annotations of a Service that say where its address is to come from, and where it came from."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.objects import Service
+
+ADDRESS_ANNOTATIONS: Final = ("metallb.io/loadBalancerIPs", "metallb.universe.tf/loadBalancerIPs")
+POOL_ANNOTATIONS: Final = ("metallb.io/address-pool", "metallb.universe.tf/address-pool")
+FROM_POOL: Final = "metallb.io/ip-allocated-from-pool"
+"""The annotation of a Service that has its address from an IPAddressPool."""
+
+
+def first_annotation(service: Service, keys: tuple[str, ...]) -> tuple[str, str]:
+    """Key and value of the first of these annotations that is there, even with an empty value."""
+    annotations = service.metadata.annotations
+    return next(((key, annotations[key]) for key in keys if key in annotations), (keys[0], ""))

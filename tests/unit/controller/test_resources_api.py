@@ -1,0 +1,113 @@
+"""Resources on the embedded API server: what is read of them, and what their statuses say."""
+
+import random
+
+import anyio
+import pytest
+
+from chaos import install
+from chaos.lab.apply import Applier
+from cluster import configwatch
+from cluster.config.resources.kinds import KINDS, L2_STATUS, POOL, STATE
+from cluster.config.resources.statuses import L2Status
+from cluster.statusobjects import Report, StatusObjects
+from tests.resources import l2, peer, pool
+from tests.unit.controller import test_end_to_end
+from tests.unit.controller.test_end_to_end import SYSTEM, controller, until
+
+bench = test_end_to_end.bench
+
+
+@pytest.fixture(autouse=True)
+async def crds(bench):
+    await Applier(bench.admin).apply(install.manifest("crds.yaml").read_text())
+
+
+async def create(bench, *trees):
+    for tree in trees:
+        await bench.admin.create(KINDS[tree["kind"]].path(SYSTEM), tree, dict)
+
+
+async def status_of(bench, kind, holds=bool):
+    """The status of the one object of a kind, once something holds of it."""
+    found = []
+
+    async def there():
+        items = (await bench.admin.get(kind.path(SYSTEM), dict))["items"]
+        found[:] = [each["status"] for each in items if holds(each.get("status", {}))]
+        return bool(found)
+
+    await until(there)
+    return found[0]
+
+
+async def test_the_state_names_a_config_map_that_is_refused(bench):
+    await bench.config("nonsense")
+    await create(bench, pool(), l2())
+    async with controller(bench):
+        state = await status_of(bench, STATE)
+        assert state["result"] == "Invalid"
+        assert "nonsense" in state["errorSummary"]
+        await bench.config("198.18.1.0/24", first=False)
+        await status_of(bench, STATE, lambda each: each.get("result") == "Valid")
+
+
+async def test_a_pool_that_nobody_has_counted_shows_no_counts(bench):
+    await create(bench, pool(), l2(), peer("bfdProfile: none"))
+    async with controller(bench):
+        assert list(await status_of(bench, POOL)) == ["conditions"]
+        await bench.admin.delete(f"{KINDS['BGPPeer'].path(SYSTEM)}/a")
+        await status_of(bench, POOL, lambda each: each.get("availableIPv4") == 256)
+
+
+async def test_the_only_pool_may_be_deleted_and_made_anew_at_once(bench, monkeypatch):
+    monkeypatch.setattr(configwatch, "GATHER_S", 2.0)
+    await create(bench, pool())
+    read = []
+    watch = configwatch.ConfigWatch(
+        bench.admin,
+        namespace=SYSTEM,
+        config_name="config",
+        lb_class="",
+        rng=random.Random(1),
+        on_reading=lambda reading: read.append([each.name for each in reading.found.pools]),
+        on_trouble=lambda *_: None,
+    )
+
+    async def holds(condition):
+        return condition()
+
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(watch.run)
+        await until(lambda: holds(lambda: read))
+        await bench.admin.delete(f"{POOL.path(SYSTEM)}/a")
+        await until(lambda: holds(lambda: not watch.sources.resources[POOL]))
+        await create(bench, pool(name="b"))
+        await until(lambda: holds(lambda: read[-1] == ["b"]))
+        tasks.cancel_scope.cancel()
+    assert read == [["a"], ["b"]]
+
+
+async def test_a_late_status_does_not_land_on_the_object_of_the_heir(bench, monkeypatch):
+    client, path, patched = bench.admin, L2_STATUS.path(SYSTEM), anyio.Event()
+    patch = client.patch
+
+    async def overtaken(*arguments):
+        await client.delete(f"{path}/web")
+        metadata = {"name": "web", "labels": {"node": "heir"}}
+        await create(
+            bench, {"apiVersion": L2_STATUS.api_version, "kind": L2_STATUS.name, "metadata": metadata}
+        )
+        try:
+            await patch(*arguments)
+        finally:
+            patched.set()
+
+    monkeypatch.setattr(client, "patch", overtaken)
+    old = StatusObjects(client, L2_STATUS, namespace=SYSTEM, labels={"node": "old"}, rng=random.Random(1))
+    old.want({"web": Report(L2Status(node="old"))})
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(old.run)
+        await patched.wait()
+        tasks.cancel_scope.cancel()
+    assert not (await client.get(f"{path}/web", dict)).get("status")
