@@ -1,4 +1,4 @@
-"""How files of Kubernetes objects and kubeconfigs are read: YAML as the API server and kubectl take it."""
+"""How files of Kubernetes objects and kubeconfigs are read and written: YAML as the API server and kubectl take it."""
 
 from __future__ import annotations
 
@@ -52,6 +52,17 @@ class FileLoader(_Values, _LOADER):  # type: ignore[misc, valid-type]  # whichev
 
 class _SlowLoader(_Values, yaml.SafeLoader):
     """The same by the parser in Python."""
+
+
+class FileDumper(yaml.SafeDumper):
+    """Also quotes the texts that PyYAML reads as texts and kubectl does not: `y`, `08`, `0o17`, `1e3`."""
+
+
+FileDumper.add_implicit_resolver(
+    "tag:yaml.org,2002:float",
+    re.compile(r"(?:[yYnN]|[-+]?(?:0[bBoOxX][0-9a-fA-F_]+|[0-9_]*\.?[0-9_]*(?:[eE][-+]?[0-9]+)?))$"),
+    list("yYnN+-.0123456789"),
+)
 
 
 def first_document(data: bytes) -> object:

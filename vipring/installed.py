@@ -9,6 +9,7 @@ from typing import Final
 
 from cluster.objects import Pod
 from cluster.text import shown
+from speaker.dialect import speaker_of, speaker_pods
 
 _PARTS: Final = ("controller", "speaker")
 _OVER: Final = frozenset({"Succeeded", "Failed"})
@@ -29,15 +30,21 @@ class Installed:
 
 
 def installed(pods: Iterable[Pod]) -> Installed:
-    """What the pods of `vipring controller` and `vipring speaker` tell; pods of MetalLB tell nothing of vipring."""
+    """What the pods of `vipring controller` and `vipring speaker` tell; those of MetalLB tell only the class, which a move keeps."""
+    pods = [pod for pod in pods if pod.status.phase not in _OVER]
     found = sorted(
         (_PARTS.index(part), pod.metadata.namespace, pod.metadata.name, _config_map(pod, words), words)
         for pod in pods
-        if pod.status.phase not in _OVER
         for part, words in _ours(pod)
     )
     if not found:
-        return Installed()
+        speakers = filter(None, map(speaker_of, speaker_pods(pods)))
+        classes = (
+            _flag([*each.command, *each.args], flag)
+            for each in speakers
+            for flag in ("--lb-class", "-lb-class")
+        )
+        return Installed(lb_class=next(filter(None, classes), ""))
     _, home, first, config_map, flags = found[0]
     other = next((each for each in found if each[1] == home and each[3] != config_map), None)
     error = None

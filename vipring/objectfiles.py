@@ -30,7 +30,7 @@ from vipring.clusterips import after_change, lacks_cluster_ip, with_cluster_ips
 from vipring.objecterrors import is_read, mistake, title
 from vipring.placing import PlacedNode
 from vipring.pods import RunningPod
-from vipring.resourcefiles import ResourceFiles, belongs
+from vipring.resourcefiles import ResourceFiles, belongs, refused_change
 
 T = TypeVar("T", bound=Object)
 Tree = Mapping[str, object]
@@ -116,6 +116,8 @@ class Objects:
             tree = applied(present, tree)
             if kind == "Service":
                 tree = after_change(present, tree)
+            if refusal := refused_change(kind, present, tree):
+                raise msgspec.ValidationError(refusal)
         self._trees[key] = tree
         return tree
 

@@ -21,6 +21,10 @@ def overlaid(present: Objects, changed: Objects, plan: Callable[[Objects], PlanR
     after = plan(changed)
     # Processes that run go on with the last good configuration.
     after.changes = [] if after.refused else list(_changes(before, after))
+    if before.refused and not after.refused:
+        after.remarks.append(
+            "the present configuration is refused, and no object shows the last good one: what runs may differ from BEFORE"
+        )
     return after
 
 

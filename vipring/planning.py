@@ -15,6 +15,7 @@ import yaml
 from cluster.client import ApiClient
 from cluster.config.configmap import config_of
 from cluster.errors import ClusterError, ConfigError
+from cluster.yamlfiles import FileDumper
 from election.order import Order
 from vipring import render
 from vipring.converting import converted
@@ -143,7 +144,7 @@ def convert(
     if as_json:
         print_json({"apiVersion": "v1", "kind": "List", "items": trees})
     else:
-        typer.echo(yaml.safe_dump_all(trees, sort_keys=False), nl=False)
+        typer.echo(yaml.dump_all(trees, Dumper=FileDumper, sort_keys=False), nl=False)
     for note in notes:
         tell(note)
 

@@ -2,18 +2,40 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 
-from cluster.config.resources.kinds import CONFIGURING, GROUP, KINDS, Kind, Resource, Secret
+from cluster.config.resources.kinds import CONFIGURING, GROUP, KINDS, PEER, Kind, Resource, Secret
 from cluster.objects import Namespace
 from cluster.text import quoted
 
 Tree = Mapping[str, object]
+
+_METADATA: Final = frozenset(
+    [
+        "name",
+        "generateName",
+        "namespace",
+        "selfLink",
+        "uid",
+        "resourceVersion",
+        "generation",
+        "creationTimestamp",
+        "deletionTimestamp",
+        "deletionGracePeriodSeconds",
+        "labels",
+        "annotations",
+        "ownerReferences",
+        "finalizers",
+        "managedFields",
+    ]
+)
+_NAME: Final = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 
 
 class Filed(NamedTuple):
@@ -59,7 +81,10 @@ def belongs(kind: str, tree: Tree) -> bool:
 
 def in_group(tree: Tree) -> bool:
     """Whether an object means to be one of `metallb.io`."""
-    return str(tree.get("apiVersion", "")).strip().lower().partition("/")[0] == GROUP
+    group = str(tree.get("apiVersion", "")).strip().lower().partition("/")[0]
+    # Other programs have kinds of these names too, each in a group of its own.
+    mistyped = "." not in group or group.startswith(("metallb", "metalb"))
+    return group == GROUP or (mistyped and KINDS.get(str(tree.get("kind"))) in CONFIGURING)
 
 
 def misnamed(kind: str, tree: Tree) -> str | None:
@@ -69,10 +94,28 @@ def misnamed(kind: str, tree: Tree) -> str | None:
     if kind not in KINDS:
         return f"kind {quoted(kind, only_ascii=True)} must be one of {', '.join(each.name for each in CONFIGURING)}"
     allowed = [f"{GROUP}/{version}" for version in KINDS[kind].versions]
-    if tree["apiVersion"] not in allowed:
+    if tree.get("apiVersion") not in allowed:
         return f"apiVersion: must be {' or '.join(allowed)}"
     if strays := [
         str(key) for key in tree if key not in ("apiVersion", "kind", "metadata", "spec", "status")
     ]:
         return f"unknown field {quoted(strays[0], only_ascii=True)}: settings must be indented below spec"
+    metadata = tree.get("metadata")
+    meta = metadata if isinstance(metadata, dict) else {}
+    if strays := [str(key) for key in meta if key not in _METADATA]:
+        return f"metadata: unknown field {quoted(strays[0], only_ascii=True)}: spec must begin in the same column as metadata"
+    name = meta.get("name")
+    if name and isinstance(name, str) and (len(name) > 253 or not _NAME.fullmatch(name)):
+        return "metadata.name: must be at most 253 of a to z, digits, - and ., with a letter or digit at each end"
+    return None
+
+
+def refused_change(kind: str, present: Tree, changed: Tree) -> str | None:
+    """Why the API server would refuse to make one resource of the other."""
+    before, after = (
+        isinstance(spec := tree.get("spec"), dict) and spec.get("enableGracefulRestart")
+        for tree in (present, changed)
+    )
+    if kind == PEER.name and isinstance(before, bool) and isinstance(after, bool) and before != after:
+        return "spec.enableGracefulRestart: cannot be changed: delete the object, and create it anew"
     return None

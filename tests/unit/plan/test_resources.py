@@ -75,6 +75,11 @@ def test_what_has_no_effect(run, more, words):
         ({**l2(), "apiVersion": "metallb.io/v1beta2"}, "apiVersion: must be metallb.io/v1beta1"),
         ({**l2(), "kind": "l2advertisement"}, "must be one of IPAddressPool, L2Advertisement"),
         ({**l2(), "interfaces": ["eth0"]}, "must be indented below spec"),
+        ({**l2(), "apiVersion": "v1beta1"}, "apiVersion: must be metallb.io/v1beta1"),
+        ({**l2(), "apiVersion": "metalb.io/v1beta1"}, "apiVersion: must be metallb.io/v1beta1"),
+        ({"kind": "L2Advertisement", "metadata": {"name": "a"}}, "apiVersion: must be metallb.io/v1beta1"),
+        ({**l2(), "metadata": {"name": "a", "spec": {}}}, 'metadata: unknown field "spec"'),
+        (l2(name="My_Lan"), "metadata.name: must be"),
         (peer("bfdProfile: x"), "BGPPeer a: spec.bfdProfile"),
     ],
 )
@@ -82,6 +87,38 @@ def test_errors_name_their_file(run, more, words):
     (error,) = run("plan --json", [*CLUSTER, pool(), more], code=1)["errors"]
     assert error.startswith("a.yaml: ")
     assert words in error
+
+
+def test_the_kind_of_another_program_is_passed_over(run):
+    calicos = {"apiVersion": "projectcalico.org/v3", "kind": "BGPPeer", "metadata": {"name": "a"}}
+    assert run("plan --json", [*CLUSTER, pool(), l2(), calicos])["errors"] == []
+
+
+def test_an_overlay_may_not_change_what_the_api_server_keeps_fixed(run):
+    present = [*CLUSTER, pool(), bgp(), peer("enableGracefulRestart: true", uid="1")]
+    (error,) = run("plan --json", present, [peer("enableGracefulRestart: false")], code=1)["errors"]
+    assert error.startswith("b.yaml: BGPPeer metallb-system/a: spec.enableGracefulRestart: cannot be changed")
+
+
+def test_an_overlay_that_mends_says_that_the_present_is_unknown(run):
+    found = run("plan --json", [*CLUSTER, pool(), bgp(), peer("bfdProfile: x")], [peer()])
+    assert "the present configuration is refused" in found["remarks"][-1]
+
+
+def test_the_class_is_that_of_metallbs_speakers_before_a_move(run):
+    container = {"name": "speaker", "image": "metallb/speaker:v0.14.9", "args": ["--lb-class=inner"]}
+    metadata = {"name": "s", "namespace": "metallb-system", "labels": {"component": "speaker"}}
+    speaker = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}}
+    web = install.echo_service("web")
+    web["spec"]["loadBalancerClass"] = "inner"
+    found = run("plan --json --members na", [web, install.echo_slice("web", ["na"]), pool(), l2(), speaker])
+    assert found["allocations"]["default/web"]["ips"] == ["198.18.1.0"]
+
+
+@pytest.mark.parametrize("text", ["08154711", "y", "N", "1e3", "0o17", "-.5"])
+def test_convert_quotes_what_kubectl_would_not_read_as_text(run, text):
+    peers = f'peers: [{{peer-address: 198.18.0.1, peer-asn: 1, my-asn: 2, password: "{text}"}}]'
+    assert f"password: '{text}'" in run("convert", [{**config_map(""), "data": {"config": peers}}])
 
 
 VIP, ROUTE = "198.18.1.0", "198.18.1.0/32 to 198.18.0.1"
