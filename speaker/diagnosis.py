@@ -16,7 +16,8 @@ from speaker.advertising import matching
 from speaker.views import MAINTENANCE_LABEL
 
 if TYPE_CHECKING:
-    from speaker.decide import Decider, Offer
+    from speaker.decided import Decided
+    from speaker.decisions import Offer
 
 NAMED: Final = 3
 """Addresses or nodes that a sentence names; of the others only the number is."""
@@ -41,7 +42,7 @@ class Diagnosis:
     missing_family: str | None = None
 
 
-def diagnose(decider: Decider, key: str) -> Diagnosis:
+def diagnose(decider: Decided, key: str) -> Diagnosis:
     """What one service has and what it lacks."""
     service = decider.services.get(key)
     endpoints = decider.endpoints(key)
@@ -62,7 +63,7 @@ def diagnose(decider: Decider, key: str) -> Diagnosis:
     )
 
 
-def why_withdrawn(decider: Decider, offer: Offer) -> str:
+def why_withdrawn(decider: Decided, offer: Offer) -> str:
     """Why a service's address is no longer this node's to announce, in MetalLB's words."""
     service = decider.services.get(offer.service)
     if service is None:
@@ -97,7 +98,7 @@ def why_nobody(problem: str | None, endpoints: int) -> str:
     return "no node that may announce it runs a live speaker"
 
 
-def in_maintenance(decider: Decider, announced: Collection[Address]) -> list[str]:
+def in_maintenance(decider: Decided, announced: Collection[Address]) -> list[str]:
     """How far this node has come where it is in maintenance: one sentence, or none while addresses are on their way.
 
     `announced` is what it still answers for.
@@ -113,7 +114,7 @@ def in_maintenance(decider: Decider, announced: Collection[Address]) -> list[str
     return [f"in maintenance, but still announced here, as no other node can: {_few(kept)}"]
 
 
-def _problem(decider: Decider, key: str, found: list[str], ready: int) -> str | None:
+def _problem(decider: Decided, key: str, found: list[str], ready: int) -> str | None:
     service = decider.services.get(key)
     if service is None:
         return "serviceNotFound"
@@ -148,7 +149,7 @@ def _missing_family(service: Service | None, found: list[str]) -> str | None:
 
 
 def _notes(
-    decider: Decider, key: str, service: Service | None, found: list[str], pools: list[str]
+    decider: Decided, key: str, service: Service | None, found: list[str], pools: list[str]
 ) -> Iterable[str]:
     over_nodes = decider.pools_over_nodes()
     for name in dict.fromkeys(pools):
@@ -183,7 +184,7 @@ def _notes(
             )
 
 
-def _announced_for_others(decider: Decider, key: str) -> list[str]:
+def _announced_for_others(decider: Decided, key: str) -> list[str]:
     """The Services for whose sake alone an address is announced that this one shares with them: it has no endpoint that serves."""
     if any(each.conditions.ready is not False or each.conditions.serving for each in decider.endpoints(key)):
         return []
