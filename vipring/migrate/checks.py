@@ -98,9 +98,17 @@ def unobserved(live: Workload, wanted: Observed) -> str:
     """What is still to wait for before a Pod of this DaemonSet is deleted; else empty."""
     if at(live.tree, "status").get("observedGeneration") != live.tree["metadata"]["generation"]:
         return f"Kubernetes has not seen the change of {wanted.ref}"
-    if live.lacking > wanted.spared:
-        return f"there is no new Pod on {live.lacking} of the nodes: see `kubectl get events -n {wanted.ref.namespace}`"
-    return ""
+    return without_pod(live, wanted.spared)
+
+
+def without_pod(speaker: Workload, spared: int) -> str:
+    """What to do where more than `spared` nodes lack a speaker's Pod; else empty."""
+    if speaker.lacking <= spared:
+        return ""
+    return (
+        f"there is no speaker Pod on {speaker.lacking} of the nodes: see `kubectl get events -n {speaker.ref.namespace}`, "
+        "or name them with --skip-node"
+    )
 
 
 def hopeless(pods: Iterable[RunningPod]) -> str:

@@ -189,16 +189,8 @@ class _Draft:
         strategy = at(wanted.tree, "spec", "updateStrategy")
         if strategy.get("type") == _BY_HAND["type"]:
             strategy = at(self._metallb.daemon_set, "spec", "updateStrategy")
-        actions = self._template(wanted, "updateStrategy", _BY_HAND)
         any_old = any(revision_of(pod) != wanted.revision for pod in pods.values())
-        observed = Observed(wanted.ref, len(skipped))
-        if actions or any_old:
-            self.step(
-                f"Write {wanted.container['image']} into {wanted.ref}; no Pod is replaced yet",
-                [*actions, observed],
-            )
-        elif Workload(self.cluster[wanted.ref]).lacking > observed.spared:
-            self.step("Wait until every node has a speaker", [observed])
+        self._speakers_template(wanted, len(set(skipped) - set(map(node_of, pods.values()))), any_old=any_old)
         up = {ref.name for ref, node in of_kind(self.cluster, "Node").items() if is_ready(node)} - set(
             skipped
         )
@@ -207,7 +199,8 @@ class _Draft:
         unfinished = at(self.cluster[wanted.ref], "spec", "updateStrategy") != strategy
         if strategy.get("type") == _BY_HAND["type"]:
             # The user's own strategy is that of a move, so only the Pods tell of one that has stopped.
-            unfinished |= any_old or any(node_of(pod) in up - working for pod in pods.values())
+            broken = any(node_of(pod) in up - working for pod in pods.values())
+            unfinished |= any_old or (broken and wanted.ours)
         for ref, pod in sorted(pods.items(), key=lambda each: (is_ready(each[1]), node_of(each[1]))):
             node, old = node_of(pod), revision_of(pod) != wanted.revision
             ready = Ready(_pods(wanted, node), ring)
@@ -225,6 +218,22 @@ class _Draft:
             f"Give {wanted.ref} its update strategy back",
             self._strategy(wanted.ref, "updateStrategy", strategy),
         )
+
+    def _speakers_template(self, wanted: Workload, spared: int, *, any_old: bool) -> None:
+        """Write the template. No Pod may go while more than `spared` nodes lack one: new Pods may be refused."""
+        live = Workload(self.cluster.get(wanted.ref, wanted.tree))
+        actions = self._template(wanted, "updateStrategy", _BY_HAND)
+        # A way back that deletes no Pod has no reason to wait for one.
+        observed = Observed(wanted.ref, spared if wanted.ours or any_old else live.lacking)
+        if wanted.ours and not live.ours and (why := checks.without_pod(live, spared)):
+            self.move.refusals.append(why)
+        if actions or any_old:
+            self.step(
+                f"Write {wanted.container['image']} into {wanted.ref}; no Pod is replaced yet",
+                [*actions, observed],
+            )
+        elif live.lacking > observed.spared:
+            self.step("Wait until every node has a speaker", [observed])
 
     def _frr(self, wanted: Workload, node: str) -> list[Action]:
         """frr-k8s would go on with the node's sessions, and it holds the ports of BFD. On the way back it starts again to get them."""

@@ -346,11 +346,34 @@ def test_a_second_run_deletes_nothing_while_new_pods_are_refused(left):
     tree["metadata"]["generation"] = 2
     tree["status"] = {"observedGeneration": 2, "desiredNumberScheduled": 3, "currentNumberScheduled": left}
     first = paper.forward().actions[0]
-    assert f"no new Pod on {3 - left} of the nodes" in checks.unobserved(paper.speaker, first)
+    assert f"no speaker Pod on {3 - left} of the nodes" in checks.unobserved(paper.speaker, first)
     skipping = planner.forward(paper.objects, SPACE, SHIPPED, skipped=NODES).actions
     assert not any(checks.unobserved(paper.speaker, each) for each in skipping if isinstance(each, Observed))
+    others = planner.forward(paper.objects, SPACE, SHIPPED, skipped=["n3"]).actions[0]
+    assert checks.unobserved(paper.speaker, others)
     tree["status"]["currentNumberScheduled"] = 3
     assert not checks.unobserved(paper.speaker, first)
+
+
+def test_a_node_without_a_speaker_keeps_a_move_from_beginning():
+    paper = Paper(Installation())
+    del paper.objects[next(iter(paper.speaker.pods(paper.objects)))]
+    paper.speaker.tree["status"] = {"desiredNumberScheduled": 3, "currentNumberScheduled": 2}
+    (refusal,) = paper.forward().refusals
+    assert "--skip-node" in refusal
+    assert not planner.forward(paper.objects, SPACE, SHIPPED, skipped=["n1"]).refusals
+
+
+def test_the_way_back_waits_for_no_speaker_that_the_move_has_not_touched():
+    paper = Paper(Installation())
+    paper.speaker.tree["spec"]["updateStrategy"] = {"type": "OnDelete"}
+    for title, actions in paper.forward().steps:
+        paper.take(actions)
+        if title.startswith("Replace the controller"):
+            break
+    next(iter(paper.speaker.pods(paper.objects).values()))["status"] = {}
+    paper.speaker.tree["status"] = {"desiredNumberScheduled": 4, "currentNumberScheduled": 3}
+    assert not [title for title, _ in paper.back().steps if "speaker" in title]
 
 
 def test_an_upgrade_spares_an_frr_k8s_that_the_user_has_installed_since():
