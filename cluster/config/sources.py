@@ -164,12 +164,12 @@ class Sources:
         """The ConfigMap, unless it would take an address that came from an IPAddressPool. Not even a controller that starts may."""
         if isinstance(found, Refusal):
             return found
-        rest: Config | None = found
+        rest = found
         if self.both and self._needed["resources"]:
             if not self._needed["configmap"]:
-                # The resources hold every address in use that the ConfigMap holds, and more.
                 others = self.verdict().found
-                rest = others.rest if isinstance(others, Refusal) else others
+                valid = others.rest if isinstance(others, Refusal) else others
+                rest = max(found, valid or found, key=self._advertised)
             why = f"{few(sorted(self._needed['resources']))}, and the IPAddressPools have none for others: delete one of the two"
         elif self.barred and (
             lost := [key for key, each in self._shown.items() if _from_other_pool(each, found)]
@@ -178,6 +178,11 @@ class Sources:
         else:
             return found
         return Refusal(f"the ConfigMap has no pool for {why}", rest)
+
+    def _advertised(self, config: Config) -> int:
+        """How many of the addresses in use a configuration has announced."""
+        pools = (config.pool_of(address) for each in self._shown.values() for address in _addresses(each))
+        return sum(pool is not None and bool(pool.advertisements) for pool in pools)
 
     def _unused(self, source: Source, config_map: str) -> str:
         if source == "resources":
@@ -194,7 +199,8 @@ class Sources:
         service = self._shown.get(key, Service())
         for address in _addresses(service):
             pool, new = self._last_good.pool_of(address), all_pools.contains(address)
-            old = pool is not None and not (new and _bound_elsewhere(service, pool))
+            bound = _bound_to(service) if new else ""
+            old = pool is not None and (bound == pool.name or bound not in self.resources[POOL])
             if old != new:
                 self._needed["resources" if new else "configmap"].add(key)
             elif not old:
@@ -205,14 +211,14 @@ def _addresses(service: Service) -> Iterator[Address]:
     return filter(None, (parse_address(entry.ip) for entry in service.status.load_balancer.ingress))
 
 
-def _bound_elsewhere(service: Service, pool: Pool) -> bool:
-    """Whether a Service asks for its IPAddressPool by a name that this pool of the ConfigMap lacks, and so would lose its address.
+def _bound_to(service: Service) -> str:
+    """The IPAddressPool that a Service has its address from and asks for by name, else empty. A pool of another name would not do.
 
     With a ConfigMap, a requested address overrules the name.
     """
     asked = first_annotation(service, POOL_ANNOTATIONS)[1]
     requests = service.spec.load_balancer_ip or first_annotation(service, ADDRESS_ANNOTATIONS)[1]
-    return not requests and asked != pool.name and asked == service.metadata.annotations.get(FROM_POOL)
+    return asked if not requests and asked == service.metadata.annotations.get(FROM_POOL) else ""
 
 
 def _from_other_pool(service: Service, config: Config) -> bool:

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from cluster.annotations import FROM_POOL
 from cluster.config.reading import MISSING, Refusal
-from cluster.config.resources.kinds import POOL, Resource
+from cluster.config.resources.kinds import L2_ADVERTISEMENT, POOL, Resource
 from cluster.config.sources import Sources
 from cluster.objects import ConfigMap
 from tests.resources import config_map, l2, pool, sources
@@ -59,6 +59,12 @@ def test_where_neither_holds_all_a_speaker_that_starts_announces_what_it_can(oth
     assert cluster(NEW, other).reading().found.rest.source == rest
 
 
+def test_resources_that_advertise_less_are_no_makeshift():
+    made = cluster(BOTH, NEW, FOREIGN)
+    made.set_resource(L2_ADVERTISEMENT, "a", None)
+    assert made.reading().found.rest.source == "configmap"
+
+
 @pytest.mark.parametrize("address", [OLD, FOREIGN])
 @pytest.mark.parametrize(("ours", "theirs"), [(None, "x"), ("x", None), ("x", "y")])
 def test_a_service_of_another_class_does_not_count(address, ours, theirs):
@@ -76,6 +82,7 @@ def test_a_service_of_another_class_does_not_count(address, ours, theirs):
         ({"metallb.io/address-pool": "a", FROM_POOL: "a"}, "resources"),
         ({"metallb.io/address-pool": "a", FROM_POOL: "a", "metallb.io/loadBalancerIPs": BOTH}, "configmap"),
         ({"metallb.io/address-pool": "old", FROM_POOL: "old"}, "configmap"),
+        ({"metallb.io/address-pool": "gone", FROM_POOL: "gone"}, "configmap"),
         ({"metallb.io/address-pool": "a"}, "configmap"),
         ({FROM_POOL: "a"}, "configmap"),
     ],
