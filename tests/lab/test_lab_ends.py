@@ -74,7 +74,8 @@ def test_nothing_is_left_of_a_lab(ending: signal.Signals, prefix: Sequence[str],
     assert process.stdout is not None
     process.stdout.close()
     deadline = time.monotonic() + SOON_S
-    while time.monotonic() < deadline and (left(tmp_path) or list(tmp_path.iterdir())):
+    # A process that ends loses its command line first, and its namespaces a moment later.
+    while time.monotonic() < deadline and (left(tmp_path) or list(tmp_path.iterdir()) or made & in_use()):
         time.sleep(0.05)  # between two looks
     assert left(tmp_path) == {}
     assert list(tmp_path.iterdir()) == []
