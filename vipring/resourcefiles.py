@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -11,6 +10,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from cluster.config.resources.kinds import CONFIGURING, GROUP, KINDS, PEER, Kind, Resource, Secret
+from cluster.config.values import is_subdomain
 from cluster.objects import Namespace
 from cluster.text import quoted
 
@@ -35,7 +35,6 @@ _METADATA: Final = frozenset(
         "managedFields",
     ]
 )
-_NAME: Final = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 
 
 class Filed(NamedTuple):
@@ -105,7 +104,7 @@ def misnamed(kind: str, tree: Tree) -> str | None:
     if strays := [str(key) for key in meta if key not in _METADATA]:
         return f"metadata: unknown field {quoted(strays[0], only_ascii=True)}: spec must begin in the same column as metadata"
     name = meta.get("name")
-    if name and isinstance(name, str) and (len(name) > 253 or not _NAME.fullmatch(name)):
+    if name and isinstance(name, str) and not is_subdomain(name):
         return "metadata.name: must be at most 253 of a to z, digits, - and ., with a letter or digit at each end"
     return None
 

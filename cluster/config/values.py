@@ -74,13 +74,18 @@ def duration(text: str) -> int | None:
 
 
 _LABEL_NAME = re.compile(r"[A-Za-z0-9](?:[-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?", re.ASCII)
-_LABEL_PREFIX = re.compile(r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*", re.ASCII)
+_SUBDOMAIN = re.compile(r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*", re.ASCII)
+
+
+def is_subdomain(text: str) -> bool:
+    """Whether Kubernetes takes it for the name of an object, or the prefix of a label (RFC 1123)."""
+    return len(text) <= 253 and _SUBDOMAIN.fullmatch(text) is not None
 
 
 def is_label_name(key: str) -> bool:
     """Whether Kubernetes takes the text as the name of a label."""
     prefix, slash, name = key.rpartition("/")
-    if slash and (len(prefix) > 253 or not _LABEL_PREFIX.fullmatch(prefix)):
+    if slash and not is_subdomain(prefix):
         return False
     return _LABEL_NAME.fullmatch(name) is not None
 
