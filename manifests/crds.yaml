@@ -541,7 +541,7 @@ spec:
                 type: string
                 maxLength: 64
                 x-kubernetes-validations:
-                - {rule: 'self.matches(''^(((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])[.]){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])|[0-9a-fA-F]*:[0-9a-fA-F:.]+)?$'')', message: must be an IPv4 or IPv6 address}
+                - {rule: 'self.matches(''^(((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])[.]){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])|[0-9a-fA-F]*:[0-9a-fA-F:.]+|[fF][eE][89abAB][0-9a-fA-F]:[0-9a-fA-F:.]+%[-A-Za-z0-9_.+@]{1,15})?$'')', message: 'must be an IPv4 or IPv6 address; a link-local one may name its interface, as in fe80::1%eth0'}
                 description: The router's address.
               interface: {type: string, maxLength: 15, description: 'In place of peerAddress: the link to the router.'}
               sourceAddress:
@@ -686,7 +686,7 @@ spec:
                 type: string
                 maxLength: 64
                 x-kubernetes-validations:
-                - {rule: 'self.matches(''^(((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])[.]){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])|[0-9a-fA-F]*:[0-9a-fA-F:.]+)?$'')', message: must be an IPv4 or IPv6 address}
+                - {rule: 'self.matches(''^(((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])[.]){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])|[0-9a-fA-F]*:[0-9a-fA-F:.]+|[fF][eE][89abAB][0-9a-fA-F]:[0-9a-fA-F:.]+%[-A-Za-z0-9_.+@]{1,15})?$'')', message: 'must be an IPv4 or IPv6 address; a link-local one may name its interface, as in fe80::1%eth0'}
                 description: The router's address.
               interface: {type: string, maxLength: 15, description: 'In place of peerAddress: the link to the router.'}
               sourceAddress:
@@ -831,14 +831,10 @@ spec:
               receiveInterval: {type: integer, format: int64, minimum: 10, maximum: 60000, description: Milliseconds between the router's packets; 300 if left out.}
               transmitInterval: {type: integer, format: int64, minimum: 10, maximum: 60000, description: Milliseconds between the node's packets; 300 if left out.}
               detectMultiplier: {type: integer, format: int64, minimum: 2, maximum: 255, description: Packets that may be missed; 3 if left out.}
-              echoInterval: {type: integer, format: int64, minimum: 10, maximum: 60000, description: Counts with echoMode alone.}
-              echoMode:
-                type: boolean
-                x-kubernetes-validations:
-                - {rule: '!self', message: 'must be false or left out: vipring has no echo function, and BFD works without it'}
-                description: Must be false.
+              echoInterval: {type: integer, format: int64, minimum: 10, maximum: 60000, description: 'Has no effect, like echoMode.'}
+              echoMode: {type: boolean, description: 'Has no effect: vipring has no echo function.'}
               passiveMode: {type: boolean, description: Wait for the router's first packet.}
-              minimumTtl: {type: integer, format: int64, minimum: 1, maximum: 254, description: 'With ebgpMultiHop: the lowest TTL that is taken.'}
+              minimumTtl: {type: integer, format: int64, minimum: 1, maximum: 254, description: 'With ebgpMultiHop: the lowest TTL that is accepted; any if left out.'}
           status:
             type: object
             description: The condition Valid says what the controller thinks of this object among all others.

@@ -270,6 +270,16 @@ WRONG = (
         by_rule(peer(f"{each}: router"), f"spec.{each}", "must be an IPv4 or IPv6 address")
         for each in ("peerAddress", "sourceAddress")
     ),
+    *(
+        by_rule(peer(f"peerAddress: '{each}'"), "spec.peerAddress", "a link-local one may name its interface")
+        for each in (
+            "2001:2::1%eth0",
+            "169.254.0.1%eth0",
+            "fe80::1%",
+            "fe80::1%a/b",
+            "fe80::1%a-name-of-16-chr",
+        )
+    ),
     by_rule(peer("routerID: '2001:2::1'"), "spec.routerID", "must be an IPv4 address"),
     by_schema(peer("vrf: a-name-of-16-chr"), "spec.vrf", "must have at most 15 characters"),
     *(
@@ -316,7 +326,6 @@ WRONG = (
     *_bounds(bfd, "detectMultiplier", 2, 255),
     *_bounds(bfd, "minimumTtl", 1, 254),
     by_schema(bfd("receiveInterval: 300ms"), "spec.receiveInterval", "must be a whole number"),
-    by_rule(bfd("echoMode: true"), "spec.echoMode", "vipring has no echo function"),
     by_rule(
         aliases("{name: x, value: quiet}"),
         "spec.communities[0].value",
@@ -355,7 +364,7 @@ RIGHT = (
     ),
     bgp("serviceSelectors: [{matchLabels: {routed: 'yes'}}]", "b"),
     bfd(
-        "receiveInterval: 10, transmitInterval: 60000, detectMultiplier: 2, echoInterval: 70, echoMode: false, passiveMode: true, minimumTtl: 9"
+        "receiveInterval: 10, transmitInterval: 60000, detectMultiplier: 2, echoInterval: 70, echoMode: true, passiveMode: true, minimumTtl: 9"
     ),
     secret(password="aHVudGVyMg=="),
     peer(
@@ -370,5 +379,6 @@ RIGHT = (
         "apiVersion": "metallb.io/v1beta1",
     },
     peer(name="c", base=UNNUMBERED),
+    peer("peerAddress: 'FE80::1%bond0.7'", "d"),
 )
 """Every field, in the spellings that people use."""

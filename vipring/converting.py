@@ -107,12 +107,11 @@ class _Writer:
                 transmit_interval=profile.transmit_interval_ms,
                 detect_multiplier=profile.detect_multiplier,
                 echo_interval=profile.echo_interval_ms,
+                echo_mode=profile.echo_mode,
                 passive_mode=profile.passive_mode,
                 minimum_ttl=profile.minimum_ttl,
             )
             self._profiles[profile] = self.add(kinds.BFD_PROFILE, spec)
-            if profile.echo_mode:
-                self.notes.append("echo-mode is left out: vipring has no echo function")
         return self._profiles[profile]
 
     def pool(self, pool: Pool) -> None:

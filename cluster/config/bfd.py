@@ -11,6 +11,9 @@ from typing import Final
 from cluster.config.model import BfdProfile
 from cluster.config.schema import RawBfdProfile
 
+NO_ECHO_FUNCTION: Final = (
+    "has no effect: vipring has no echo function, so control packets alone detect a failure"
+)
 _BOUNDS: Final = {
     "receive-interval": (10, 60_000),
     "transmit-interval": (10, 60_000),
@@ -39,6 +42,8 @@ def _profile(raw: RawBfdProfile, path: str, remarks: list[str]) -> BfdProfile:
             remarks.append(f"{path}.{field}: must be {low} to {high}, so {nearest} is used")
         return nearest
 
+    if raw.echo_mode:
+        remarks.append(f"{path}.echo-mode: {NO_ECHO_FUNCTION}")
     standard = BfdProfile()
     return BfdProfile(
         receive_interval_ms=number("receive-interval", standard.receive_interval_ms),

@@ -236,7 +236,7 @@ def is_buggy(address: Address) -> bool:
 class BfdProfile:
     """How quickly a lost way to a router is noticed (RFC 5880); intervals in milliseconds.
 
-    `minimum_ttl` is for routers more than one hop away.
+    `minimum_ttl` is for routers more than one hop away. The default accepts any TTL: RFC 5883 prescribes none, and BIRD sends 64.
     """
 
     receive_interval_ms: int = 300
@@ -245,7 +245,7 @@ class BfdProfile:
     echo_interval_ms: int = 50
     echo_mode: bool = False
     passive_mode: bool = False
-    minimum_ttl: int = 254
+    minimum_ttl: int = 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -269,6 +269,7 @@ class Peer:
     my_asn: int
     peer_asn: int
     peer_address: Address | None
+    """A link-local IPv6 address may name the node's interface as its `scope_id`: `fe80::1%eth0`."""
     peer_port: int = 179
     hold_time_s: int = 90
     router_id: IPv4Address | None = None

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from ipaddress import IPv4Address
 
 from cluster.config.model import BfdProfile, LabelRequirement, NodeSelector, Peer
-from cluster.config.prefixes import parse_address
+from cluster.config.prefixes import PEER_ADDRESS, parse_address, parse_peer_address
 from cluster.config.schema import RawExpression, RawPeer, RawSelector
 from cluster.config.values import bounded, duration, is_label_name, is_label_value
 from cluster.errors import ConfigError
@@ -42,10 +42,10 @@ def _checked(raw: RawPeer, path: str) -> Peer:
         raise ConfigError(f"{path}.my-asn: missing local ASN: must be 1 to 4294967295")
     if peer_asn == 0:
         raise ConfigError(f"{path}.peer-asn: missing peer ASN: must be 1 to 4294967295")
-    address = parse_address(raw.peer_address or "")
+    address = parse_peer_address(raw.peer_address or "")
     if address is None:
         raise ConfigError(
-            f"{path}.peer-address: invalid peer IP{unseen(raw.peer_address or '')}: must be an IPv4 or IPv6 address"
+            f"{path}.peer-address: invalid peer IP{unseen(raw.peer_address or '')}: {PEER_ADDRESS}"
         )
     router_id = parse_address(raw.router_id or "")
     if raw.router_id and not isinstance(router_id, IPv4Address):

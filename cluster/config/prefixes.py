@@ -14,6 +14,10 @@ from cluster.errors import ConfigError
 
 # A range of 2**128 addresses is at most 254 CIDRs; the cap keeps a hostile list of such ranges small.
 MAX_PREFIXES: Final = 10_000
+ZONE: Final = "[-A-Za-z0-9_.+@]{1,15}"
+PEER_ADDRESS: Final = (
+    "must be an IPv4 or IPv6 address; a link-local one may name its interface, as in fe80::1%eth0"
+)
 _DECIMAL = re.compile(r"[0-9]{1,3}", re.ASCII)
 _ALLOWED = "must be a CIDR such as 192.168.1.0/24 or a range such as 192.168.1.240-192.168.1.250"
 
@@ -38,6 +42,17 @@ def parse_address(text: str) -> Address | None:
     if isinstance(address, IPv6Address) and address.ipv4_mapped is not None:
         return None
     return address
+
+
+def parse_peer_address(text: str) -> Address | None:
+    """The same, but a link-local IPv6 address may have an interface name as its zone (RFC 4007 section 11)."""
+    head, percent, zone = text.partition("%")
+    address = parse_address(head)
+    if not percent:
+        return address
+    if isinstance(address, IPv6Address) and address.is_link_local and re.fullmatch(ZONE, zone):
+        return IPv6Address(text)
+    return None
 
 
 def parse_prefixes(text: str) -> list[Network]:

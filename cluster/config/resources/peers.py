@@ -8,7 +8,7 @@ from typing import Final, Literal
 
 from cluster.address import Address
 from cluster.config.model import BfdProfile, Peer, Selector
-from cluster.config.prefixes import parse_address
+from cluster.config.prefixes import PEER_ADDRESS, parse_address, parse_peer_address
 from cluster.config.resources import specs
 from cluster.config.resources.checks import selectors, spec_of
 from cluster.config.resources.kinds import BASIC_AUTH, Resource, Secret
@@ -24,13 +24,12 @@ _PASSWORD_BYTES: Final = 80
 def profile_of(resource: Resource) -> BfdProfile:
     """What a BFDProfile says."""
     spec = spec_of(resource, specs.BfdSpec)
-    if spec.echo_mode:
-        raise ConfigError(f"spec.echoMode: {specs.NO_ECHO}")
     return BfdProfile(
         receive_interval_ms=spec.receive_interval,
         transmit_interval_ms=spec.transmit_interval,
         detect_multiplier=spec.detect_multiplier,
         echo_interval_ms=spec.echo_interval,
+        echo_mode=spec.echo_mode,
         passive_mode=spec.passive_mode,
         minimum_ttl=spec.minimum_ttl,
     )
@@ -58,6 +57,9 @@ def peer_of(resource: Resource, profiles: Mapping[str, BfdProfile], secrets: Map
     ):
         if broken:
             raise ConfigError(f"spec: {rule}")
+    address = parse_peer_address(spec.peer_address)
+    if spec.peer_address and address is None:
+        raise ConfigError(f"spec.peerAddress: {PEER_ADDRESS}")
     router_id = parse_address(spec.router_id)
     if spec.router_id and not isinstance(router_id, IPv4Address):
         raise ConfigError("spec.routerID: must be an IPv4 address")
@@ -72,7 +74,7 @@ def peer_of(resource: Resource, profiles: Mapping[str, BfdProfile], secrets: Map
         peer_asn=spec.peer_asn,
         dynamic_asn=_dynamic(spec.dynamic_asn),
         local_asn=spec.local_asn,
-        peer_address=_address(spec.peer_address, "spec.peerAddress"),
+        peer_address=address,
         interface=spec.interface,
         source_address=_address(spec.source_address, "spec.sourceAddress"),
         peer_port=spec.peer_port or 179,

@@ -6,6 +6,7 @@ from typing import Annotated, Final
 
 from msgspec import Meta
 
+from cluster.config.prefixes import PEER_ADDRESS, ZONE
 from cluster.config.resources.fields import (
     COMMUNITY,
     IMMUTABLE,
@@ -39,7 +40,6 @@ KEEPALIVE_TIME: Final = "must be a duration such as 30s, at most 21845 seconds"
 KEEPALIVE_ABOVE: Final = "keepaliveTime must not be above holdTime"
 CONNECT_TIME: Final = "must be a duration such as 10s, 1 to 65535 whole seconds"
 AGGREGATED: Final = "serviceSelectors need aggregationLength 32 and aggregationLengthV6 128"
-NO_ECHO: Final = "must be false or left out: vipring has no echo function, and BFD works without it"
 
 _Entry = Annotated[
     str,
@@ -148,6 +148,9 @@ _KEEPALIVE: Final = rules((f"{IS_DURATION} && {_lasts(0, 21845)}", KEEPALIVE_TIM
 _CONNECT: Final = rules(
     (f"{IS_DURATION} && {_lasts(1, 65535)} && duration(self).getMilliseconds() % 1000 == 0", CONNECT_TIME)
 )
+_PEER_ADDRESS: Final = rules(
+    (f"self.matches('^({IPV4}|{IPV6}|[fF][eE][89abAB][0-9a-fA-F]:[0-9a-fA-F:.]+%{ZONE})?$')", PEER_ADDRESS)
+)
 _ROUTER_ID: Final = rules((f"self.matches('^({IPV4})?$')", "must be an IPv4 address"))
 
 
@@ -162,7 +165,7 @@ class PeerSpec(Part, frozen=True):
     local_asn: (
         Annotated[int, Meta(ge=1, le=2**32 - 1), says("Shown to this router in place of myASN.")] | None
     ) = None
-    peer_address: Annotated[IpAddress, says("The router's address.")] = ""
+    peer_address: Annotated[str, Meta(max_length=64), _PEER_ADDRESS, says("The router's address.")] = ""
     interface: Annotated[
         str, Meta(max_length=15), says("In place of peerAddress: the link to the router.")
     ] = ""
@@ -221,12 +224,12 @@ class BfdSpec(Part, frozen=True):
     detect_multiplier: Annotated[
         int, Meta(ge=2, le=255), says("Packets that may be missed; 3 if left out.")
     ] = 3
-    echo_interval: Annotated[_Interval, says("Counts with echoMode alone.")] = 50
-    echo_mode: Annotated[bool, rules(("!self", NO_ECHO)), says("Must be false.")] = False
+    echo_interval: Annotated[_Interval, says("Has no effect, like echoMode.")] = 50
+    echo_mode: Annotated[bool, says("Has no effect: vipring has no echo function.")] = False
     passive_mode: Annotated[bool, says("Wait for the router's first packet.")] = False
     minimum_ttl: Annotated[
-        int, Meta(ge=1, le=254), says("With ebgpMultiHop: the lowest TTL that is taken.")
-    ] = 254
+        int, Meta(ge=1, le=254), says("With ebgpMultiHop: the lowest TTL that is accepted; any if left out.")
+    ] = 1
 
 
 class Alias(Part, frozen=True):

@@ -129,7 +129,8 @@ def test_the_keys_that_came_after_v09() -> None:
     (peer,) = config.peers
     assert (str(peer.source_address), peer.keepalive_time_s, peer.multihop) == ("198.18.0.2", 30, True)
     assert peer.bfd == BfdProfile(100, 10, 4, 60, echo_mode=True, passive_mode=True, minimum_ttl=250)
-    assert config.remarks == ("bfd-profiles[1].transmit-interval: must be 10 to 60000, so 10 is used",)
+    assert config.remarks[0].startswith("bfd-profiles[1].echo-mode: has no effect")
+    assert config.remarks[1:] == ("bfd-profiles[1].transmit-interval: must be 10 to 60000, so 10 is used",)
     assert config.pools[0].advertisements == (
         BgpAdvertisement(aggregation_length=24, aggregation_length_v6=64),
     )

@@ -74,7 +74,7 @@ def test_every_field_of_peers():
             source_address=ip_address("198.18.0.11"),
             keepalive_time_s=10,
             multihop=True,
-            bfd=BfdProfile(10, 60_000, 2, 70, False, True, 9),
+            bfd=BfdProfile(10, 60_000, 2, 70, True, True, 9),
             name="a",
             local_asn=4_200_000_000,
             vrf="red",
@@ -83,6 +83,7 @@ def test_every_field_of_peers():
         ),
         Peer(64512, 64500, ip_address("2001:2::1"), password="x", name="b", both_families=False),
         Peer(64512, 0, None, name="c", dynamic_asn="external", interface="eth1", both_families=False),
+        Peer(64512, 64500, ip_address("fe80::1%bond0.7"), name="d", both_families=False),
     )
 
 
