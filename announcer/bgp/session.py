@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from ipaddress import IPv4Address
 from random import Random
@@ -122,7 +122,7 @@ class Session:
     def __init__(
         self, config: PeerConfig, outgoing: Outgoing, *, rng: Random, restarted: bool = False
     ) -> None:
-        self.config: Final = config
+        self.config = config
         self.outgoing: Final = outgoing
         self.state = State.IDLE
         self.peer: Open | None = None
@@ -143,7 +143,6 @@ class Session:
         self._failures = 0
         self._established_at = 0.0
         self._hold_s = 0.0
-        self._keepalive_s = 0.0
         self._attempt_at: float | None = None
         self._expires_at: float | None = None
         self._keepalive_at: float | None = None
@@ -160,6 +159,10 @@ class Session:
         """End, and do not begin again. Without a notification the peer keeps the routes, where it agreed to."""
         self._end("", now, tell=why)
         self._attempt_at = None
+
+    def set_timers(self, *, keepalive_s: float | None, longest_pause_s: float) -> None:
+        """Change the timers that are not negotiated. Each applies from the next time that it is started."""
+        self.config = replace(self.config, keepalive_s=keepalive_s, longest_pause_s=longest_pause_s)
 
     def routes_changed(self, now: float) -> None:
         """`outgoing` wants other routes."""
@@ -301,8 +304,6 @@ class Session:
             raise PeerError(Code.OPEN, 3, f"the router ID {peer.router_id}, which is this node's own")
         self.peer = peer
         self._hold_s = min(config.hold_time_s, peer.hold_time_s)
-        third = self._hold_s / 3
-        self._keepalive_s = min(config.keepalive_s or third, third)
         self._renew(now)
         self._tell([KEEPALIVE], now)
         self._enter(State.OPEN_CONFIRM)
@@ -350,9 +351,9 @@ class Session:
     def _tell(self, messages: Iterable[bytes], now: float) -> None:
         """Send messages; any of them is a sign of life, so the next KEEPALIVE is due a whole interval later."""
         if self._send(messages):
-            self._keepalive_at = (
-                now + self._keepalive_s * self._rng.uniform(0.75, 1.0) if self._hold_s else None
-            )
+            third = self._hold_s / 3
+            interval_s = min(self.config.keepalive_s or third, third)
+            self._keepalive_at = now + interval_s * self._rng.uniform(0.75, 1.0) if self._hold_s else None
 
     def _send(self, messages: Iterable[bytes]) -> bool:
         """Send whole messages; whether there were any."""

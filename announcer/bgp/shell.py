@@ -25,8 +25,8 @@ from announcer.bgp.session import Changed, Close, Connect, Oddity, Send, Session
 from announcer.bgp.wire.notification import Notification
 from announcer.bgp.wire.prefixes import Address, Prefix
 
-LAST_WORDS_S: Final = 1.0
-"""How long a connection that is closed has to send what is left, such as a NOTIFICATION."""
+LAST_WORDS_S: Final = 5.0
+"""How long a closing connection has to send what is left, such as a NOTIFICATION, and to see the peer close its side."""
 MAX_PASSWORD_BYTES: Final = 80
 
 _TCP_MD5SIG: Final = 14
@@ -90,6 +90,7 @@ class Peering:
         self._loop = asyncio.get_running_loop()
         self._call: asyncio.Task[None] | None = None
         self._link: _Link | None = None
+        self._closing: set[_Link] = set()
         self._alarm: asyncio.TimerHandle | None = None
 
     def start(self) -> None:
@@ -102,6 +103,11 @@ class Peering:
         self.session.stop(why, self._loop.time())
         self._neighbour.close()
         self.perform()
+
+    async def closed(self) -> None:
+        """Wait until the peer has closed its side of each connection that this node ended, at most LAST_WORDS_S."""
+        for link in list(self._closing):
+            await link.ended.wait()
 
     def change(self, changes: Mapping[Prefix, Route | None]) -> None:
         """Announce these prefixes so, None: not at all."""
@@ -170,6 +176,7 @@ class Peering:
         if self._call is not None:
             self._call.cancel()
         if self._link is not None:
+            self._closing.add(self._link)
             self._link.hang_up()
         self._call = self._link = None
 
@@ -180,7 +187,8 @@ class Peering:
             self.perform()
 
     def lost(self, link: _Link, error: Exception | None) -> None:
-        """The connection has ended, and not by this node."""
+        """The connection has ended."""
+        self._closing.discard(link)
         if link is self._link:
             self._link = None
             reason = "the peer closed the connection"
@@ -194,6 +202,7 @@ class _Link(asyncio.Protocol):
     """One connection; an old one may still say its last words while the next one is there."""
 
     def __init__(self, peering: Peering) -> None:
+        self.ended: Final = asyncio.Event()
         self._peering = peering
         self._transport: asyncio.Transport | None = None
 
@@ -208,6 +217,7 @@ class _Link(asyncio.Protocol):
 
     @override
     def connection_lost(self, exc: Exception | None) -> None:
+        self.ended.set()
         self._peering.lost(self, exc)
 
     def write(self, data: bytes) -> None:
@@ -215,8 +225,12 @@ class _Link(asyncio.Protocol):
         self._transport.write(data)
 
     def hang_up(self) -> None:
+        """Send the FIN. The transport closes itself when the peer's FIN or RST comes back."""
         assert self._transport is not None
-        self._transport.close()
+        try:
+            self._transport.write_eof()
+        except OSError:
+            self._transport.abort()
         asyncio.get_running_loop().call_later(LAST_WORDS_S, self._transport.abort)
 
 

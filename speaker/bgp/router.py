@@ -83,9 +83,14 @@ class Router:
         )
 
     def takes(self, config: Peer) -> bool:
-        """Whether the session can go on with another configuration, which then is in force."""
-        if _of_session(config) != _of_session(self.config):
+        """Apply another configuration if the session can go on with it. False where it needs a new session."""
+        if _of_session(config) != _of_session(self.config) or _ends_bfd(self.config, config):
             return False
+        timers = session_config(config)
+        if timers != session_config(self.config):
+            self._peering.session.set_timers(
+                keepalive_s=timers.keepalive_s, longest_pause_s=timers.longest_pause_s
+            )
         self.config = config
         return True
 
@@ -100,6 +105,10 @@ class Router:
         """
         changes = why is not None and why.subcode == Cease.CONFIGURATION_CHANGED
         self._peering.stop(None if changes and self.config.graceful_restart else why)
+
+    async def closed(self) -> None:
+        """After `stop`: wait until the router has seen the end of the TCP connection."""
+        await self._peering.closed()
 
     def change(self, changes: Mapping[Prefix, Route | None]) -> None:
         """Announce these prefixes so, None: not at all."""
@@ -199,5 +208,19 @@ class Router:
 
 
 def _of_session(config: Peer) -> Peer:
-    """What only another session can follow: without what says on which nodes it runs, and what its routes are."""
-    return dataclasses.replace(config, node_selectors=(NodeSelector(),), name="", next_hops=None)
+    """The configuration without the fields that can change while the session stays up."""
+    return dataclasses.replace(
+        config,
+        node_selectors=(NodeSelector(),),
+        name="",
+        next_hops=None,
+        bfd=None,
+        multihop=False,
+        keepalive_time_s=None,
+        connect_time_s=None,
+    )
+
+
+def _ends_bfd(old: Peer, new: Peer) -> bool:
+    """Whether the BFD session ends. FRR and BIRD take that for a failure while the BGP session is up."""
+    return old.bfd is not None and (new.bfd is None or new.multihop != old.multihop)

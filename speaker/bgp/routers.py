@@ -94,6 +94,11 @@ class Routers:
         for router in self.by_name.values():
             router.stop(None)
 
+    async def closed(self) -> None:
+        """After `close`: wait until each router's FIN or RST has come back, at most `LAST_WORDS_S`."""
+        for router in list(self.by_name.values()):
+            await router.closed()
+
     # Inside
 
     def _begin(self, name: str, peer: Peer) -> None:
@@ -129,10 +134,14 @@ class Routers:
     def _heard(self, name: str, news: News) -> None:
         """In the event loop at any time: the decision loop has it in its turn."""
         self._put(partial(self._on_news, name, news))
-        if isinstance(news, Changed) and name in self.by_name and self.by_name[name].config.interface:
-            # The router may have been found, or be another one now.
+        if isinstance(news, Changed) and name in self.by_name and _moved(news, self.by_name[name]):
             self._put(partial(self.watch.follow, self.by_name))
 
     def _lost(self, name: str) -> None:
         if name in self.by_name:
             self.by_name[name].path_down()
+
+
+def _moved(change: Changed, router: Router) -> bool:
+    """Whether an end of the session may have another address now: `Router.local`, or that of an unnumbered router."""
+    return bool(router.config.interface) or State.ESTABLISHED in (change.state, change.previous)
