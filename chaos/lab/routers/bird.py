@@ -9,7 +9,7 @@ from typing import ClassVar, Final
 from typing_extensions import override
 
 from chaos.lab.errors import LabError
-from chaos.lab.routers.config import Neighbour, RouterConfig
+from chaos.lab.routers.config import Bfd, Neighbour, RouterConfig
 from chaos.lab.routers.router import Router
 from chaos.lab.routers.seen import Routes, SeenPath, Session
 
@@ -32,7 +32,7 @@ def _lines(config: RouterConfig) -> Iterator[str]:
         routes = "".join(f" route {network} unreachable;" for network in config.networks_of(version))
         yield f"protocol static own{version} {{ ipv{version};{routes} }}"
         yield f"protocol kernel kernel{version} {{"
-        yield f"  merge paths on limit {config.maximum_paths};"
+        yield f"  merge paths on{f' limit {config.maximum_paths}' if config.maximum_paths else ''};"
         # Own networks are for neighbours: in the kernel they would hide the interfaces that lead there.
         yield f"  ipv{version} {{ import none; export where source = RTS_BGP; }};"
         yield "}"
@@ -54,28 +54,39 @@ def _neighbour(neighbour: Neighbour, config: RouterConfig) -> Iterator[str]:
         yield f'  dynamic name "{name}_";'
     else:
         yield f"  neighbor {neighbour.address} port {neighbour.port} as {neighbour.asn};"
-    yield "  multihop;" if neighbour.multihop else "  direct;"
+    if neighbour.multihop:
+        yield "  multihop;"
+    elif neighbour.asn == config.asn:
+        # Else BIRD looks for the next hops of an internal neighbour in its own table, and finds none.
+        yield "  direct;"
     if neighbour.passive:
         yield "  passive;"
     if neighbour.password:
         yield f'  password "{neighbour.password}";'
     if neighbour.bfd:
-        yield f"  bfd {{ interval {neighbour.bfd.interval_ms} ms; multiplier {neighbour.bfd.multiplier}; }};"
+        yield f"  bfd {_bfd(neighbour.bfd)};"
     if neighbour.hold_time_s is not None:
         yield f"  hold time {neighbour.hold_time_s};"
         yield f"  keepalive time {max(1, neighbour.keepalive_s)};"
-    yield f"  connect delay time {neighbour.connect_retry_s};"
-    yield f"  connect retry time {neighbour.connect_retry_s};"
-    yield f"  error wait time {neighbour.connect_retry_s}, {neighbour.connect_retry_s};"
-    yield f"  graceful restart {_GRACEFUL_RESTART[neighbour.graceful_restart]};"
+    if neighbour.connect_retry_s is not None:
+        yield f"  connect delay time {neighbour.connect_retry_s};"
+        yield f"  connect retry time {neighbour.connect_retry_s};"
+    if neighbour.short_error_wait:
+        yield "  error wait time 1, 5;"
+    if neighbour.graceful_restart != "helper":
+        yield f"  graceful restart {neighbour.graceful_restart};"
     received = "all" if neighbour.asn == config.asn else "filter received"
-    extended = " extended next hop on;" if ":" in neighbour.address else ""
+    extended = " extended next hop on;" if neighbour.extended_next_hop or neighbour.interface else ""
     yield f"  ipv4 {{ import {received}; export all;{extended} }};"
     yield f"  ipv6 {{ import {received}; export all; }};"
     yield "}"
 
 
-_GRACEFUL_RESTART: Final = {"off": "off", "helper": "aware", "on": "on"}
+def _bfd(bfd: Bfd) -> str:
+    timers = f"interval {bfd.interval_ms} ms; " if bfd.interval_ms else ""
+    timers += f"multiplier {bfd.multiplier}; " if bfd.multiplier else ""
+    return f"{{ {timers}}}" if timers else "on"
+
 
 # -- answers ----------------------------------------------------------------------------------------------
 

@@ -1,4 +1,7 @@
-"""What a router is told, in the same words for every program."""
+"""What a router is told, in the same words for every program.
+
+By default a router has the settings that docs/bgp.md asks of users, and no others: a shorter timer would hide what users see.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +14,10 @@ GracefulRestart = Literal["off", "helper", "on"]
 
 @dataclass(frozen=True, slots=True)
 class Bfd:
-    """Timers of a BFD session."""
+    """A BFD session. Timers that are not given are the program's defaults."""
 
-    interval_ms: int = 300
-    multiplier: int = 3
+    interval_ms: int | None = None
+    multiplier: int | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,8 +33,12 @@ class Neighbour:
     bfd: Bfd | None = None
     hold_time_s: int | None = None
     """The program's own default where not given. Keepalives come three times as often."""
-    connect_retry_s: int = 1
-    """Real routers wait for up to two minutes."""
+    connect_retry_s: int | None = None
+    """For a program that calls its neighbour, in place of a speaker. The default is up to two minutes."""
+    short_error_wait: bool = False
+    """BIRD's `error wait time 1, 5` (docs/bfd.md). Without it BIRD refuses a neighbour for a minute after an error."""
+    extended_next_hop: bool = False
+    """Take IPv4 routes with IPv6 next hops (RFC 8950). An unnumbered neighbour always does."""
     multihop: bool = False
     """The neighbour may be on another network; with BFD, BIRD then needs a `local_address`."""
     local_address: str = ""
@@ -62,8 +69,8 @@ class RouterConfig:
     neighbours: tuple[Neighbour, ...] = ()
     networks: tuple[str, ...] = ()
     """Prefixes that the router announces as its own."""
-    maximum_paths: int = 16
-    """How many next hops a route in the kernel may have."""
+    maximum_paths: int | None = None
+    """How many next hops a route in the kernel may have; the program's default where not given."""
     port: int = 179
     """Where it listens; FRR takes another one only when it starts."""
 

@@ -28,12 +28,8 @@ def commands(before: RouterConfig | None, after: RouterConfig) -> list[str]:
         lines.append(f"no router bgp {before.asn}")
         before = None
     if before is None:
-        lines += [
-            router,
-            "no bgp ebgp-requires-policy",
-            "no bgp network import-check",
-            "bgp bestpath as-path multipath-relax",
-        ]
+        # The import check concerns the router's own `networks` alone.
+        lines += [router, "no bgp ebgp-requires-policy", "no bgp network import-check"]
     lines += [router, f"bgp router-id {after.router_id}"]
     old = before.neighbours if before else ()
     for neighbour in old:
@@ -46,8 +42,7 @@ def commands(before: RouterConfig | None, after: RouterConfig) -> list[str]:
         gone = set(before.networks_of(version)) - set(after.networks) if before else set()
         lines += [
             family,
-            f"maximum-paths {after.maximum_paths}",
-            f"maximum-paths ibgp {after.maximum_paths}",
+            *_paths(before.maximum_paths if before else None, after.maximum_paths),
             *(f"no network {network}" for network in sorted(gone)),
             *(f"network {network}" for network in after.networks_of(version)),
             *(f"neighbor {_name(n)} activate" for n in after.neighbours if n not in old),
@@ -56,20 +51,30 @@ def commands(before: RouterConfig | None, after: RouterConfig) -> list[str]:
     return lines
 
 
+def _paths(before: int | None, after: int | None) -> list[str]:
+    if after:
+        return [f"maximum-paths {after}", f"maximum-paths ibgp {after}"]
+    return ["no maximum-paths", "no maximum-paths ibgp"] if before else []
+
+
 def _name(neighbour: Neighbour) -> str:
     return f"from-{neighbour.address}" if neighbour.is_range else neighbour.interface or neighbour.address
 
 
 def _profile_name(neighbour: Neighbour) -> str:
-    return f"{neighbour.bfd.interval_ms}x{neighbour.bfd.multiplier}" if neighbour.bfd else ""
+    """Empty where FRR's default timers are used."""
+    bfd = neighbour.bfd
+    return f"{bfd.interval_ms}x{bfd.multiplier}" if bfd and (bfd.interval_ms or bfd.multiplier) else ""
 
 
 def _profile(neighbour: Neighbour) -> Iterator[str]:
-    if neighbour.bfd:
+    if neighbour.bfd and _profile_name(neighbour):
         yield from ("bfd", f"profile {_profile_name(neighbour)}")
-        yield f"receive-interval {neighbour.bfd.interval_ms}"
-        yield f"transmit-interval {neighbour.bfd.interval_ms}"
-        yield f"detect-multiplier {neighbour.bfd.multiplier}"
+        if neighbour.bfd.interval_ms:
+            yield f"receive-interval {neighbour.bfd.interval_ms}"
+            yield f"transmit-interval {neighbour.bfd.interval_ms}"
+        if neighbour.bfd.multiplier:
+            yield f"detect-multiplier {neighbour.bfd.multiplier}"
         yield from ("exit", "exit")
 
 
@@ -84,17 +89,19 @@ def _neighbour(neighbour: Neighbour) -> Iterator[str]:
         yield f"neighbor {name} port {neighbour.port}"
     if neighbour.hold_time_s is not None:
         yield f"neighbor {name} timers {neighbour.keepalive_s} {neighbour.hold_time_s}"
-    yield f"neighbor {name} timers connect {neighbour.connect_retry_s}"
+    if neighbour.connect_retry_s is not None:
+        yield f"neighbor {name} timers connect {neighbour.connect_retry_s}"
     if neighbour.local_address:
         yield f"neighbor {name} update-source {neighbour.local_address}"
     if neighbour.multihop:
         yield f"neighbor {name} ebgp-multihop"
     if neighbour.passive:
         yield f"neighbor {name} passive"
-    if ":" in neighbour.address:
+    if neighbour.extended_next_hop:
         yield f"neighbor {name} capability extended-nexthop"
     if neighbour.bfd:
-        yield f"neighbor {name} bfd profile {_profile_name(neighbour)}"
+        profile = _profile_name(neighbour)
+        yield f"neighbor {name} bfd" + (f" profile {profile}" if profile else "")
     match neighbour.graceful_restart:
         case "off":
             yield f"neighbor {name} graceful-restart-disable"

@@ -45,10 +45,9 @@ def _peer(neighbour: Neighbour, name: Mapping[str, str]) -> dict[str, object]:
     if neighbour.password and neighbour.is_range:
         raise LabError(f"neighbours from {neighbour.address}: GoBGP 3.10 takes no password for a range")
     restarts = neighbour.graceful_restart != "off"
-    timers = {
-        "connect-retry": neighbour.connect_retry_s,
-        "idle-hold-time-after-reset": neighbour.connect_retry_s,
-    }
+    timers = {}
+    if neighbour.connect_retry_s is not None:
+        timers["connect-retry"] = neighbour.connect_retry_s
     if neighbour.hold_time_s is not None:
         timers |= {"hold-time": neighbour.hold_time_s, "keepalive-interval": neighbour.keepalive_s}
     transport: dict[str, object] = {"passive-mode": neighbour.passive, "remote-port": neighbour.port}
