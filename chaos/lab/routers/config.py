@@ -6,7 +6,7 @@ By default a router has the settings that docs/bgp.md asks of users, and no othe
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Literal
+from typing import Final, Literal
 
 GracefulRestart = Literal["off", "helper", "on"]
 """Whether a router keeps the routes of a neighbour that restarts (`helper`), and asks the same for itself (`on`; RFC 4724)."""
@@ -14,10 +14,14 @@ GracefulRestart = Literal["off", "helper", "on"]
 
 @dataclass(frozen=True, slots=True)
 class Bfd:
-    """A BFD session. Timers that are not given are the program's defaults."""
+    """Timers of a BFD session; None is the program's default."""
 
-    interval_ms: int | None = None
-    multiplier: int | None = None
+    interval_ms: int | None = 300
+    multiplier: int | None = 3
+
+
+DEFAULT_BFD: Final = Bfd(None, None)
+"""BFD as the manual enables it: `bfd on` in BIRD, `neighbor … bfd` in FRR."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -87,10 +87,7 @@ def _neighbour(neighbour: Neighbour) -> Iterator[str]:
         yield f"neighbor {name} password {neighbour.password}"
     if neighbour.port != 179:
         yield f"neighbor {name} port {neighbour.port}"
-    if neighbour.hold_time_s is not None:
-        yield f"neighbor {name} timers {neighbour.keepalive_s} {neighbour.hold_time_s}"
-    if neighbour.connect_retry_s is not None:
-        yield f"neighbor {name} timers connect {neighbour.connect_retry_s}"
+    yield from (f"neighbor {name} timers {timers}" for timers in _timers(neighbour))
     if neighbour.local_address:
         yield f"neighbor {name} update-source {neighbour.local_address}"
     if neighbour.multihop:
@@ -111,6 +108,13 @@ def _neighbour(neighbour: Neighbour) -> Iterator[str]:
             pass  # FRR's default
     if neighbour.is_range:
         yield f"bgp listen range {neighbour.address} peer-group {name}"
+
+
+def _timers(neighbour: Neighbour) -> Iterator[str]:
+    if neighbour.hold_time_s is not None:
+        yield f"{neighbour.keepalive_s} {neighbour.hold_time_s}"
+    if neighbour.connect_retry_s is not None:
+        yield f"connect {neighbour.connect_retry_s}"
 
 
 def _forget(neighbour: Neighbour) -> Iterator[str]:

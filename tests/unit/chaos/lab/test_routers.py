@@ -10,7 +10,7 @@ import pytest
 
 from chaos.lab.errors import LabError
 from chaos.lab.routers import bird, frr, gobgp
-from chaos.lab.routers.config import Bfd, Neighbour, RouterConfig
+from chaos.lab.routers.config import DEFAULT_BFD, Bfd, Neighbour, RouterConfig
 from chaos.lab.routers.seen import SeenPath, Session, kernel_routes
 
 N1 = Neighbour(address="198.18.0.11", asn=64512, password="secret", hold_time_s=9, bfd=Bfd())
@@ -34,6 +34,16 @@ def test_a_missing_program_is_named_with_its_package(tmp_path: Path) -> None:
     router = bird.Bird(CONFIG, enter=(), directory=tmp_path)
     with pytest.raises(LabError, match="birdwatch is not installed: apt-get install bird2"):
         router._program("birdwatch")
+
+
+def test_by_default_no_router_has_a_timer_or_a_choice_of_paths_of_its_own() -> None:
+    config = replace(CONFIG, neighbours=(replace(NODES, bfd=DEFAULT_BFD),))
+    for text in (bird.render(config), "\n".join(frr.commands(None, config))):
+        assert "bfd" in text
+        for word in ("time", "interval", "multiplier", "direct", "extended", "maximum", "relax", "restart"):
+            assert word not in text
+    (neighbour,) = json.loads(gobgp.render(replace(CONFIG, neighbours=(N2,))))["neighbors"]
+    assert neighbour["timers"] == {"config": {}}
 
 
 # -- FRR --------------------------------------------------------------------------------------------------
