@@ -83,7 +83,7 @@ class Reason(enum.StrEnum):
     NO_MATCHING_ADVERTISEMENT = "noMatchingAdvertisement"
     """No advertisement of the pool selects both the Service and the node."""
     SHARED_WITH_SELECTOR = "sharedIPWithServiceSelector"
-    """The Service may share its address, and an L2Advertisement selects it by its labels."""
+    """Only from speakers of an earlier release: they announce no shared address that an L2Advertisement selects by labels."""
     CONFLICTING_ADVERTISEMENTS = "conflictingAdvertisements"
     """Two BGPAdvertisements select both the Service and the node, with different local preferences."""
 

@@ -5,14 +5,11 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Collection, Mapping
 from itertools import combinations
-from typing import Final
 
 from cluster.config.model import Advertisement, BgpAdvertisement, Layer2Advertisement, Pool, selected
 from cluster.objects import Node, Service
-from cluster.sharing import SHARING_ANNOTATIONS
 from election.model import Reason, Scope, ServiceView
 
-_SHARED: Final = Scope(frozenset(), Reason.SHARED_WITH_SELECTOR)
 _Key = tuple[tuple[Advertisement, ...], int]
 _Selection = tuple[Scope | None, Mapping[str, int]]
 
@@ -24,10 +21,14 @@ def matching(pool: Pool | None, service: Service | None) -> list[Advertisement]:
 
 
 class Advertising:
-    """Works out once for each set of advertisements which of `nodes` they select, so that a Service costs the same at any size."""
+    """Works out once for each set of advertisements which of `nodes` they select, so that a Service costs the same at any size.
 
-    def __init__(self, nodes: Mapping[str, Node]) -> None:
+    `default_local_pref` is the preference of BGP advertisements that have none.
+    """
+
+    def __init__(self, nodes: Mapping[str, Node], default_local_pref: int = 0) -> None:
         self._nodes = nodes
+        self._default_local_pref = default_local_pref
         self._selections: dict[_Key, _Selection] = {}
         self._pools: dict[tuple[str, tuple[Advertisement, ...]], Pool] = {}
 
@@ -41,11 +42,6 @@ class Advertising:
     ) -> ServiceView:
         """The view of a Service with the nodes that may announce it by one protocol, and their weights."""
         found = tuple(each for each in matching(pool, service) if each.protocol == protocol)
-        shares = service is not None and any(
-            key in service.metadata.annotations for key in SHARING_ANNOTATIONS
-        )
-        if shares and protocol == "layer2" and any(each.service_selectors for each in found):
-            return dataclasses.replace(view, scope=_SHARED)
         selection = self._selections.get((found, version))
         if selection is None:
             selection = self._selections[found, version] = self._select(found, version)
@@ -56,13 +52,18 @@ class Advertising:
         """The pool with those advertisements alone that select the node and one of the Services."""
         meant = dict.fromkeys(each for service in services for each in matching(pool, service))
         found = tuple(each for each in meant if selected(each.node_selectors, node.metadata.labels))
-        if found == pool.advertisements:
+        if found == pool.advertisements and not self._default_local_pref:
             return pool
         if (pool.name, found) not in self._pools:
             self._pools[pool.name, found] = dataclasses.replace(
-                pool, advertisements=found, protocol="", bgp_advertisements=()
+                pool, advertisements=tuple(map(self._with_default, found)), protocol="", bgp_advertisements=()
             )
         return self._pools[pool.name, found]
+
+    def _with_default(self, advertisement: Advertisement) -> Advertisement:
+        if isinstance(advertisement, BgpAdvertisement) and not advertisement.localpref:
+            return dataclasses.replace(advertisement, localpref=self._default_local_pref)
+        return advertisement
 
     def _select(self, advertisements: tuple[Advertisement, ...], version: int) -> _Selection:
         admitted: set[str] = set()

@@ -37,7 +37,7 @@ class Decider(Decided):
 
     `ignore_exclude_label` lets nodes with the label of speaker/views.py own addresses. `settle_s`: speaker/settling.py; with it
     `look` has to be called now and then. `protocols` are those that the node has announcers for. `lb_class` is
-    the loadBalancerClass of our Services.
+    the loadBalancerClass of our Services. `default_local_pref` is the LOCAL_PREF of advertisements that have none.
     """
 
     def __init__(
@@ -49,9 +49,11 @@ class Decider(Decided):
         settle_s: float = 0.0,
         protocols: Collection[str] = ANNOUNCED,
         lb_class: str = "",
+        default_local_pref: int = 0,
     ) -> None:
         super().__init__(node=node, order=order, protocols=protocols)
         self._lb_class = lb_class
+        self._default_local_pref = default_local_pref
         self._dialect = order, False, True, True
         self._recalled: dict[str, tuple[Address, ...]] = {}
         self._settling = Settling(settle_s)
@@ -144,7 +146,7 @@ class Decider(Decided):
     def set_config(self, config: Config) -> None:
         """A configuration was accepted; every service is looked at again."""
         self.config = config
-        self._advertising = Advertising(self._nodes)
+        self._advertising = Advertising(self._nodes, self._default_local_pref)
         self._over_nodes = None
         self._next_hops_due = True
         for key in self.services:

@@ -123,6 +123,7 @@ class Speaker:
                 ignore_exclude_label=options.ignore_exclude_lb,
                 settle_s=DATA_PATH_S,
                 lb_class=options.lb_class,
+                default_local_pref=options.default_local_pref,
             ),
             peers=Peers(own_address=ring.bind_address if ring is not None else ""),
             complaints=PeerComplaints(),

@@ -30,6 +30,7 @@ from speaker.options import (
     DEFAULT_KEY_OVERLAP_S,
     DEFAULT_RING_CONFIG,
     DEFAULT_RING_PORT,
+    LOCAL_PREF_ALLOWED,
     MAX_SECRET_BYTES,
     SECRET_FILE,
     RingOptions,
@@ -239,6 +240,19 @@ def speaker_parser() -> argparse.ArgumentParser:
         )
         + f"({FRAMES_PER_S}; where many addresses come at once, a slow rate leaves out repeats)",
     )
+    parser.add_argument(
+        "--default-local-pref",
+        metavar="N",
+        help="LOCAL_PREF that iBGP peers get where an advertisement has no localPref (0, as in MetalLB's native mode; "
+        "its FRR modes send 100)",
+    )
+    parser.add_argument(
+        "--ready-without-bgp",
+        metavar="BOOL",
+        nargs="?",
+        const="true",
+        help="become ready without any of the BGP sessions that other speakers have, so that a rolling update goes on",
+    )
     parser.add_argument("--insecure-ring", action="store_true", help="run the ring without encryption")
     _without_effect(parser, *_IDLE_OF_SPEAKER)
     return parser
@@ -285,8 +299,8 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
         raise FlagError(
             "no node name: give --node-name or METALLB_NODE_NAME (in a pod: spec.nodeName)", status=1
         )
-    if flags.config is None and not source.text("ml-namespace", "METALLB_ML_NAMESPACE")[0]:
-        # MetalLB 0.13 dropped both flags: its ring is in the pod's namespace.
+    if not source.text("ml-namespace", "METALLB_ML_NAMESPACE")[0]:
+        # MetalLB 0.13 dropped the flag: its ring is in the pod's namespace.
         flags.ml_namespace = _own_namespace(source)
     ignore = source.one_of("ignore-exclude-lb", "", ("true", "false", ALWAYS), "false")
     return SpeakerOptions(
@@ -305,6 +319,8 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
         lb_class=source.text("lb-class")[0],
         pod_name=source.text("pod-name", "METALLB_POD_NAME")[0],
         kubeconfig=source.text("kubeconfig")[0] or None,
+        default_local_pref=source.number("default-local-pref", 0, LOCAL_PREF_ALLOWED),
+        ready_without_bgp=source.switch("ready-without-bgp"),
         version=__version__,
     )
 

@@ -29,8 +29,8 @@ def prefer(rack, weight):
     return f"preferredNodeSelectors: [{{weight: {weight}, preference: {{matchLabels: {{rack: {rack}}}}}}}]"
 
 
-def decided(*advertisements, policy="Cluster", annotations=(), lb_class="", of_class=None):
-    decider = Decider(node="n1", order=Order.CURRENT, lb_class=lb_class)
+def decided(*advertisements, policy="Cluster", annotations=(), of_class=None, **flags):
+    decider = Decider(node="n1", order=Order.CURRENT, **flags)
     decider.set_config(config(pool(), peer(), *advertisements))
     for name, rack in RACKS.items():
         decider.set_node(racked(name, rack))
@@ -96,9 +96,40 @@ def test_the_labels_of_a_service_choose_its_protocols(advertisements, protocols)
     assert decider.unowned == 0
 
 
-def test_a_shared_address_is_not_announced_by_the_labels_of_one_service():
-    decider = decided(l2(WEB), l2(name="b"), annotations={"metallb.io/allow-shared-ip": ""})
-    assert decider.ranking(VIP).excluded == dict.fromkeys(RACKS, "sharedIPWithServiceSelector")
+@pytest.mark.parametrize("prefix", ["metallb.io", "metallb.universe.tf"])
+@pytest.mark.parametrize("app", ["web", "other", "unselected"])
+def test_a_shared_address_under_service_selectors_has_one_owner(prefix, app):
+    sharing = {f"{prefix}/allow-shared-ip": "key"}
+    advertisements = l2(f"{RACK}, {WEB}"), l2(f"{RACK}, {OTHER}", "b")
+    decider = decided(*advertisements, annotations=sharing)
+    assert decider.owner(VIP) == "n1"
+    second = service("second", str(VIP))
+    decider.set_service(
+        replace(second, metadata=replace(second.metadata, labels={"app": app}, annotations=sharing))
+    )
+    decider.set_slice(piece("second", "n3"))
+    assert not decider.take(1.0).owner_changes
+    assert decider.table == {VIP}
+
+
+@pytest.mark.parametrize("policy", ["Cluster", "Local"])
+@pytest.mark.parametrize("name", ["web-a", "web-z"])
+def test_an_endpoint_counts_while_any_slice_calls_it_ready(policy, name):
+    """As in MetalLB 0.16. A Pod that reuses the address of a finished one stands in two slices."""
+    decider = decided(l2(), bgp(), policy=policy)
+    before = decider.owner(VIP), decider.everywhere(VIP)
+    unready = piece("web", "n2", ready=False)
+    decider.set_slice(replace(unready, metadata=replace(unready.metadata, name=name)))
+    decider.take(1.0)
+    assert (decider.owner(VIP), decider.everywhere(VIP)) == before
+    assert decider.owner(VIP) is not None
+    assert decider.everywhere(VIP)["n2"] is None
+
+
+@pytest.mark.parametrize(("default", "spec", "sent"), [(0, "", 0), (100, "", 100), (100, "localPref: 5", 5)])
+def test_the_default_preference_is_for_advertisements_without_one(default, spec, sent):
+    decider = decided(bgp(spec), default_local_pref=default)
+    assert [each.localpref for each in decider.advertised(VIP, "n2").bgp_advertisements] == [sent]
 
 
 def test_routes_come_from_selected_nodes_without_a_conflict():

@@ -307,7 +307,7 @@ def test_a_speaker_takes_what_metallb_016_is_started_with(tmp_path, monkeypatch)
     options = parse_speaker(argv, env)
     assert (options.lb_class, options.pod_name, options.ring.namespace) == ("a/b", "speaker-x", "lb")
     assert parse_speaker(argv, {**env, "METALLB_NAMESPACE": "other"}).ring.namespace == "other"
-    assert parse_speaker([*argv, "--config=config"], env).ring is None
+    assert parse_speaker([*argv, "--config=config"], env).ring.namespace == "lb"
     assert parse_process(speaker_parser(), argv, env) == ProcessOptions(
         30, 17472, ("--enable-pprof", "METALLB_BGP_TYPE")
     )
