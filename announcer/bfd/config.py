@@ -2,7 +2,15 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
+
+DIRECT_PORT: Final = 3784
+MULTIHOP_PORT: Final = 4784
+
+
+def port_of(*, multihop: bool) -> int:
+    """The UDP port of control packets (RFC 5881 and 5883)."""
+    return MULTIHOP_PORT if multihop else DIRECT_PORT
 
 
 class Key(NamedTuple):
@@ -33,5 +41,6 @@ class SessionConfig(NamedTuple):
     passive_mode: bool = False
     """Say nothing before the peer does."""
     minimum_ttl: int = 254
-    """Of a received packet, where `multihop`; without, it has to be 255."""
+    """Of a multihop packet; a single-hop one must have 255. A speaker passes its profile's value, which is 1 by default."""
     multihop: bool = False
+    """Which port is tried first. A session that is down changes to the port that the peer uses."""

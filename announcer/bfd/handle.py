@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path as File
 from subprocess import PIPE
 from typing import Final
@@ -17,10 +18,11 @@ import announcer
 from announcer.bfd.config import Key, SessionConfig
 from announcer.bfd.messages import decode_report, encode_sessions
 from announcer.bfd.session import Path
+from announcer.bfd.shell import RESTARTED
 from announcer.bfd.table import Report
 
 RESTART_S: Final = 1.0
-"""Before the process starts again that has ended by itself."""
+"""The shortest time between two starts of a process that ends by itself."""
 END_S: Final = 1.0
 """For the process to tell the peers that it ends."""
 _LINE_BYTES: Final = 4_096
@@ -69,19 +71,23 @@ class Bfd:
 
     async def run(self) -> None:
         """Keep the process running while sessions are wanted. Cancelled, it ends them as `admin_down` does."""
+        restarted = False
         while True:
             if self._sessions:
-                self._forget(await self._run_process())
-                if self._sessions:
-                    await anyio.sleep(RESTART_S)
+                started = anyio.current_time()
+                self._forget(await self._run_process(restarted=restarted))
+                restarted = bool(self._sessions)
+                if restarted:
+                    # The next process resumes the sessions, if it is there within the peers' detection time.
+                    await anyio.sleep_until(started + RESTART_S)
             else:
                 await self._change()
 
-    async def _run_process(self) -> str:
+    async def _run_process(self, *, restarted: bool) -> str:
         """Run the process until it ends, or until nothing is left for it. Returns how it ended."""
         root = str(File(announcer.__file__).parents[1])
         # Without the site module the process starts in a third of the time, and loads nothing that .pth files name.
-        command = [sys.executable, "-S", "-P", "-m", "announcer.bfd"]
+        command = [sys.executable, "-S", "-P", "-m", "announcer.bfd", *([RESTARTED] if restarted else [])]
         environment = os.environ | {"PYTHONPATH": root}
         try:
             process = await anyio.open_process(command, stdin=PIPE, stdout=PIPE, stderr=None, env=environment)
@@ -90,8 +96,8 @@ class Bfd:
         try:
             self.pid = process.pid
             async with anyio.create_task_group() as tasks:
-                tasks.start_soon(self._tell, process)
-                await self._hear(process)
+                tasks.start_soon(self._hear, process, tasks.cancel_scope)
+                await self._tell(process)
                 tasks.cancel_scope.cancel()
         finally:
             self.pid = None
@@ -100,24 +106,23 @@ class Bfd:
         return f"BFD's process has ended with status {process.returncode}"
 
     async def _tell(self, process: Process) -> None:
-        """Tell the process of each change; end its input once no session is left."""
+        """Tell the process of each change; return once no session is left."""
         assert process.stdin is not None
         try:
             while self._sessions:
                 await process.stdin.send(encode_sessions(self._sessions))
                 await self._change()
-            await process.stdin.aclose()
         except (anyio.BrokenResourceError, anyio.ClosedResourceError):
-            pass  # `_hear` finds the end of the process as well
+            await anyio.sleep_forever()  # `_hear` finds the end of the process as well
 
-    async def _hear(self, process: Process) -> None:
+    async def _hear(self, process: Process, scope: anyio.CancelScope) -> None:
         assert process.stdout is not None
         lines = BufferedByteReceiveStream(process.stdout)
         try:
             while True:
                 self._reported(decode_report(await lines.receive_until(b"\n", _LINE_BYTES)))
         except (anyio.EndOfStream, anyio.IncompleteRead, anyio.BrokenResourceError):
-            return
+            scope.cancel()
 
     async def _change(self) -> None:
         await self._changed.wait()
@@ -140,10 +145,12 @@ class Bfd:
 
 
 async def _end(process: Process) -> None:
-    """Close the input, which ends the process; kill it where it does not."""
+    """End the sessions and close the input, which ends the process; kill it where it does not."""
     assert process.stdin is not None
-    await process.stdin.aclose()
     with anyio.move_on_after(END_S):
+        with suppress(anyio.BrokenResourceError, anyio.ClosedResourceError, OSError):
+            await process.stdin.send(encode_sessions({}))
+        await process.stdin.aclose()
         await process.wait()
     if process.returncode is None:
         process.kill()

@@ -50,10 +50,13 @@ class Packet(NamedTuple):
     poll: bool = False
     final: bool = False
     demand: bool = False
+    independent: bool = True
+    """The C bit: silence means a dead node, not a restart (RFC 5882 section 4.3.2). A speaker that restarts says AdminDown."""
 
     def encode(self) -> bytes:
         """The payload of a UDP datagram."""
         flags = self.state << 6 | _POLL * self.poll | _FINAL * self.final | _DEMAND * self.demand
+        flags |= _INDEPENDENT * self.independent
         intervals = self.desired_tx_us, self.required_rx_us, self.required_echo_rx_us
         return _FORMAT.pack(
             _VERSION << 5 | self.diagnostic,
@@ -98,6 +101,7 @@ def decode(data: bytes) -> Packet | str:
         poll=bool(flags & _POLL),
         final=bool(flags & _FINAL),
         demand=bool(flags & _DEMAND),
+        independent=bool(flags & _INDEPENDENT),
     )
 
 

@@ -72,7 +72,7 @@ class Session:
 
     def __init__(self, config: SessionConfig, *, discriminator: int, rng: Random, now: float) -> None:
         self.config = config
-        self.discriminator: Final = discriminator
+        self.discriminator = discriminator
         self.state = State.DOWN
         self.path = Path.WAITING
         self._rng = rng
@@ -97,6 +97,11 @@ class Session:
         self.config = config
         if self.state is not State.UP:
             self._agreed = self._told
+
+    def resume(self, discriminator: int) -> None:
+        """Continue a session that the peer still has up under this number: its next packet brings this side up."""
+        self.discriminator = discriminator
+        self._enter(State.INIT, 0)
 
     def stop(self) -> None:
         """Tell the peer that the session ends on purpose, and say nothing more."""

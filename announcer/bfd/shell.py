@@ -12,18 +12,25 @@ import os
 import select
 import signal
 import struct
+import sys
 from collections import deque
-from contextlib import suppress
+from collections.abc import Iterable
+from contextlib import closing, suppress
 from random import SystemRandom
 from time import monotonic
 from typing import Final
 
-from announcer.bfd.config import Key, SessionConfig
+from announcer.bfd import config
+from announcer.bfd.config import Key, port_of
 from announcer.bfd.messages import decode_sessions, encode_report
 from announcer.bfd.table import DIRECT_TTL, Datagram, Ended, Report, Table, Transmit
 
-DIRECT_PORT: Final = 3784
-MULTIHOP_PORT: Final = 4784
+DIRECT_PORT: Final = config.DIRECT_PORT
+MULTIHOP_PORT: Final = config.MULTIHOP_PORT
+RESTARTED: Final = "--restarted"
+"""The argument of a process that replaces one that has died."""
+LINGER_S: Final = 0.3
+"""Sessions outlive a killed speaker so long, so that routers see the end of BGP first. TCP repeats a lost FIN after 0.2 s."""
 SOURCE_PORTS: Final = range(49152, 65536)
 """RFC 5881 section 4."""
 _PORT_TRIES: Final = 20
@@ -59,15 +66,14 @@ def main() -> None:
 
 class _Shell:
     def __init__(self) -> None:
-        self._table = Table(SystemRandom())
-        self._wanted: dict[Key, SessionConfig] = {}
+        self._table = Table(SystemRandom(), restarted=RESTARTED in sys.argv)
         self._poll = select.poll()
         self._poll.register(_INPUT, select.POLLIN)
         self._command = b""
         self._receivers: dict[tuple[int, int, str], socket.socket] = {}
         """By family, port and VRF."""
         self._deaf = False
-        """Whether a receiver is missing."""
+        """Whether the receivers have to be looked at: one is missing, or a session has changed."""
         self._senders: dict[Key, socket.socket] = {}
         self._unread: deque[bytes] = deque(maxlen=_UNREAD_REPORTS)
 
@@ -75,11 +81,15 @@ class _Shell:
         """Turn until the speaker has closed its end, then tell the peers that this is no failure."""
         while self._turn():
             pass
+        self._poll.unregister(_INPUT)
+        end = monotonic() + LINGER_S
+        while self._table.ports() and monotonic() < end:
+            self._turn(until=end)
         self._table.want({}, monotonic())
         self._perform()
 
-    def _turn(self) -> bool:
-        deadline = self._table.next_deadline()
+    def _turn(self, until: float | None = None) -> bool:
+        deadline = min((at for at in (self._table.next_deadline(), until) if at is not None), default=None)
         ready = self._poll.poll(None if deadline is None else max(0.0, deadline - monotonic()) * 1000)
         # Whatever arrived before this moment is read before a timer is handled, however late this process runs.
         now = monotonic()
@@ -101,23 +111,32 @@ class _Shell:
         data = os.read(_INPUT, _READ_BYTES)
         *lines, self._command = (self._command + data).split(b"\n")
         if lines:
-            self._wanted = decode_sessions(lines[-1])
-            self._table.want(self._wanted, now)
+            self._table.want(decode_sessions(lines[-1]), now)
             self._deaf = True
         return bool(data)
 
     def _open_receivers(self) -> None:
+        """Have the receivers that the sessions ask for, and no others."""
         self._deaf = False
-        for key, config in self._wanted.items():
-            place = _family(key.peer), _port(multihop=config.multihop), key.vrf
+        places = set()
+        for key, port, needed in self._table.ports():
+            place = _family(key.peer), port, key.vrf
+            places.add(place)
             if place not in self._receivers:
                 beside = [one for other, one in self._receivers.items() if other[:2] == place[:2]]
                 try:
                     opened = self._receivers[place] = _receiver(*place, beside)
                     self._poll.register(opened, select.POLLIN)
                 except OSError as error:
-                    self._deaf = True
-                    self._table.failed(key, f"UDP port {place[1]} cannot be opened: {error.strerror}")
+                    if needed:
+                        self._deaf = True
+                        self._table.failed(key, f"UDP port {port} cannot be opened: {error.strerror}")
+        self._close_receivers(self._receivers.keys() - places)
+
+    def _close_receivers(self, places: Iterable[tuple[int, int, str]]) -> None:
+        for place in places:
+            self._poll.unregister(self._receivers[place])
+            self._receivers.pop(place).close()
 
     def _perform(self) -> None:
         while outputs := self._table.take_outputs():
@@ -129,6 +148,7 @@ class _Shell:
                         if key in self._senders:
                             self._senders.pop(key).close()
                     case Report():
+                        self._deaf = True
                         self._unread.append(encode_report(output))
         self._tell()
 
@@ -137,18 +157,16 @@ class _Shell:
         try:
             if key not in self._senders:
                 self._senders[key] = _sender(key)
-            self._senders[key].sendto(output.data, _endpoint(key.peer, _port(multihop=output.multihop)))
+            self._senders[key].sendto(output.data, _endpoint(key.peer, port_of(multihop=output.multihop)))
         except OSError as error:
             self._table.failed(key, f"a packet could not be sent: {error.strerror or error}")
-            if key.vrf and key in self._senders:
+            if (key.vrf or "%" in key.peer) and key in self._senders:
                 self._reopen(key)
 
     def _reopen(self, key: Key) -> None:
-        """Have the sockets of a session opened again: they stay bound to the old device when a VRF is made anew."""
+        """Have the sockets of a session opened again: they stay bound to the old device when a VRF or link is made anew."""
         self._senders.pop(key).close()
-        for place in [place for place in self._receivers if place[2] == key.vrf]:
-            self._poll.unregister(self._receivers[place])
-            self._receivers.pop(place).close()
+        self._close_receivers([place for place in self._receivers if key.vrf and place[2] == key.vrf])
         self._open_receivers()
 
     def _tell(self) -> None:
@@ -168,10 +186,6 @@ class _Shell:
 
 def _family(address: str) -> int:
     return socket.AF_INET6 if ":" in address else socket.AF_INET
-
-
-def _port(*, multihop: bool) -> int:
-    return MULTIHOP_PORT if multihop else DIRECT_PORT
 
 
 def _endpoint(address: str, port: int) -> tuple[str, int] | tuple[str, int, int, int]:
@@ -245,6 +259,18 @@ def _bind_source(opened: socket.socket, local: str) -> None:
                 raise
         else:
             return
+
+
+def source_towards(peer: str, vrf: str = "") -> str:
+    """The address that the kernel would send from to the peer, as a `Key` has it; empty without a route. Sends nothing."""
+    try:
+        with closing(socket.socket(_family(peer), socket.SOCK_DGRAM)) as asker:
+            _enter(asker, vrf)
+            asker.connect(_endpoint(peer, DIRECT_PORT))
+            host, *others = asker.getsockname()
+            return _with_interface(host, others[-1])
+    except OSError:
+        return ""
 
 
 def _receive(receiver: socket.socket, vrf: str, *, multihop: bool) -> Datagram | None:

@@ -6,14 +6,18 @@ from collections.abc import Mapping
 from random import Random
 from typing import Final, NamedTuple, TypeAlias
 
-from announcer.bfd.config import Key, SessionConfig
-from announcer.bfd.packet import Packet, decode
+from announcer.bfd.config import DIRECT_PORT, MULTIHOP_PORT, Key, SessionConfig, port_of
+from announcer.bfd.packet import Packet, State, decode
 from announcer.bfd.session import Changed, Path, Send, Session
 
 DIRECT_TTL: Final = 255
 """Of a packet that no router has forwarded; all packets are sent with it (RFC 5881 section 5)."""
 REPORT_S: Final = 5.0
 """Counters that have changed are told so often."""
+PATIENCE_S: Final = 10.0
+"""A session that is not up after about this long reports why."""
+RESUME_S: Final = 10.0
+"""For so long a new session takes over one that the peer still has up with an earlier process (docs/decisions/038)."""
 MOST_PROBLEMS: Final = 8
 """Told of one session before it comes up; a broken peer may think of a different one for each packet."""
 
@@ -44,7 +48,7 @@ class Ended(NamedTuple):
 
 
 class Report(NamedTuple):
-    """How a session is. `problem` is the last thing that went wrong with a packet, empty once the session came up."""
+    """How a session is. `problem` is what went wrong with a packet, or why the session waits; empty once it came up."""
 
     key: Key
     path: Path = Path.WAITING
@@ -62,16 +66,28 @@ Output: TypeAlias = Transmit | Ended | Report
 class _Entry:
     """A session and what is told of it."""
 
-    def __init__(self, key: Key, session: Session) -> None:
+    def __init__(self, key: Key, session: Session, *, resume_until: float) -> None:
         self.session: Final = session
+        self.resume_until: Final = resume_until
+        self.multihop = session.config.multihop
+        """Which port is in use."""
+        self.waited_s = 0.0
+        self.troubled = False
+        """Whether there was a problem since the last periodic report."""
         self.report = self.told = Report(key)
         self.problems: set[str] = set()
 
 
 class Table:
-    """The sessions of this node by key and by discriminator."""
+    """The sessions of this node by key and by discriminator.
 
-    def __init__(self, rng: Random) -> None:
+    `restarted`: peers may still have the first sessions up with a process that has died. These listen before they send.
+    """
+
+    def __init__(self, rng: Random, *, restarted: bool = False) -> None:
+        self._restarted = restarted
+        self._stray: Key | None = None
+        """The addresses of the last datagram in this period that belonged to no session."""
         self._rng = rng
         self._entries: dict[Key, _Entry] = {}
         self._discriminators: dict[int, _Entry] = {}
@@ -86,17 +102,28 @@ class Table:
                 entry.session.stop()
                 self._collect(entry)
                 self._outputs.append(Ended(key))
-                del self._entries[key], self._discriminators[entry.session.discriminator]
+                del self._entries[key]
+                self._discriminators = {n: one for n, one in self._discriminators.items() if one is not entry}
             elif config != entry.session.config:
                 entry.session.configure(config)
         for key, config in sessions.items():
             if key not in self._entries:
                 self._begin(key, config, now)
+        self._restarted = False
+
+    def ports(self) -> list[tuple[Key, int, bool]]:
+        """The UDP ports that each session listens on, and whether it needs them. It hears the other port only while it is not up."""
+        return [
+            (key, port_of(multihop=multihop), multihop == entry.multihop)
+            for key, entry in self._entries.items()
+            for multihop in (False, True)
+            if multihop == entry.multihop or entry.report.path is not Path.UP
+        ]
 
     def receive(self, datagram: Datagram, now: float) -> None:
         """A datagram has come. Never raises for it."""
         packet = decode(datagram.data)
-        entry = self._find(datagram, packet)
+        entry = self._find(datagram, packet, now)
         if entry is None:
             return
         least = entry.session.config.minimum_ttl if datagram.multihop else DIRECT_TTL
@@ -105,6 +132,11 @@ class Table:
         if isinstance(packet, str):
             self._problem(entry, f"a packet of the peer was refused: {packet}")
             return
+        # BIRD uses multihop BFD for every internal neighbour, and FRR single-hop BFD for every adjacent one.
+        entry.multihop = datagram.multihop
+        if packet.yours and packet.yours not in self._discriminators:
+            self._discriminators[packet.yours] = entry
+            entry.session.resume(packet.yours)
         entry.report = entry.report._replace(received=entry.report.received + 1)
         entry.session.receive(packet, now)
         self._collect(entry)
@@ -128,7 +160,9 @@ class Table:
         if self._report_at is not None and self._report_at <= now:
             self._report_at = now + REPORT_S
             for entry in self._entries.values():
+                self._explain(entry)
                 self._report(entry)
+            self._stray = None
 
     def take_outputs(self) -> list[Output]:
         """What the shell has to do, in this order."""
@@ -141,24 +175,56 @@ class Table:
         discriminator = 0
         while not discriminator or discriminator in self._discriminators:
             discriminator = self._rng.getrandbits(32)
-        session = Session(config, discriminator=discriminator, rng=self._rng, now=now)
-        entry = self._entries[key] = self._discriminators[discriminator] = _Entry(key, session)
+        # A first packet with the state Down would end a session that the peer still has up.
+        listen_s = config.detect_multiplier * config.receive_interval_ms / 1000 if self._restarted else 0.0
+        session = Session(config, discriminator=discriminator, rng=self._rng, now=now + listen_s)
+        entry = _Entry(key, session, resume_until=now + listen_s + RESUME_S)
+        self._entries[key] = self._discriminators[discriminator] = entry
         self._outputs.append(entry.report)
         if self._report_at is None:
             self._report_at = now + REPORT_S
 
-    def _find(self, datagram: Datagram, packet: Packet | str) -> _Entry | None:
+    def _find(self, datagram: Datagram, packet: Packet | str, now: float) -> _Entry | None:
         """By discriminator, or by addresses while the peer does not know it (RFC 5880 section 6.8.6, 5881 section 3)."""
-        if isinstance(packet, Packet) and packet.yours:
-            entry = self._discriminators.get(packet.yours)
-        else:
-            entry = self._entries.get(Key(datagram.peer, datagram.local, datagram.vrf)) or self._entries.get(
-                Key(datagram.peer, vrf=datagram.vrf)
-            )
-        if entry is None or entry.session.config.multihop != datagram.multihop:
+        yours = packet.yours if isinstance(packet, Packet) else 0
+        if entry := self._discriminators.get(yours):
+            key = entry.report.key
+            same = (key.peer, key.vrf, entry.multihop) == (datagram.peer, datagram.vrf, datagram.multihop)
+            return entry if same else None
+        exact = Key(datagram.peer, datagram.local, datagram.vrf)
+        entry = self._entries.get(exact) or self._entries.get(exact._replace(local=""))
+        if entry is None:
+            self._stray = exact
             return None
-        key = entry.report.key
-        return entry if (key.peer, key.vrf) == (datagram.peer, datagram.vrf) else None
+        if isinstance(packet, Packet) and yours:
+            fresh = not entry.report.received and now < entry.resume_until
+            return entry if fresh and packet.state is State.UP else None
+        return entry if entry.multihop == datagram.multihop or entry.session.state is State.DOWN else None
+
+    def _explain(self, entry: _Entry) -> None:
+        """Once in REPORT_S: say why a session is still not up, unless a problem of this period says it."""
+        waits = entry.report.path in (Path.WAITING, Path.DOWN)
+        entry.waited_s = entry.waited_s + REPORT_S if waits else 0.0
+        if entry.waited_s >= PATIENCE_S and not entry.troubled:
+            entry.problems.clear()
+            entry.report = entry.report._replace(problem=self._why_waiting(entry))
+        entry.troubled = False
+
+    def _why_waiting(self, entry: _Entry) -> str:
+        key, stray, port = entry.report.key, self._stray, port_of(multihop=entry.multihop)
+        if entry.session.state is State.INIT:
+            source = key.local or "this node"
+            return f"the peer's packets arrive, but it does not get or accept those from {source} to UDP port {port}"
+        silent = f"no packet from the peer on UDP port {DIRECT_PORT} or {MULTIHOP_PORT}"
+        if stray is not None and stray.vrf == key.vrf and stray.peer == key.peer:
+            return f"the peer sends to {stray.local}, but this session uses {key.local}"
+        if stray is not None and all(stray.peer != other.peer for other in self._entries):
+            return f"{silent}, but from {stray.peer}: the router must send from its peer address"
+        if entry.report.ups:
+            return f"{silent}: the link is down, or the router has stopped BFD"
+        if entry.session.config.passive_mode:
+            return f"{silent}, and this side is passive: enable BFD at the router, and not in passive mode"
+        return f"{silent}: enable BFD for this node at the router, and open these ports"
 
     def _collect(self, entry: _Entry) -> None:
         """Take over what a session wants done."""
@@ -167,10 +233,11 @@ class Table:
             match output:
                 case Send():
                     entry.report = report._replace(sent=report.sent + 1)
-                    multihop = entry.session.config.multihop
-                    self._outputs.append(Transmit(report.key, output.packet.encode(), multihop))
+                    self._outputs.append(Transmit(report.key, output.packet.encode(), entry.multihop))
                 case Changed(path, reason):
                     up, was_up = path is Path.UP, report.path is Path.UP
+                    if up and entry.multihop != entry.session.config.multihop:
+                        reason = f"on UDP port {port_of(multihop=entry.multihop)}, which the peer uses"
                     entry.report = report._replace(
                         path=path,
                         reason=reason,
@@ -180,9 +247,11 @@ class Table:
                     )
                     if up:
                         entry.problems.clear()
+                        entry.waited_s = 0.0
                     self._report(entry)
 
     def _problem(self, entry: _Entry, problem: str) -> None:
+        entry.troubled = True
         if problem not in entry.problems and len(entry.problems) < MOST_PROBLEMS:
             entry.problems.add(problem)
             entry.report = entry.report._replace(problem=problem)

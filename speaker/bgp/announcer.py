@@ -10,7 +10,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 import anyio
-import anyio.lowlevel
+import msgspec
 import structlog
 
 from announcer.bgp.session import Changed, Oddity, State, Told
@@ -34,6 +34,8 @@ log = structlog.get_logger()
 
 GIVE_WAY_S: Final = 3.0
 """Between asking routers to use other nodes and the withdrawal of the routes."""
+CLOSE_S: Final = 3.0
+"""For routers to answer the FIN before BFD ends. With the handover before it, this fits into the Pod's grace period of 10 s."""
 
 
 class Bgp:
@@ -179,6 +181,8 @@ class Bgp:
             case Told():
                 self._told(name, iter(news.prefixes.items()))
             case Changed():
+                # Each attempt to connect may have another source address, or find a route to the router.
+                self._routers.watch.follow(self.routers)
                 if (router := self.routers.get(name)) is not None:
                     self._loop.say(session_line(name, router, news))
                 if news.previous is State.ESTABLISHED:
@@ -227,7 +231,11 @@ class Bgp:
 
     def peers(self, wall: Callable[[float], str]) -> Iterable[PeerStatus]:
         """The routers of the configuration that are for this node."""
-        return [router.status(wall, self._routers.watch.state(router)) for router in self.routers.values()]
+        watch = self._routers.watch
+        return [
+            msgspec.structs.replace(router.status(wall, watch.state(router)), error=watch.error(router))
+            for router in self.routers.values()
+        ]
 
     def process(self) -> None:
         """There is none beside this one."""
@@ -250,11 +258,11 @@ class Bgp:
             try:
                 await anyio.sleep_forever()
             finally:
-                # FRR takes an orderly end of BFD for a failure while BGP stands, and drops the routes.
+                # FRR and BIRD take an orderly end of BFD for a failure until they have seen the end of BGP.
                 self.close()
-                with anyio.CancelScope(shield=True):
-                    await anyio.lowlevel.checkpoint()
-                    await anyio.lowlevel.checkpoint()
+                with anyio.move_on_after(CLOSE_S, shield=True):
+                    if self._routers.watch.reports():
+                        await self._routers.closed()
                 watching.cancel()
 
     def leave(self) -> None:
@@ -267,4 +275,5 @@ class Bgp:
     def close(self) -> None:
         """End the sessions without a word, so that routers keep the routes (RFC 4724)."""
         self._leaving = True
+        self._routers.watch.close()
         self._routers.close()

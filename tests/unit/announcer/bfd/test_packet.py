@@ -21,6 +21,7 @@ PACKETS = st.builds(
     poll=st.booleans(),
     final=st.booleans(),
     demand=st.booleans(),
+    independent=st.booleans(),
 )
 
 
@@ -39,7 +40,8 @@ def test_scapy_reads_the_same(one):
     assert read.detect_mult == one.multiplier
     intervals = read.min_tx_interval, read.min_rx_interval, read.echo_rx_interval
     assert intervals == (one.desired_tx_us, one.required_rx_us, one.required_echo_rx_us)
-    wanted = {name for name, given in (("P", one.poll), ("F", one.final), ("D", one.demand)) if given}
+    flags = {"P": one.poll, "F": one.final, "D": one.demand, "C": one.independent}
+    wanted = {name for name, given in flags.items() if given}
     assert set(str(read.flags)) == wanted
 
 

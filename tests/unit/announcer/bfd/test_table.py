@@ -10,7 +10,17 @@ from announcer.bfd.config import Key, SessionConfig
 from announcer.bfd.messages import decode_report, decode_sessions, encode_report, encode_sessions
 from announcer.bfd.packet import Packet, State, decode
 from announcer.bfd.session import FAREWELLS, Path
-from announcer.bfd.table import MOST_PROBLEMS, REPORT_S, Datagram, Ended, Report, Table, Transmit
+from announcer.bfd.table import (
+    MOST_PROBLEMS,
+    PATIENCE_S,
+    REPORT_S,
+    RESUME_S,
+    Datagram,
+    Ended,
+    Report,
+    Table,
+    Transmit,
+)
 from tests.unit.announcer.bfd.pair import START, packet
 from tests.unit.announcer.bfd.test_packet import PACKETS
 
@@ -122,6 +132,79 @@ def test_counters_are_told_now_and_then_and_a_loss_at_once():
     routers.table.handle_timer(START + REPORT_S)
     (counted,) = reports(routers.table.take_outputs())
     assert counted.sent > lost.sent
+
+
+def sent(outputs):
+    return [(one.multihop, decode(one.data)) for one in outputs if isinstance(one, Transmit)]
+
+
+def test_every_packet_says_that_silence_is_no_restart():
+    routers = Routers()
+    assert {one.independent for _, one in sent(routers.outputs + routers.up(NEAR))} == {True}
+
+
+@pytest.mark.parametrize("multihop", [False, True])
+def test_a_session_takes_the_port_of_the_peer_and_keeps_it_while_it_is_up(multihop):
+    routers = Routers({NEAR: SessionConfig(multihop=not multihop, minimum_ttl=1)})
+    assert len(routers.table.ports()) == 2
+    how = {"multihop": multihop, "ttl": 64 if multihop else 255}
+    ((port, answer),) = sent(routers.hear(NEAR, State.DOWN, yours=0, **how))
+    assert (port, answer.state) == (multihop, State.INIT)
+    (report,) = reports(routers.hear(NEAR, State.UP, yours=answer.mine, **how))
+    number = 4784 if multihop else 3784
+    assert (report.path, report.reason) == (Path.UP, f"on UDP port {number}, which the peer uses")
+    assert routers.table.ports() == [(NEAR, number, True)]
+    assert routers.hear(NEAR, State.DOWN, yours=0, multihop=not multihop) == []
+
+
+def test_a_refused_packet_changes_no_port():
+    routers = Routers({NEAR: SessionConfig(minimum_ttl=250)})
+    assert not sent(routers.hear(NEAR, State.DOWN, yours=0, multihop=True, ttl=64))
+    assert (NEAR, 3784, True) in routers.table.ports()
+
+
+def test_a_restarted_process_listens_first_and_resumes_the_session():
+    routers = Routers({})
+    routers.table = Table(Random(1), restarted=True)
+    routers.table.want({NEAR: SessionConfig()}, START)
+    routers.table.handle_timer(START + 0.5)
+    assert not sent(routers.table.take_outputs())
+    outputs = routers.hear(NEAR, State.UP, yours=99, now=START + 0.5)
+    assert [(one.state, one.mine, one.yours) for _, one in sent(outputs)] == [(State.UP, 99, 7)]
+    assert [one.path for one in reports(outputs)] == [Path.UP]
+    assert routers.hear(NEAR, State.UP, yours=98, now=START + 0.5) == [], "once only"
+
+
+def test_an_old_session_resumes_nothing():
+    assert Routers().hear(NEAR, State.UP, yours=99, now=START + RESUME_S) == []
+
+
+@pytest.mark.parametrize(
+    ("config", "heard", "why"),
+    [
+        (
+            {},
+            None,
+            "no packet from the peer on UDP port 3784 or 4784: enable BFD for this node at the router",
+        ),
+        ({"passive_mode": True}, None, "this side is passive"),
+        ({}, (NEAR, 255), "does not get or accept those from 198.18.0.1 to UDP port 3784"),
+        ({}, (OTHER, 255), "the peer sends to 198.18.0.9, but this session uses 198.18.0.1"),
+        ({}, (FAR, 255), "but from 198.18.7.2: the router must send from its peer address"),
+        ({}, (NEAR, 64), "TTL 64, and 255 is the least"),
+    ],
+)
+def test_a_session_that_waits_says_why_once(config, heard, why):
+    routers, problems = Routers({NEAR: SessionConfig(**config)}), set()
+    for second in range(1, 3 * int(PATIENCE_S)):
+        outputs = (
+            routers.hear(heard[0], State.DOWN, yours=0, ttl=heard[1], now=START + second) if heard else []
+        )
+        routers.table.handle_timer(START + second)
+        problems |= {one.problem for one in reports(outputs + routers.table.take_outputs())} - {""}
+        assert problems or second < PATIENCE_S
+    (problem,) = problems
+    assert why in problem
 
 
 TEXT = st.text(st.characters(codec="ascii", categories=["L", "N", "P"]), max_size=30)
