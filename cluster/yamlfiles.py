@@ -8,10 +8,10 @@ from typing import ClassVar, Final
 
 import yaml
 
-_LOADER: Final = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-MAX_DEPTH: Final = 500
-"""Levels of a document. The parser in C recurses for each, and beyond some 20,000 the process ends without a word."""
-_WITH_COLONS: Final = ("tag:yaml.org,2002:str", re.compile(r"[0-9]+(?::[0-9]+)+$"))
+from cluster.yamlbounds import BoundError, bounded
+
+_LOADER: Final[type[yaml.SafeLoader]] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+_WITH_COLONS: Final = ("tag:yaml.org,2002:str", re.compile(r"[-+]?[0-9][0-9_]*(?::[0-9]+)+(?:\.[0-9_]*)?$"))
 """The community 64512:50 is text for kubectl, and would be a number of base 60 for PyYAML."""
 
 
@@ -34,24 +34,23 @@ class _Values:
 
 
 class FileLoader(_Values, _LOADER):  # type: ignore[misc, valid-type]  # whichever PyYAML was built with
-    """Raises yaml.YAMLError for every text that it cannot read.
+    """Raises yaml.YAMLError for every text that it cannot read, or that is beyond the bounds of `cluster.yamlbounds`.
 
     `cluster.config.document.yaml_problem` says what is wrong without a word of the text; the error itself may quote it, and that may be
     a token.
     """
 
     def __init__(self, stream: str | bytes) -> None:
-        line = _too_deep(stream)
-        if line is not None:
-            raise yaml.MarkedYAMLError(
-                problem=f"nested deeper than {MAX_DEPTH} levels",
-                problem_mark=yaml.Mark("", 0, line, 0, None, 0),
-            )
+        _check_bounds(stream, _LOADER)
         super().__init__(stream)
 
 
 class _SlowLoader(_Values, yaml.SafeLoader):
     """The same by the parser in Python."""
+
+    def __init__(self, stream: str | bytes) -> None:
+        _check_bounds(stream, yaml.SafeLoader)
+        super().__init__(stream)
 
 
 class FileDumper(yaml.SafeDumper):
@@ -77,19 +76,14 @@ def first_document(data: bytes) -> object:
             raise
         try:
             return next(yaml.load_all(data, Loader=_SlowLoader), None)
+        except BoundError:
+            raise
         except yaml.YAMLError:
             raise error from None
 
 
-def _too_deep(stream: str | bytes) -> int | None:
-    """The line, from 0, where a text is nested deeper than MAX_DEPTH. Other mistakes are left to the loader."""
-    depth = 0
-    with contextlib.suppress(yaml.YAMLError):
-        for event in yaml.parse(stream, Loader=_LOADER):
-            if isinstance(event, yaml.CollectionStartEvent):
-                depth += 1
-                if depth > MAX_DEPTH:
-                    return event.start_mark.line if event.start_mark else 0
-            elif isinstance(event, yaml.CollectionEndEvent):
-                depth -= 1
-    return None
+def _check_bounds(stream: str | bytes, parser: type[yaml.SafeLoader]) -> None:
+    """Raise BoundError for a text beyond the bounds. Other mistakes are left to the loader, which stops at the same place."""
+    with contextlib.suppress(yaml.reader.ReaderError, yaml.scanner.ScannerError, yaml.parser.ParserError):
+        for _ in bounded(yaml.parse(stream, Loader=parser)):
+            pass

@@ -12,8 +12,9 @@ import yaml
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
-from cluster.config.document import load_document
+from cluster.config.document import load_document, yaml_problem
 from cluster.errors import ConfigError as DocumentError
+from cluster.yamlfiles import first_document
 from gossip.config import SwimConfig
 from gossip.errors import ConfigError
 from gossip.fastlane.config import FastLaneConfig
@@ -65,13 +66,17 @@ def find_plan(name: str, members: int) -> Plan:
             raise SimulateError(f"--faults {name!r}: neither a file nor one of {', '.join(PLANS)}")
         try:
             text = path.read_text()
-            # Finds what PyYAML lets pass: a key given twice, more than one document.
-            load_document(text)
-            plan = plan_from(next(yaml.safe_load_all(text), None))
-        except (DocumentError, ConfigError) as error:
-            raise SimulateError(f"{name}: {error}") from None
         except (OSError, UnicodeDecodeError):
             raise SimulateError(f"{name}: not a readable text file") from None
+        try:
+            # Finds what PyYAML lets pass: a key given twice, more than one document.
+            load_document(text)
+            plan = plan_from(first_document(text.encode()))
+        except (DocumentError, ConfigError) as error:
+            raise SimulateError(f"{name}: {error}") from None
+        except yaml.YAMLError as error:
+            line, problem = yaml_problem(error, text)
+            raise SimulateError(f"{name}: line {line}: {problem}") from None
     setting = Setting(members=members, plan=plan)
     unknown = unknown_names(plan, setting.names)
     if unknown:

@@ -13,8 +13,7 @@ from chaos.lab.errors import LabError
 from chaos.lab.waiting import wait
 from cluster.client import ApiClient
 from cluster.errors import ApiError, ClusterError
-
-_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+from cluster.yamlfiles import FileLoader
 
 
 class _Resource(msgspec.Struct, frozen=True):
@@ -67,7 +66,7 @@ def documents(what: Path | str | Mapping[str, object] | Iterable[Mapping[str, ob
         if isinstance(what, Path):
             what = what.read_text(encoding="utf-8")
         if isinstance(what, str):
-            return [document for document in yaml.load_all(what, _LOADER) if document is not None]
+            return [document for document in yaml.load_all(what, FileLoader) if document is not None]
     except (OSError, yaml.YAMLError) as error:
         raise LabError(f"apply: {' '.join(str(error).split())}") from error
     return list(what)

@@ -3,14 +3,14 @@
 An error says where a mistake is, never what stands there: it may be a password that lacks its quotes.
 
 PyYAML's own constructors are not used: they read `64512:10` as a base-60 number, keep the last of two equal
-keys, and follow aliases without bound. Here the C parser's events are consumed one by one, within limits on
-depth and size. Merge keys (`<<`) and aliases work as in YAML 1.1.
+keys, and follow aliases without bound. Here the C parser's events are consumed one by one, within the bounds of
+`cluster.yamlbounds`. Merge keys (`<<`) and aliases work as in YAML 1.1.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, TypeAlias
 
@@ -18,6 +18,7 @@ import yaml
 
 from cluster.errors import ConfigError
 from cluster.text import shown
+from cluster.yamlbounds import BoundError, bounded
 
 # The API server takes no ConfigMap above 1 MiB.
 MAX_TEXT_BYTES: Final = 2**20
@@ -76,6 +77,8 @@ def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int |
     if not isinstance(error, yaml.MarkedYAMLError) or mark is None:
         return None, "is not YAML"
     line, problem = mark.line + 1, error.problem or ""
+    if isinstance(error, BoundError):
+        return line, problem
     if "unhashable" in problem:
         problem = f"{_KEY} (a template that was not filled in?)"
     elif isinstance(error, yaml.constructor.ConstructorError) or "tag" in problem:
@@ -115,9 +118,8 @@ def _line(text: str, number: int) -> str:
 class _Builder:
     def __init__(self, text: str, named: Callable[[str], str]) -> None:
         self._named = named
-        self._events: Iterator[yaml.Event] = iter(yaml.parse(text, Loader=_LOADER))
-        self._anchors: dict[str, tuple[Tree, int]] = {}
-        self._nodes = 0
+        self._events = bounded(yaml.parse(text, Loader=_LOADER), max_depth=MAX_DEPTH, max_values=MAX_NODES)
+        self._anchors: dict[str, Tree] = {}
 
     def document(self) -> Tree:
         roots: list[Tree] = []
@@ -126,60 +128,55 @@ class _Builder:
             if isinstance(event, yaml.DocumentStartEvent):
                 start = event
             elif isinstance(event, yaml.NodeEvent):
-                roots.append(self._node(event, depth=0, path=""))
+                roots.append(self._node(event, path=""))
                 # A `---` at the end begins a document without anything in it.
                 if len(roots) > 1 and roots[-1] is not None:
                     raise _error(start or event, "holds a second document, must hold one")
         return roots[0] if roots else None
 
-    def _node(self, event: yaml.Event, depth: int, path: str) -> Tree:
-        before = self._nodes
-        self._count(event, 1)
-        if depth > MAX_DEPTH:
-            raise _error(event, f"is nested deeper than {MAX_DEPTH} levels")
+    def _node(self, event: yaml.Event, path: str) -> Tree:
         if isinstance(event, yaml.AliasEvent):
             return self._aliased(event)
-        tree = self._value(event, depth, path)
+        tree = self._value(event, path)
         if isinstance(event, yaml.NodeEvent) and event.anchor is not None:
-            self._anchors[event.anchor] = (tree, self._nodes - before)
+            self._anchors[event.anchor] = tree
         return tree
 
     def _aliased(self, event: yaml.AliasEvent) -> Tree:
         name = event.anchor or ""
         if name not in self._anchors:
             raise _error(event, _BARE["*"])
-        tree, size = self._anchors[name]
-        self._count(event, size)
-        return tree
+        return self._anchors[name]
 
-    def _value(self, event: yaml.Event, depth: int, path: str) -> Tree:
+    def _value(self, event: yaml.Event, path: str) -> Tree:
         assert isinstance(event, yaml.ScalarEvent | yaml.CollectionStartEvent)
         if event.tag is not None and event.tag not in _TAGS and event.tag != "!":
             raise _error(event, _BARE["!"])
         if isinstance(event, yaml.SequenceStartEvent):
             items: list[Tree] = []
             while not isinstance(part := self._next(), yaml.SequenceEndEvent):
-                items.append(self._node(part, depth + 1, f"{path}[{len(items)}]"))
+                items.append(self._node(part, f"{path}[{len(items)}]"))
             return items
         if isinstance(event, yaml.MappingStartEvent):
-            return self._mapping(depth, path)
+            return self._mapping(path)
         if not isinstance(event, yaml.ScalarEvent):
             raise _error(event, "must be a value")
         plain = bool(event.implicit[0]) and event.tag is None
         return None if plain and event.value in _NULLS else Scalar(event.value, plain)
 
-    def _mapping(self, depth: int, path: str) -> Tree:
+    def _mapping(self, path: str) -> Tree:
         fields: dict[str, Tree] = {}
         merged: dict[str, Tree] = {}
         while not isinstance(start := self._next(), yaml.MappingEndEvent):
             key = self._key(start)
             where = f"{path}.{key}" if path else key
-            value = self._node(self._next(), depth + 1, where)
+            value = self._node(self._next(), where)
             if key == "<<":
                 for source in value if isinstance(value, list) else [value]:
                     if not isinstance(source, dict):
                         raise _error(start, f"{self._named(where)}: must be a mapping or a list of mappings")
-                    merged = {**source, **merged}
+                    for name, inner in source.items():
+                        merged.setdefault(name, inner)
             elif key in fields:
                 raise _error(start, f"{self._named(where)}: duplicate key, must be given once")
             else:
@@ -187,22 +184,16 @@ class _Builder:
         return {**merged, **fields}
 
     def _key(self, event: yaml.Event) -> str:
-        self._count(event, 1)
         if not isinstance(event, yaml.ScalarEvent):
             raise _error(event, f"{_KEY} (a template that was not filled in?)")
         if len(event.value) > MAX_KEY:
             raise _error(event, f"a key must have at most {MAX_KEY} characters")
         if event.anchor is not None:
-            self._anchors[event.anchor] = (Scalar(event.value, plain=bool(event.implicit[0])), 1)
+            self._anchors[event.anchor] = Scalar(event.value, plain=bool(event.implicit[0]))
         return event.value
 
     def _next(self) -> yaml.Event:
         return next(self._events)
-
-    def _count(self, event: yaml.Event, nodes: int) -> None:
-        self._nodes += nodes
-        if self._nodes > MAX_NODES:
-            raise _error(event, f"holds more than {MAX_NODES} values, aliases followed")
 
 
 def _error(event: yaml.Event, problem: str) -> ConfigError:

@@ -1,0 +1,110 @@
+"""The bounds on every YAML text that vipring reads (docs/limits.md). Pure.
+
+An alias repeats what its anchor holds, aliases included, so 700 bytes can stand for billions of values. The bounds are checked
+on the parser's events, before anything is built of them. A merge key (`<<`) counts as the aliases that it names.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+import yaml
+
+MAX_DEPTH: Final = 500
+"""Levels of a document. The parser in C recurses for each, and beyond some 20,000 the process ends without a word."""
+MAX_ALIASED_VALUES: Final = 200_000
+"""Keys, scalars, lists and mappings that all aliases of a text may stand for. Its documents count together."""
+MAX_ALIASED_CHARACTERS: Final = 4_000_000
+"""The same for the characters of keys and scalars."""
+
+
+class BoundError(yaml.MarkedYAMLError):
+    """The text is beyond a bound. `problem` says which, without a word of the text."""
+
+    def __init__(self, event: yaml.Event, problem: str) -> None:
+        line = event.start_mark.line if event.start_mark else 0
+        super().__init__(problem=problem, problem_mark=yaml.Mark("", 0, line, 0, None, 0))
+
+
+class _Size(NamedTuple):
+    values: int
+    characters: int
+    levels: int
+
+
+class _Open(NamedTuple):
+    """A list or mapping that has begun, with the counts before it."""
+
+    anchor: str | None
+    values: int
+    characters: int
+
+
+def bounded(
+    events: Iterable[yaml.Event], *, max_depth: int = MAX_DEPTH, max_values: int | None = None
+) -> Iterator[yaml.Event]:
+    """The same events. Raises BoundError at the first one beyond a bound; `max_values` is for written and aliased values together."""
+    meter = _Meter()
+    for event in events:
+        if meter.count(event) > max_depth:
+            raise BoundError(event, f"is not YAML: nested deeper than {max_depth} levels")
+        if max_values is not None and meter.values > max_values:
+            raise BoundError(event, f"holds more than {max_values} values, aliases followed")
+        yield event
+
+
+class _Meter:
+    """Measures a text as if its aliases were written out."""
+
+    def __init__(self) -> None:
+        self.values = self._characters = self._aliased_values = self._aliased_characters = 0
+        self._anchors: dict[str, _Size | None] = {}
+        """None while the anchor's list or mapping is open."""
+        self._open: list[_Open] = []
+        self._deepest = [0]
+        """The deepest level so far: in the text, and in each open list or mapping."""
+
+    def count(self, event: yaml.Event) -> int:
+        """Take in one event; the level that it reaches."""
+        level = len(self._open)
+        if isinstance(event, yaml.ScalarEvent):
+            self.values += 1
+            self._characters += len(event.value)
+            if event.anchor is not None:
+                self._anchors[event.anchor] = _Size(1, len(event.value), 0)
+            return level
+        if isinstance(event, yaml.CollectionStartEvent):
+            self._open.append(_Open(event.anchor, self.values, self._characters))
+            self.values += 1
+            self._deepest.append(level := level + 1)
+            if event.anchor is not None:
+                self._anchors[event.anchor] = None
+        elif isinstance(event, yaml.CollectionEndEvent):
+            (anchor, values, characters), level = self._open.pop(), self._deepest.pop()
+            if anchor is not None:
+                levels = level - len(self._open)
+                self._anchors[anchor] = _Size(self.values - values, self._characters - characters, levels)
+        elif isinstance(event, yaml.AliasEvent):
+            level += self._follow(event)
+        elif isinstance(event, yaml.DocumentStartEvent):
+            self._anchors.clear()
+        self._deepest[-1] = max(self._deepest[-1], level)
+        return level
+
+    def _follow(self, alias: yaml.AliasEvent) -> int:
+        """Count what an alias stands for; its levels. One without an anchor is the loader's to refuse."""
+        size = self._anchors.get(alias.anchor or "", _Size(0, 0, 0))
+        if size is None:
+            raise BoundError(alias, "an alias must not stand inside its own anchor")
+        self.values += size.values
+        self._characters += size.characters
+        self._aliased_values += size.values
+        self._aliased_characters += size.characters
+        for count, most, what in (
+            (self._aliased_values, MAX_ALIASED_VALUES, "values"),
+            (self._aliased_characters, MAX_ALIASED_CHARACTERS, "characters"),
+        ):
+            if count > most:
+                raise BoundError(alias, f"aliases must stand for at most {most} {what} in all")
+        return size.levels
