@@ -180,6 +180,14 @@ class Node(Object, frozen=True):
         """Whether Kubernetes has heard nothing from it for some 40 s. The pods of such a machine stay Running for good."""
         return any(each.type == "Ready" and each.status == "Unknown" for each in self.status.conditions)
 
+    @property
+    def host_ip(self) -> str:
+        """The address that its Pods have as `status.hostIP`; empty if it has none."""
+        usual = ("InternalIP", "ExternalIP")
+        return next(
+            (each.address for kind in usual for each in self.status.addresses if each.type == kind), ""
+        )
+
 
 class Namespace(Object, frozen=True):
     """A v1 Namespace: pools may be kept for those with certain labels."""

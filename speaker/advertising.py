@@ -6,7 +6,7 @@ import dataclasses
 from collections.abc import Collection, Mapping
 from itertools import combinations
 
-from cluster.config.model import Advertisement, BgpAdvertisement, Layer2Advertisement, Pool, selected
+from cluster.config.model import Advertisement, BgpAdvertisement, Layer2Advertisement, Peer, Pool, selected
 from cluster.objects import Node, Service
 from election.model import Reason, Scope, ServiceView
 
@@ -30,10 +30,12 @@ class Advertising:
         self._nodes = nodes
         self._default_local_pref = default_local_pref
         self._selections: dict[_Key, _Selection] = {}
+        self._routed: dict[_Key, tuple[str, ...]] = {}
         self._pools: dict[tuple[str, tuple[Advertisement, ...]], Pool] = {}
 
     def nodes_changed(self) -> bool:
         """A Node came, went or has other labels. Tells whether that concerns any Service."""
+        self._routed.clear()
         before, self._selections = self._selections, {key: self._select(*key) for key in self._selections}
         return before != self._selections
 
@@ -47,6 +49,25 @@ class Advertising:
             selection = self._selections[found, version] = self._select(found, version)
         scope, weights = selection
         return dataclasses.replace(view, scope=scope, weights=weights) if scope or weights else view
+
+    def routed(
+        self, pool: Pool | None, service: Service | None, peers: Collection[Peer], version: int
+    ) -> tuple[str, ...]:
+        """The nodes that have a peer for the routes of a Service. `peers` are those of the configuration."""
+        found = tuple(each for each in matching(pool, service) if isinstance(each, BgpAdvertisement))
+        if (found, version) not in self._routed:
+            pairs = [
+                (each, peer) for each in found for peer in peers if each.goes_to(peer) and peer.gets(version)
+            ]
+            self._routed[found, version] = tuple(
+                name
+                for name, node in self._nodes.items()
+                if any(
+                    peer.selects(node.metadata.labels) and selected(each.node_selectors, node.metadata.labels)
+                    for each, peer in pairs
+                )
+            )
+        return self._routed[found, version]
 
     def on_node(self, pool: Pool, services: Collection[Service | None], node: Node) -> Pool:
         """The pool with those advertisements alone that select the node and one of the Services."""

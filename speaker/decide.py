@@ -227,6 +227,7 @@ class Decider(Decided):
         `now` is monotonic seconds.
         """
         self._now = now
+        self.batches += 1
         touched = self._settle()
         before = self._offered(touched)
         there = self._there(touched)

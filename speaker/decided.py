@@ -11,6 +11,7 @@ from cluster.aggregation import ObjectReference
 from cluster.config.model import Config, Peer, Pool
 from cluster.objects import Endpoint, EndpointSlice, Node, Service
 from election.election import Election
+from election.everywhere import announces
 from election.model import Ranking, Reason, ServiceView
 from election.order import Order, digest
 from speaker.advertising import Advertising, interfaces_of, matching
@@ -44,6 +45,8 @@ class Decided:
         self.election: Final = Election(order)
         self.services: Final[dict[str, Service]] = {}
         self.since: Final[dict[Address, float]] = {}
+        self.batches = 0
+        """How often something was decided."""
         self._last = LastAddresses()
         self._over_nodes: Mapping[str, str] | None = None
         self._ownerless: set[Address] = set()
@@ -156,6 +159,18 @@ class Decided:
         return self._owners.get(address) is not None or (
             self.goes_everywhere(address) and self._everywhere.is_anyones(address, self._services_of(address))
         )
+
+    def has_route(self, address: Address) -> bool:
+        """Whether a node that announces the address by BGP has a peer that gets the route. The state of sessions does not count."""
+        peers = self.config.peers if self.config is not None else ()
+        for key in self._users.get(address, ()) if peers else ():
+            routed = self._advertising.routed(
+                self.pool_of(address), self.services.get(key), peers, address.version
+            )
+            answer = announces(self.election, self._narrowed(self._views[key], address, BGP), address)
+            if any(node in self.election.eligible and answer(node).refusal is None for node in routed):
+                return True
+        return False
 
     def announced_for(self, key: str) -> tuple[Address, ...]:
         """The addresses of a service that are announced, as of the last batch."""

@@ -13,7 +13,7 @@ from cluster.objects import LoadBalancerIngress, Service
 from cluster.text import shown
 from election.model import Reason
 from speaker.advertising import matching
-from speaker.views import MAINTENANCE_LABEL
+from speaker.views import MAINTENANCE_LABEL, service_view
 
 if TYPE_CHECKING:
     from speaker.decided import Decided
@@ -52,7 +52,7 @@ def diagnose(decider: Decided, key: str) -> Diagnosis:
     pools = [pool.name for address in used if (pool := decider.pool_of(address)) is not None]
     return Diagnosis(
         service=key,
-        problem=_problem(decider, key, found, ready),
+        problem=_problem(decider, key, found),
         type=service.spec.type if service is not None else "",
         addresses=tuple(found),
         pools=tuple(dict.fromkeys(pools)),
@@ -95,7 +95,30 @@ def why_nobody(problem: str | None, endpoints: int) -> str:
     """Why nobody announces a service that has an address from a pool: by `problem` and number of endpoints of its diagnosis."""
     if problem == "noReadyEndpoint":
         return f"no ready endpoint ({endpoints} known); check the Service's selector and its pods"
+    if problem == "noMatchingAdvertisement":
+        return "no L2Advertisement or BGPAdvertisement selects its pool and the Service"
+    if problem == "noPeers":
+        return "no BGP peer gets its route; check the peers' node selectors and address families, and the advertisement's peers"
     return "no node that may announce it runs a live speaker"
+
+
+def pooled_addresses(decider: Decided, key: str) -> list[Address]:
+    """The addresses that a Service of ours has from the pools."""
+    service = decider.services.get(key)
+    view = service_view(service, (), decider.kept(key) or None) if service is not None else None
+    return [each for each in view.addresses if decider.pool_of(each) is not None] if view is not None else []
+
+
+def address_problem(decider: Decided, key: str, address: Address) -> str | None:
+    """Why nobody announces one of a Service's `pooled_addresses`, as in `Diagnosis.problem`; None where somebody does."""
+    if address not in decider.announced_for(key):
+        return "noMatchingAdvertisement"
+    if decider.owner(address) is not None or decider.has_route(address):
+        return None
+    if decider.is_anyones(address):
+        return "noPeers"
+    ready = any(each.conditions.ready is not False for each in decider.endpoints(key))
+    return "noCandidate" if ready else "noReadyEndpoint"
 
 
 def in_maintenance(decider: Decided, announced: Collection[Address]) -> list[str]:
@@ -114,7 +137,7 @@ def in_maintenance(decider: Decided, announced: Collection[Address]) -> list[str
     return [f"in maintenance, but still announced here, as no other node can: {_few(kept)}"]
 
 
-def _problem(decider: Decided, key: str, found: list[str], ready: int) -> str | None:
+def _problem(decider: Decided, key: str, found: list[str]) -> str | None:
     service = decider.services.get(key)
     if service is None:
         return "serviceNotFound"
@@ -134,11 +157,8 @@ def _problem(decider: Decided, key: str, found: list[str], ready: int) -> str | 
         if pooled and decider.config.source == "resources":
             return "noMatchingAdvertisement"
         return "protocolNotLayer2" if pooled else "ipNotAllowed"
-    if not any(decider.is_anyones(address) for address in addresses):
-        return "noReadyEndpoint" if not ready else "noCandidate"
-    if not decider.config.peers and not any(decider.owner(address) for address in addresses):
-        return "noPeers"
-    return None
+    problems = [address_problem(decider, key, address) for address in addresses]
+    return problems[0] if all(problems) else None
 
 
 def _missing_family(service: Service | None, found: list[str]) -> str | None:
@@ -169,6 +189,10 @@ def _notes(
         without = why_nobody("noReadyEndpoint", len(decider.endpoints(key)))
         yield f"its address is announced for {_few(others)}, but it has itself {without}"
     addresses = decider.announced_for(key)
+    problems = {each: address_problem(decider, key, each) for each in addresses} if len(addresses) > 1 else {}
+    for address, problem in problems.items():
+        if problem is not None and not all(problems.values()):
+            yield f"nobody announces {address}: {why_nobody(problem, len(decider.endpoints(key)))}"
     if (why := decider.why_no_next_hops()) and any(map(decider.goes_everywhere, addresses)):
         yield why
     for address in addresses:

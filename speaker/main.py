@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from datetime import UTC, datetime
 from functools import partial
+from http import HTTPStatus
 from typing import Final
 
 import anyio
@@ -28,7 +29,7 @@ import structlog
 from announcer.layer2.process.handle import Responder
 from cluster.address import by_number
 from cluster.client import ApiClient
-from cluster.errors import ClusterError
+from cluster.errors import ApiError, ClusterError
 from cluster.events import EventRecorder
 from cluster.recall import contested_addresses
 from election.order import Order
@@ -36,6 +37,9 @@ from gossip.fastlane.watch import WireAnswer
 from speaker.announced import Notice, ServiceAnnounced
 from speaker.announcer import Announcer, Loop
 from speaker.bgp.announcer import Bgp
+from speaker.bgp.events import SessionEvents
+from speaker.bgp.startup import StartupCheck, own_sessions
+from speaker.bgp.survey import Survey
 from speaker.decide import EVERYWHERE, Decider, Decisions
 from speaker.feed import KubernetesFeed
 from speaker.lastaddresses import overwritten
@@ -145,6 +149,8 @@ class Speaker:
         )
         decider = self.state.decider
         self._bgp = Bgp(options.node_name, decider, loop, self._settled, rng=self._rng)
+        self._startup = StartupCheck(self.state, lambda: self._bgp.routers, skip=options.ready_without_bgp)
+        self._session_events = SessionEvents(self._events.record_on_node)
         self._announcers: tuple[Announcer, ...] = (
             Layer2(options.node_name, responder, decider, loop),
             *([self._ndp(ndp, loop)] if ndp is not None else []),
@@ -169,8 +175,8 @@ class Speaker:
     # For vipring/serve.py
 
     def ready(self) -> str | None:
-        """None when this speaker can own addresses, else what is missing."""
-        return "leaving" if self._leaving else self.state.why_not_ready()
+        """None when a rolling update may go on to the next node, else what is missing."""
+        return "leaving" if self._leaving else self.state.why_not_ready() or self._startup.why_not_ready()
 
     def healthy(self) -> str | None:
         """None while the decision loop turns."""
@@ -236,6 +242,9 @@ class Speaker:
                     client, self.state, self._bgp.advertised_to, namespace=namespace, rng=self._rng
                 )
                 tasks.start_soon(reports.run, self._feed.resources_came)
+                tasks.start_soon(
+                    self._startup.run, Survey(client, namespace=namespace, port=self._options.http_port)
+                )
                 for announcer in self._announcers:
                     tasks.start_soon(announcer.run)
                 tasks.start_soon(self._decide)
@@ -268,7 +277,9 @@ class Speaker:
         try:
             found = await contested_addresses(client)
         except ClusterError as error:
-            log.warning("contested addresses unknown", op="listEvents", error=str(error))
+            # Only the roles of earlier releases allow this. The Services' annotations say the same.
+            if not (isinstance(error, ApiError) and error.status == HTTPStatus.FORBIDDEN):
+                log.warning("contested addresses unknown", op="listEvents", error=str(error))
         else:
             self._put(partial(decider.recall, found))
 
@@ -371,6 +382,7 @@ class Speaker:
                 self.state.decider.look(now)
                 if self.state.joined and not self._leaving:
                     self._events.look(self.state, now)
+                    self._session_events.look(own_sessions(self._bgp.routers, now), now)
             for _ in range(min(len(self._inbox), INPUTS_A_TURN)):
                 self._inbox.popleft()()
                 if time.monotonic() >= renewal:

@@ -1,4 +1,4 @@
-"""The Kubernetes Events that a speaker writes: who announces a Service, that nobody announces it any more, that a pool holds
+"""The Kubernetes Events that a speaker writes: who announces a Service, that nobody announces it, that a pool holds
 Nodes' own addresses, and how far a node in maintenance has come."""
 
 from __future__ import annotations
@@ -9,9 +9,10 @@ from typing import Final
 from cluster.address import Address
 from cluster.events import EventRecorder, ObjectReference, reference
 from cluster.objects import Service
-from speaker.diagnosis import in_maintenance, why_nobody
+from speaker.diagnosis import address_problem, in_maintenance, pooled_addresses, why_nobody
 from speaker.standing import Standing
 from speaker.state import SpeakerState
+from speaker.unannounced import Unannounced
 
 MOVED_S: Final = 2.0
 """A node in maintenance says what it announces when that has not changed for so long."""
@@ -27,7 +28,8 @@ class ServiceEvents:
         self.recorder: EventRecorder | None = None
         self._node = node
         self._services = services
-        self._unannounced: Standing[Address] = Standing()
+        self._unannounced: Standing[tuple[str, Address]] = Standing()
+        self._scan = Unannounced()
         self._over_nodes: Standing[str] = Standing()
         self._inside = False
         """Whether this node was in maintenance at the last look."""
@@ -50,16 +52,17 @@ class ServiceEvents:
         """
         decider, source = state.decider, state.decider.configured_by
 
-        def unannounced(address: Address) -> bool:
-            if not decider.speaks_for_all(str(address)):
+        ownerless = set(decider.ownerless())
+
+        def unannounced(matter: tuple[str, Address]) -> bool:
+            service, address = matter
+            in_use = address in pooled_addresses(decider, service)
+            problem = address_problem(decider, service, address) if in_use else None
+            if problem is None or not decider.speaks_for_all(str(address)):
                 return True
-            told = True
-            for service in decider.users(address):
-                found = decider.diagnose(service)
-                why = why_nobody(found.problem, found.endpoints)
-                message = f'nobody announces "{address}" any more: {why}'
-                told = self.record(service, "Warning", "notAnnounced", message) and told
-            return told
+            why = why_nobody(problem, len(decider.endpoints(service)))
+            message = f'nobody announces "{address}"{" any more" if address in ownerless else ""}: {why}'
+            return self.record(service, "Warning", "notAnnounced", message)
 
         def over_nodes(sentence: str) -> bool:
             if source is None or self.recorder is None or not decider.speaks_for_all("poolOverNodes"):
@@ -67,11 +70,9 @@ class ServiceEvents:
             return self.recorder.event(source, "Warning", "poolOverNodes", sentence)
 
         def maintenance(sentence: str) -> bool:
-            # By this uid `kubectl describe node` finds Events, and kubelets write theirs.
-            about = ObjectReference("Node", self._node, uid=self._node)
-            return self.recorder is not None and self.recorder.event(about, "Normal", "maintenance", sentence)
+            return self.record_on_node("Normal", "maintenance", sentence)
 
-        self._unannounced.look(dict.fromkeys(decider.ownerless()), now, unannounced)
+        self._unannounced.look(self._scan.look(decider, ownerless, now), now, unannounced)
         self._over_nodes.look(dict.fromkeys(decider.pools_over_nodes().values()), now, over_nodes)
         inside = decider.in_maintenance()
         if self._inside and not inside:
@@ -89,3 +90,9 @@ class ServiceEvents:
         if known is None or self.recorder is None:
             return False
         return self.recorder.event(reference("Service", known.metadata), kind, reason, message)
+
+    def record_on_node(self, kind: str, reason: str, message: str) -> bool:
+        """The same on this speaker's Node."""
+        # By this uid `kubectl describe node` finds Events, and kubelets write theirs.
+        about = ObjectReference("Node", self._node, uid=self._node)
+        return self.recorder is not None and self.recorder.event(about, kind, reason, message)

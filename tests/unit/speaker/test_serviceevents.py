@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from ipaddress import ip_network
 from types import SimpleNamespace
 from typing import cast
 
+import pytest
 from msgspec import structs
 
+from cluster.config.model import Config, Pool
 from cluster.events import EventRecorder, reference
 from cluster.objects import Node, NodeAddress, NodeStatus, ObjectMeta
 from election.order import Order
@@ -14,7 +17,9 @@ from speaker.decide import Address, Decider
 from speaker.serviceevents import MOVED_S, ServiceEvents
 from speaker.standing import SETTLED_S
 from speaker.state import SpeakerState
+from speaker.unannounced import POD_START_S, SERVICES_A_LOOK
 from speaker.views import MAINTENANCE_LABEL
+from tests.resources import RACK, bgp, config, l2, peer, pool
 from tests.unit.speaker.builders import CONFIG, VIP, node, piece, service
 from tests.unit.speaker.test_said import Recorder
 
@@ -66,6 +71,63 @@ def test_one_event_says_that_nobody_announces_a_service_any_more() -> None:
             'nobody announces "198.18.1.1" any more: no ready endpoint (1 known); check the Service\'s selector and its pods',
         )
     ]
+
+
+@pytest.mark.parametrize(
+    ("objects", "why"),
+    [
+        ([], "no L2Advertisement or BGPAdvertisement selects"),
+        (
+            [l2("serviceSelectors: [{matchLabels: {app: other}}]")],
+            "no L2Advertisement or BGPAdvertisement selects",
+        ),
+        ([l2(RACK)], "no node that may announce it"),
+        ([bgp()], "no BGP peer gets its route"),
+        ([bgp(), peer(RACK)], "no BGP peer gets its route"),
+        ([bgp("peers: [another]"), peer()], "no BGP peer gets its route"),
+        ([bgp(), peer()], None),
+        ([l2(RACK), bgp(), peer()], None),
+        ([l2(), bgp()], None),
+    ],
+)
+def test_one_event_names_an_address_that_the_configuration_leaves_unannounced(objects, why) -> None:
+    made = Cluster()
+    for decider in made.deciders:
+        decider.set_config(config(pool(), *objects))
+    for now in (1.0, 1.0 + SETTLED_S, 60.0, 5000.0):
+        made.look(now)
+    assert [(kind, reason, why in message) for _, kind, reason, message in made.recorder.events] == (
+        [("Warning", "notAnnounced", True)] if why else []
+    )
+
+
+def test_a_new_service_gets_time_to_start_its_pods() -> None:
+    made = Cluster()
+    for decider in made.deciders:
+        decider.set_service(service("slow", "198.18.1.2"))
+        decider.set_service(service("never", "198.18.1.3"))
+        decider.set_service(service("foreign", "198.19.9.9"))
+    for now in (1.0, 1.0 + SETTLED_S, POD_START_S):
+        made.look(now)
+    for decider in made.deciders:
+        decider.set_slice(piece("slow", "node-a"))
+    assert made.recorder.events == []
+    for now in (1.0 + POD_START_S, 1.0 + POD_START_S + SETTLED_S):
+        made.look(now)
+    ((about, _, _, message),) = made.recorder.events
+    assert about == "Service default/never"
+    assert message.startswith('nobody announces "198.18.1.3": no ready endpoint')
+
+
+def test_each_of_many_unannounced_services_gets_its_event() -> None:
+    made, count = Cluster(), 3 * SERVICES_A_LOOK
+    for decider in made.deciders:
+        decider.set_config(Config(pools=(Pool("lan", networks=(ip_network("198.18.1.0/24"),)),)))
+        for number in range(2, count + 1):
+            decider.set_service(service(f"s{number}", f"198.18.1.{number}"))
+    for now in range(1, 40):
+        made.look(now)
+    assert len({about for about, *_ in made.recorder.events}) == len(made.recorder.events) == count
 
 
 def test_one_event_names_a_pool_that_holds_addresses_of_nodes() -> None:

@@ -1,0 +1,43 @@
+"""The Kubernetes Events on BGP sessions that stay down. Sans-IO."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from speaker.bgp.readiness import OwnSession
+from speaker.standing import Standing
+
+DOWN_S: Final = 30.0
+"""A router that restarts is usually back sooner."""
+RECOVERED_S: Final = 5.0
+"""A session that ends sooner is flapping, and counts as down all the time."""
+
+
+class SessionEvents:
+    """`record` posts an Event of a type, with a reason and a message; it returns False where that has to be repeated."""
+
+    def __init__(self, record: Callable[[str, str, str], bool]) -> None:
+        self._record = record
+        self._down: Standing[str] = Standing(settled_s=DOWN_S)
+        self._warned: set[str] = set()
+
+    def look(self, sessions: Iterable[OwnSession], now: float) -> None:
+        """To be called a few times a second with all sessions. `now` is monotonic seconds."""
+        every = {each.peer: each for each in sessions}
+        down = {peer: each for peer, each in every.items() if each.up_s is None or each.up_s < RECOVERED_S}
+
+        def warn(peer: str) -> bool:
+            error = down[peer].error or "no answer"
+            posted = self._record(
+                "Warning", "bgpSessionDown", f"the BGP session with {peer} stays down: {error}"
+            )
+            if posted:
+                self._warned.add(peer)
+            return posted
+
+        self._down.look(down, now, warn)
+        for peer in sorted(self._warned - down.keys()):
+            self._warned.remove(peer)
+            if peer in every:
+                self._record("Normal", "bgpSessionUp", f"the BGP session with {peer} is established")

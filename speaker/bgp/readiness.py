@@ -1,0 +1,83 @@
+"""Whether a speaker that has just started may become ready without a BGP session (docs/decisions/043-readiness-waits-for-bgp.md). Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from cluster.config.model import Peer
+from cluster.text import few
+from speaker.bgp.router import place_of
+from speaker.decided import Decided
+
+STABLE_S: Final = 1.0
+"""A session counts after this long: a router that rejects the first routes ends it sooner."""
+
+
+class OwnSession(NamedTuple):
+    """A session of this speaker. `up_s` is how long it has been established, None while it is down; `routes` how many it has sent."""
+
+    peer: str
+    up_s: float | None
+    routes: int
+    error: str
+
+
+class OtherSession(NamedTuple):
+    """An established session of another node's speaker. `peer` is the router's address and port, or the name of its BGPPeer."""
+
+    node: str
+    peer: str
+    has_routes: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Expectation:
+    """What this speaker must have where others have it. `peers` are those that select its node.
+
+    `config_error`: part of the configuration is refused. Running speakers keep the last good peers and advertisements, which a new
+    one never saw. So any peer counts then, but only a session with routes.
+    """
+
+    peers: tuple[Peer, ...]
+    config_error: str | None = None
+
+    def met_by(self, sessions: Iterable[OwnSession]) -> bool:
+        """Whether these sessions are enough, whatever other speakers have."""
+        if not self.peers and not self.config_error:
+            return True
+        return any(
+            each.up_s is not None and each.up_s >= STABLE_S and (each.routes or not self.config_error)
+            for each in sessions
+        )
+
+    def nodes_to_ask(self, decider: Decided, running: Iterable[str]) -> list[str]:
+        """The other nodes that may have one of the expected sessions. `running` are those with a speaker Pod, in the ring or not."""
+        return [
+            name
+            for name in sorted({*decider.election.eligible, *running} - {decider.node})
+            if self.config_error
+            or any(peer.selects(decider.node_object(name).metadata.labels) for peer in self.peers)
+        ]
+
+    def includes(self, session: OtherSession) -> bool:
+        """Whether another speaker's session is one that this speaker should have too."""
+        if self.config_error:
+            return session.has_routes
+        return any(session.peer in (peer.name, place_of(peer)) for peer in self.peers)
+
+    def lack(self, own: Collection[OwnSession], other: OtherSession | None) -> str:
+        """What `/readyz` says after its first words. `other` is None until the other speakers have answered."""
+        causes = [f"{each.peer}: {each.error}" for each in own if each.error]
+        because = self.config_error or few(causes) or "connecting"
+        if other is None:
+            return because
+        return f"{because}; the speaker on {other.node} has one with {other.peer}, so a rolling update stops here (--ready-without-bgp overrides)"
+
+
+def expectation(decider: Decided, config_error: str | None) -> Expectation:
+    """Of the speaker that `decider` decides for."""
+    labels = decider.node_object(decider.node).metadata.labels
+    peers = decider.config.peers if decider.config is not None else ()
+    return Expectation(tuple(peer for peer in peers if peer.selects(labels)), config_error)
