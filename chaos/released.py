@@ -1,4 +1,4 @@
-"""The program and the manifest of the release, from this repository's history. Today's speakers have to work beside them."""
+"""The programs and the manifests of the releases, from this repository's history. Today's speakers have to work beside them."""
 
 from __future__ import annotations
 
@@ -20,36 +20,42 @@ COMMIT: Final = "2f8cadb"
 """Format version 1: ring, claims, statuses and annotations as they were here stay usable."""
 IMAGE: Final = f"vipring/vipring:{COMMIT}"
 """What the lab calls its image."""
+LATEST: Final = "4d36986"
+"""Format version 2: also resources and their CRDs, the Lease, and the Secret `vipring-migration`."""
 
 _ROOT: Final = Path(chaos.__file__).resolve().parent.parent
 _KEPT: Final = _ROOT / "build" / "released"
 _TODAY: Final = "image: vipring/vipring:v0.1.0"
 
 
-def images() -> dict[str, Program]:
-    """The image of the release, run with today's Python and libraries. Raises ChaosError without the history."""
-    source = str(_sources())
+def images(commit: str = COMMIT) -> dict[str, Program]:
+    """The image of a release, run with today's Python and libraries. Raises ChaosError without the history."""
+    source = str(_sources(commit))
     environment = {"PYTHONPATH": source, "PYTHONDONTWRITEBYTECODE": "1", "PYTHONUNBUFFERED": "1"}
-    return {IMAGE: Program((sys.executable, "-P", "-m", "vipring"), environment, (source,))}
+    return {_image(commit): Program((sys.executable, "-P", "-m", "vipring"), environment, (source,))}
 
 
-def manifest() -> str:
-    """manifests/vipring.yaml of the release, with the name of its image."""
-    text = (_sources() / "manifests/vipring.yaml").read_text(encoding="utf-8")
+def manifest(commit: str = COMMIT) -> str:
+    """manifests/vipring.yaml of a release, with the name of its image."""
+    text = (_sources(commit) / "manifests/vipring.yaml").read_text(encoding="utf-8")
     if _TODAY not in text:
-        raise ChaosError(f"manifests/vipring.yaml of {COMMIT} does not say {_TODAY!r}")
-    return text.replace(_TODAY, f"image: {IMAGE}")
+        raise ChaosError(f"manifests/vipring.yaml of {commit} does not say {_TODAY!r}")
+    return text.replace(_TODAY, f"image: {_image(commit)}")
 
 
-def _sources() -> Path:
-    """The files of the release, below build/; written once."""
-    place = _KEPT / COMMIT
+def _image(commit: str) -> str:
+    return f"vipring/vipring:{commit}"
+
+
+def _sources(commit: str) -> Path:
+    """The files of a release, below build/; written once."""
+    place = _KEPT / commit
     if place.is_dir():
         return place
-    archived = subprocess.run(["git", "archive", COMMIT], cwd=_ROOT, capture_output=True, check=False)
+    archived = subprocess.run(["git", "archive", commit], cwd=_ROOT, capture_output=True, check=False)
     if archived.returncode:
         raise ChaosError(
-            f"commit {COMMIT} is not in this checkout's history (git fetch --unshallow brings it): "
+            f"commit {commit} is not in this checkout's history (git fetch --unshallow brings it): "
             + " ".join(archived.stderr.decode(errors="replace").split())
         )
     _KEPT.mkdir(parents=True, exist_ok=True)

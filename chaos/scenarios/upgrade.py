@@ -1,8 +1,9 @@
-"""Speakers and controller of the release are replaced by today's, one speaker after the other, and back again."""
+"""Speakers and controller of a release are replaced by today's, one speaker after the other, and back again."""
 
 from __future__ import annotations
 
 import time
+from functools import partial
 
 from chaos import install, released
 from chaos.scenarios.acts.pods import speakers_rolled
@@ -16,33 +17,40 @@ async def _use(stage: Stage, manifest: str) -> None:
     await speakers_rolled(stage)
 
 
-async def _release(stage: Stage, _node: str) -> None:
-    await _use(stage, released.manifest())
+async def _release(commit: str, stage: Stage, _node: str) -> None:
+    await _use(stage, released.manifest(commit))
 
 
 async def _today(stage: Stage, _node: str) -> None:
     await _use(stage, install.vipring())
 
 
-async def _there_and_back(stage: Stage, node: str) -> float:
+async def _there_and_back(commit: str, stage: Stage, node: str) -> float:
     started = time.monotonic()
     await _today(stage, node)
     stage.scene.facts["upgraded_s"] = time.monotonic() - started
-    await _release(stage, node)
+    await _release(commit, stage, node)
     stage.scene.facts["rolled_s"] = time.monotonic() - started
     return started
 
 
-SCENARIO = Scenario(
-    name="upgrade",
-    summary=f"the manifest of {released.COMMIT} gives way to today's, and comes back: speakers of both are in one ring",
-    before=_release,
-    fault=_there_and_back,
-    after=_today,
-    detected_by=frozenset({"memberLeft", "memberDead"}),
-    images=released.images,
-    only_ipv4=f"speakers of {released.COMMIT} announce no IPv6 address",
-    rate=1000.0,
-    promise={**ALWAYS, "lost": 0, "no_owner_s": 0.1},
-    in_tests=True,
+def _from(commit: str, name: str, *, only_ipv4: str = "", in_tests: bool = False) -> Scenario:
+    return Scenario(
+        name=name,
+        summary=f"the manifest of {commit} gives way to today's, and comes back: speakers of both are in one ring",
+        before=partial(_release, commit),
+        fault=partial(_there_and_back, commit),
+        after=_today,
+        detected_by=frozenset({"memberLeft", "memberDead"}),
+        images=partial(released.images, commit),
+        only_ipv4=only_ipv4,
+        rate=1000.0,
+        promise={**ALWAYS, "lost": 0, "no_owner_s": 0.1},
+        in_tests=in_tests,
+    )
+
+
+SCENARIO = _from(released.LATEST, "upgrade", in_tests=True)
+FROM_FIRST = _from(
+    released.COMMIT, "upgrade-first", only_ipv4=f"speakers of {released.COMMIT} announce no IPv6 address"
 )

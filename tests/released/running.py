@@ -21,6 +21,8 @@ from tests.released.source import PACKAGES, ROOT, crossing
 from vipring.__main__ import main
 from vipring.cli import ExplainDocument, MembersDocument
 from vipring.drill.report import DrillDocument
+from vipring.migrate.command import MigrateDocument
+from vipring.peering import PeersDocument
 from vipring.plan import PlanResult
 
 _DOCUMENTS = {
@@ -29,6 +31,8 @@ _DOCUMENTS = {
     "vipring drill": DrillDocument,
     "vipring explain": ExplainDocument,
     "vipring members": MembersDocument,
+    "vipring migrate": MigrateDocument,
+    "vipring peers": PeersDocument,
     "vipring plan": PlanResult,
 }
 _LIBRARY = (
@@ -173,16 +177,25 @@ def parameters(thing: Callable[..., object]) -> list[str]:
 
 
 def objects() -> list[str]:
-    """Objects that the manifests make, and their containers, ports and volumes."""
+    """Objects that the manifests make, their containers, ports and volumes, and the fields of the CRDs."""
     found = []
-    for path in (ROOT / "manifests/namespace.yaml", ROOT / "manifests/vipring.yaml"):
+    for path in (ROOT / f"manifests/{name}.yaml" for name in ("namespace", "crds", "vipring")):
         for document in yaml.safe_load_all(path.read_text(encoding="utf-8")):
             meta = document["metadata"]
             name = f"{document['kind']} {meta.get('namespace', '')}/{meta['name']}".replace(" /", " ")
             found.append(name)
+            for version in document.get("spec", {}).get("versions", ()):
+                fields = _fields(version["schema"]["openAPIV3Schema"], version["name"])
+                found += [f"{name}, field {field}" for field in fields]
             pod = document.get("spec", {}).get("template", {}).get("spec", {})
             for container in pod.get("containers", ()):
                 found.append(f"{name}, container {container['name']}")
                 found += [f"{name}, port {port['name']}" for port in container.get("ports", ())]
             found += [f"{name}, volume {volume['name']}" for volume in pod.get("volumes", ())]
     return sorted(found)
+
+
+def _fields(schema: dict, at: str) -> Iterator[str]:
+    for name, inner in schema.get("items", schema).get("properties", {}).items():
+        yield f"{at}.{name}"
+        yield from _fields(inner, f"{at}.{name}")
