@@ -133,6 +133,7 @@ class Speaker:
             complaints=PeerComplaints(),
             ring_enabled=ring is not None,
             ring_encrypted=ring is not None and ring.secret is not None,
+            ring_selector=f"{ring.labels} in {ring.namespace}" if ring is not None and ring.in_pod else "",
             last_turn=started,
             reach=Reach(ring.port if ring is not None else DEFAULT_RING_PORT),
         )

@@ -36,6 +36,7 @@ class RingOptions:
 
     `config_path` is MetalLB's file of the ring's settings, which must exist where `config_wanted`; without it `wan`
     picks memberlist's profile. `fast_lane` finds dead members among ours in well under a second; None turns it off.
+    `in_pod`: the speaker runs in a Pod, which `labels` must select in `namespace`.
     """
 
     bind_address: str
@@ -50,6 +51,7 @@ class RingOptions:
     config_wanted: bool = False
     wan: bool = False
     fast_lane: FastLaneConfig | None = field(default_factory=FastLaneConfig)
+    in_pod: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

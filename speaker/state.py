@@ -53,6 +53,8 @@ class SpeakerState:
     complaints: PeerComplaints
     ring_enabled: bool
     ring_encrypted: bool
+    ring_selector: str = ""
+    """The labels and namespace that must select at least this speaker's Pod; empty outside of a Pod, or without a ring."""
     announcers: Sequence[Announcer] = ()
     members: Callable[[], Mapping[str, MemberView]] | None = None
     watchers: Callable[[str], tuple[str, ...]] = lambda _: ()
@@ -108,6 +110,8 @@ class SpeakerState:
             return f"waiting for the first list of {', '.join(sorted(missing))}"
         if self.lacks_config():
             return f"no configuration could be loaded yet: {self.config_error or 'there is none, though a Service has an address'}"
+        if self.ring_selector and not self.peers.pods():
+            return f"no Pod has the ring's labels, so this speaker finds no others: {self.ring_selector}"
         if not self.joined:
             return "waiting for the ring"
         return next(filter(None, (each.why_not_ready() for each in self.announcers)), None)

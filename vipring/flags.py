@@ -303,13 +303,14 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
         # MetalLB 0.13 dropped the flag: its ring is in the pod's namespace.
         flags.ml_namespace = _own_namespace(source)
     ignore = source.one_of("ignore-exclude-lb", "", ("true", "false", ALWAYS), "false")
+    in_pod = bool(env.get("KUBERNETES_SERVICE_HOST")) and not (flags.kubeconfig or env.get("KUBECONFIG"))
     return SpeakerOptions(
         node_name=node_name,
         config_name=source.text("config", default="config")[0],
         http_host=_host(source),
         http_port=source.port("port", "", DEFAULT_HTTP_PORT),
         status_from=source.networks("status-from", "VIPRING_STATUS_FROM"),
-        ring=_ring(source, insecure=bool(flags.insecure_ring)),
+        ring=_ring(source, insecure=bool(flags.insecure_ring), in_pod=in_pod),
         ring_missing=_ring_missing(source),
         order=source.one_of("order", "", ORDERS, "") if flags.order is not None else "",
         ignore_exclude_lb=ignore != "false",
@@ -390,7 +391,7 @@ def _ring_missing(source: Source) -> tuple[str, ...]:
     )
 
 
-def _ring(source: Source, *, insecure: bool) -> RingOptions | None:
+def _ring(source: Source, *, insecure: bool, in_pod: bool) -> RingOptions | None:
     (bind, bind_name), (labels, _), (namespace, _) = (source.text(*pair) for pair in _RING_ON.items())
     port = source.port("ml-bindport", "METALLB_ML_BIND_PORT", DEFAULT_RING_PORT)
     key_size = int(source.one_of("ring-key-size", "", ("16", "32"), "32"))
@@ -415,6 +416,7 @@ def _ring(source: Source, *, insecure: bool) -> RingOptions | None:
         config_wanted=config_path != DEFAULT_RING_CONFIG,
         wan=wan,
         fast_lane=_fast_lane(source, "off" if wan else "on"),
+        in_pod=in_pod,
     )
 
 

@@ -376,3 +376,11 @@ def test_a_speaker_that_cannot_be_reached_is_on_status_and_metrics() -> None:
     assert (outsider.node, outsider.address) == ("n2", "198.18.0.12")
     assert outsider.problem == "TCP port 7946 cannot be reached (timed out), UDP can"
     assert samples(of)["vipring_speakers_not_reached", ()] == 1
+
+
+def test_a_speaker_whose_labels_select_no_pod_is_not_ready() -> None:
+    made = state()
+    made.joined, made.ring_selector = True, "app=typo in metallb-system"
+    assert "app=typo in metallb-system" in (made.why_not_ready() or "")
+    made.peers.set_pod(pod("speaker-1", "n1", "198.18.0.11"))
+    assert "app=typo" not in (made.why_not_ready() or "")

@@ -327,3 +327,16 @@ def test_a_controller_takes_what_metallb_016_is_started_with():
     assert parse_process(controller_parser(), argv, {}) == ProcessOptions(
         20, None, ("--tls-min-version", "--webhook-mode", level)
     )
+
+
+def test_only_a_speaker_in_a_pod_expects_to_find_that_pod():
+    in_pod = {**RING, "KUBERNETES_SERVICE_HOST": "198.19.0.1"}
+    assert parse_speaker(["--insecure-ring"], in_pod).ring.in_pod
+    assert not parse_speaker(["--insecure-ring"], RING).ring.in_pod
+    assert not parse_speaker(["--insecure-ring", "--kubeconfig=file"], in_pod).ring.in_pod
+
+
+def test_the_flags_for_bgp():
+    options = parse_speaker(["--insecure-ring", "--default-local-pref=100", "--ready-without-bgp"], RING)
+    assert (options.default_local_pref, options.ready_without_bgp) == (100, True)
+    assert "from 0 to 4294967295" in str(refused(["--insecure-ring", "--default-local-pref=-1"], RING))
