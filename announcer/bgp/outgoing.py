@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import Final
 
 from announcer.bgp.wire.prefixes import Address, Family, Prefix, family_of
 from announcer.bgp.wire.routes import COMMUNITY_ROOM, LargeCommunity, Path, announce, end_of_routes, withdraw
+
+GRACEFUL_SHUTDOWN: Final = 0xFFFF0000
+"""The community that asks to use a route only where there is no other (RFC 8326)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -114,6 +118,12 @@ class Outgoing:
         self._due = dict.fromkeys(self._wanted)
         self._news = {}
 
+    def set_own(self, own: Mapping[Family, Address]) -> None:
+        """This node has other addresses in the peer's network now. Routes whose next hop changes are sent again."""
+        if self._terms is not None and own != self._terms.own:
+            self._terms = replace(self._terms, own=own)
+            self._due |= dict.fromkeys(self._wanted)
+
     def again(self, family: Family) -> None:
         """The peer asks for the routes of a family once more (RFC 2918)."""
         asked = [prefix for prefix in self._told if family_of(prefix) is family]
@@ -180,4 +190,6 @@ def _path(route: Route, family: Family, terms: Terms) -> Path | None:
         local_pref=route.local_pref if terms.local_as is None else None,
         communities=route.communities,
         large_communities=route.large_communities,
+        # Many routers ignore the community by default.
+        last_resort=GRACEFUL_SHUTDOWN in route.communities,
     )

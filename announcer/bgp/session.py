@@ -15,6 +15,7 @@ from random import Random
 from typing import Final, TypeAlias
 
 from announcer.bgp.outgoing import Outgoing, Terms
+from announcer.bgp.ownaddresses import Missing
 from announcer.bgp.wire.framing import KEEPALIVE, Framer, Kind, encode_notification, kind_of
 from announcer.bgp.wire.notification import Cease, Code, Notification, PeerError, cease
 from announcer.bgp.wire.opening import GracefulRestart, Open, decode_open
@@ -33,6 +34,10 @@ BUSY_ATTEMPTS: Final = 6
 """So often a peer may turn this node away without a reason before that is an error: GoBGP does so for 5 s after each session."""
 GATHER_S: Final = 0.01
 """Changes of the routes within this time go together."""
+ADDRESS_GRACE_S: Final = 2.0
+"""A session outlives its source address or router ID by this long: network managers remove an address and add it again."""
+
+_UNSUPPORTED_CAPABILITY: Final = (Code.OPEN, 7)
 
 
 class State(StrEnum):
@@ -98,7 +103,8 @@ class PeerConfig:
 
     `keepalive_s` None is a third of the hold time. `restart_s`: the peer is asked to keep the routes for so long while this
     side restarts (RFC 4724), None for not at all. `signed`: the connection has a password.
-    `peer_as` None is any AS but `my_as`. `longest_pause_s`: the pauses between attempts grow up to this. `families` are offered.
+    `peer_as` None is any AS but `my_as`. `longest_pause_s`: the pauses between attempts grow up to this. `families` are offered
+    first: a peer that refuses them is offered others.
     """
 
     my_as: int
@@ -140,6 +146,10 @@ class Session:
         self._outputs: list[Output] = []
         self._own: Mapping[Family, Address] = {}
         self._router_id = IPv4Address(0)
+        self._offers = _offers(config.families)
+        self._refusals = 0
+        """OPENs refused for their capabilities since the last session. Each moves the next of `_offers` to the front."""
+        self._missing: Missing | None = None
         self._failures = 0
         self._established_at = 0.0
         self._hold_s = 0.0
@@ -147,6 +157,7 @@ class Session:
         self._expires_at: float | None = None
         self._keepalive_at: float | None = None
         self._update_at: float | None = None
+        self._missing_at: float | None = None
 
     # What the application wants
 
@@ -174,6 +185,30 @@ class Session:
         if self.state in _CONNECTED:
             self._end("BFD session down", now, tell=cease(Cease.BFD_DOWN))
 
+    # What the node's interfaces say
+
+    def addresses_changed(self, own: Mapping[Family, Address], missing: Missing | None, now: float) -> None:
+        """`own` has this node's present addresses in the peer's network. `missing` is one that the session uses, and has left."""
+        if self.state not in _CONNECTED:
+            return
+        self._missing = missing
+        if missing is None:
+            self._missing_at = None
+        elif self._missing_at is None:
+            self._missing_at = now + ADDRESS_GRACE_S
+        self._own = own
+        self.outgoing.set_own(own)
+        self.routes_changed(now)
+
+    def source_changed(self, now: float) -> None:
+        """A new connection would come from another address than the last attempt: try it without waiting."""
+        if self.state is State.CONNECT:
+            self._outputs.append(Close())
+        elif self._attempt_at is None:
+            return
+        self._failures = 0
+        self._connect(now)
+
     # What the connection says
 
     def connected(self, own: Mapping[Family, Address], router_id: IPv4Address, now: float) -> None:
@@ -182,18 +217,17 @@ class Session:
             return
         self._own, self._router_id = own, router_id
         self._framer = Framer()
+        families = self._offers[0]
         restart = None
         if self.config.restart_s is not None:
             # The kernel of this node forwards whether or not a speaker runs.
-            restart = GracefulRestart(
-                restarting=self._restarted, time_s=self.config.restart_s, kept=self.config.families
-            )
+            restart = GracefulRestart(restarting=self._restarted, time_s=self.config.restart_s, kept=families)
         ours = Open(
             asn=self.config.my_as,
             hold_time_s=self.config.hold_time_s,
             router_id=router_id,
-            families=self.config.families,
-            next_hops_v6=Family.IPV4 in self.config.families,
+            families=families,
+            next_hops_v6=Family.IPV4 in families,
             graceful_restart=restart,
         )
         self._send([ours.encode()])
@@ -230,7 +264,7 @@ class Session:
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` has to be called."""
-        times = (self._attempt_at, self._expires_at, self._keepalive_at, self._update_at)
+        times = (self._attempt_at, self._expires_at, self._keepalive_at, self._update_at, self._missing_at)
         return min((time for time in times if time is not None), default=None)
 
     def handle_timer(self, now: float) -> None:
@@ -239,6 +273,8 @@ class Session:
             self._connect(now)
         if _due(self._expires_at, now):
             self._expired(now)
+        if _due(self._missing_at, now):
+            self._renumber(now)
         if _due(self._update_at, now):
             self._update_at = None
             self._tell_routes(now)
@@ -271,6 +307,21 @@ class Session:
         seconds = OPEN_WAIT_S if self.state is State.OPEN_SENT else self._hold_s
         self._end(f"no {waited} from the peer for {seconds:.0f} s", now, tell=Notification(Code.HOLD_TIMER))
 
+    def _renumber(self, now: float) -> None:
+        """End a session whose source address or router ID has left the node; the next one has the present ones."""
+        missing = self._missing
+        assert missing is not None
+        # A peer would keep the routes of another source address beside the new ones, with a dead next hop.
+        keeps = self.config.restart_s is not None and not missing.source
+        use = "source address" if missing.source else "router ID"
+        self._failures = 0
+        self._end(
+            f"this node no longer has the address {missing.address}, the session's {use}",
+            now,
+            tell=None if keeps else cease(Cease.CONFIGURATION_CHANGED),
+        )
+        self._verdict = ""
+
     def _take(self, kind: Kind, body: bytes, now: float) -> bool:
         """Act on one message. True where it has ended the session, and what came with it counts no more."""
         if kind is Kind.NOTIFICATION:
@@ -278,6 +329,8 @@ class Session:
             reason = f"the peer said: {said}"
             if (said.code, said.subcode) == (Code.CEASE, Cease.COLLISION):
                 reason = self._lasting(reason)
+            elif (said.code, said.subcode) == _UNSUPPORTED_CAPABILITY and self._offer_next():
+                reason = ""
             else:
                 self._verdict = reason
             self._end(reason, now, tell=None)
@@ -292,6 +345,15 @@ class Session:
             subcode = {State.OPEN_SENT: 1, State.OPEN_CONFIRM: 2, State.ESTABLISHED: 3}[self.state]
             raise PeerError(Code.STATE, subcode, f"{kind.name} in state {self.state}")
         return False
+
+    def _offer_next(self) -> bool:
+        """Offer other address families next time. False once the peer has refused them all.
+
+        FRR's `strict-capability-match` wants exactly its own, and may refuse before it has named them.
+        """
+        self._offers.append(self._offers.pop(0))
+        self._refusals += 1
+        return self._refusals < len(self._offers)
 
     def _opened(self, peer: Open, now: float) -> None:
         config = self.config
@@ -313,12 +375,13 @@ class Session:
         assert peer is not None
         self._established_at = now
         self._restarted = False
+        self._refusals = 0
         self._verdict = ""
         self._renew(now)
         terms = Terms(
             local_as=None if config.internal else config.my_as,
             four_byte_asn=peer.four_byte_asn,
-            families=peer.families & config.families,
+            families=peer.families & self._offers[0],
             own=self._own,
             next_hops_v6=peer.next_hops_v6,
         )
@@ -383,7 +446,7 @@ class Session:
 
     def _fail(self, reason: str, now: float, state: State) -> None:
         self.peer = None
-        self._expires_at = self._keepalive_at = self._update_at = None
+        self._expires_at = self._keepalive_at = self._update_at = self._missing_at = None
         pause = self.config.longest_pause_s
         if self._failures < len(RETRY_S):
             pause = min(pause, RETRY_S[self._failures])
@@ -397,6 +460,12 @@ class Session:
         if state is not self.state or reason:
             self._outputs.append(Changed(state, self.state, reason))
         self.state = state
+
+
+def _offers(wanted: frozenset[Family]) -> list[frozenset[Family]]:
+    """The sets of families that carry some of the wanted routes, the wanted one first."""
+    every = (wanted, frozenset(Family), *(frozenset({family}) for family in sorted(wanted)))
+    return list(dict.fromkeys(every))
 
 
 def _due(time: float | None, now: float) -> bool:

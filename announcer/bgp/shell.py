@@ -2,25 +2,23 @@
 
 from __future__ import annotations
 
-import array
 import asyncio
 import errno
-import fcntl
 import os
 import socket
 import struct
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address, IPv6Address, ip_address
-from pathlib import Path
 from typing import Final
 
 from typing_extensions import override
 
+from announcer.bgp import interfaces
 from announcer.bgp.neighbour import Neighbour
 from announcer.bgp.outgoing import Route
-from announcer.bgp.ownaddresses import addresses_v6, own_addresses, router_id_of
+from announcer.bgp.ownaddresses import Interfaces, Own, is_link_local_v6, link_of
 from announcer.bgp.session import Changed, Close, Connect, Oddity, Send, Session, Told
 from announcer.bgp.wire.notification import Notification
 from announcer.bgp.wire.prefixes import Address, Prefix
@@ -33,9 +31,6 @@ _TCP_MD5SIG: Final = 14
 _TCP_USER_TIMEOUT: Final = 18
 _MD5SIG: Final = struct.Struct("=128sBBHi80s")
 """struct tcp_md5sig of linux/tcp.h."""
-_SIOCGIFCONF: Final = 0x8912
-_IFREQ_BYTES: Final = 40
-_MAX_IFREQS: Final = 4096
 _CLASS: Final = 0xC0
 """Traffic class of routing protocols (CS6, RFC 4594)."""
 _HOPS: Final = 255
@@ -47,6 +42,7 @@ class Remote:
     """Where a peer listens, and how it is called. `password` is the key of TCP MD5 (RFC 2385).
 
     Without an `address` the peer is the router at the other end of `interface`. `vrf` is the device of the VRF that it is in.
+    A link-local `address` may name its interface as its zone.
     """
 
     address: Address | None
@@ -81,8 +77,11 @@ class Peering:
         self.session: Final = session
         self.local: Address | None = None
         """This node's address in the session."""
-        self.address = remote.address
-        """The peer's; None until an unnumbered one is found."""
+        self.address = None if _lacks_zone(remote) else remote.address
+        """The peer's, with its zone if it was configured as a link-local one. None until the peer, or its link, is found."""
+        self._own: Own | None = None
+        self._source: Address | None = None
+        """Where the last attempt came from, None if no address led to the peer."""
         self._neighbour = Neighbour(remote.interface)
         self._node = node
         self._router_id = router_id
@@ -95,6 +94,7 @@ class Peering:
 
     def start(self) -> None:
         """Begin to call the peer."""
+        interfaces.subscribe(self._addresses_changed)
         self.session.start(self._loop.time())
         self.perform()
 
@@ -102,6 +102,7 @@ class Peering:
         """End for good: with a notification, or without one where the peer is to keep the routes."""
         self.session.stop(why, self._loop.time())
         self._neighbour.close()
+        interfaces.unsubscribe(self._addresses_changed)
         self.perform()
 
     async def closed(self) -> None:
@@ -147,16 +148,48 @@ class Peering:
         self.session.handle_timer(self._loop.time())
         self.perform()
 
+    def _addresses_changed(self, present: Interfaces) -> None:
+        if self._link is not None and self._own is not None:
+            missing = self._own.follow(present)
+            if missing is not None and missing.source:
+                self._link.keep_source()
+            self.session.addresses_changed(self._own.next_hops, missing, self._loop.time())
+        else:
+            with suppress(OSError):
+                remote = self._on_link(present)
+                address = remote.address or self.address
+                if address is not None and _source_to(remote, address) not in (None, self._source):
+                    self.session.source_changed(self._loop.time())
+        self.perform()
+
+    def _on_link(self, present: Interfaces | None = None) -> Remote:
+        """The remote, with the link of a link-local address as its `interface` and not as a zone. Raises OSError."""
+        remote = self.remote
+        if not isinstance(remote.address, IPv6Address) or not remote.address.is_link_local:
+            return remote
+        plain, link = IPv6Address(remote.address.packed), remote.address.scope_id or remote.interface
+        link = link or link_of(plain, remote.source, present or interfaces.read(), interfaces.gateways())
+        if not link:
+            raise OSError(f"it is not clear on which interface the peer is: name it, as in {plain}%eth0")
+        return replace(remote, address=plain, interface=interfaces.name_of(link))
+
     async def _dial(self) -> None:
+        remote = self.remote
         try:
-            address = self.address = self.remote.address or await self._neighbour.find()
-            caller = _socket_to(self.remote, address)
+            self._source = None
+            remote = self._on_link()
+            address = remote.address or await self._neighbour.find()
+            zoned = is_link_local_v6(remote.address) and not self.remote.interface
+            self.address = IPv6Address(f"{address}%{remote.interface}") if zoned else address
+            self._source = _source_to(remote, address)
+            caller = _socket_to(remote, address)
             try:
                 await self._loop.sock_connect(caller, (str(address), self.remote.port))
                 if hold_time_s := self.session.config.hold_time_s:
                     # A peer that takes nothing in any more sees no sign of life either (RFC 9687).
                     caller.setsockopt(socket.IPPROTO_TCP, _TCP_USER_TIMEOUT, hold_time_s * 1000)
-                local = ip_address(caller.getsockname()[0].partition("%")[0])
+                local = _local(caller)
+                present = interfaces.read()
                 link = _Link(self)
                 await self._loop.create_connection(lambda: link, sock=caller)
             except BaseException:
@@ -164,12 +197,18 @@ class Peering:
                 raise
         except OSError as error:
             self._call = None
-            self.session.refused(_in_words(error, self.remote), self._loop.time())
+            self.session.refused(_in_words(error, remote), self._loop.time())
         else:
             self._call, self._link, self.local = None, link, local
-            own = own_addresses(local, _interfaces())
-            router_id = self._router_id or router_id_of(own, self._node)
-            self.session.connected(own, router_id, self._loop.time())
+            own = self._own = Own(
+                local,
+                present,
+                node=self._node,
+                interface=remote.interface,
+                pinned=remote.source is not None,
+                router_id=self._router_id,
+            )
+            self.session.connected(own.next_hops, own.router_id, self._loop.time())
         self.perform()
 
     def _hang_up(self) -> None:
@@ -224,6 +263,12 @@ class _Link(asyncio.Protocol):
         assert self._transport is not None
         self._transport.write(data)
 
+    def keep_source(self) -> None:
+        """Let the connection send although its address has left the node, so that the peer hears of its end. Needs CAP_NET_RAW."""
+        assert self._transport is not None
+        with suppress(OSError):  # The peer then waits for BFD or its hold time.
+            self._transport.get_extra_info("socket").setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1)
+
     def hang_up(self) -> None:
         """Send the FIN. The transport closes itself when the peer's FIN or RST comes back."""
         assert self._transport is not None
@@ -234,6 +279,36 @@ class _Link(asyncio.Protocol):
         asyncio.get_running_loop().call_later(LAST_WORDS_S, self._transport.abort)
 
 
+def _lacks_zone(remote: Remote) -> bool:
+    address = remote.address
+    return (
+        isinstance(address, IPv6Address)
+        and address.is_link_local
+        and not (address.scope_id or remote.interface)
+    )
+
+
+def _source_to(remote: Remote, address: Address) -> Address | None:
+    """The address from which the kernel would call the peer now, None for none. No packet is sent."""
+    family = socket.AF_INET6 if address.version == 6 else socket.AF_INET
+    with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
+        _bind(probe, remote)
+        probe.connect((str(address), remote.port))
+        return _local(probe)
+    return None
+
+
+def _bind(opened: socket.socket, remote: Remote) -> None:
+    if remote.device:
+        opened.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, remote.device.encode())
+    if remote.source is not None:
+        opened.bind((str(remote.source), 0))
+
+
+def _local(opened: socket.socket) -> Address:
+    return ip_address(opened.getsockname()[0].partition("%")[0])
+
+
 def _socket_to(remote: Remote, address: Address) -> socket.socket:
     """A socket that may call the peer. Raises OSError."""
     if mistake := _mistake(remote, address):
@@ -242,8 +317,7 @@ def _socket_to(remote: Remote, address: Address) -> socket.socket:
     caller = socket.socket(socket.AF_INET6 if six else socket.AF_INET, socket.SOCK_STREAM)
     try:
         caller.setblocking(False)
-        if remote.device:
-            caller.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, remote.device.encode())
+        _bind(caller, remote)
         if six:
             caller.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_TCLASS, _CLASS)
             caller.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_UNICAST_HOPS, _HOPS)
@@ -252,8 +326,6 @@ def _socket_to(remote: Remote, address: Address) -> socket.socket:
             caller.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, _HOPS)
         if remote.password:
             caller.setsockopt(socket.IPPROTO_TCP, _TCP_MD5SIG, _md5_key(remote.password, address))
-        if remote.source is not None:
-            caller.bind((str(remote.source), 0))
     except BaseException:
         caller.close()
         raise
@@ -264,8 +336,6 @@ def _mistake(remote: Remote, address: Address) -> str:
     """Why nobody can be called so, empty where it is possible."""
     if remote.source is not None and remote.source.version != address.version:
         return f"the source address {remote.source} is of another IP version than the peer"
-    if isinstance(address, IPv6Address) and address.is_link_local and not remote.interface:
-        return "the peer's address is a link-local one, which does not say on which interface it is"
     if len(remote.password.encode()) > MAX_PASSWORD_BYTES:
         return f"the password has more than {MAX_PASSWORD_BYTES} bytes"
     return ""
@@ -289,21 +359,3 @@ def _in_words(error: OSError, remote: Remote) -> str:
     if error.errno == errno.EADDRNOTAVAIL and remote.source is not None:
         return f"this node does not have the source address {remote.source}"
     return reason
-
-
-def _interfaces() -> dict[str, list[Address]]:
-    """This node's addresses by interface, IPv4 first; empty where the kernel does not tell."""
-    found: dict[str, list[Address]] = {}
-    with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asker:
-        requests = array.array("B", bytes(_IFREQ_BYTES * _MAX_IFREQS))
-        place, _ = requests.buffer_info()
-        answer = fcntl.ioctl(asker, _SIOCGIFCONF, struct.pack("iP", len(requests), place))
-        used = struct.unpack("iP", answer)[0]
-        for start in range(0, used, _IFREQ_BYTES):
-            one = requests[start : start + _IFREQ_BYTES].tobytes()
-            name = one[:16].split(b"\0")[0].decode(errors="replace").partition(":")[0]
-            found.setdefault(name, []).append(IPv4Address(one[20:24]))
-    with suppress(OSError):
-        for name, address in addresses_v6(Path("/proc/net/if_inet6").read_text(encoding="ascii")):
-            found.setdefault(name, []).append(address)
-    return found

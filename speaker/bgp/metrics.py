@@ -11,7 +11,7 @@ from announcer.bfd.session import Path
 from announcer.bfd.table import Report
 from announcer.bgp.session import State
 from announcer.bgp.wire.framing import Kind
-from speaker.bgp.router import Router, place_of
+from speaker.bgp.router import Router
 
 _GAUGES: Final[tuple[tuple[str, str, Callable[[Router], float]], ...]] = (
     ("session_up", "1 while the session is established.", lambda one: one.state is State.ESTABLISHED),
@@ -66,5 +66,5 @@ def _metric(name: str, text: str, kind: str, values: Mapping[Router, float]) -> 
     metric = Metric(f"metallb_{name}", text, kind)
     for router, value in values.items():
         vrf = {"vrf": router.config.vrf} if router.config.vrf else {}
-        metric.add_sample(f"metallb_{name}", {"peer": place_of(router.config), **vrf}, value)
+        metric.add_sample(f"metallb_{name}", {"peer": router.place, **vrf}, value)
     return metric

@@ -6,12 +6,13 @@ import dataclasses
 import random
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from ipaddress import IPv6Address
 from typing import Final
 
 from announcer.bgp.outgoing import Outgoing, Route
+from announcer.bgp.ownaddresses import is_link_local_v6
 from announcer.bgp.session import RETRY_S, Changed, PeerConfig, Session, State
 from announcer.bgp.shell import News, Peering, Remote
 from announcer.bgp.wire.framing import Kind
@@ -38,6 +39,22 @@ def key_of(peer: Peer) -> str:
     return place_of(peer) + (f"@{peer.vrf}" if peer.vrf else "")
 
 
+def sessions_of(peers: Iterable[Peer], running: Mapping[str, Peer] | None = None) -> dict[str, Peer]:
+    """The sessions that one node has with these peers, by name: one for each router and source address.
+
+    A name has the source address only where a router has several sessions. A session among `running` keeps its name.
+    """
+    wanted: dict[tuple[str, Address | None], Peer] = {}
+    for peer in peers:
+        wanted.setdefault((key_of(peer), peer.source_address), peer)
+    sessions = Counter(key for key, _ in wanted)
+    names = {(key_of(peer), peer.source_address): name for name, peer in (running or {}).items()}
+    return {
+        names.get((key, source), key if sessions[key] == 1 else f"{key} from {source or 'default'}"): peer
+        for (key, source), peer in wanted.items()
+    }
+
+
 def session_config(peer: Peer) -> PeerConfig:
     """How to speak with a router."""
     return PeerConfig(
@@ -59,6 +76,8 @@ class Router:
         self, config: Peer, node: str, *, rng: random.Random, on_news: Callable[[News], None]
     ) -> None:
         self.config = config
+        self.name = key_of(config)
+        """What logs and status call the session. `Routers` extends it where two sessions have one router."""
         self.since = time.monotonic()
         """When the session came into its state."""
         self.last_error = ""
@@ -125,8 +144,20 @@ class Router:
 
     @property
     def address(self) -> Address | None:
-        """The router's address; None until an unnumbered one is found."""
-        return self.config.peer_address or self._peering.address
+        """The router's address, a configured link-local one with its zone. None until the router, or its link, is found."""
+        address = self.config.peer_address
+        return self._peering.address if address is None or is_link_local_v6(address) else address
+
+    @property
+    def interface(self) -> str:
+        """The link of an unnumbered or link-local router, empty for another one and until the link is found."""
+        address = self.address
+        return (address.scope_id if isinstance(address, IPv6Address) else None) or self.config.interface
+
+    @property
+    def place(self) -> str:
+        """What metrics call the session: its name without the VRF, which has a label of its own."""
+        return place_of(self.config) + self.name.removeprefix(key_of(self.config))
 
     @property
     def asn(self) -> int:
@@ -167,7 +198,7 @@ class Router:
     def status(self, wall: Callable[[float], str], bfd: str) -> PeerStatus:
         """How the session is, and that of BFD. `wall` turns monotonic seconds into RFC 3339."""
         return PeerStatus(
-            peer=key_of(self.config),
+            peer=self.name,
             my_asn=self.config.shown_asn,
             peer_asn=self.asn,
             state=self.state,
@@ -181,7 +212,7 @@ class Router:
 
     def route_status(self, prefix: Prefix) -> PeerRoute:
         """Whether the router has been told of a prefix, and why not."""
-        peer, path = key_of(self.config), self.told.get(prefix)
+        peer, path = self.name, self.told.get(prefix)
         if path is not None:
             return PeerRoute(peer, str(prefix), str(path.next_hop))
         if not self.config.gets(prefix.version):

@@ -10,13 +10,13 @@ from typing import Final
 
 import structlog
 
-from announcer.bgp.session import Changed, State
+from announcer.bgp.session import State
 from announcer.bgp.shell import News
 from announcer.bgp.wire.notification import Cease, cease
 from announcer.bgp.wire.prefixes import Prefix
 from cluster.address import Address
 from cluster.config.model import Peer
-from speaker.bgp.router import Router, key_of
+from speaker.bgp.router import Router, key_of, sessions_of
 from speaker.bgp.routes import Routes
 from speaker.bgp.watch import Watch
 
@@ -27,7 +27,7 @@ SLICE: Final = 250
 
 
 class Routers:
-    """Sessions by address and port.
+    """Sessions by name (`sessions_of`).
 
     `hop` gives the next hop that others take over from this node's routes to a peer, None for its own address. `put` calls
     something in a turn of the decision loop, and `on_news` hears there what a router says.
@@ -67,13 +67,12 @@ class Routers:
     def follow(self, peers: Iterable[Peer], labels: Mapping[str, str]) -> bool:
         """Speak with these routers, as far as they are for a node with these labels. Unchanged sessions go on. True where one ended."""
         every = list(peers)
-        wanted: dict[str, Peer] = {}
-        for peer in every:
-            if peer.selects(labels):
-                wanted.setdefault(key_of(peer), peer)
+        running = {name: router.config for name, router in self.by_name.items()}
+        wanted = sessions_of((peer for peer in every if peer.selects(labels)), running)
         gone = [name for name in self.by_name if name not in wanted]
         for name in gone:
-            reason = "filteredByNodeSelector" if name in map(key_of, every) else "removedFromConfig"
+            others = (key_of(peer) for peer in every if not peer.selects(labels))
+            reason = "filteredByNodeSelector" if key_of(running[name]) in others else "removedFromConfig"
             log.info("peerRemoved", peer=name, reason=reason)
             self.by_name.pop(name).stop(cease(Cease.PEER_REMOVED))
         ended = bool(gone)
@@ -105,8 +104,9 @@ class Routers:
         log.info("peerAdded", peer=name, localASN=peer.shown_asn, peerASN=peer.peer_asn)
         heard = partial(self._heard, name)
         router = self.by_name[name] = Router(peer, self._node, rng=self._rng, on_news=heard)
+        router.name = name
         # A router that kept the routes of a speaker that was restarted is to be told all of them at once.
-        self._renew(name, router, then=router.start)
+        self._renew(name, router, then=partial(self.watch.start, router))
 
     def _renew(self, name: str, router: Router, then: Callable[[], None] = lambda: None) -> None:
         """Look at every route of a router again."""
@@ -134,14 +134,7 @@ class Routers:
     def _heard(self, name: str, news: News) -> None:
         """In the event loop at any time: the decision loop has it in its turn."""
         self._put(partial(self._on_news, name, news))
-        if isinstance(news, Changed) and name in self.by_name and _moved(news, self.by_name[name]):
-            self._put(partial(self.watch.follow, self.by_name))
 
     def _lost(self, name: str) -> None:
         if name in self.by_name:
             self.by_name[name].path_down()
-
-
-def _moved(change: Changed, router: Router) -> bool:
-    """Whether an end of the session may have another address now: `Router.local`, or that of an unnumbered router."""
-    return bool(router.config.interface) or State.ESTABLISHED in (change.state, change.previous)

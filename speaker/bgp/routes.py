@@ -5,15 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from ipaddress import ip_network
-from typing import Final
 
-from announcer.bgp.outgoing import Route
+from announcer.bgp.outgoing import GRACEFUL_SHUTDOWN, Route
 from announcer.bgp.wire.prefixes import Prefix
 from cluster.address import Address
 from cluster.config.model import BgpAdvertisement, Peer, Pool
-
-GRACEFUL_SHUTDOWN: Final = 0xFFFF0000
-"""The community that asks to use a route only where there is no other (RFC 8326)."""
 
 
 class Routes:
@@ -77,6 +73,7 @@ class Routes:
         none for the peer.
 
         Where several advertisements make the same prefix, it has the communities of all of them and the highest preference.
+        A route that this node gives up has the community 65535:0 and the preference 0 (RFC 8326).
         """
         meant = {
             each
@@ -88,11 +85,12 @@ class Routes:
             return None
         stands_in = next_hop is not None and next_hop.version == prefix.version
         communities = frozenset[int]().union(*(each.communities for each in meant))
-        if self._leaving.issuperset(self._addresses[prefix]):
+        leaving = self._leaving.issuperset(self._addresses[prefix])
+        if leaving:
             communities |= {GRACEFUL_SHUTDOWN}
         return Route(
             next_hop=next_hop if stands_in and self._local.isdisjoint(self._addresses[prefix]) else None,
-            local_pref=max(each.localpref for each in meant),
+            local_pref=0 if leaving else max(each.localpref for each in meant),
             communities=communities,
             large_communities=frozenset(value for each in meant for value in each.large_communities),
         )

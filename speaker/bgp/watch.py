@@ -187,7 +187,7 @@ def _scoped(address: Address, router: Router) -> str:
     """As BFD's process writes it: a link-local address has its interface."""
     text = str(address).partition("%")[0]
     link_local = isinstance(address, IPv6Address) and address.is_link_local
-    return f"{text}%{router.config.interface}" if link_local and router.config.interface else text
+    return f"{text}%{router.interface}" if link_local and router.interface else text
 
 
 def _session(peer: Peer) -> SessionConfig:

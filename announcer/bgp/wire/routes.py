@@ -20,6 +20,10 @@ COMMUNITY_ROOM: Final = ROOM - 128
 """What is left of it for communities, beside all other attributes and one prefix."""
 
 _SEQUENCE: Final = 2
+_IGP: Final = b"\x00"
+_INCOMPLETE: Final = b"\x02"
+_HIGH_MED: Final = (2**31 - 1).to_bytes(4)
+"""Loses against routes without a MED where ORIGIN does not decide: MetalLB up to v0.12 sends INCOMPLETE itself."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,7 +31,8 @@ class Path:
     """What the routes of one UPDATE share.
 
     `local_as` is the AS that an external peer sees, None for an internal one; `local_pref` is for internal ones only.
-    `communities` are 32-bit values (RFC 1997).
+    `communities` are 32-bit values (RFC 1997). `last_resort`: ORIGIN and MED make the routes lose against otherwise equal
+    ones (RFC 4271 section 9.1.2.2).
     """
 
     next_hop: Address
@@ -35,6 +40,7 @@ class Path:
     local_pref: int | None = None
     communities: frozenset[int] = frozenset()
     large_communities: frozenset[LargeCommunity] = frozenset()
+    last_resort: bool = False
 
 
 def announce(
@@ -90,10 +96,12 @@ def _attribute(kind: Attribute, value: bytes) -> bytes:
 
 def _attributes(path: Path, next_hop: bytes | None, *, four_byte_asn: bool) -> Iterator[bytes]:
     """All but the prefixes' own, by their numbers."""
-    yield _attribute(Attribute.ORIGIN, b"\x00")
+    yield _attribute(Attribute.ORIGIN, _INCOMPLETE if path.last_resort else _IGP)
     yield _attribute(Attribute.AS_PATH, _sequence(path.local_as, "!I" if four_byte_asn else "!H"))
     if next_hop is not None:
         yield _attribute(Attribute.NEXT_HOP, next_hop)
+    if path.last_resort:
+        yield _attribute(Attribute.MULTI_EXIT_DISC, _HIGH_MED)
     if path.local_pref is not None:
         yield _attribute(Attribute.LOCAL_PREF, struct.pack("!I", path.local_pref))
     if path.communities:

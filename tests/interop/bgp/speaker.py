@@ -26,6 +26,7 @@ from election.order import Order
 from speaker.announcer import Loop
 from speaker.bgp.announcer import Bgp
 from speaker.decide import Decider
+from tests.unit.speaker.bgp.test_everywhere import labelled
 from tests.unit.speaker.builders import node, piece, service
 
 NODE = "node"
@@ -75,12 +76,15 @@ class Speaker:
         stack.callback(self.process.kill)
         stack.callback(self.process.stdin.close)
 
-    def say(self, config=None, services=(), gone=(), resources=None):
-        """Give it the text of a ConfigMap, Services as (name, address ...) with an endpoint on the node, and names that are gone."""
+    def say(self, config=None, services=(), gone=(), resources=None, labels=None):
+        """Give it the text of a ConfigMap, Services as (name, address ...) with an endpoint on the node, and names that are gone.
+
+        `labels` are the node's. Its ring then has a second member, since the last node never gives way.
+        """
         command = Command(
             config=config if config is None else ConfigMap(data={"config": config}),
             resources=resources or {},
-            nodes=[node(NODE)],
+            nodes=[labelled(NODE, **labels), node("other")] if labels else [node(NODE)],
             services=[service(*each) for each in services],
             slices=[piece(name, NODE) for name, *_ in services],
             gone=[f"default/{name}" for name in gone],
@@ -147,6 +151,8 @@ class Program:
             self.decider.set_config(config_from(command.resources))
         for each in command.nodes:
             self.decider.set_node(each)
+        if len(command.nodes) > 1:
+            self.decider.set_members([each.metadata.name for each in command.nodes], "joined")
         for each in command.services:
             self.decider.set_service(each)
         for each in command.slices:

@@ -143,3 +143,30 @@ async def test_bgp_and_bfd_keep_to_a_plain_device_that_stands_in_for_a_vrf(tmp_p
         on.network.hosts[NODE].run("sh", "-c", "echo 2 >/proc/sys/net/ipv4/conf/p2p/rp_filter")
         await on.routers["frr"].start()
         await says(on, f"{twice}:179@p2p", "bfd", "up")
+
+
+@pytest.mark.parametrize(
+    ("active", "dual"),
+    [pytest.param({4, 6}, False, marks=pytest.mark.essence), ({4}, False), ({4}, True), ({6}, True)],
+    ids=["both for one", "one for one", "ipv4 for both", "ipv6 for both"],
+)
+async def test_a_router_that_wants_exactly_its_own_families_gets_them(active, dual, tmp_path):
+    async with stage(["frr"], tmp_path) as on:
+        router, neighbour = await on.add("frr"), f"neighbor {on.address(NODE)}"
+        lines = ["configure terminal", f"router bgp {ROUTER_AS}", f"{neighbour} strict-capability-match"]
+        for version in {4, 6} - active:
+            lines += [f"address-family ipv{version}", f"no {neighbour} activate", "exit-address-family"]
+        await router._type(lines)
+        peer = {"peerAddress": on.address("frr"), "peerASN": ROUTER_AS, "dualStackAddressFamily": dual}
+        routes = {V4} if 4 in active else {V6}
+        start(on, strict=peer)
+        await becomes(lambda: on.in_kernel("frr"), routes)
+        assert on.speaker.events(on.key("frr")) == [("sessionUp", "")]
+
+        # The next speaker is refused at first, too. The routes stay meanwhile.
+        lost = await on.watch("frr")
+        on.speaker.end()
+        start(on, strict=peer)
+        await on.up(on.key("frr"))
+        await becomes(lambda: on.stale("frr"), set())
+        assert (await on.in_kernel("frr"), lost()) == (routes, [])
