@@ -2,14 +2,28 @@
 
 from __future__ import annotations
 
+from ipaddress import ip_address
 from typing import Final
 
+from cluster.address import Address
 from cluster.objects import Service
 
 ADDRESS_ANNOTATIONS: Final = ("metallb.io/loadBalancerIPs", "metallb.universe.tf/loadBalancerIPs")
 POOL_ANNOTATIONS: Final = ("metallb.io/address-pool", "metallb.universe.tf/address-pool")
 FROM_POOL: Final = "metallb.io/ip-allocated-from-pool"
 """The annotation of a Service that has its address from an IPAddressPool."""
+RESERVED: Final = "vipring.io/reserved-ips"
+"""Written by the controller: the addresses of a Service whose status another controller overwrites."""
+
+
+def reserved_addresses(service: Service) -> tuple[Address, ...]:
+    """The addresses in RESERVED, one of a family at most; none if it holds anything else."""
+    text = service.metadata.annotations.get(RESERVED)
+    try:
+        found = tuple(map(ip_address, text.split(","))) if text and "%" not in text else ()
+    except ValueError:
+        return ()
+    return found if len({each.version for each in found}) == len(found) else ()
 
 
 def first_annotation(service: Service, keys: tuple[str, ...]) -> tuple[str, str]:

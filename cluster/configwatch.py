@@ -13,7 +13,7 @@ from anyio.abc import TaskGroup
 from cluster.client import ApiClient
 from cluster.config.resources.kinds import BASIC_AUTH, CONFIGURING, POOL, Kind, Resource, Secret
 from cluster.config.sources import Reading, Sources
-from cluster.objects import ConfigMap, Service
+from cluster.objects import ConfigMap, Node, Service
 from cluster.reflector import Reflector
 from cluster.watch import Change, ObjectSkipped, Recovered, Synced, Trouble, Upserted
 from cluster.wire import KubeObject
@@ -28,7 +28,8 @@ class ConfigWatch:
     """`on_reading` is first called when all that decides was listed, and then for each difference.
 
     A cluster without the CRDs, or with roles that do not know them, has no resources; it is asked again within 30 s. The other kinds
-    are watched once pools can be listed, and Secrets once a peer names one. `on_trouble` is given the plural of the kind.
+    are watched once pools can be listed, Secrets once a peer names one, and Nodes once their labels decide about a conflict.
+    Only BGP needs these two, so nothing waits for a missing right to them. `on_trouble` is given the plural of the kind.
     """
 
     def __init__(
@@ -66,7 +67,11 @@ class ConfigWatch:
 
     @property
     def complete(self) -> bool:
-        """Whether the CRDs are there, and all resources and their Secrets were listed."""
+        """Whether the CRDs are there, and all resources were listed, with the Secrets and Nodes that they need."""
+        return self._has_objects and (self._known("nodes") or not self.sources.verdict().needs_nodes)
+
+    @property
+    def _has_objects(self) -> bool:
         needed = [kind.plural for kind in CONFIGURING] + ["secrets"] * self.sources.needs_secrets
         return POOL.plural in self._listed and self._known(*needed)
 
@@ -90,6 +95,8 @@ class ConfigWatch:
                     self._watch_kind(tasks, kind)
                 if sources.needs_secrets:
                     self._watch(tasks, f"{core}/secrets", Secret, sources.set_secret, f"type={BASIC_AUTH}")
+                if self._has_objects and sources.verdict().needs_nodes:
+                    self._watch(tasks, "/api/v1/nodes", Node, sources.set_node)
                 if self._decided() and (reading := sources.reading()) != self.reading:
                     self.reading = reading
                     self._on_reading(reading)
@@ -107,6 +114,7 @@ class ConfigWatch:
     def _synced(self, plural: str) -> None:
         self._listed.add(plural)
         self.sources.barred &= plural != POOL.plural
+        self.sources.has_crds |= plural == POOL.plural
         self._news.set()
 
     def _watch_kind(self, tasks: TaskGroup, kind: Kind) -> None:
@@ -150,4 +158,7 @@ class ConfigWatch:
                 self.sources.barred = barred
                 self._news.set()
                 trouble = Recovered()
+            elif trouble.status == 403 and plural in ("secrets", "nodes"):
+                self._absent.add(plural)
+                self._news.set()
         self._on_trouble(plural, trouble)

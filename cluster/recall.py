@@ -1,4 +1,7 @@
-"""Which addresses a service had before another controller wrote its status, as Events of vipring's controller tell after a restart."""
+"""Which addresses a service had before another controller wrote its status, as Events of vipring's controller tell after a restart.
+
+Controllers store them in an annotation (`cluster.annotations.RESERVED`). Earlier versions wrote and read the Event's sentence alone.
+"""
 
 from __future__ import annotations
 

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain, product
 
 from cluster.address import Address, by_number
-from cluster.config.model import Pool, Source
-from cluster.config.reading import without_room
+from cluster.config.model import Config, Pool, Source
+from cluster.config.orphans import orphans, refusal_for
 from cluster.families import Version
 from controller.errors import AllocationError, IncompatiblePoolsError
 from controller.pools import Pools, PoolState, Taken, Terms, Use
@@ -19,6 +19,7 @@ from controller.reasons import (
     in_use,
     kept_for_others,
     listed,
+    not_shared,
     nothing_beside,
     nothing_left,
     port_in_use,
@@ -76,14 +77,14 @@ class Allocator:
         Where there is none for some address, or avoid-buggy-ips bars it, resources take the address from its services.
         Pools of a ConfigMap raise IncompatiblePoolsError.
         """
+        config = Config(tuple(pools), source=source)
+        if refusal := refusal_for(config, {address: use.users for address, use in self._uses.items()}):
+            raise IncompatiblePoolsError(refusal.error)
+        for address in orphans(config, self._uses):
+            for service in list(self._uses[address].users):
+                self._drop(service, address)
         fresh = Pools(pools)
         homes = {address: state for address in self._uses if (state := fresh.find(address)) is not None}
-        for address in sorted(self._uses.keys() - homes.keys(), key=by_number):
-            users = list(self._uses[address].users)
-            if source == "configmap":
-                raise IncompatiblePoolsError(without_room(address, users).error)
-            for service in users:
-                self._drop(service, address)
         self._pools, self.source = fresh, source
         self.reservations.set_pools(pools)
         for address, state in homes.items():
@@ -218,6 +219,10 @@ class Allocator:
         self.hold(service, (*held, address), terms)
         return address
 
+    def has_pool(self, name: str) -> bool:
+        """Whether there is a pool of this name."""
+        return name in self._pools.states
+
     def offers(self, pool: str, version: Version) -> bool:
         """Whether a pool has addresses of a family at all."""
         return has_family(self._pools.states[pool].pool, version)
@@ -251,7 +256,7 @@ class Allocator:
         return why + "".join(self._clash(states, version, terms) for version in versions)
 
     def _clash(self, states: Sequence[PoolState], version: Version, terms: Terms) -> str:
-        """Why a service does not share an address with those of its sharing key, where there is one."""
+        """Why a service with a sharing key does not share an address of these pools."""
         for address in self._shared.get(terms.keys, ()) if terms.sharing_key else ():
             use = self._uses[address]
             taken = sorted(use.ports.keys() & terms.ports)
@@ -259,6 +264,15 @@ class Allocator:
                 return (
                     f"; {port_in_use(taken[0], address, use.ports[taken[0]])}, which has the same sharing key"
                 )
+        if not terms.sharing_key:
+            return ""
+        # Other selectors or policies under the same key are the likeliest mistake, then another key, then none.
+        keys = sorted(self._shared, key=lambda each: each[0] != terms.sharing_key)
+        for address in chain(*(self._shared[each] for each in keys if each != terms.keys), self._uses):
+            use = self._uses[address]
+            other, theirs = next(iter(use.users.items()))
+            if use.state in states and address.version == version and theirs.keys != terms.keys:
+                return f"; {not_shared(address, other, terms.keys, theirs.keys, self.source)}"
         return ""
 
     def release(self, service: str) -> Address | None:

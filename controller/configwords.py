@@ -6,10 +6,10 @@ from cluster.config.reading import MISSING, Refusal
 from controller.outcome import EventFact
 
 
-def no_config(refusal: Refusal | None, config_name: str) -> str:
-    """Why no service gets an address. `config_name` is what messages call the ConfigMap."""
+def no_config(refusal: Refusal | None, config_name: str, no_pool: str = "") -> str:
+    """Why no service gets an address. `config_name` is what messages call the ConfigMap, `no_pool` is for users of resources."""
     if refusal is None:
-        return f"there is no configuration, ConfigMap {config_name} is missing"
+        return no_pool or f"there is no configuration, ConfigMap {config_name} is missing"
     if refusal.source == "resources":
         return f"there is no configuration, the metallb.io resources are refused: {refusal.error}"
     return f"there is no configuration, ConfigMap {config_name} is refused: {refusal.error}"
@@ -17,7 +17,7 @@ def no_config(refusal: Refusal | None, config_name: str) -> str:
 
 def stale_pools(refusal: Refusal | None, config_name: str) -> str:
     """What is added to a service's error where the pools in force are not those that are written."""
-    if refusal is None:
+    if refusal is None or refusal.bgp_only:
         return ""
     if refusal.source == "resources":
         return "; the present IPAddressPools are refused"
@@ -28,7 +28,9 @@ def stale_pools(refusal: Refusal | None, config_name: str) -> str:
 
 def stale_event(refusal: Refusal, *, loaded: bool) -> EventFact:
     """The Event on the configuration. `loaded`: one is in force."""
-    if loaded:
+    if refusal.bgp_only:
+        rest = "allocation, layer 2 and the valid BGP objects are not affected"
+    elif loaded:
         rest = "the last good configuration stays in force until the controller is restarted"
     else:
         rest = "no Service gets an address until it is mended"

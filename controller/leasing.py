@@ -38,14 +38,18 @@ class _Lease(Object, frozen=True):
     spec: _Spec = _Spec()
 
 
+def lease_name(lb_class: str) -> str:
+    """The name of the Lease. Controllers of different classes all work, and a class may have characters that a name must not."""
+    return f"{NAME}-{zlib.crc32(lb_class.encode()):08x}" if lb_class else NAME
+
+
 class Leasing:
     """Keeps `candidate` up to date while `run` runs."""
 
     def __init__(self, options: ControllerOptions, on_trouble: Callable[[Trouble | Recovered], None]) -> None:
         pod = options.pod_name or socket.gethostname()
         self.candidate = Candidate(pod, secrets.token_hex(4), required=options.require_lease)
-        # Controllers of different classes all work. A class may have characters that a name must not.
-        self._name = f"{NAME}-{zlib.crc32(options.lb_class.encode()):08x}" if options.lb_class else NAME
+        self._name = lease_name(options.lb_class)
         self._namespace = options.namespace
         self._on_trouble = on_trouble
         self._writes: set[anyio.CancelScope] = set()

@@ -70,7 +70,7 @@ class Controller:
             return f"services are not listed yet: {errors.get('services', why)}"
         if core.config_seen:
             return None
-        if errors and "configmaps" not in errors:
+        if "configmaps" not in errors:
             return f"the configuration is not read yet: {why}"
         return f"the ConfigMap is not read yet: {errors.get('configmaps', why)}"
 

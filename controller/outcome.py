@@ -23,7 +23,7 @@ class EventFact:
     @property
     def lasting(self) -> bool:
         """Whether it tells what every look at the service finds again, until it is mended."""
-        return self.type == "Warning" or self.reason == "AdditionalAssignFailed"
+        return self.type == "Warning" or self.reason in ("AdditionalAssignFailed", "WaitingForPool")
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -45,7 +45,8 @@ class Outcome:
 
     `second` is the address of the other family, where a dual-stack service has both, and `lacks` says why it has only one.
     `pool` is the pool of the address. `error` says why a service that wants an address has none, `obstacle` why it
-    must not have one, `lost` why it could not keep one that is in its status.
+    must not have one, `lost` why it could not keep one that is in its status. `reserved` is the annotation RESERVED to write with the
+    status: empty to remove it, None where there is nothing to do.
     """
 
     address: Address | None
@@ -57,6 +58,7 @@ class Outcome:
     facts: tuple[LogFact, ...] = ()
     second: Address | None = None
     lacks: str | None = None
+    reserved: str | None = None
 
     @property
     def addresses(self) -> tuple[Address, ...]:

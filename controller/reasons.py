@@ -30,6 +30,14 @@ def in_use(
     return f'can\'t change sharing key for "{service}", address also in use by {names}: {why}'
 
 
+def not_shared(
+    address: Address, other: str, keys: tuple[str, str], theirs: tuple[str, str], source: Source
+) -> str:
+    """Why a service that finds no free address cannot join `other` on this one."""
+    why = _unshared(other, keys, theirs, f"{_DOMAIN[source]}/allow-shared-ip")
+    return f'it cannot share "{address}" with {other}: {why}'
+
+
 def _unshared(other: str, keys: tuple[str, str], theirs: tuple[str, str], annotation: str) -> str:
     (key, backend), (their_key, their_backend) = keys, theirs
     if not key and not their_key:

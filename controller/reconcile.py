@@ -11,17 +11,20 @@ import dataclasses
 from collections.abc import Iterator, Mapping
 
 from cluster.address import Address
+from cluster.annotations import FROM_POOL, reserved_addresses
 from cluster.config.model import Config
-from cluster.config.reading import MISSING, Refusal, read_config
+from cluster.config.reading import MISSING, Refusal, applicable, read_config
 from cluster.families import other_version
 from cluster.objects import ConfigMap, LoadBalancerIngress, Namespace, Service
 from controller.allocator import Allocator
 from controller.configwords import no_config, stale_event, stale_pools, unused_event
 from controller.errors import IncompatiblePoolsError
+from controller.grace import Grace
 from controller.outcome import EventFact, LogFact, Outcome, Pending, Step, ingress_of
 from controller.pools import Terms
 from controller.service import (
     annotations_for,
+    awaited_pool,
     change_warnings,
     converge,
     current_addresses,
@@ -31,6 +34,7 @@ from controller.service import (
     status_addresses,
     terms_of,
     unclear_status,
+    with_reservation,
 )
 from controller.write import Write
 
@@ -48,13 +52,17 @@ class Reconciler:
     waits for an address and something was released.
 
     While a status shows only addresses outside all pools, another controller writes it: the service keeps the last one from
-    a pool. `config_name` is what messages call the ConfigMap.
+    a pool. `config_name` is what messages call the ConfigMap, and `no_pool` what they say instead to users of resources.
+
+    A service whose IPAddressPool is gone keeps its address for `grace_s`; with that, `handle_timer` has to be called now and then.
     """
 
-    def __init__(self, lb_class: str = "") -> None:
+    def __init__(self, lb_class: str = "", grace_s: float = 0.0) -> None:
         self._lb_class = lb_class
         self._expects_namespaces = False
         self.config_name = "config"
+        self.no_pool = ""
+        self.grace = Grace(grace_s)
         self.allocator = Allocator()
         self.pending: dict[str, Pending] = {}
         self.lacking: dict[str, str] = {}
@@ -121,6 +129,7 @@ class Reconciler:
             self._said,
         ):
             known.pop(key, None)
+        self.grace.forget(key)
         before = self.allocator.releases
         self.allocator.release(key)
         self.allocator.show(key, (), Terms())
@@ -174,17 +183,24 @@ class Reconciler:
         configuration that does not parse, or that has no room for an address in use, changes nothing: the last good one
         stays in force. One refused for an address in use is tried again when something is released.
 
-        Resources are never refused for an address in use.
+        Resources are never refused for an address in use, nor for an invalid BGP object.
         """
         self.config_seen = True
         self._refused = None
         if isinstance(found, Config):
             return self._accept(found, tell=True)
+        if (rest := applicable(found)) is not None:
+            return [self._load(rest), *self._stale(found, tell=True)]
         if found == MISSING and self.config is None:
             self.refusal = None
             self._queue_all()
-            return [LogFact("noConfig", {})]
+            return [LogFact("noConfig", {"why": self.no_pool} if self.no_pool else {})]
         return self._stale(found, tell=True)
+
+    def handle_timer(self, now: float) -> None:
+        """Queue the services whose grace period is over. None is while the pools are refused: they may hold the address."""
+        paused = self.refusal is not None and not self.refusal.bgp_only
+        self._queue.update(dict.fromkeys(self.grace.due(now, paused=paused)))
 
     def step(self) -> Step | None:
         """Look at the next service in the queue; None if there is nothing to do."""
@@ -210,10 +226,11 @@ class Reconciler:
         unclear: tuple[LogFact, ...] = ()
         if ours:
             current = self._current(service)
-            outcome = converge(service, current, self.allocator)
+            outcome = self._in_grace(service, current) or converge(service, current, self.allocator)
             if not current and key not in self._writes:
                 unclear = unclear_status(service, outcome)
         else:
+            self.grace.forget(key)
             self.allocator.release(key)
             outcome = left_alone(service, self.allocator, self._lb_class)
         told, events = self._news(service, outcome)
@@ -221,6 +238,8 @@ class Reconciler:
             # What is given up here, nobody else takes away.
             self._stood.pop(key, None)
         others = self._others(service, outcome)
+        if ours:
+            outcome = with_reservation(service, outcome, contested=bool(others))
         write = ours and self._must_write(service, outcome)
         known = self._writes.get(key)
         if write:
@@ -232,9 +251,20 @@ class Reconciler:
         facts = (*unclear, *(outcome.facts if told else ()), *self._show(key), *self._after_release(before))
         return Step(service, outcome, events, facts, write, others)
 
+    def _in_grace(self, service: Service, current: tuple[Address, ...]) -> Outcome | None:
+        """Only an address that came from an IPAddressPool has a grace period, not one that another load balancer wrote."""
+        key = service.metadata.key
+        held = self.allocator.source == "resources" and (
+            key in self._writes or self._stood.get(key) == current
+        )
+        ours = held or FROM_POOL in service.metadata.annotations
+        return self.grace.outcome(
+            service, current, awaited_pool(service, current, self.allocator) if ours else ""
+        )
+
     def _wait(self, service: Service) -> Step:
         """There is no configuration: a service that waits for an address is told so."""
-        why = no_config(self.refusal, self.config_name)
+        why = no_config(self.refusal, self.config_name, self.no_pool)
         key = service.metadata.key
         pending = Pending(service, why)
         repeated = pending.repeats(self.pending.get(key))
@@ -359,8 +389,9 @@ class Reconciler:
             addresses = current[key]
             if addresses and self._services[key].is_of_class(self._lb_class):
                 reassert(self._services[key], addresses, self.allocator)
-                if self._recalled.pop(self._services[key].metadata.uid, None) == addresses:
+                if self._reserved(self._services[key]) == addresses:
                     self._stood[key] = addresses
+                self._recalled.pop(self._services[key].metadata.uid, None)
         if len(order) > _MANY:
             order.sort(key=lambda key: settled(self._services[key], current[key], self.allocator))
         self._queue = dict.fromkeys(order)
@@ -381,8 +412,12 @@ class Reconciler:
         write = self._writes.get(key)
         if write is not None:
             return write.outcome.addresses
-        held = self.allocator.addresses_of(key) or self._recalled.get(service.metadata.uid, ())
+        held = self.allocator.addresses_of(key) or self._reserved(service)
         return held if held and self._overwritten(service) else current_addresses(service)
+
+    def _reserved(self, service: Service) -> tuple[Address, ...]:
+        """What a service had before another controller wrote its status. Earlier versions stored that in an Event alone."""
+        return reserved_addresses(service) or self._recalled.get(service.metadata.uid, ())
 
     def _overwritten(self, service: Service) -> bool:
         """Whether the status shows something, but nothing from any pool."""

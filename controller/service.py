@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 
 from cluster.address import Address
-from cluster.annotations import FROM_POOL, POOL_ANNOTATIONS, first_annotation
+from cluster.annotations import FROM_POOL, POOL_ANNOTATIONS, RESERVED, first_annotation
 from cluster.families import missing_version, needs_both, version_in, versions_of
 from cluster.objects import Service
 from cluster.sharing import sharing_key
@@ -18,8 +19,6 @@ from controller.outcome import EventFact, Findings, LogFact, Outcome, cleared, i
 from controller.pools import Terms
 from controller.reasons import listed
 from controller.request import choices_of, parsed, requested_addresses
-
-"""Keys of an annotation, the one that wins first, even with an empty value."""
 
 _remembered = lru_cache(maxsize=2**15)(parsed)
 """`parsed` for clusterIPs and statuses, which are read again at every look. Parsing was a quarter of a start."""
@@ -139,7 +138,7 @@ def converge(service: Service, current: Sequence[Address], allocator: Allocator)
         except AllocationError as error:
             found.failed(str(error))
             return found.outcome((), None)
-        found.assigned(addresses, allocator.pool_of(key))
+        found.assigned(_in_order(service, addresses), allocator.pool_of(key))
     if not found.invalid:
         try:
             added = _complete(service, terms, allocator)
@@ -148,7 +147,15 @@ def converge(service: Service, current: Sequence[Address], allocator: Allocator)
         else:
             if added is not None:
                 found.assigned((added,), allocator.pool_of(key), additional=True)
+    # A status that stays keeps its order, so that taking over from MetalLB rewrites none.
+    if len(now := allocator.addresses_of(key)) > len(kept):
+        allocator.hold(key, _in_order(service, now), terms)
     return found.outcome(allocator.addresses_of(key), allocator.pool_of(key))
+
+
+def _in_order(service: Service, addresses: Iterable[Address]) -> list[Address]:
+    """The addresses in the order of the service's ipFamilies."""
+    return sorted(addresses, key=lambda each: each.version != versions_of(service)[0])
 
 
 def unclear_status(service: Service, outcome: Outcome) -> tuple[LogFact, ...]:
@@ -166,7 +173,41 @@ def unclear_status(service: Service, outcome: Outcome) -> tuple[LogFact, ...]:
 
 def annotations_for(outcome: Outcome, allocator: Allocator) -> dict[str, str | None]:
     """The annotations that are written with the status; None removes one."""
-    return {FROM_POOL: outcome.pool} if allocator.source == "resources" else {}
+    found = {FROM_POOL: outcome.pool} if allocator.source == "resources" else {}
+    return found if outcome.reserved is None else found | {RESERVED: outcome.reserved or None}
+
+
+def with_reservation(service: Service, outcome: Outcome, *, contested: bool) -> Outcome:
+    """Store the addresses of a service whose status another controller overwrites, for processes that start.
+
+    The annotation stays as long as the addresses do, since the other controller may write again at any time.
+    """
+    present = service.metadata.annotations.get(RESERVED)
+    if present is None and not contested:
+        return outcome
+    text = ",".join(map(str, outcome.addresses))
+    return dataclasses.replace(outcome, reserved=text if contested or present == text else "")
+
+
+def awaited_pool(service: Service, current: Sequence[Address], allocator: Allocator) -> str:
+    """Why the service would lose an address that a pool still to come may let it keep; empty if that is not so.
+
+    A service that asks for another address, or for another pool that exists, has no reason to wait.
+    """
+    asked = first_annotation(service, POOL_ANNOTATIONS)[1] if allocator.source == "resources" else ""
+    astray = [
+        each for each in current if not allocator.covers(each) or asked not in ("", allocator.pool_at(each))
+    ]
+    if not astray or _obstacle(service):
+        return ""
+    astray = [each for each in astray if each.version in versions_of(service)]
+    with contextlib.suppress(AllocationError):
+        other = {each.version for each in requested_addresses(service) if each not in current}
+        astray = [each for each in astray if each.version not in other]
+    if not astray or (allocator.has_pool(asked) and asked != service.metadata.annotations.get(FROM_POOL)):
+        return ""
+    where = f'not in pool "{shown(asked)}"' if allocator.covers(astray[0]) else "in no pool"
+    return f'"{astray[0]}" is {where}'
 
 
 def change_warnings(service: Service, allocator: Allocator) -> Iterator[EventFact]:

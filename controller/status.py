@@ -11,7 +11,8 @@ from controller.metrics import Duty, EventCounts
 class ConfigStatus(msgspec.Struct, frozen=True):
     """Whether a configuration is in force, and why the one that is written is not.
 
-    `source` is configmap or resources, and `unused` a sentence on the other one.
+    `source` is configmap or resources, and `unused` a sentence on the other one. With `bgp_only` the error is that of a
+    BGP object, and allocation goes on.
     """
 
     loaded: bool
@@ -19,6 +20,7 @@ class ConfigStatus(msgspec.Struct, frozen=True):
     error: str | None
     source: str | None = None
     unused: str = ""
+    bgp_only: bool = False
 
 
 class PoolStatus(msgspec.Struct, frozen=True):
@@ -38,7 +40,7 @@ class ControllerStatus(msgspec.Struct, frozen=True):
     have one of each family. `contested` names those whose status
     another controller writes, with what it puts there. `events` counts the Kubernetes Events of this process.
     `warnings` is what else is wrong, by service. `holder` is the pod that has the Lease. A controller that stands by
-    is not `at_work`, and knows no pools or services.
+    is not `at_work`, and knows no pools or services. `waiting` names the services in their grace period, with the reason.
     """
 
     version: str
@@ -55,6 +57,7 @@ class ControllerStatus(msgspec.Struct, frozen=True):
     lacking: dict[str, str] = {}
     at_work: bool = True
     holder: str = ""
+    waiting: dict[str, str] = {}
 
 
 def controller_status(
@@ -76,8 +79,9 @@ def controller_status(
             loaded=core.config is not None,
             stale=core.config_error is not None,
             error=core.config_error,
-            source=None if core.config is None else core.config.source,
+            source=core.config.source if core.config is not None else "resources" if core.no_pool else None,
             unused=core.unused,
+            bgp_only=core.refusal is not None and core.refusal.bgp_only,
         ),
         pools=tuple(
             PoolStatus(usage.pool, usage.capacity, usage.addresses, usage.services, dict(usage.families))
@@ -93,4 +97,5 @@ def controller_status(
         lacking=dict(sorted(core.lacking.items())),
         at_work=duty.at_work,
         holder=duty.holder,
+        waiting=dict(sorted(core.grace.waiting.items())),
     )

@@ -20,6 +20,8 @@ import structlog
 
 from cluster.backoff import Backoff
 from cluster.client import ApiClient
+from cluster.config.orphans import GRACE_S
+from cluster.config.reading import no_pool
 from cluster.config.sources import Reading
 from cluster.configwatch import ConfigWatch
 from cluster.errors import ApiError, ClusterError, UnreachableError
@@ -53,6 +55,8 @@ RECALL_S: Final = 10.0
 """How long the first decision waits for Events of an earlier process."""
 REMIND_S: Final = 3000.0
 """Between two Events about what is still wrong: the API server forgets one after an hour by default."""
+TIMER_S: Final = 0.1
+"""Between two looks at the grace periods, while there are any."""
 STUCK_S: Final = 10.0
 """A decision loop with work that takes no step for so long is stuck."""
 
@@ -72,7 +76,7 @@ class Term:
         rng: random.Random,
         on_trouble: Callable[[str, Trouble | Recovered | ObjectSkipped], None],
     ) -> None:
-        self.core = Reconciler(options.lb_class)
+        self.core = Reconciler(options.lb_class, GRACE_S)
         self.writes = WorkQueue(rng)
         self.contests = Contests()
         self._options = options
@@ -85,6 +89,7 @@ class Term:
         self._news = anyio.Event()
         self._write_news = anyio.Event()
         self._listed = anyio.Event()
+        self._namespace = ""
         self._needs_namespaces = anyio.Event()
         self._named: dict[str, str] = {}
         """What warnings about the configuration say of its source."""
@@ -199,7 +204,7 @@ class Term:
         self._news.set()
 
     def _config_watch(self, client: ApiClient) -> ConfigWatch:
-        namespace = self._options.namespace or client.namespace
+        namespace = self._namespace = self._options.namespace or client.namespace
         self.core.config_name = f"{namespace}/{self._options.config_name}"
         return ConfigWatch(
             client,
@@ -229,6 +234,7 @@ class Term:
         self._counts.updates += 1
         self._about = reading.about or self._about
         self._named = {"configmap": self._options.config_name} if reading.source == "configmap" else {}
+        self.core.no_pool = no_pool(self._namespace) if reading.source == "resources" else ""
         self._tell([*self.core.take_config(reading.found), *self.core.set_unused(reading.unused)])
         if self.core.allocator.reservations.needs_labels:
             self._needs_namespaces.set()
@@ -241,11 +247,13 @@ class Term:
         while True:
             # A decision is told in Events and the log at once, so it needs the Lease as a write does.
             await self._lease.until(self._may_write)
+            self.core.handle_timer(time.monotonic())
             for _ in range(STEPS_A_TURN):
                 self._last_step = time.monotonic()
                 step = self.core.step()
                 if step is None:
-                    await self._news.wait()
+                    with anyio.move_on_after(TIMER_S if self.core.grace.waiting else None):
+                        await self._news.wait()
                     self._news = anyio.Event()
                     break
                 self._perform(step, events)

@@ -11,6 +11,7 @@ import anyio
 import msgspec
 
 from cluster.client import ApiClient
+from cluster.config.reading import applicable
 from cluster.config.resources.kinds import POOL, STATE, Kind, Resource
 from cluster.config.resources.statuses import Checked, Condition, PoolStatus, state_of
 from cluster.config.resources.whole import Finding, Resources, Verdict
@@ -31,11 +32,17 @@ def statuses(
 ) -> Iterator[tuple[Kind, Resource, Checked]]:
     """The status that each resource is to have. `unused` says why they are not in force, if that is so."""
     errors, remarks = _by_object(verdict.errors), _by_object(verdict.remarks)
+    refused = (
+        ""
+        if applicable(verdict.found)
+        else f"changes are not applied while this is invalid: {verdict.errors[0].line}"
+    )
     for kind, objects in resources.items():
         for name, resource in objects.items():
             said = {
                 "ConfigurationError": errors.get((kind, name)),
                 "NotInForce": unused,
+                "Waiting": refused,
                 "NoEffect": remarks.get((kind, name)),
             }
             reason, message = next(((word, text) for word, text in said.items() if text), ("Reconciled", ""))

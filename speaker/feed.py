@@ -11,18 +11,20 @@ from typing import Never, TypeVar
 import anyio
 import structlog
 
-from cluster.address import Address
+from cluster.address import Address, by_number
 from cluster.client import ApiClient
 from cluster.config.model import Config
-from cluster.config.reading import MISSING, Refusal, without_room
+from cluster.config.reading import MISSING, Refusal, applicable, no_pool, without_room
 from cluster.config.sources import Reading
 from cluster.configwatch import ConfigWatch
 from cluster.objects import EndpointSlice, Node, Pod, Service
 from cluster.reflector import Reflector
+from cluster.text import few
 from cluster.troubles import Troubles
 from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
 from cluster.wire import KubeObject
 from speaker.drill import Drill, end
+from speaker.grace import Grace
 from speaker.options import SpeakerOptions
 from speaker.state import SpeakerState
 
@@ -50,6 +52,8 @@ class KubernetesFeed:
         self._put = put
         self._on_pods = on_pods
         self._refused: tuple[Config, Address] | None = None
+        self._grace = Grace(state.decider)
+        self._namespace = ""
         self._troubles = Troubles()
         self._drill = Drill(options.node_name)
         self.looked = anyio.Event()
@@ -58,7 +62,7 @@ class KubernetesFeed:
     def watches(self, client: ApiClient) -> list[Callable[[], Coroutine[object, object, Never]]]:
         """One task a kind, each to be run until cancelled."""
         options = self._options
-        namespace = options.namespace or client.namespace
+        namespace = self._namespace = options.namespace or client.namespace
         config = ConfigWatch(
             client,
             namespace=namespace,
@@ -134,10 +138,12 @@ class KubernetesFeed:
         if self._state.looked() and not self.looked.is_set():
             log.info("stateSynced", services=len(self._state.decider.services))
             if self._state.decider.config is None and not self._state.config_stale:
-                log.warning("noConfig", configmap=self._options.config_name)
+                self._no_config()
+            self._follow_grace()
             self.looked.set()
 
     def _service(self, change: Upserted[Service] | Deleted[Service]) -> None:
+        self._grace.service_changed()
         if isinstance(change, Deleted):
             self._state.decider.remove_service(change.obj.metadata.key)
         else:
@@ -173,7 +179,8 @@ class KubernetesFeed:
         state.updates += reading.about is not None
         state.decider.configured_by = reading.about
         state.config_source, state.config_unused = reading.source, reading.unused
-        if reading.source == "resources":
+        self._grace.advertisements = reading.advertisements
+        if reading.source == "resources" and reading.found != MISSING:
             self.resources_came.set()
         # At the start the line on a missing configuration waits until all is read.
         if reading.found != MISSING or "configmaps" in state.synced:
@@ -184,12 +191,14 @@ class KubernetesFeed:
         self._refused = None
         if found == MISSING and self._state.decider.config is None:
             self._state.config_stale, self._state.config_error = False, None
-            log.warning("noConfig", configmap=self._options.config_name)
+            self._no_config()
         elif isinstance(found, Refusal):
-            self._config_refused(found)
-            if found.rest is not None and (self._state.decider.config is None or self._state.makeshift):
+            if (rest := applicable(found)) is not None:
+                self._accept(rest)
+            elif found.rest is not None and (self._state.decider.config is None or self._state.makeshift):
                 self._state.makeshift = True
                 self._state.decider.set_config(found.rest)
+            self._config_refused(found)
         elif (homeless := self._homeless(found)) is not None:
             self._refused = found, homeless
             self._config_refused(self._without_room(homeless))
@@ -197,7 +206,11 @@ class KubernetesFeed:
             self._accept(found)
 
     def retry_config(self) -> None:
-        """To be called a few times a second: a configuration refused for an address is taken once that is used no more."""
+        """To be called a few times a second: a configuration refused for an address is taken once that is used no more.
+
+        Grace periods end here too.
+        """
+        self._follow_grace()
         if self._refused is None:
             return
         config, homeless = self._refused
@@ -212,7 +225,9 @@ class KubernetesFeed:
             self._refused, self._state.config_error = (config, other), self._without_room(other).error
 
     def _homeless(self, config: Config) -> Address | None:
-        """An address that would lose its pool. Those of other owners count as well: their heirs must go on knowing them."""
+        """An address for which a ConfigMap is refused. Those of other owners count as well: their heirs must go on knowing them."""
+        if config.source == "resources":
+            return None
         decider = self._state.decider
         return decider.unpooled(config, {*self._state.on_wire(), *decider.in_use()})
 
@@ -222,16 +237,36 @@ class KubernetesFeed:
     def _accept(self, config: Config) -> None:
         self._refused = None
         self._state.makeshift = False
-        self._state.decider.set_config(config)
+        with_grace = self._grace.set_config(config, time.monotonic(), listed=self._state.looked())
+        self._state.decider.set_config(with_grace)
         self._state.config_stale, self._state.config_error = False, None
-        log.info(
-            "configLoaded", configmap=self._options.config_name, pools=[pool.name for pool in config.pools]
-        )
-
+        log.info("configLoaded", **self._source(), pools=[pool.name for pool in config.pools])
         for remark in config.remarks:
-            log.warning("configRemark", configmap=self._options.config_name, msg=remark)
+            log.warning("configRemark", **self._source(), msg=remark)
+        self._log_waiting()
+
+    def _follow_grace(self) -> None:
+        waited = bool(self._grace.kept)
+        if (config := self._grace.handle_timer(time.monotonic(), listed=self._state.looked())) is not None:
+            self._state.decider.set_config(config)
+            if not waited:
+                self._log_waiting()
+
+    def _log_waiting(self) -> None:
+        if self._grace.kept:
+            log.info(
+                "waitingForPool", ips=few([str(each) for each in sorted(self._grace.kept, key=by_number)])
+            )
+
+    def _no_config(self) -> None:
+        why = {"why": no_pool(self._namespace)} if self._state.config_source == "resources" else {}
+        log.warning("noConfig", **self._source(), **why)
 
     def _config_refused(self, refusal: Refusal) -> None:
         self._state.config_stale, self._state.config_error = True, refusal.error
         self._state.update_errors += 1
-        log.error("configStale", configmap=self._options.config_name, error=refusal.error)
+        log.error("configStale", **self._source(), error=refusal.error)
+
+    def _source(self) -> dict[str, str]:
+        """The field that names the ConfigMap in a log line, where there is or should be one."""
+        return {"configmap": self._options.config_name} if self._state.config_source == "configmap" else {}

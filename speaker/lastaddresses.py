@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping
 
 from cluster.address import Address
+from cluster.annotations import RESERVED, reserved_addresses
 from cluster.objects import Service
 from cluster.sharing import sharing_key
 from speaker.views import addresses_of
@@ -32,7 +33,7 @@ class LastAddresses:
         users: Mapping[Address, Collection[str]],
         services: Mapping[str, Service],
     ) -> tuple[Address, ...]:
-        """The addresses that a service has, `before` of which it had so far.
+        """The addresses that a service has, `before` of which it had so far. A speaker that starts learns them from an annotation.
 
         `users` are the keys of the Services that have an address, `services` what is known of them.
         """
@@ -40,6 +41,7 @@ class LastAddresses:
         found = addresses_of(service)
         if not service.status.load_balancer.ingress or any(map(in_pool, found)):
             return found
+        before = before or reserved_addresses(service)
         others = {address: users.get(address, ()) for address in before if in_pool(address)}
         free = tuple(address for address, keys in others.items() if not self._shown(service, keys, services))
         if free:
@@ -68,10 +70,11 @@ class LastAddresses:
 
 
 def overwritten(services: Iterable[Service], in_pool: Callable[[Address], bool]) -> bool:
-    """Whether another controller seems to write the status of one of these: all that it shows is in no pool."""
+    """Whether another controller seems to write the status of one of these, and only an Event may tell its address."""
     return any(
         service.spec.type == "LoadBalancer"
         and service.spec.load_balancer_class is None
+        and RESERVED not in service.metadata.annotations
         and bool(shown := addresses_of(service))
         and not any(map(in_pool, shown))
         for service in services

@@ -5,17 +5,19 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
-from ipaddress import ip_network
 from typing import Final
 
+from cluster.address import Address
 from cluster.config.configmap import DATA_KEY
-from cluster.config.model import Config, Pool
+from cluster.config.model import Config
+from cluster.config.orphans import refusal_for
+from cluster.config.reading import no_pool
+from cluster.config.resources.kinds import POOL
 from cluster.config.schema import FIELDS
+from cluster.families import versions_of
 from cluster.objects import ConfigMap
 from cluster.text import few, shown
-from controller.allocator import Allocator
-from controller.errors import IncompatiblePoolsError
-from controller.service import current_addresses, is_ours, reassert, status_addresses
+from controller.service import current_addresses, is_ours, status_addresses
 from vipring.objectfiles import Objects, Place
 
 CONFIG_NAME: Final = "config"
@@ -65,11 +67,19 @@ def chosen_config(objects: Objects, name: str, namespace: str | None = None) -> 
     if others:
         places = ", ".join(shown(key) for key in others[:10])
         error = f"ConfigMap {shown(name)} is in several namespaces, none of them {home}: {places}"
+    elif objects.custom.resources and not _misnamed(objects, name):
+        error = f"{no_pool(home)}: nothing is allocated or announced{_pools_elsewhere(objects, home)}"
     else:
         error = (
             f"no ConfigMap {usual} in the files: nothing is allocated or announced{_misnamed(objects, name)}"
         )
     return Chosen(None, home, errors=(error,))
+
+
+def _pools_elsewhere(objects: Objects, home: str) -> str:
+    pools = (each.resource.metadata for each in objects.custom.resources.values() if each.kind is POOL)
+    keys = sorted(each.key for each in pools if each.namespace not in (home, ""))
+    return f". IPAddressPool {few(keys)} is in another namespace: move it to {shown(home)}" if keys else ""
 
 
 def _elsewhere(objects: Objects, key: str) -> Chosen:
@@ -104,40 +114,25 @@ def _misnamed(objects: Objects, name: str) -> str:
     return ""
 
 
-def refusal_while_in_use(objects: Objects, config: Config) -> str | None:
+def refusal_while_in_use(objects: Objects, config: Config, lb_class: str | None = None) -> str | None:
     """What a controller says that runs already and gave the addresses in the statuses: it keeps its configuration while a new
     one has no pool for one of them. None if it takes the new one.
 
-    Addresses of Nodes are left out: another load balancer writes those.
+    Addresses of Nodes are left out: another load balancer writes those. So are Services of another class than `lb_class`.
     """
     nodes = _node_addresses(objects)
-    outside = {
-        key: [
-            address
-            for address in current_addresses(service)
-            if str(address) not in nodes and not config.allows(address)
-        ]
-        for key, service in sorted(objects.services.items())
-    }
-    running = Allocator()
-    running.set_pools(
-        [
-            Pool(
-                "in use",
-                networks=tuple({ip_network(address) for held in outside.values() for address in held}),
-            )
-        ]
+    users: dict[Address, list[str]] = {}
+    for key, service in objects.services.items():
+        if service.spec.type == "LoadBalancer" and (lb_class is None or is_ours(service, lb_class)):
+            for address in current_addresses(service):
+                if str(address) not in nodes and address.version in versions_of(service):
+                    users.setdefault(address, []).append(key)
+    if (refusal := refusal_for(config, users)) is None:
+        return None
+    return (
+        f"{refusal.error}: the controller that gave this address refuses the configuration while it runs and the address is "
+        "in use; one that starts anew gives the Service another address"
     )
-    for key, held in outside.items():
-        reassert(objects.services[key], held, running)
-    try:
-        running.set_pools(config.pools)
-    except IncompatiblePoolsError as error:
-        return (
-            f"{error}: the controller that gave this address refuses the configuration while it runs and the address is "
-            "in use; one that starts anew gives the Service another address"
-        )
-    return None
 
 
 def without_config(objects: Objects) -> Iterator[str]:

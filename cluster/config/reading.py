@@ -11,6 +11,7 @@ from cluster.config.configmap import config_of
 from cluster.config.model import Config, Source
 from cluster.errors import ConfigError
 from cluster.objects import ConfigMap
+from cluster.text import shown
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,14 +19,30 @@ class Refusal:
     """Why a configuration is not taken: one line for logs, statuses and Events.
 
     `rest` is what a speaker without a last good configuration can still announce: resources without the faulty ones, say.
+    With `bgp_only` nothing but BGP objects is invalid, and every process applies `rest`.
     """
 
     error: str
     rest: Config | None = None
     source: Source = "configmap"
+    bgp_only: bool = False
 
 
 MISSING: Final = Refusal("the ConfigMap is missing")
+
+"""There is no configuration. Users of resources are shown `no_pool` instead of this text."""
+
+
+def no_pool(namespace: str) -> str:
+    """What users of resources are told where there is no configuration."""
+    return f"There is no IPAddressPool in {shown(namespace)}"
+
+
+def applicable(found: Config | Refusal) -> Config | None:
+    """What every process applies of a configuration; None where it keeps the last good one."""
+    if isinstance(found, Config):
+        return found
+    return found.rest if found.bgp_only else None
 
 
 def read_config(config_map: ConfigMap | None) -> Config | Refusal:

@@ -5,21 +5,25 @@ Controller, speakers and `vipring plan` all ask here.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import dataclasses
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
 from cluster.address import Address
 from cluster.aggregation import ObjectReference, reference
 from cluster.annotations import ADDRESS_ANNOTATIONS, FROM_POOL, POOL_ANNOTATIONS, first_annotation
-from cluster.config.model import Config, Pool, Source
+from cluster.config.model import Advertisement, Config, Pool, Source
+from cluster.config.orphans import orphans
 from cluster.config.prefixes import parse_address
 from cluster.config.reading import MISSING, Refusal, read_config
+from cluster.config.resources.advertisements import Attached
 from cluster.config.resources.kinds import CONFIGURING, PEER, POOL, Kind, Resource, Secret
+from cluster.config.resources.lastgood import LastGood
 from cluster.config.resources.peers import secret_named
 from cluster.config.resources.pools import networks_in
 from cluster.config.resources.whole import Verdict, read_resources
-from cluster.objects import ConfigMap, Service
+from cluster.objects import ConfigMap, Node, Service
 from cluster.text import few, shown
 
 
@@ -28,12 +32,14 @@ class Reading:
     """What the source in force says. `unused` is a sentence on the other one, empty where there is none.
 
     `about` is the object for Events on the configuration: the ConfigMap where there is one, else the first pool.
+    Where `found` is MISSING, `source` is the one that the user is taken to write. `advertisements`: see `Verdict`.
     """
 
     found: Config | Refusal
     source: Source = "configmap"
     unused: str = ""
     about: ObjectReference | None = None
+    advertisements: tuple[Attached[Advertisement], ...] = ()
 
 
 class Sources:
@@ -52,6 +58,11 @@ class Sources:
         self._last_good = Config()
         """Of the ConfigMap: a slip of the pen there must not put the resources in force."""
         self._verdict: Verdict | None = None
+        self._last_good_bgp = LastGood()
+        self._nodes: dict[str, Mapping[str, str]] = {}
+        self._had_config_map = False
+        self.has_crds = False
+        """The API server knows IPAddressPools."""
         self._all_pools: Pool | None = None
         """The networks of all IPAddressPools; None while `_needed` is out of date."""
         self._shown: dict[str, Service] = {}
@@ -64,6 +75,7 @@ class Sources:
     def set_config_map(self, config_map: ConfigMap | None) -> bool:
         """The ConfigMap came or changed; None: it is gone."""
         self._config_map, self._of_config_map = config_map, read_config(config_map)
+        self._had_config_map |= config_map is not None
         if isinstance(self._of_config_map, Config):
             self._last_good = self._of_config_map
         self._all_pools = None
@@ -86,6 +98,16 @@ class Sources:
         self._secrets.pop(name, None)
         if secret is not None:
             self._secrets[name] = secret
+        self._verdict = None
+        return True
+
+    def set_node(self, name: str, node: Node | None) -> bool:
+        """A Node came or changed; None: it is gone. Only its labels count, and only where `Verdict.needs_nodes`."""
+        before = self._nodes.pop(name, None)
+        if node is not None:
+            self._nodes[name] = node.metadata.labels
+        if before == self._nodes.get(name):
+            return False
         self._verdict = None
         return True
 
@@ -135,11 +157,20 @@ class Sources:
     def verdict(self) -> Verdict:
         """What the resources say, in force or not."""
         if self._verdict is None:
-            self._verdict = read_resources(self.resources, self._secrets)
+            self._verdict = read_resources(
+                self.resources, self._secrets, self._nodes.values(), self._last_good_bgp
+            )
+            self._last_good_bgp = self._verdict.last_good
         return self._verdict
 
     def reading(self) -> Reading:
         """What is in force from now on."""
+        reading = self._reading()
+        if self._last == "resources":
+            return dataclasses.replace(reading, advertisements=self.verdict().advertisements)
+        return reading
+
+    def _reading(self) -> Reading:
         source = self._last = self.source()
         found = self.verdict().found if source == "resources" else self._guarded(self._of_config_map)
         pools = self.resources[POOL]
@@ -150,7 +181,8 @@ class Sources:
         if source == "resources":
             self._last_good, self._all_pools = Config(), None
         if not pools:
-            return Reading(found, source)
+            uses_resources = not self._had_config_map and (self.has_crds or any(self.resources.values()))
+            return Reading(found, "resources" if uses_resources else source)
         first = pools[min(pools)].metadata
         unused = self._unused(source, "the deleted ConfigMap") if source == "configmap" else ""
         return Reading(
@@ -200,7 +232,8 @@ class Sources:
         for address in _addresses(service):
             pool, new = self._last_good.pool_of(address), all_pools.contains(address)
             bound = _bound_to(service) if new else ""
-            old = pool is not None and (bound == pool.name or bound not in self.resources[POOL])
+            named = pool is not None and (bound == pool.name or bound not in self.resources[POOL])
+            old = named and not orphans(self._last_good, [address])
             if old != new:
                 self._needed["resources" if new else "configmap"].add(key)
             elif not old:
@@ -222,7 +255,7 @@ def _bound_to(service: Service) -> str:
 
 
 def _from_other_pool(service: Service, config: Config) -> bool:
-    return FROM_POOL in service.metadata.annotations and not all(map(config.pool_of, _addresses(service)))
+    return FROM_POOL in service.metadata.annotations and bool(orphans(config, _addresses(service)))
 
 
 def _meaning(resource: Resource | None) -> object:

@@ -3,13 +3,24 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
+from functools import partial
 from itertools import combinations
 from types import MappingProxyType
-from typing import NamedTuple, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from cluster.config import nexthops
-from cluster.config.model import Advertisement, BgpAdvertisement, Config, LargeCommunity, Peer, Pool, Selector
+from cluster.config.model import (
+    Advertisement,
+    BgpAdvertisement,
+    Config,
+    LargeCommunity,
+    Peer,
+    Pool,
+    Selector,
+    selected,
+)
 from cluster.config.prefixes import MAX_PREFIXES, find_overlap
 from cluster.config.reading import Refusal
 from cluster.config.resources.advertisements import Attached, aliases_of, bgp_of, layer2_of
@@ -24,14 +35,18 @@ from cluster.config.resources.kinds import (
     Resource,
     Secret,
 )
+from cluster.config.resources.lastgood import LastGood, Routed, for_all_nodes, usable
 from cluster.config.resources.peers import peer_of, profile_of
 from cluster.config.resources.pools import WrittenPool, pool_of
+from cluster.config.resources.remarks import remarks_on
 from cluster.errors import ConfigError
 from cluster.text import few, quoted, shown
 
 T = TypeVar("T")
 Resources = Mapping[Kind, Mapping[str, Resource]]
 """By kind and name."""
+_BGP_KINDS: Final = (PEER, BGP_ADVERTISEMENT, BFD_PROFILE, COMMUNITY)
+_NOTHING: Final = LastGood()
 
 
 class Finding(NamedTuple):
@@ -48,66 +63,116 @@ class Finding(NamedTuple):
 
 
 class Verdict(NamedTuple):
-    """`errors` make `found` a Refusal. `remarks` are on what is valid, and has no effect."""
+    """`errors` make `found` a Refusal. `remarks` are on what is valid, and has no effect.
+
+    `last_good` is for the next reading. `needs_nodes`: the labels of the Nodes decide whether two objects conflict.
+    `advertisements` are all valid ones, whether they select a pool or not.
+    """
 
     found: Config | Refusal
     errors: tuple[Finding, ...]
     remarks: tuple[Finding, ...]
+    last_good: LastGood = _NOTHING
+    needs_nodes: bool = False
+    advertisements: tuple[Attached[Advertisement], ...] = ()
 
 
-def read_resources(resources: Resources, secrets: Mapping[str, Secret]) -> Verdict:
-    """The configuration that the objects describe. Never raises.
+def read_resources(
+    resources: Resources,
+    secrets: Mapping[str, Secret],
+    nodes: Collection[Mapping[str, str]] = (),
+    last_good: LastGood = _NOTHING,
+) -> Verdict:
+    """The configuration that the objects describe. `nodes` are the labels of each Node, if they are known. Never raises.
 
-    Where two objects contradict each other both have the error, and the younger one is left out of `Refusal.rest`.
+    Where two objects contradict each other both have the error, and one is left out of `Refusal.rest`: mostly the younger.
+    An invalid BGP object has its state of `last_good` there.
     """
-    reader = _Reader(resources)
-    config = reader.config(secrets)
-    errors, remarks = tuple(reader.errors), tuple(reader.remarks)
-    if not errors:
-        return Verdict(dataclasses.replace(config, remarks=tuple(each.line for each in remarks)), (), remarks)
-    more = f" (and {len(errors) - 1} more: see ConfigurationState controller)" if len(errors) > 1 else ""
-    return Verdict(Refusal(errors[0].line + more, config, "resources"), errors, ())
+    reader = _Reader(resources, secrets, nodes, last_good)
+    config, applied = reader.config()
+    # Errors that refuse everything are named first.
+    errors = tuple(sorted(reader.errors, key=lambda each: each.kind in _BGP_KINDS))
+    bgp_only = all(each.kind in _BGP_KINDS for each in errors)
+    remarks = tuple(reader.remarks) if bgp_only else ()
+    config = dataclasses.replace(config, remarks=tuple(each.line for each in remarks))
+    found: Config | Refusal = config
+    if errors:
+        more = f" (and {len(errors) - 1} more: see ConfigurationState controller)" if len(errors) > 1 else ""
+        found = Refusal(errors[0].line + more, config, "resources", bgp_only)
+    last_good = applied if bgp_only else last_good
+    return Verdict(found, errors, remarks, last_good, reader.needs_nodes, reader.advertisements)
 
 
 class _Reader:
-    def __init__(self, resources: Resources) -> None:
+    def __init__(
+        self,
+        resources: Resources,
+        secrets: Mapping[str, Secret],
+        nodes: Collection[Mapping[str, str]],
+        last_good: LastGood,
+    ) -> None:
         self._resources = resources
+        self._secrets = secrets
+        self._nodes = nodes
+        self._last = last_good
         self.errors: list[Finding] = []
         self.remarks: list[Finding] = []
+        self.needs_nodes = False
+        self.advertisements: tuple[Attached[Advertisement], ...] = ()
 
-    def config(self, secrets: Mapping[str, Secret]) -> Config:
+    def config(self) -> tuple[Config, LastGood]:
         written = self._pools()
         aliases = self._aliases()
-        peers = self._peers(secrets)
+        hops = self._next_hops()
+        sessions = self._peers()
+        peers = self._with_next_hops(sessions, hops)
         layer2 = self._each(L2_ADVERTISEMENT, lambda each: layer2_of(each, written))
         bgp = self._each(BGP_ADVERTISEMENT, lambda each: bgp_of(each, written, aliases))
-        self._preferences(bgp, written)
+        self.advertisements = (*layer2.values(), *bgp.values())
+        routed = self._routed(bgp, written, aliases)
         attached: dict[str, list[Advertisement]] = {name: [] for name in sorted(written)}
-        self._attach(L2_ADVERTISEMENT, layer2, attached)
-        self._attach(BGP_ADVERTISEMENT, bgp, attached)
+        for _, (advertisement, chosen, _) in sorted(layer2.items()):
+            for name in chosen:
+                attached[name].append(advertisement)
+        for name, (_, found) in routed.items():
+            attached[name] += [found[each] for each in sorted(found)]
         pools = tuple(
             dataclasses.replace(written[name].pool, advertisements=tuple(found))
             for name, found in attached.items()
         )
+        self._unknown_pools(L2_ADVERTISEMENT, layer2, written)
+        self._unknown_pools(BGP_ADVERTISEMENT, bgp, written)
         for name, each in bgp.items():
-            if unknown := sorted(each.advertisement.peers - peers.keys()):
+            if unknown := sorted(each.advertisement.peers - self._resources.get(PEER, {}).keys()):
                 self.remarks.append(
                     Finding(BGP_ADVERTISEMENT, name, f"spec.peers: no BGPPeer is called {few(unknown)}")
                 )
         self.remarks += [Finding(POOL, pool.name, text) for pool in pools for text in _idle(pool, peers)]
         plain = {name: value for name, value in aliases.items() if isinstance(value, int)}
-        return Config(
+        config = Config(
             pools, tuple(peers[name] for name in sorted(peers)), MappingProxyType(plain), source="resources"
         )
+        return config, LastGood(sessions, hops, aliases, routed)
+
+    def _oldest_first(self, kind: Kind) -> dict[str, Resource]:
+        found = sorted(self._resources.get(kind, {}).values(), key=lambda each: each.metadata.age)
+        return {each.metadata.name: each for each in found}
+
+    def _invalid(self, kind: Kind) -> set[str]:
+        return {each.name for each in self.errors if each.kind is kind}
 
     def _each(self, kind: Kind, read: Callable[[Resource], T]) -> dict[str, T]:
         """What the objects of a kind say that are valid by themselves, the oldest first."""
         found = {}
-        for resource in sorted(self._resources.get(kind, {}).values(), key=lambda each: each.metadata.age):
+        for name, resource in self._oldest_first(kind).items():
             try:
-                found[resource.metadata.name] = read(resource)
+                found[name] = read(resource)
             except ConfigError as error:
-                self.errors.append(Finding(kind, resource.metadata.name, str(error)))
+                self.errors.append(Finding(kind, name, str(error)))
+            else:
+                self.remarks += [
+                    Finding(kind, name, text) for text in remarks_on(kind, resource, self._secrets)
+                ]
         return found
 
     def _both(self, kind: Kind, younger: str, older: str, before: str, after: str) -> None:
@@ -136,76 +201,121 @@ class _Reader:
         return pools
 
     def _aliases(self) -> dict[str, int | LargeCommunity]:
+        """The valid entries of an invalid Community count too. An alias that is defined twice keeps its last good value."""
+        valid = self._each(COMMUNITY, aliases_of)
         aliases: dict[str, int | LargeCommunity] = {}
         homes: dict[str, str] = {}
-        for name, found in self._each(COMMUNITY, aliases_of).items():
+        for name, found in valid.items():
             for alias, value in found.items():
                 aliases.setdefault(alias, value)
                 if homes.setdefault(alias, name) != name:
                     what = f"spec.communities: the alias {quoted(alias)} is also in"
                     self._both(COMMUNITY, name, homes[alias], what, ": must be defined once")
+                    aliases[alias] = self._last.aliases.get(alias, aliases[alias])
+        for name, resource in self._oldest_first(COMMUNITY).items():
+            for alias, value in _valid_entries(resource) if name not in valid else ():
+                aliases.setdefault(alias, self._last.aliases.get(alias, value))
         return aliases
 
-    def _peers(self, secrets: Mapping[str, Secret]) -> dict[str, Peer]:
-        profiles = self._each(BFD_PROFILE, profile_of)
+    def _next_hops(self) -> dict[str, str]:
+        """The annotation of each BGPPeer. That of an invalid one counts too: other routers of its network use these next hops."""
         hops: dict[str, str] = {}
+        for name, resource in self._oldest_first(PEER).items():
+            if not (text := resource.metadata.annotations.get(nexthops.ANNOTATION)):
+                continue
+            try:
+                hops = _with_hops(hops, name, text)
+            except ConfigError as error:
+                self.errors.append(Finding(PEER, name, str(error)))
+                with suppress(ConfigError, KeyError):
+                    hops = _with_hops(hops, name, self._last.next_hops[name])
+        return hops
 
-        def read(resource: Resource) -> Peer:
-            peer = peer_of(resource, profiles, secrets)
-            if text := resource.metadata.annotations.get(nexthops.ANNOTATION):
-                nexthops.next_hops_of(",".join({*hops.values(), text}))
-                hops[peer.name] = text
-            return peer
-
-        kept: list[Peer] = []
-        routers: dict[object, list[Peer]] = {}
-        for name, peer in self._each(PEER, read).items():
-            known = routers.setdefault((peer.peer_address, peer.interface, peer.peer_port, peer.vrf), [])
-            if same := [each for each in known if _surely_meet(each.node_selectors, peer.node_selectors)]:
-                self._both(
-                    PEER,
-                    name,
-                    same[0].name,
-                    "spec: names the same router as",
-                    ": delete one, or select other nodes",
-                )
+    def _peers(self) -> dict[str, Peer]:
+        profiles = self._each(BFD_PROFILE, profile_of)
+        written = self._each(PEER, lambda each: peer_of(each, profiles, self._secrets))
+        sessions: dict[object, list[Peer]] = {}
+        for name, peer in written.items():
+            known = sessions.setdefault(_session(peer), [])
+            if same := [each for each in known if self._same_session(each, peer)]:
+                cure = ": delete one, or select other nodes"
+                self._both(PEER, name, same[0].name, "spec: names the same router as", cure)
             else:
                 known.append(peer)
-                kept.append(peer)
-        # Routers of one network share its next hops, whichever of them names them.
+        return usable(written, self._invalid(PEER), self._last.peers, self._same_session)
+
+    def _with_next_hops(self, peers: Mapping[str, Peer], hops: Mapping[str, str]) -> dict[str, Peer]:
+        """Routers of one network share its next hops, whichever of them names them."""
         remarks: list[str] = []
-        given = nexthops.given(kept, nexthops.next_hops_of(",".join(hops.values())), remarks)
+        given = nexthops.given(list(peers.values()), nexthops.next_hops_of(",".join(hops.values())), remarks)
         self.remarks += [Finding(PEER, min(hops), text) for text in remarks]
-        return {peer.name: dataclasses.replace(peer, next_hops=given.get(peer)) for peer in kept}
+        return {name: dataclasses.replace(peer, next_hops=given.get(peer)) for name, peer in peers.items()}
 
-    def _preferences(
-        self, bgp: dict[str, Attached[BgpAdvertisement]], pools: Mapping[str, WrittenPool]
-    ) -> None:
-        """Take out advertisements that contradict an older one whatever the labels are. Speakers find those that depend on labels."""
-        general = [(name, each) for name, each in bgp.items() if not each.advertisement.service_selectors]
-        for (older, (one, ones, _)), (younger, (other, others, _)) in combinations(general, 2):
-            if older not in bgp or younger not in bgp or one.localpref == other.localpref:
-                continue
-            if not _surely_meet(one.node_selectors, other.node_selectors):
-                continue
-            versions = {network.version for name in ones & others for network in pools[name].pool.networks}
-            if any(one.contradicts(other, version) for version in versions):
-                after = (
-                    " for the same routes: must be equal, or be for other peers, nodes or aggregation lengths"
-                )
-                self._both(BGP_ADVERTISEMENT, younger, older, "spec.localPref: differs from that of", after)
-                del bgp[younger]
-
-    def _attach(
+    def _routed(
         self,
-        kind: Kind,
-        found: Mapping[str, Attached[Advertisement]],
-        pools: Mapping[str, list[Advertisement]],
+        valid: Mapping[str, Attached[BgpAdvertisement]],
+        pools: Mapping[str, WrittenPool],
+        aliases: Mapping[str, int | LargeCommunity],
+    ) -> dict[str, Routed]:
+        """The BGPAdvertisements of each pool. One that is invalid for a pool still applies to the others."""
+        written: dict[str, dict[str, BgpAdvertisement]] = {name: {} for name in pools}
+        invalid: dict[str, set[str]] = {name: set() for name in pools}
+        for name, resource in self._oldest_first(BGP_ADVERTISEMENT).items():
+            for pool in valid[name].pools if name in valid else pools:
+                try:
+                    found = valid.get(name) or bgp_of(resource, {pool: pools[pool]}, aliases)
+                except ConfigError:
+                    invalid[pool].add(name)
+                else:
+                    if pool in found.pools:
+                        written[pool][name] = found.advertisement
+        routed = {}
+        pairs: dict[tuple[str, str], None] = {}
+        for name, each in pools.items():
+            conflict = partial(self._two_preferences, {network.version for network in each.pool.networks})
+            if len({one.localpref for one in written[name].values()}) > 1:
+                for (older, one), (younger, other) in combinations(written[name].items(), 2):
+                    if conflict(one, other):
+                        pairs[younger, older] = None
+                        invalid[name] |= {younger, older}
+            last = self._last.advertisements(each) if invalid[name] else {}
+            routed[name] = Routed(each.pool, usable(written[name], invalid[name], last, conflict))
+        cure = " for the same routes: must be equal, or be for other peers, nodes or aggregation lengths"
+        for younger, older in pairs:
+            self._both(BGP_ADVERTISEMENT, younger, older, "spec.localPref: differs from that of", cure)
+        return routed
+
+    def _same_session(self, one: Peer, other: Peer) -> bool:
+        return _session(one) == _session(other) and self._meet(one.node_selectors, other.node_selectors)
+
+    def _two_preferences(
+        self, versions: Iterable[int], one: BgpAdvertisement, other: BgpAdvertisement
+    ) -> bool:
+        """Whether two advertisements of a pool contradict each other. Speakers find those that depend on a Service's labels."""
+        return (
+            not (one.service_selectors or other.service_selectors)
+            and any(one.contradicts(other, version) for version in versions)
+            and self._meet(one.node_selectors, other.node_selectors)
+        )
+
+    def _meet(self, ones: Collection[Selector], others: Collection[Selector]) -> bool:
+        """Whether two lists are written for the same nodes, and there is such a Node. While none is known, there may be.
+
+        A single Node that matches two different selectors is its speaker's concern, so that a label cannot invalidate an object.
+        """
+        for_all = for_all_nodes(ones), for_all_nodes(others)
+        if all(for_all):
+            return True
+        if not any(for_all) and set(ones).isdisjoint(others):
+            return False
+        self.needs_nodes = True
+        return not self._nodes or any(selected(ones, each) and selected(others, each) for each in self._nodes)
+
+    def _unknown_pools(
+        self, kind: Kind, found: Mapping[str, Attached[Advertisement]], pools: Collection[str]
     ) -> None:
         for name in sorted(found):
-            advertisement, chosen, named = found[name]
-            for pool in chosen:
-                pools[pool].append(advertisement)
+            _, chosen, named = found[name]
             if unknown := [each for each in named if each not in pools]:
                 self.remarks.append(
                     Finding(kind, name, f"spec.ipAddressPools: no IPAddressPool is called {few(unknown)}")
@@ -214,10 +324,22 @@ class _Reader:
                 self.remarks.append(Finding(kind, name, "selects no IPAddressPool"))
 
 
-def _surely_meet(ones: Iterable[Selector], others: Iterable[Selector]) -> bool:
-    """Whether two lists select some of the same nodes, as far as that shows without the nodes' labels."""
-    one, other = set(ones), set(others)
-    return not one or not other or Selector() in one | other or bool(one & other)
+def _session(peer: Peer) -> object:
+    """What tells the sessions of one node apart."""
+    return peer.peer_address, peer.interface, peer.peer_port, peer.vrf, peer.source_address
+
+
+def _with_hops(hops: Mapping[str, str], name: str, text: str) -> dict[str, str]:
+    """These annotations and one more. Raises ConfigError if they do not go together."""
+    nexthops.next_hops_of(",".join({*hops.values(), text}))
+    return {**hops, name: text}
+
+
+def _valid_entries(community: Resource) -> Iterable[tuple[str, int | LargeCommunity]]:
+    entries = community.spec.get("communities")
+    for entry in entries if isinstance(entries, list) else ():
+        with suppress(ConfigError):
+            yield from aliases_of(Resource(spec={"communities": [entry]})).items()
 
 
 def _idle(pool: Pool, peers: Mapping[str, Peer]) -> Iterable[str]:

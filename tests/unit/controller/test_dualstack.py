@@ -59,13 +59,13 @@ TABLE = [
     ("PreferDualStack", 4, "four", [A4], NO_SIX),
     ("PreferDualStack", 4, "six", [A6], NO_FOUR),
     ("PreferDualStack", 4, "both", [A4, A6], None),
-    ("PreferDualStack", 6, "both", [A4, A6], None),
+    ("PreferDualStack", 6, "both", [A6, A4], None),
     ("PreferDualStack", 4, "apart", [A4], NO_SIX),
     ("PreferDualStack", 6, "apart", [A6], NO_FOUR.replace('"p"', '"q"')),
     ("PreferDualStack", 4, "both later", [A4, A6], None),
     ("RequireDualStack", 4, "four", [], "no available IPs: no pool has IPv6 addresses"),
     ("RequireDualStack", 6, "six", [], "no available IPs: no pool has IPv4 addresses"),
-    ("RequireDualStack", 6, "both", [A4, A6], None),
+    ("RequireDualStack", 6, "both", [A6, A4], None),
     ("RequireDualStack", 4, "apart", [], "no available IPs: no pool has both IPv4 and IPv6 addresses"),
     ("RequireDualStack", 4, "both later", [A4, A6], None),
 ]
@@ -89,7 +89,8 @@ def test_a_new_service_gets_what_its_policy_says_and_keeps_it(
     ("policy", "first", "before", "had", "now"),
     [
         ("PreferDualStack", 4, "four", [A4], [A4, A6]),
-        ("PreferDualStack", 6, "four", [A4], [A4, A6]),
+        ("PreferDualStack", 6, "four", [A4], [A6, A4]),
+        ("PreferDualStack", 4, "six", [A6], [A4, A6]),
         ("PreferDualStack", 6, "six", [A6], [A6, A4]),
         ("RequireDualStack", 4, "four", [], [A4, A6]),
         ("SingleStack", 4, "four", [A4], [A4]),
@@ -107,7 +108,8 @@ def test_a_pool_that_gains_a_family_gives_the_second_address_and_moves_none(
         core.set_config(CONFIGS["both"])
         told = rest(core)
         if had and had != now:
-            assert told == [("IPAllocated", f'Assigned additional IP "{now[1]}"')]
+            (added,) = set(now) - set(had)
+            assert told == [("IPAllocated", f'Assigned additional IP "{added}"')]
     assert (status(core), core.pending, core.lacking) == (now, {}, {})
 
 

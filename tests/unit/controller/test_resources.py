@@ -87,7 +87,7 @@ def table(names, rows):
         "an address and its pool": ([A], service(annotations={POOL: "a", IPS: A1}), [A1]),
         "two addresses": ([BOTH], dual(annotations={IPS: f"{SIX}, {C0}"}), [C0, SIX]),
         "both required": ([kept(A), BOTH], dual(policy="RequireDualStack"), [C0, SIX]),
-        "both preferred, IPv4 first": ([A, BOTH], dual(first=6), [C0, SIX]),
+        "both preferred, in the order of ipFamilies": ([A, BOTH], dual(first=6), [SIX, C0]),
         "reserved counts more than both": ([BOTH, kept(A)], dual(), [A0]),
         "the first family": ([A, V6], dual(first=6), [SIX]),
         "the second family": ([V6], dual(), [SIX]),

@@ -52,11 +52,22 @@ async def test_the_state_names_a_config_map_that_is_refused(bench):
         await status_of(bench, STATE, lambda each: each.get("result") == "Valid")
 
 
-async def test_a_pool_that_nobody_has_counted_shows_no_counts(bench):
+async def test_an_incomplete_bgp_peer_is_reported_and_allocation_goes_on(bench):
     await create(bench, pool(), l2(), peer("bfdProfile: none"))
+    await bench.service("a")
     async with controller(bench):
-        assert list(await status_of(bench, POOL)) == ["conditions"]
-        await bench.admin.delete(f"{KINDS['BGPPeer'].path(SYSTEM)}/a")
+        await bench.addresses_become({"a": ["198.18.1.0"]})
+        assert "BFDProfile" in (await status_of(bench, STATE))["errorSummary"]
+        assert (await status_of(bench, KINDS["BGPPeer"]))["conditions"][0]["status"] == "False"
+        assert (await status_of(bench, POOL))["conditions"][0]["reason"] == "Reconciled"
+
+
+async def test_a_pool_that_nobody_has_counted_shows_no_counts(bench):
+    await create(bench, pool(), l2("ipAddressPools: [a, a]"))
+    async with controller(bench):
+        found = await status_of(bench, POOL)
+        assert (list(found), found["conditions"][0]["reason"]) == (["conditions"], "Waiting")
+        await bench.admin.delete(f"{KINDS['L2Advertisement'].path(SYSTEM)}/a")
         await status_of(bench, POOL, lambda each: each.get("availableIPv4") == 256)
 
 

@@ -158,7 +158,8 @@ async def test_the_released_roles_are_enough_unless_the_lease_is_required(bench)
         assert (await status(made)).api_errors == {}
 
 
-async def test_the_pool_of_the_namespace_is_used_and_left_when_it_is_deleted(bench):
+async def test_the_pool_of_the_namespace_is_used_and_left_when_it_is_deleted(bench, monkeypatch):
+    monkeypatch.setattr("controller.term.GRACE_S", 0.2)
     await pools(bench)
     await bench.service("a")
     async with controller(bench) as made:

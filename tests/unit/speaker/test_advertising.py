@@ -188,8 +188,8 @@ def test_a_speaker_that_starts_beside_a_faulty_object_is_not_ready_and_owns_only
     feed = KubernetesFeed(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
-    feed._read(sources(pool(), peer("bfdProfile: x")).reading())
-    feed._read(sources(pool(), l2(), peer("bfdProfile: x")).reading())
+    feed._read(sources(pool(), pool(name="b")).reading())
+    feed._read(sources(pool(), l2(), pool(name="b")).reading())
     for members, owns in ((["n2"], False), ([], True), (["n1", "n2"], True), (["n1"], True)):
         decider.set_members(members, "joined")
         decider.take(1.0)

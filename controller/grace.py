@@ -1,0 +1,56 @@
+"""The grace period of a Service whose pool is gone: another object may bring it back (docs/decisions/039-grace-period.md).
+
+Pure; time is monotonic seconds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from cluster.address import Address
+from cluster.annotations import FROM_POOL
+from cluster.objects import Service
+from controller.outcome import EventFact, LogFact, Outcome
+
+
+class Grace:
+    """The Services that keep their addresses for now. `waiting` has the reason of each, by key. With `period_s` 0 none does."""
+
+    def __init__(self, period_s: float) -> None:
+        self.waiting: dict[str, str] = {}
+        self._period_s = period_s
+        self._until: dict[str, float] = {}
+        self._over: set[str] = set()
+
+    def outcome(self, service: Service, current: Sequence[Address], why: str) -> Outcome | None:
+        """The unchanged addresses of a service that waits; None if it does not. `why` is empty where it has no reason to."""
+        key = service.metadata.key
+        if not why or not self._period_s or key in self._over:
+            self.forget(key)
+            return None
+        facts = () if key in self.waiting else (LogFact("waitingForPool", {"service": key, "why": why}),)
+        self.waiting[key] = why
+        text = f"{why}: the Service keeps it for {self._period_s:g} s, in case a pool for it arrives"
+        first, second = (*current, None)[:2]
+        return Outcome(
+            first,
+            service.metadata.annotations.get(FROM_POOL),
+            events=(EventFact("Normal", "WaitingForPool", text),),
+            facts=facts,
+            second=second,
+        )
+
+    def due(self, now: float, *, paused: bool) -> list[str]:
+        """The services whose period has ended. A period begins with the first call for it, and anew after `paused`."""
+        if paused:
+            self._until.clear()
+            return []
+        ended = [key for key in self.waiting if self._until.setdefault(key, now + self._period_s) <= now]
+        self._over.update(ended)
+        return ended
+
+    def forget(self, key: str) -> None:
+        """The service waits no more."""
+        self.waiting.pop(key, None)
+        self._until.pop(key, None)
+        self._over.discard(key)
