@@ -13,13 +13,14 @@ from cluster.yamlbounds import BoundError, bounded
 _LOADER: Final[type[yaml.SafeLoader]] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _WITH_COLONS: Final = ("tag:yaml.org,2002:str", re.compile(r"[-+]?[0-9][0-9_]*(?::[0-9]+)+(?:\.[0-9_]*)?$"))
 """The community 64512:50 is text for kubectl, and would be a number of base 60 for PyYAML."""
+_TEXTS: Final = ("tag:yaml.org,2002:timestamp", "tag:yaml.org,2002:value")
 
 
 class _Values:
-    """What both parsers make of values. Kubernetes has no date type: a timestamp without quotes is text."""
+    """What both parsers make of values. Kubernetes has no date type: a timestamp without quotes is text, and so is `=`."""
 
     yaml_implicit_resolvers: ClassVar = {
-        first: [rule for rule in (_WITH_COLONS, *rules) if rule[0] != "tag:yaml.org,2002:timestamp"]
+        first: [rule for rule in (_WITH_COLONS, *rules) if rule[0] not in _TEXTS]
         for first, rules in yaml.SafeLoader.yaml_implicit_resolvers.items()
     }
 

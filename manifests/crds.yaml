@@ -41,7 +41,7 @@ spec:
                   type: string
                   maxLength: 100
                   x-kubernetes-validations:
-                  - {rule: 'self.matches(''^ *(((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])[.]){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])(/(3[0-2]|[12]?[0-9])| *- *((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])[.]){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9]))|[0-9a-fA-F]*:[0-9a-fA-F:.]+(/(12[0-8]|(1[01]|[1-9])?[0-9])| *- *[0-9a-fA-F]*:[0-9a-fA-F:.]+)) *$'')', message: 'must be a CIDR such as 192.168.1.0/24, one address such as 192.168.1.240/32, or a range such as 192.168.1.240-192.168.1.250'}
+                  - {rule: 'self.trim().matches(r''^(((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])[.]){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])(/0*(3[0-2]|[12]?[0-9])|[\s\v\x85\pZ]*-[\s\v\x85\pZ]*((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])[.]){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9]))|[0-9a-fA-F]*:[0-9a-fA-F:.]+(/0*(12[0-8]|(1[01]|[1-9])?[0-9])|[\s\v\x85\pZ]*-[\s\v\x85\pZ]*[0-9a-fA-F]*:[0-9a-fA-F:.]+))$'')', message: 'must be a CIDR such as 192.168.1.0/24, one address such as 192.168.1.240/32, or a range such as 192.168.1.240-192.168.1.250'}
                 description: CIDRs and ranges.
               autoAssign: {type: boolean, default: true, description: 'False: only for Services that ask for it.'}
               avoidBuggyIPs: {type: boolean, default: false, description: Leave out x.x.x.0 and x.x.x.255.}
@@ -52,8 +52,9 @@ spec:
                   priority: {type: integer, format: int64, minimum: -2147483648, maximum: 2147483647, description: 'Lower ones go first, and 0 last.'}
                   namespaces:
                     type: array
-                    items: {type: string}
-                    x-kubernetes-list-type: set
+                    items: {type: string, maxLength: 253}
+                    x-kubernetes-validations:
+                    - {rule: '[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(i, i >= size(self) || [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(j, j >= i || self[i] != self[j]))', message: 'has a duplicate: each entry must be listed once'}
                     description: Namespaces whose Services may use the pool.
                   namespaceSelectors:
                     type: array
@@ -81,7 +82,6 @@ spec:
                               values:
                                 type: array
                                 items: {type: string}
-                                x-kubernetes-list-type: set
                             x-kubernetes-validations:
                             - {rule: '(self.operator in [''In'', ''NotIn'']) == (has(self.values) && size(self.values) > 0)', message: 'In and NotIn need at least one value, Exists and DoesNotExist take none'}
                     description: More such namespaces, by their labels.
@@ -111,7 +111,6 @@ spec:
                               values:
                                 type: array
                                 items: {type: string}
-                                x-kubernetes-list-type: set
                             x-kubernetes-validations:
                             - {rule: '(self.operator in [''In'', ''NotIn'']) == (has(self.values) && size(self.values) > 0)', message: 'In and NotIn need at least one value, Exists and DoesNotExist take none'}
                     description: Only Services with such labels may use the pool.
@@ -174,8 +173,9 @@ spec:
             properties:
               ipAddressPools:
                 type: array
-                items: {type: string}
-                x-kubernetes-list-type: set
+                items: {type: string, maxLength: 253}
+                x-kubernetes-validations:
+                - {rule: '[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(i, i >= size(self) || [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(j, j >= i || self[i] != self[j]))', message: 'has a duplicate: each entry must be listed once'}
                 description: 'Pools by name. Without names and selectors: all pools.'
               ipAddressPoolSelectors:
                 type: array
@@ -203,7 +203,6 @@ spec:
                           values:
                             type: array
                             items: {type: string}
-                            x-kubernetes-list-type: set
                         x-kubernetes-validations:
                         - {rule: '(self.operator in [''In'', ''NotIn'']) == (has(self.values) && size(self.values) > 0)', message: 'In and NotIn need at least one value, Exists and DoesNotExist take none'}
                 description: More pools, by their labels.
@@ -233,7 +232,6 @@ spec:
                           values:
                             type: array
                             items: {type: string}
-                            x-kubernetes-list-type: set
                         x-kubernetes-validations:
                         - {rule: '(self.operator in [''In'', ''NotIn'']) == (has(self.values) && size(self.values) > 0)', message: 'In and NotIn need at least one value, Exists and DoesNotExist take none'}
                 description: Only nodes with such labels announce.
@@ -263,7 +261,6 @@ spec:
                           values:
                             type: array
                             items: {type: string}
-                            x-kubernetes-list-type: set
                         x-kubernetes-validations:
                         - {rule: '(self.operator in [''In'', ''NotIn'']) == (has(self.values) && size(self.values) > 0)', message: 'In and NotIn need at least one value, Exists and DoesNotExist take none'}
                 description: Only Services with such labels are announced.
@@ -303,7 +300,6 @@ spec:
                               values:
                                 type: array
                                 items: {type: string}
-                                x-kubernetes-list-type: set
                             x-kubernetes-validations:
                             - {rule: '(self.operator in [''In'', ''NotIn'']) == (has(self.values) && size(self.values) > 0)', message: 'In and NotIn need at least one value, Exists and DoesNotExist take none'}
           status:
@@ -361,8 +357,9 @@ spec:
             properties:
               ipAddressPools:
                 type: array
-                items: {type: string}
-                x-kubernetes-list-type: set
+                items: {type: string, maxLength: 253}
+                x-kubernetes-validations:
+                - {rule: '[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(i, i >= size(self) || [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(j, j >= i || self[i] != self[j]))', message: 'has a duplicate: each entry must be listed once'}
                 description: 'Pools by name. Without names and selectors: all pools.'
               ipAddressPoolSelectors:
                 type: array
@@ -390,7 +387,6 @@ spec:
                           values:
                             type: array
                             items: {type: string}
-                            x-kubernetes-list-type: set
                         x-kubernetes-validations:
                         - {rule: '(self.operator in [''In'', ''NotIn'']) == (has(self.values) && size(self.values) > 0)', message: 'In and NotIn need at least one value, Exists and DoesNotExist take none'}
                 description: More pools, by their labels.
@@ -420,7 +416,6 @@ spec:
                           values:
                             type: array
                             items: {type: string}
-                            x-kubernetes-list-type: set
                         x-kubernetes-validations:
                         - {rule: '(self.operator in [''In'', ''NotIn'']) == (has(self.values) && size(self.values) > 0)', message: 'In and NotIn need at least one value, Exists and DoesNotExist take none'}
                 description: Only nodes with such labels announce.
@@ -450,7 +445,6 @@ spec:
                           values:
                             type: array
                             items: {type: string}
-                            x-kubernetes-list-type: set
                         x-kubernetes-validations:
                         - {rule: '(self.operator in [''In'', ''NotIn'']) == (has(self.values) && size(self.values) > 0)', message: 'In and NotIn need at least one value, Exists and DoesNotExist take none'}
                 description: Only Services with such labels are announced.
@@ -464,13 +458,15 @@ spec:
                   type: string
                   maxLength: 253
                   x-kubernetes-validations:
-                  - {rule: '!self.contains('':'') || self.matches(''^(([0-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]):([0-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])|large(:[0-9]{1,10}){3})$'')', message: 'must be two numbers of 16 bits such as 64512:100, or three of 32 bits such as large:64512:1:2, or an alias'}
-                x-kubernetes-list-type: set
+                  - {rule: '!self.matches(''^([0-9]+:[0-9]+|large(:[0-9]+){3})$'') || self.matches(''^(0*([0-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]):0*([0-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])|large(:0*[0-9]{1,10}){3})$'')', message: 'must be two numbers of 16 bits such as 64512:100, or three of 32 bits such as large:64512:1:2, or an alias'}
+                x-kubernetes-validations:
+                - {rule: '[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(i, i >= size(self) || [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(j, j >= i || self[i] != self[j]))', message: 'has a duplicate: each entry must be listed once'}
                 description: Communities of the routes, or their aliases.
               peers:
                 type: array
-                items: {type: string}
-                x-kubernetes-list-type: set
+                items: {type: string, maxLength: 253}
+                x-kubernetes-validations:
+                - {rule: '[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(i, i >= size(self) || [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(j, j >= i || self[i] != self[j]))', message: 'has a duplicate: each entry must be listed once'}
                 description: Only these BGPPeers get the routes.
             x-kubernetes-validations:
             - {rule: '!has(self.serviceSelectors) || size(self.serviceSelectors) == 0 || (self.aggregationLength == 32 && self.aggregationLengthV6 == 128)', message: serviceSelectors need aggregationLength 32 and aggregationLengthV6 128}
@@ -543,7 +539,7 @@ spec:
                 x-kubernetes-validations:
                 - {rule: 'self.matches(''^(((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])[.]){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])|[0-9a-fA-F]*:[0-9a-fA-F:.]+|[fF][eE][89abAB][0-9a-fA-F]:[0-9a-fA-F:.]+%[-A-Za-z0-9_.+@]{1,15})?$'')', message: 'must be an IPv4 or IPv6 address; a link-local one may name its interface, as in fe80::1%eth0'}
                 description: The router's address.
-              interface: {type: string, maxLength: 15, description: 'In place of peerAddress: the link to the router.'}
+              interface: {type: string, maxLength: 15, description: 'The link to the router: in place of peerAddress, or beside a link-local one.'}
               sourceAddress:
                 type: string
                 maxLength: 64
@@ -555,19 +551,19 @@ spec:
                 type: string
                 maxLength: 32
                 x-kubernetes-validations:
-                - {rule: 'self.matches(''^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$'') && (duration(self) < duration(''1s'') || duration(self) >= duration(''3s'') && duration(self) <= duration(''65535s''))', message: 'must be a duration such as 90s, 0 or 3 to 65535 seconds'}
+                - {rule: "self.matches('^[+]?(0|(([0-9]+[.]?[0-9]*|[.][0-9]+)(ns|us|\xB5s|\u03BCs|ms|s|m|h))+)$') && (duration(self) < duration('1s') || duration(self) >= duration('3s') && duration(self) <= duration('65535s'))", message: 'must be a duration such as 90s, 0 or 3 to 65535 seconds'}
                 description: 'Left out: three times keepaliveTime, or 90s.'
               keepaliveTime:
                 type: string
                 maxLength: 32
                 x-kubernetes-validations:
-                - {rule: 'self.matches(''^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$'') && duration(self) >= duration(''0s'') && duration(self) <= duration(''21845s'')', message: 'must be a duration such as 30s, at most 21845 seconds'}
+                - {rule: "self.matches('^[+]?(0|(([0-9]+[.]?[0-9]*|[.][0-9]+)(ns|us|\xB5s|\u03BCs|ms|s|m|h))+)$') && duration(self) >= duration('0s') && duration(self) <= duration('21845s')", message: 'must be a duration such as 30s, at most 21845 seconds'}
                 description: 'Left out: a third of the hold time.'
               connectTime:
                 type: string
                 maxLength: 32
                 x-kubernetes-validations:
-                - {rule: 'self.matches(''^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$'') && duration(self) >= duration(''1s'') && duration(self) <= duration(''65535s'') && duration(self).getMilliseconds() % 1000 == 0', message: 'must be a duration such as 10s, 1 to 65535 whole seconds'}
+                - {rule: "self.matches('^[+]?(0|(([0-9]+[.]?[0-9]*|[.][0-9]+)(ns|us|\xB5s|\u03BCs|ms|s|m|h))+)$') && duration(self) >= duration('1s') && duration(self) <= duration('65535s') && duration(self).getMilliseconds() % 1000 == 0", message: 'must be a duration such as 10s, 1 to 65535 whole seconds'}
                 description: The longest pause between attempts to connect.
               routerID:
                 type: string
@@ -601,17 +597,17 @@ spec:
                           values:
                             type: array
                             items: {type: string}
-                            x-kubernetes-list-type: set
                         x-kubernetes-validations:
                         - {rule: '(self.operator in [''In'', ''NotIn'']) == (has(self.values) && size(self.values) > 0)', message: 'In and NotIn need at least one value, Exists and DoesNotExist take none'}
                 description: Only nodes with such labels open a session.
-              password: {type: string, maxLength: 80, description: The key of TCP MD5.}
+              password: {type: string, maxLength: 82, description: The key of TCP MD5.}
               passwordSecret:
                 type: object
                 description: A Secret of type kubernetes.io/basic-auth, with the key password.
                 properties:
                   name: {type: string}
                   namespace: {type: string, description: 'As with MetalLB, the Secret is read beside the BGPPeer whatever this says.'}
+                x-kubernetes-map-type: atomic
               bfdProfile: {type: string, description: Run BFD with this BFDProfile.}
               enableGracefulRestart:
                 type: boolean
@@ -624,12 +620,10 @@ spec:
               dualStackAddressFamily: {type: boolean, default: false, description: 'Send routes of both IP families, not only of the session''s.'}
             x-kubernetes-validations:
             - {rule: (has(self.peerASN) && self.peerASN != 0) != has(self.dynamicASN), message: must have either peerASN or dynamicASN}
-            - {rule: (has(self.peerAddress) && self.peerAddress != '') != (has(self.interface) && self.interface != ''), message: must have either peerAddress or interface}
+            - {rule: '(has(self.peerAddress) && self.peerAddress != '''') != (has(self.interface) && self.interface != '''') || (has(self.peerAddress) && self.peerAddress.matches(''^[fF][eE][89abAB][0-9a-fA-F]:[0-9a-fA-F:.]+$'') && self.interface.matches(''^[-A-Za-z0-9_.+@]{1,15}$''))', message: must have either peerAddress or interface}
             - {rule: '!((has(self.password) && self.password != '''') && has(self.passwordSecret) && (has(self.passwordSecret.name) && self.passwordSecret.name != ''''))', message: must not have both password and passwordSecret}
             - {rule: '!((has(self.ebgpMultiHop) && self.ebgpMultiHop != false) && has(self.peerASN) && self.peerASN == self.myASN)', message: ebgpMultiHop must be left out where peerASN is myASN}
-            - {rule: '!((has(self.interface) && self.interface != '''') && ((has(self.sourceAddress) && self.sourceAddress != '''') || (has(self.ebgpMultiHop) && self.ebgpMultiHop != false)))', message: sourceAddress and ebgpMultiHop must be left out with interface}
-            - {rule: '!has(self.localASN) || !((has(self.peerASN) && self.peerASN == self.myASN) || (has(self.dynamicASN) && self.dynamicASN == ''internal''))', message: localASN must be left out for a router of the same AS}
-            - {rule: '!(has(self.holdTime) && self.holdTime.matches(''^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$'') && has(self.keepaliveTime) && self.keepaliveTime.matches(''^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$'')) || duration(self.keepaliveTime) <= duration(self.holdTime)', message: keepaliveTime must not be above holdTime}
+            - {rule: "!(has(self.holdTime) && self.holdTime.matches('^[+]?(0|(([0-9]+[.]?[0-9]*|[.][0-9]+)(ns|us|\xB5s|\u03BCs|ms|s|m|h))+)$') && has(self.keepaliveTime) && self.keepaliveTime.matches('^[+]?(0|(([0-9]+[.]?[0-9]*|[.][0-9]+)(ns|us|\xB5s|\u03BCs|ms|s|m|h))+)$')) || duration(self.keepaliveTime) <= duration(self.holdTime)", message: keepaliveTime must not be above holdTime}
           status:
             type: object
             description: The condition Valid says what the controller thinks of this object among all others.
@@ -688,7 +682,7 @@ spec:
                 x-kubernetes-validations:
                 - {rule: 'self.matches(''^(((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])[.]){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])|[0-9a-fA-F]*:[0-9a-fA-F:.]+|[fF][eE][89abAB][0-9a-fA-F]:[0-9a-fA-F:.]+%[-A-Za-z0-9_.+@]{1,15})?$'')', message: 'must be an IPv4 or IPv6 address; a link-local one may name its interface, as in fe80::1%eth0'}
                 description: The router's address.
-              interface: {type: string, maxLength: 15, description: 'In place of peerAddress: the link to the router.'}
+              interface: {type: string, maxLength: 15, description: 'The link to the router: in place of peerAddress, or beside a link-local one.'}
               sourceAddress:
                 type: string
                 maxLength: 64
@@ -700,19 +694,19 @@ spec:
                 type: string
                 maxLength: 32
                 x-kubernetes-validations:
-                - {rule: 'self.matches(''^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$'') && (duration(self) < duration(''1s'') || duration(self) >= duration(''3s'') && duration(self) <= duration(''65535s''))', message: 'must be a duration such as 90s, 0 or 3 to 65535 seconds'}
+                - {rule: "self.matches('^[+]?(0|(([0-9]+[.]?[0-9]*|[.][0-9]+)(ns|us|\xB5s|\u03BCs|ms|s|m|h))+)$') && (duration(self) < duration('1s') || duration(self) >= duration('3s') && duration(self) <= duration('65535s'))", message: 'must be a duration such as 90s, 0 or 3 to 65535 seconds'}
                 description: 'Left out: three times keepaliveTime, or 90s.'
               keepaliveTime:
                 type: string
                 maxLength: 32
                 x-kubernetes-validations:
-                - {rule: 'self.matches(''^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$'') && duration(self) >= duration(''0s'') && duration(self) <= duration(''21845s'')', message: 'must be a duration such as 30s, at most 21845 seconds'}
+                - {rule: "self.matches('^[+]?(0|(([0-9]+[.]?[0-9]*|[.][0-9]+)(ns|us|\xB5s|\u03BCs|ms|s|m|h))+)$') && duration(self) >= duration('0s') && duration(self) <= duration('21845s')", message: 'must be a duration such as 30s, at most 21845 seconds'}
                 description: 'Left out: a third of the hold time.'
               connectTime:
                 type: string
                 maxLength: 32
                 x-kubernetes-validations:
-                - {rule: 'self.matches(''^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$'') && duration(self) >= duration(''1s'') && duration(self) <= duration(''65535s'') && duration(self).getMilliseconds() % 1000 == 0', message: 'must be a duration such as 10s, 1 to 65535 whole seconds'}
+                - {rule: "self.matches('^[+]?(0|(([0-9]+[.]?[0-9]*|[.][0-9]+)(ns|us|\xB5s|\u03BCs|ms|s|m|h))+)$') && duration(self) >= duration('1s') && duration(self) <= duration('65535s') && duration(self).getMilliseconds() % 1000 == 0", message: 'must be a duration such as 10s, 1 to 65535 whole seconds'}
                 description: The longest pause between attempts to connect.
               routerID:
                 type: string
@@ -746,17 +740,17 @@ spec:
                           values:
                             type: array
                             items: {type: string}
-                            x-kubernetes-list-type: set
                         x-kubernetes-validations:
                         - {rule: '(self.operator in [''In'', ''NotIn'']) == (has(self.values) && size(self.values) > 0)', message: 'In and NotIn need at least one value, Exists and DoesNotExist take none'}
                 description: Only nodes with such labels open a session.
-              password: {type: string, maxLength: 80, description: The key of TCP MD5.}
+              password: {type: string, maxLength: 82, description: The key of TCP MD5.}
               passwordSecret:
                 type: object
                 description: A Secret of type kubernetes.io/basic-auth, with the key password.
                 properties:
                   name: {type: string}
                   namespace: {type: string, description: 'As with MetalLB, the Secret is read beside the BGPPeer whatever this says.'}
+                x-kubernetes-map-type: atomic
               bfdProfile: {type: string, description: Run BFD with this BFDProfile.}
               enableGracefulRestart:
                 type: boolean
@@ -769,12 +763,10 @@ spec:
               dualStackAddressFamily: {type: boolean, default: false, description: 'Send routes of both IP families, not only of the session''s.'}
             x-kubernetes-validations:
             - {rule: (has(self.peerASN) && self.peerASN != 0) != has(self.dynamicASN), message: must have either peerASN or dynamicASN}
-            - {rule: (has(self.peerAddress) && self.peerAddress != '') != (has(self.interface) && self.interface != ''), message: must have either peerAddress or interface}
+            - {rule: '(has(self.peerAddress) && self.peerAddress != '''') != (has(self.interface) && self.interface != '''') || (has(self.peerAddress) && self.peerAddress.matches(''^[fF][eE][89abAB][0-9a-fA-F]:[0-9a-fA-F:.]+$'') && self.interface.matches(''^[-A-Za-z0-9_.+@]{1,15}$''))', message: must have either peerAddress or interface}
             - {rule: '!((has(self.password) && self.password != '''') && has(self.passwordSecret) && (has(self.passwordSecret.name) && self.passwordSecret.name != ''''))', message: must not have both password and passwordSecret}
             - {rule: '!((has(self.ebgpMultiHop) && self.ebgpMultiHop != false) && has(self.peerASN) && self.peerASN == self.myASN)', message: ebgpMultiHop must be left out where peerASN is myASN}
-            - {rule: '!((has(self.interface) && self.interface != '''') && ((has(self.sourceAddress) && self.sourceAddress != '''') || (has(self.ebgpMultiHop) && self.ebgpMultiHop != false)))', message: sourceAddress and ebgpMultiHop must be left out with interface}
-            - {rule: '!has(self.localASN) || !((has(self.peerASN) && self.peerASN == self.myASN) || (has(self.dynamicASN) && self.dynamicASN == ''internal''))', message: localASN must be left out for a router of the same AS}
-            - {rule: '!(has(self.holdTime) && self.holdTime.matches(''^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$'') && has(self.keepaliveTime) && self.keepaliveTime.matches(''^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$'')) || duration(self.keepaliveTime) <= duration(self.holdTime)', message: keepaliveTime must not be above holdTime}
+            - {rule: "!(has(self.holdTime) && self.holdTime.matches('^[+]?(0|(([0-9]+[.]?[0-9]*|[.][0-9]+)(ns|us|\xB5s|\u03BCs|ms|s|m|h))+)$') && has(self.keepaliveTime) && self.keepaliveTime.matches('^[+]?(0|(([0-9]+[.]?[0-9]*|[.][0-9]+)(ns|us|\xB5s|\u03BCs|ms|s|m|h))+)$')) || duration(self.keepaliveTime) <= duration(self.holdTime)", message: keepaliveTime must not be above holdTime}
           status:
             type: object
             description: The condition Valid says what the controller thinks of this object among all others.
@@ -889,14 +881,14 @@ spec:
                 items:
                   type: object
                   description: A name for a community.
-                  required: [name, value]
                   properties:
                     name: {type: string}
                     value:
                       type: string
                       maxLength: 64
                       x-kubernetes-validations:
-                      - {rule: 'self.matches(''^(([0-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]):([0-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])|large(:[0-9]{1,10}){3})$'')', message: 'must be two numbers of 16 bits such as 64512:100, or three of 32 bits such as large:64512:1:2'}
+                      - {rule: 'self.matches(''^(0*([0-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]):0*([0-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])|large(:0*[0-9]{1,10}){3})$'')', message: 'must be two numbers of 16 bits such as 64512:100, or three of 32 bits such as large:64512:1:2'}
+                  required: [value]
           status:
             type: object
             description: The condition Valid says what the controller thinks of this object among all others.

@@ -112,7 +112,7 @@ def _selectors(make, field, path="spec"):
     yield by_schema(
         one("operator: in, values: [x]"), f"{at}.operator", "must be In, NotIn, Exists or DoesNotExist"
     )
-    yield by_schema(one("operator: In, values: [x, x]"), f"{at}.values[1]", TWICE)
+    yield by_controller(one("operator: In, values: [x, x]"), field=f"{at}.values[1]", words=TWICE)
     same = ", ".join(
         f"{{matchExpressions: [{{key: k, operator: In, values: [{each}]}}]}}" for each in ("p, q", "q, p")
     )
@@ -172,6 +172,11 @@ WRONG = (
         words='must be "true" or "false"',
     ),
     by_schema(_kept("namespaces: [x, x]"), "spec.serviceAllocation.namespaces[1]", TWICE),
+    by_controller(
+        _kept(f"namespaces: [{', '.join(f'a{n}' for n in range(40))}, a0]"),
+        field="spec.serviceAllocation.namespaces[40]",
+        words=TWICE,
+    ),
     *_selectors(_kept, "namespaceSelectors", "spec.serviceAllocation"),
     *_selectors(_kept, "serviceSelectors", "spec.serviceAllocation"),
     *(
@@ -201,13 +206,18 @@ WRONG = (
         by_rule(
             bgp(f"communities: ['{each}']"), "spec.communities[0]", "invalid community", "must be two numbers"
         )
-        for each in ("65536:1", "1:65536", "1:2:3", "large:1:2")
+        for each in ("65536:1", "1:65536", "large:1:2:99999999999")
     ),
     by_controller(
         bgp("communities: ['large:4294967296:1:1']"), field="spec.communities[0]", words="invalid community"
     ),
-    by_controller(
-        bgp("communities: [quiet]"), field="spec.communities[0]", words="no valid Community has the alias"
+    *(
+        by_controller(
+            bgp(f"communities: ['{each}']"),
+            field="spec.communities[0]",
+            words="no valid Community has the alias",
+        )
+        for each in ("quiet", "1:2:3", "large:1:2")
     ),
     *(
         by_rule(
@@ -253,19 +263,18 @@ WRONG = (
         by_rule(peer(each), "spec", "must have either peerASN or dynamicASN")
         for each in ("peerASN: 0", "dynamicASN: internal")
     ),
-    by_schema(peer("peerASN: 0, dynamicASN: any"), "spec.dynamicASN", "must be internal or external"),
+    *(
+        by_schema(peer(each), "spec.dynamicASN", "must be internal or external")
+        for each in ("peerASN: 0, dynamicASN: any", "dynamicASN: ''")
+    ),
     *(
         by_rule(peer(each), "spec", "must have either peerAddress or interface")
-        for each in ("peerAddress: ''", "interface: eth1")
+        for each in ("peerAddress: ''", "interface: eth1", "peerAddress: 'fe80::1%eth0', interface: eth1")
     ),
-    *(
-        by_rule(peer(each, base=UNNUMBERED), "spec", "must be left out with interface")
-        for each in ("ebgpMultiHop: true", "sourceAddress: 198.18.0.2")
+    by_controller(
+        peer(f"password: hunter2{'x' * 74}"), field="spec.password", words="must have at most 80 bytes"
     ),
-    *(
-        by_rule(peer(f"localASN: 7, {each}"), "spec", "localASN must be left out")
-        for each in ("peerASN: 64512", "peerASN: 0, dynamicASN: internal")
-    ),
+    by_schema(peer(f"password: hunter2{'x' * 99}"), "spec.password", "must have at most 82 characters"),
     *(
         by_rule(peer(f"{each}: router"), f"spec.{each}", "must be an IPv4 or IPv6 address")
         for each in ("peerAddress", "sourceAddress")
@@ -285,13 +294,18 @@ WRONG = (
     *(
         by_rule(peer(f"{field}: {each}"), f"spec.{field}", "must be a duration")
         for field, values in (
-            ("holdTime", ("2900ms", "'90'", "19h")),
-            ("keepaliveTime", ("soon", "7h")),
-            ("connectTime", ("0s", "1500ms", "65536s")),
+            ("holdTime", ("2900ms", "'90'", "19h", "''", "65535500ms")),
+            ("keepaliveTime", ("soon", "7h", "''")),
+            ("connectTime", ("0s", "1500ms", "65536s", "''")),
         )
         for each in values
     ),
-    by_rule(peer("holdTime: 9s, keepaliveTime: 10s"), "spec", "keepaliveTime must not be above holdTime"),
+    *(
+        by_rule(
+            peer(f"holdTime: 9s, keepaliveTime: {each}"), "spec", "keepaliveTime must not be above holdTime"
+        )
+        for each in ("10s", "9500ms")
+    ),
     by_rule(
         peer("peerASN: 64512, ebgpMultiHop: true"),
         "spec",
@@ -382,3 +396,54 @@ RIGHT = (
     peer("peerAddress: 'FE80::1%bond0.7'", "d"),
 )
 """Every field, in the spellings that people use."""
+
+_PEER = "myASN: 64512, peerASN: 64500, peerAddress: 198.18.0.1"
+_A, _B = "{key: a, operator: Exists}", "{key: b, operator: Exists}"
+SPELLINGS = (
+    ("IPAddressPool", r'addresses: ["198.18.0.1-198.18.0.9\n"]', "addresses: [198.18.0.1-198.18.0.9]"),
+    ("IPAddressPool", r'addresses: ["198.18.0.1\t-\u00a0198.18.0.9"]', "addresses: [198.18.0.1-198.18.0.9]"),
+    (
+        "IPAddressPool",
+        "addresses: [198.18.0.0/0028], autoAssign: n",
+        "addresses: [198.18.0.0/28], autoAssign: false",
+    ),
+    ("BGPAdvertisement", "localPref: 1e+06, aggregationLength: 32.0", "localPref: 1000000"),
+    (
+        "BGPAdvertisement",
+        "communities: ['064512:0100', 'large:00000000001:2:3']",
+        "communities: [64512:100, 'large:1:2:3']",
+    ),
+    ("L2Advertisement", "nodeSelectors: [{matchLabels: {1: a}}]", "nodeSelectors: [{matchLabels: {'1': a}}]"),
+    (
+        "L2Advertisement",
+        f"nodeSelectors: [{{matchExpressions: [{_A}, {_B}]}}, {{matchExpressions: [{_B}, {_A}]}}]",
+        f"nodeSelectors: [{{matchExpressions: [{_A}, {_B}]}}]",
+    ),
+    ("Community", "communities: [{value: '1:1'}]", "communities: [{name: '', value: '1:1'}]"),
+    ("BGPPeer", f"{_PEER}, localASN: 4.200000007e+09, peerPort: 0o263", f"{_PEER}, localASN: 4200000007"),
+    (
+        "BGPPeer",
+        f"{_PEER}, holdTime: +.5m, keepaliveTime: 9000000µs",
+        f"{_PEER}, holdTime: 30s, keepaliveTime: 9s",
+    ),
+    ("BGPPeer", rf'{_PEER}, password: "{"x" * 80}\r\n"', f"{_PEER}, password: {'x' * 80}"),
+    ("BGPPeer", f"{_PEER}, vrf: default, password: =", f"{_PEER}, password: '='"),
+    ("BGPPeer", f"{UNNUMBERED}, ebgpMultiHop: true, sourceAddress: 198.18.0.2", UNNUMBERED),
+    (
+        "BGPPeer",
+        "myASN: 1, peerASN: 2, peerAddress: 'fe80::1', interface: eth1, ebgpMultiHop: true",
+        "myASN: 1, peerASN: 2, peerAddress: 'fe80::1%eth1'",
+    ),
+    (
+        "BGPPeer",
+        "myASN: 1, dynamicASN: internal, localASN: 2, peerAddress: 198.18.0.1",
+        "myASN: 1, peerASN: 1, localASN: 2, peerAddress: 198.18.0.1",
+    ),
+)
+"""Kind, a `spec` that kubectl, the CRDs and `plan` all accept, and a plain one that means the same."""
+
+
+def manifest(kind, spec, name="a"):
+    """The text of one object, with its `spec` as it is written."""
+    head = f"apiVersion: {KINDS[kind].api_version}\nkind: {kind}\n"
+    return f"---\n{head}metadata: {{name: {name}, namespace: {NAMESPACE}}}\nspec: {{{spec}}}\n"

@@ -15,7 +15,7 @@ from cluster.config.resources.fields import Expression, LabelSelector, Part
 from cluster.config.resources.whole import read_resources
 from cluster.config.values import community_text
 from cluster.errors import ConfigError
-from cluster.text import quoted
+from cluster.text import few, quoted
 
 Tree = dict[str, Any]
 
@@ -37,6 +37,11 @@ def converted(config: Config, namespace: str) -> tuple[list[Tree], list[str]]:
     if automatic != sorted(automatic):
         writer.notes.append(
             "new Services get addresses from the pools in the order of their names: serviceAllocation.priority changes that"
+        )
+    if secret := [name for name, tree in writer.made[kinds.PEER].items() if "password" in tree["spec"]]:
+        writer.notes.append(
+            f"the output holds the password of BGPPeer {few(secret)} in plain text. "
+            "Keep it out of Git, or move it into a Secret and name that in spec.passwordSecret"
         )
     resources = {
         kind: msgspec.convert(trees, dict[str, kinds.Resource]) for kind, trees in writer.made.items()

@@ -51,11 +51,8 @@ def mistake(kind: str, tree: Tree) -> str | None:
         return "no kind: every Kubernetes object has one"
     if in_group(tree):
         return misnamed(kind, tree) or _no_text(tree)
-    for known in ("List", *_GROUPS):
-        if kind != known and _letters(kind) in {known.lower(), f"{known.lower()}s"}:
-            return f"kind {quoted(kind, only_ascii=True)} must be {known}: the API server refuses it"
     if not is_read(kind, tree):
-        return None
+        return _misspelt(kind, tree)
     if kind == "ConfigMap" and (stray := _beside_data(tree)) is not None:
         return stray
     if (field := _no_text(tree)) is not None:
@@ -65,6 +62,17 @@ def mistake(kind: str, tree: Tree) -> str | None:
         for name, allowed in _CHOICES.items():
             if spec.get(name) and spec[name] not in allowed:
                 return f"spec.{name} must be {' or '.join(allowed)}, is {quoted(str(spec[name]))}"
+    return None
+
+
+def _misspelt(kind: str, tree: Tree) -> str | None:
+    """Which kind of the API server was meant. Another program's group may have any kind."""
+    group = str(tree.get("apiVersion", "")).rpartition("/")[0]
+    if "." in group and not group.endswith(".k8s.io"):
+        return None
+    for known in ("List", *_GROUPS):
+        if kind != known and _letters(kind) in {known.lower(), f"{known.lower()}s"}:
+            return f"kind {quoted(kind, only_ascii=True)} must be {known}: the API server refuses it"
     return None
 
 

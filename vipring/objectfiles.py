@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import contextlib
 import json
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple, TypeVar
@@ -30,7 +31,7 @@ from vipring.clusterips import after_change, lacks_cluster_ip, with_cluster_ips
 from vipring.objecterrors import is_read, mistake, title
 from vipring.placing import PlacedNode
 from vipring.pods import RunningPod
-from vipring.resourcefiles import ResourceFiles, belongs, refused_change
+from vipring.resourcefiles import ResourceFiles, belongs, in_group, refused_change
 
 T = TypeVar("T", bound=Object)
 Tree = Mapping[str, object]
@@ -141,7 +142,7 @@ class Objects:
             case "Pod":
                 _put(self.pods, tree, RunningPod, _NAMESPACES[kind])
             case _:
-                self.custom.add(kind, _without_nulls(tree), where)
+                self.custom.add(kind, _as_stored(tree), where)
 
 
 def _is_taken(kind: str, tree: Tree) -> bool:
@@ -269,7 +270,25 @@ def _text(loader: yaml.SafeLoader, node: yaml.ScalarNode) -> str:
     return block
 
 
+class _Ambiguous(str):
+    """A word without quotes that is text for PyYAML, and a number or a truth value for kubectl: `1e+06`, `08`, `0o17`, `y`."""
+
+    __slots__ = ()
+
+    FORM: Final = re.compile(
+        r"(?:[yYnN]|[-+]?(?:0o[0-7]{1,30}|(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]{1,2})?))$"
+    )
+
+    def value(self) -> bool | float:
+        """What kubectl sends for it."""
+        if self.isalpha():
+            return self in ("y", "Y")
+        return int(self, 8) if "o" in self else float(self)
+
+
 _Loader.add_constructor("tag:yaml.org,2002:str", _text)
+_Loader.add_constructor("!ambiguous", lambda loader, node: _Ambiguous(loader.construct_scalar(node)))
+_Loader.add_implicit_resolver("!ambiguous", _Ambiguous.FORM, list("yYnN+-.0123456789"))
 
 
 def _items(tree: object) -> Iterator[tuple[str, Tree]]:
@@ -293,25 +312,39 @@ def _put(store: dict[str, T], tree: Tree, model: type[T], namespace: str) -> str
     if not isinstance(metadata, dict) or not metadata.get("name"):
         raise msgspec.ValidationError("metadata.name is missing")
     whole = {**tree, "metadata": {"namespace": namespace, **metadata}}
-    decoded = msgspec.convert(_without_nulls(whole), model)
-    meta = msgspec.convert(_without_nulls(whole["metadata"]), ObjectMeta)
+    decoded = msgspec.convert(_as_stored(whole), model)
+    meta = msgspec.convert(_as_stored(whole["metadata"]), ObjectMeta)
     store[meta.key] = decoded
     return meta.key
 
 
-def _without_nulls(value: object) -> object:
-    """A null in a manifest means the default, as for the API server."""
+def _as_stored(value: object, *, exact: bool = False) -> object:
+    """A manifest as the API server has it after kubectl: null is the default, keys are text, and 4.2e+09 is a whole number.
+
+    An ambiguous word stays text, unless `exact` or below a resource's `spec`.
+    """
     if isinstance(value, dict):
-        return {key: _without_nulls(inner) for key, inner in value.items() if inner is not None}
-    if isinstance(value, _Block):
-        return str(value)
-    return [_without_nulls(inner) for inner in value] if isinstance(value, list) else value
+        ours = "spec" in value and in_group(value)
+        return {
+            str(key) if isinstance(key, str) else json.dumps(key, default=str): _as_stored(
+                inner, exact=exact or (ours and key == "spec")
+            )
+            for key, inner in value.items()
+            if inner is not None
+        }
+    if isinstance(value, list):
+        return [_as_stored(inner, exact=exact) for inner in value]
+    if exact and isinstance(value, _Ambiguous):
+        value = value.value()
+    if isinstance(value, float) and value.is_integer():
+        return int(value)
+    return str(value) if isinstance(value, str) else value
 
 
 def _ingress_texts(tree: Tree) -> list[str]:
     """The addresses in the status of an object not yet decoded; none if it is malformed."""
     try:
-        ingress = msgspec.convert(_without_nulls(tree), Service).status.load_balancer.ingress
+        ingress = msgspec.convert(_as_stored(tree), Service).status.load_balancer.ingress
     except msgspec.ValidationError:
         return []
     return [entry.ip for entry in ingress]

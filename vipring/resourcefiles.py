@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -10,12 +11,13 @@ from typing import Final, NamedTuple
 import msgspec
 
 from cluster.config.resources.kinds import CONFIGURING, GROUP, KINDS, PEER, Kind, Resource, Secret
-from cluster.config.values import is_subdomain
+from cluster.config.values import is_label_name, is_label_value, is_subdomain
 from cluster.objects import Namespace
 from cluster.text import quoted
 
 Tree = Mapping[str, object]
 
+_OPERATORS: Final = "MetalLB"
 _METADATA: Final = frozenset(
     [
         "name",
@@ -64,11 +66,21 @@ class ResourceFiles:
         # Most Secrets belong to other programs, and some are encrypted in their files.
         with suppress(msgspec.ValidationError):
             if kind == "Secret":
-                secret = msgspec.convert(tree, Secret)
+                secret = msgspec.convert(_unwrapped(tree), Secret)
                 self.secrets[secret.metadata.key] = secret
             else:
                 namespace = msgspec.convert(tree, Namespace)
                 self.namespaces[namespace.metadata.name] = namespace
+
+
+def _unwrapped(secret: object) -> object:
+    """A Secret without the line breaks in its base64, which the API server passes over."""
+    if not isinstance(secret, dict) or not isinstance(data := secret.get("data"), dict):
+        return secret
+    joined = {
+        key: re.sub("[\r\n]", "", text) if isinstance(text, str) else text for key, text in data.items()
+    }
+    return {**secret, "data": joined}
 
 
 def belongs(kind: str, tree: Tree) -> bool:
@@ -79,7 +91,9 @@ def belongs(kind: str, tree: Tree) -> bool:
 
 
 def in_group(tree: Tree) -> bool:
-    """Whether an object means to be one of `metallb.io`."""
+    """Whether an object means to be one of `metallb.io`. The operator's own kind configures no address, and is not."""
+    if tree.get("kind") == _OPERATORS:
+        return False
     group = str(tree.get("apiVersion", "")).strip().lower().partition("/")[0]
     # Other programs have kinds of these names too, each in a group of its own.
     mistyped = "." not in group or group.startswith(("metallb", "metalb"))
@@ -106,6 +120,18 @@ def misnamed(kind: str, tree: Tree) -> str | None:
     name = meta.get("name")
     if name and isinstance(name, str) and not is_subdomain(name):
         return "metadata.name: must be at most 253 of a to z, digits, - and ., with a letter or digit at each end"
+    return _wrong_label(meta)
+
+
+def _wrong_label(metadata: Tree) -> str | None:
+    """Which label or annotation the API server would refuse."""
+    for path in ("labels", "annotations"):
+        entries = metadata.get(path)
+        for key, value in entries.items() if isinstance(entries, dict) else ():
+            if isinstance(key, str) and not is_label_name(key if path == "labels" else key.lower()):
+                return f"metadata.{path}: {quoted(key)} must be a label name, such as example.org/rack"
+            if path == "labels" and isinstance(value, str) and not is_label_value(value):
+                return f"metadata.labels: {quoted(value)} must be a label value: at most 63 letters, digits and -_."
     return None
 
 

@@ -10,7 +10,8 @@ from collections.abc import Mapping
 from ipaddress import IPv4Address
 
 from cluster.config.model import BfdProfile, LabelRequirement, NodeSelector, Peer
-from cluster.config.prefixes import PEER_ADDRESS, parse_address, parse_peer_address
+from cluster.config.passwords import key_of, password_remark
+from cluster.config.prefixes import PEER_ADDRESS, is_on_link, parse_address, parse_peer_address
 from cluster.config.schema import RawExpression, RawPeer, RawSelector
 from cluster.config.values import bounded, duration, is_label_name, is_label_value
 from cluster.errors import ConfigError
@@ -24,6 +25,8 @@ def peer_of(raw: RawPeer, index: int, profiles: Mapping[str, BfdProfile], remark
         peer = _checked(raw, path)
     except ConfigError as error:
         raise ConfigError(f"parsing peer #{index + 1}: {error}") from None
+    if remark := password_remark(raw.password or ""):
+        remarks.append(f"{path}.password: {remark}")
     if not raw.bfd_profile:
         return peer
     profile = profiles.get(raw.bfd_profile)
@@ -74,10 +77,10 @@ def _checked(raw: RawPeer, path: str) -> Peer:
         hold_time_s=_hold_time(raw.hold_time, f"{path}.hold-time") if raw.hold_time else 90,
         router_id=router_id if isinstance(router_id, IPv4Address) else None,
         node_selectors=selectors or (NodeSelector(),),
-        password=str(raw.password or ""),
+        password=key_of(str(raw.password or "")),
         source_address=source,
         keepalive_time_s=keepalive_s or None,
-        multihop=bool(raw.ebgp_multihop),
+        multihop=bool(raw.ebgp_multihop) and not is_on_link(address),
     )
 
 

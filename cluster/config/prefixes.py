@@ -18,7 +18,7 @@ ZONE: Final = "[-A-Za-z0-9_.+@]{1,15}"
 PEER_ADDRESS: Final = (
     "must be an IPv4 or IPv6 address; a link-local one may name its interface, as in fe80::1%eth0"
 )
-_DECIMAL = re.compile(r"[0-9]{1,3}", re.ASCII)
+_DECIMAL = re.compile(r"0{0,90}[0-9]{1,3}", re.ASCII)
 _ALLOWED = "must be a CIDR such as 192.168.1.0/24 or a range such as 192.168.1.240-192.168.1.250"
 
 
@@ -50,9 +50,12 @@ def parse_peer_address(text: str) -> Address | None:
     address = parse_address(head)
     if not percent:
         return address
-    if isinstance(address, IPv6Address) and address.is_link_local and re.fullmatch(ZONE, zone):
-        return IPv6Address(text)
-    return None
+    return IPv6Address(text) if is_on_link(address) and re.fullmatch(ZONE, zone) else None
+
+
+def is_on_link(address: Address | None) -> bool:
+    """Whether it is a link-local IPv6 address. Providers route those of IPv4 to their BGP routers."""
+    return isinstance(address, IPv6Address) and address.is_link_local
 
 
 def parse_prefixes(text: str) -> list[Network]:

@@ -187,6 +187,8 @@ def _is_slip(field: str) -> bool:
 _MARK: Final = "\0"
 """Between what is wrong with a value and the value: the field decides whether that may be shown."""
 _DECIMAL: Final = re.compile(r"[-+]?[0-9]{1,20}", re.ASCII)
+_FLOAT: Final = re.compile(r"[-+]?[0-9]{1,20}(?:\.[0-9]{0,20})?(?:[eE][-+]?[0-9]{1,2})?", re.ASCII)
+"""Helm prints a number of a million or more as 4.2e+09."""
 _TRUE: Final = frozenset({"y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"})
 _FALSE: Final = frozenset({"n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"})
 
@@ -199,9 +201,11 @@ def _scalar(kind: type, value: object) -> object:
     if kind is Text:
         return Text(value.text)
     if kind is Number:
-        if not value.plain or not _DECIMAL.fullmatch(value.text):
-            raise ValueError(f"must be a whole number without quotes{_MARK}{_said(value)}")
-        return Number(value.text)
+        if value.plain and _DECIMAL.fullmatch(value.text):
+            return Number(value.text)
+        if value.plain and _FLOAT.fullmatch(value.text) and float(value.text).is_integer():
+            return Number(float(value.text))
+        raise ValueError(f"must be a whole number without quotes{_MARK}{_said(value)}")
     assert kind is Flag
     if not value.plain or value.text not in _TRUE | _FALSE:
         raise ValueError(f"must be true or false, without quotes{_MARK}{_said(value)}")

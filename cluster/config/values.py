@@ -39,7 +39,7 @@ def community(text: str) -> int:
         )
     numbers: list[int] = []
     for half, which in zip(halves, ("first", "second"), strict=True):
-        if not re.fullmatch(r"[0-9]{1,5}", half, re.ASCII) or int(half) > 65535:
+        if not re.fullmatch(r"0{0,250}[0-9]{1,5}", half, re.ASCII) or int(half) > 65535:
             raise ConfigError(
                 f"invalid {which} section {one_word(half)} of community {one_word(text)}: must be 0 to 65535"
             )

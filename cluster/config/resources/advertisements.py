@@ -16,7 +16,7 @@ from cluster.config.model import (
 )
 from cluster.config.prefixes import check_aggregation
 from cluster.config.resources.checks import selector, selectors, spec_of, unique
-from cluster.config.resources.fields import COMMUNITY
+from cluster.config.resources.fields import COMMUNITY, NUMBERS
 from cluster.config.resources.kinds import Resource
 from cluster.config.resources.pools import WrittenPool
 from cluster.config.resources.specs import AGGREGATED, AdvertisementSpec, BgpSpec, CommunitySpec, L2Spec
@@ -25,7 +25,7 @@ from cluster.errors import ConfigError
 from cluster.text import quoted, shown
 
 A_co = TypeVar("A_co", bound=Advertisement, covariant=True)
-_LARGE: Final = re.compile(r"large:([0-9]{1,10}):([0-9]{1,10}):([0-9]{1,10})")
+_LARGE: Final = re.compile(r"large:([0-9]+):([0-9]+):([0-9]+)")
 
 
 class Attached(NamedTuple, Generic[A_co]):
@@ -63,11 +63,14 @@ def bgp_of(
     values = []
     for number, text in enumerate(unique(spec.communities, "spec.communities")):
         path = f"spec.communities[{number}]"
-        if text not in aliases and ":" not in text:
+        if re.fullmatch(NUMBERS, text):
+            values.append(aliases.get(text, _community(text, path)))
+        elif text in aliases:
+            values.append(aliases[text])
+        else:
             raise ConfigError(
-                f"{path}: no valid Community has the alias {quoted(text)}: add it, or write its numbers"
+                f"{path}: no valid Community has the alias {quoted(text)}: add it, or write numbers such as 64512:100 or large:64512:1:2"
             )
-        values.append(aliases[text] if text in aliases else _community(text, path))
     chosen = _selected(spec, pools)
     for name in sorted(chosen):
         entries, where = pools[name].entries, f"for IPAddressPool {shown(name)}"

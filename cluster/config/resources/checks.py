@@ -37,8 +37,15 @@ def unique(entries: Iterable[H], path: str) -> tuple[H, ...]:
 
 
 def selectors(raw: Iterable[LabelSelector], path: str) -> tuple[Selector, ...]:
-    """A list of selectors."""
-    return unique((selector(each, f"{path}[{number}]") for number, each in enumerate(raw)), path)
+    """A list of selectors. As in MetalLB, two with the same conditions in another order are no duplicates; they count once."""
+    found = [
+        (
+            selector(each, f"{path}[{number}]"),
+            tuple((one.key, one.operator, frozenset(one.values)) for one in each.match_expressions),
+        )
+        for number, each in enumerate(raw)
+    ]
+    return tuple(dict.fromkeys(each for each, _ in unique(found, path)))
 
 
 def selector(raw: LabelSelector, path: str) -> Selector:

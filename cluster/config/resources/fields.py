@@ -43,22 +43,34 @@ def given(field: str, empty: str = "''") -> str:
     return f"(has(self.{field}) && self.{field} != {empty})"
 
 
-UNIQUE: Final = schema(**{"x-kubernetes-list-type": "set"})
+_FIRST: Final = list(range(32))
+UNIQUE: Final = rules(
+    (
+        f"{_FIRST}.all(i, i >= size(self) || {_FIRST}.all(j, j >= i || self[i] != self[j]))",
+        "has a duplicate: each entry must be listed once",
+    )
+)
+"""A rule, since server-side apply merges a list of the type `set` and never removes another manager's entries. The API server
+compares the first entries, which keeps the rule's cost low without a limit on the list. The controller compares all."""
+ATOMIC: Final = schema(**{"x-kubernetes-map-type": "atomic"})
+"""Server-side apply replaces the mapping as a whole, as it does all lists."""
 IMMUTABLE: Final = rules(("self == oldSelf", "cannot be changed: delete the object, and create it anew"))
 
 IPV4: Final = "((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])[.]){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])"
 IPV6: Final = "[0-9a-fA-F]*:[0-9a-fA-F:.]+"
 """Roughly: the controller checks the rest."""
 _16_BITS: Final = "([0-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])"
-IS_COMMUNITY: Final = f"self.matches('^({_16_BITS}:{_16_BITS}|large(:[0-9]{{1,10}}){{3}})$')"
+IS_COMMUNITY: Final = f"self.matches('^(0*{_16_BITS}:0*{_16_BITS}|large(:0*[0-9]{{1,10}}){{3}})$')"
+NUMBERS: Final = "[0-9]+:[0-9]+|large(:[0-9]+){3}"
+"""What an advertisement lists in this form must be a community. Anything else is an alias, with or without colons."""
 COMMUNITY: Final = (
     "must be two numbers of 16 bits such as 64512:100, or three of 32 bits such as large:64512:1:2"
 )
-IS_DURATION: Final = "self.matches('^(0|([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+)$')"
+IS_DURATION: Final = "self.matches('^[+]?(0|(([0-9]+[.]?[0-9]*|[.][0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$')"
 OPERATORS: Final = ("In", "NotIn", "Exists", "DoesNotExist")
 VALUES: Final = "In and NotIn need at least one value, Exists and DoesNotExist take none"
 
-Names = Annotated[tuple[str, ...], UNIQUE]
+Names = Annotated[tuple[Annotated[str, Meta(max_length=253)], ...], UNIQUE]
 Asn = Annotated[int, Meta(ge=0, le=2**32 - 1)]
 Duration = Annotated[str, Meta(max_length=32)]
 IpAddress = Annotated[
@@ -73,7 +85,7 @@ class Expression(Part, frozen=True):
 
     key: str
     operator: Annotated[str, schema(enum=list(OPERATORS), maxLength=16)]
-    values: Names = ()
+    values: tuple[str, ...] = ()
 
 
 _Expression = Annotated[

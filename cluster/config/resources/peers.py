@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from ipaddress import IPv4Address
 from typing import Final, Literal
 
 from cluster.address import Address
 from cluster.config.model import BfdProfile, Peer, Selector
-from cluster.config.prefixes import PEER_ADDRESS, parse_address, parse_peer_address
+from cluster.config.passwords import MAX_KEY_BYTES, key_of
+from cluster.config.prefixes import PEER_ADDRESS, is_on_link, parse_address, parse_peer_address
 from cluster.config.resources import specs
 from cluster.config.resources.checks import selectors, spec_of
 from cluster.config.resources.kinds import BASIC_AUTH, Resource, Secret
@@ -17,8 +18,8 @@ from cluster.errors import ConfigError
 from cluster.text import quoted
 
 _HOLD_S: Final = 90
-_PASSWORD_BYTES: Final = 80
-"""The longest key that Linux takes for TCP MD5."""
+_DEFAULT_VRF: Final = "default"
+"""FRR's name for no VRF."""
 
 
 def profile_of(resource: Resource) -> BfdProfile:
@@ -46,99 +47,119 @@ def peer_of(resource: Resource, profiles: Mapping[str, BfdProfile], secrets: Map
     spec, secret = spec_of(resource, specs.PeerSpec), secret_named(resource)
     for broken, rule in (
         (bool(spec.peer_asn) == bool(spec.dynamic_asn), specs.ONE_ASN),
-        (bool(spec.peer_address) == bool(spec.interface), specs.ONE_ADDRESS),
         (bool(spec.password and secret), specs.ONE_PASSWORD),
         (spec.ebgp_multi_hop and spec.peer_asn == spec.my_asn, specs.MULTIHOP),
-        (bool(spec.interface and (spec.source_address or spec.ebgp_multi_hop)), specs.DIRECT),
-        (
-            spec.local_asn is not None and (spec.peer_asn == spec.my_asn or spec.dynamic_asn == "internal"),
-            specs.EXTERNAL,
-        ),
     ):
         if broken:
             raise ConfigError(f"spec: {rule}")
-    address = parse_peer_address(spec.peer_address)
-    if spec.peer_address and address is None:
-        raise ConfigError(f"spec.peerAddress: {PEER_ADDRESS}")
-    router_id = parse_address(spec.router_id)
+    address, source, router_id = (
+        _router(spec),
+        parse_address(spec.source_address),
+        parse_address(spec.router_id),
+    )
+    if spec.source_address and source is None:
+        raise ConfigError("spec.sourceAddress: must be an IPv4 or IPv6 address")
     if spec.router_id and not isinstance(router_id, IPv4Address):
         raise ConfigError("spec.routerID: must be an IPv4 address")
     if spec.bfd_profile and spec.bfd_profile not in profiles:
         raise ConfigError(
             f"spec.bfdProfile: there is no valid BFDProfile {quoted(spec.bfd_profile)}: create it, or leave the field out"
         )
-    hold_s, keepalive_s = _timers(spec)
+    hold_s, keepalive_s = _timers(spec, resource.spec)
+    peer_asn, dynamic_asn = _router_as(spec, written="dynamicASN" in resource.spec)
     return Peer(
         name=resource.metadata.name,
         my_asn=spec.my_asn,
-        peer_asn=spec.peer_asn,
-        dynamic_asn=_dynamic(spec.dynamic_asn),
+        peer_asn=peer_asn,
+        dynamic_asn=dynamic_asn,
         local_asn=spec.local_asn,
         peer_address=address,
-        interface=spec.interface,
-        source_address=_address(spec.source_address, "spec.sourceAddress"),
+        interface=spec.interface if address is None else "",
+        source_address=source if address is not None else None,
         peer_port=spec.peer_port or 179,
         hold_time_s=hold_s,
         keepalive_time_s=keepalive_s,
-        connect_time_s=_connect_time(spec.connect_time) if spec.connect_time else None,
+        connect_time_s=_connect_time(spec.connect_time) if "connectTime" in resource.spec else None,
         router_id=router_id if isinstance(router_id, IPv4Address) else None,
         node_selectors=selectors(spec.node_selectors, "spec.nodeSelectors") or (Selector(),),
-        password=_password(secret, secrets.get(secret)) if secret else spec.password,
+        password=key_of(written_password(spec, secrets)),
         bfd=profiles.get(spec.bfd_profile),
         graceful_restart=spec.enable_graceful_restart,
-        multihop=spec.ebgp_multi_hop,
-        vrf=spec.vrf,
+        multihop=spec.ebgp_multi_hop and address is not None and not is_on_link(address),
+        vrf="" if spec.vrf == _DEFAULT_VRF else spec.vrf,
         both_families=spec.dual_stack_address_family,
     )
 
 
-def _dynamic(text: str) -> Literal["", "internal", "external"]:
-    match text:
-        case ("" | "internal" | "external") as known:
-            return known
+def _router_as(spec: specs.PeerSpec, *, written: bool) -> tuple[int, Literal["", "internal", "external"]]:
+    """`Peer.peer_asn` and `Peer.dynamic_asn`. `written`: the object has the field dynamicASN."""
+    match spec.dynamic_asn:
+        case "internal" if spec.local_asn is not None:
+            # As in FRR, the router is in myASN whichever AS it is shown.
+            return spec.my_asn, ""
+        case ("internal" | "external") as known:
+            return 0, known
+        case "" if not written:
+            return spec.peer_asn, ""
         case _:
             raise ConfigError("spec.dynamicASN: must be internal or external")
 
 
-def _address(text: str, path: str) -> Address | None:
-    address = parse_address(text)
-    if text and address is None:
-        raise ConfigError(f"{path}: must be an IPv4 or IPv6 address")
+def _router(spec: specs.PeerSpec) -> Address | None:
+    """The router's address, with `interface` as the zone of a link-local one. None for an unnumbered peer."""
+    address = parse_peer_address(spec.peer_address)
+    if spec.peer_address and address is None:
+        raise ConfigError(f"spec.peerAddress: {PEER_ADDRESS}")
+    if address is not None and spec.interface:
+        address = parse_peer_address(f"{spec.peer_address}%{spec.interface}")
+    if address is None and (spec.peer_address or not spec.interface):
+        raise ConfigError(f"spec: {specs.ONE_ADDRESS}")
     return address
 
 
-def _timers(spec: specs.PeerSpec) -> tuple[int, int | None]:
-    """Hold time and keepalive time in seconds."""
-    hold, keepalive = duration(spec.hold_time), duration(spec.keepalive_time)
-    if spec.hold_time and (hold is None or (hold != 0 and not 3 <= hold <= 65535)):
+def _timers(spec: specs.PeerSpec, written: Container[str]) -> tuple[int, int | None]:
+    """Hold time and keepalive time in seconds. `written` are the fields that the object has: an empty one is no duration."""
+    exact_hold, exact_keepalive = exact_duration(spec.hold_time), exact_duration(spec.keepalive_time)
+    if "holdTime" in written and (exact_hold is None or not (exact_hold < 1 or 3 <= exact_hold <= 65535)):
         raise ConfigError(f"spec.holdTime: {specs.HOLD_TIME}")
-    if spec.keepalive_time and (keepalive is None or 3 * keepalive > 65535):
+    if "keepaliveTime" in written and (exact_keepalive is None or 3 * exact_keepalive > 65535):
         raise ConfigError(f"spec.keepaliveTime: {specs.KEEPALIVE_TIME}")
+    if exact_hold is not None and exact_keepalive is not None and exact_keepalive > exact_hold:
+        raise ConfigError(f"spec: {specs.KEEPALIVE_ABOVE}")
+    hold, keepalive = duration(spec.hold_time), duration(spec.keepalive_time)
     # MetalLB stored 0s for both where a peer of v1beta1 named neither.
     if hold is None or hold == keepalive == 0:
         hold = 3 * keepalive if keepalive else _HOLD_S
-    if keepalive and keepalive > hold:
-        raise ConfigError(f"spec: {specs.KEEPALIVE_ABOVE}")
     return hold, keepalive or None
 
 
 def _connect_time(text: str) -> int:
     seconds = exact_duration(text)
-    if seconds is None or not 1 <= seconds <= 65535 or seconds % 1:
+    if seconds is None or not 1 <= seconds <= 65535 or int(seconds * 1000) % 1000:
         raise ConfigError(f"spec.connectTime: {specs.CONNECT_TIME}")
     return int(seconds)
 
 
-def _password(name: str, secret: Secret | None) -> str:
-    path, named = "spec.passwordSecret", f"Secret {quoted(name)}"
+def written_password(spec: specs.PeerSpec, secrets: Mapping[str, Secret]) -> str:
+    """The password as the peer or its Secret has it; empty for none."""
+    name = spec.password_secret.name if spec.password_secret is not None else ""
+    if not name:
+        if not _fits(spec.password):
+            raise ConfigError(f"spec.password: must have at most {MAX_KEY_BYTES} bytes")
+        return spec.password
+    path, named, secret = "spec.passwordSecret", f"Secret {quoted(name)}", secrets.get(name)
     if secret is None or secret.type != BASIC_AUTH:
         raise ConfigError(
             f"{path}: there is no {named} of type {BASIC_AUTH}: create it in the BGPPeer's namespace"
         )
     stored = {key: value.decode(errors="replace") for key, value in (secret.data or {}).items()}
     password = (stored | (secret.string_data or {})).get("password")
-    if password is None or "\ufffd" in password or len(password.encode(errors="replace")) > _PASSWORD_BYTES:
+    if password is None or "\ufffd" in password or not _fits(password):
         raise ConfigError(
-            f"{path}: {named} must have the key password, with text of at most {_PASSWORD_BYTES} bytes"
+            f"{path}: {named} must have the key password, with text of at most {MAX_KEY_BYTES} bytes"
         )
     return password
+
+
+def _fits(password: str) -> bool:
+    return len(key_of(password).encode(errors="replace")) <= MAX_KEY_BYTES

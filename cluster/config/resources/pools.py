@@ -9,7 +9,7 @@ from typing import NamedTuple
 from cluster.address import Network
 from cluster.config.model import Pool, Reservation
 from cluster.config.ping import ANNOTATION as PING
-from cluster.config.prefixes import Prefix, parse_prefixes
+from cluster.config.prefixes import MAX_PREFIXES, Prefix, parse_prefixes
 from cluster.config.resources.checks import selectors, spec_of, unique
 from cluster.config.resources.kinds import Resource
 from cluster.config.resources.specs import PoolSpec, ServiceAllocation
@@ -33,7 +33,7 @@ class WrittenPool(NamedTuple):
 def pool_of(resource: Resource) -> WrittenPool:
     """What the object says. Raises ConfigError."""
     spec = spec_of(resource, PoolSpec)
-    entries = []
+    entries, count = [], 0
     for number, text in enumerate(spec.addresses):
         try:
             entries.append(parse_prefixes(text))
@@ -41,6 +41,8 @@ def pool_of(resource: Resource) -> WrittenPool:
             raise ConfigError(
                 f"spec.addresses[{number}]: invalid CIDR {quoted(text, only_ascii=True)}: {error}"
             ) from None
+        if (count := count + len(entries[-1])) > MAX_PREFIXES:
+            raise ConfigError(f"spec.addresses: all pools together must make at most {MAX_PREFIXES} CIDRs")
     ping = resource.metadata.annotations.get(PING, "false").strip().lower()
     if ping not in ("true", "false"):
         raise ConfigError(f'metadata.annotations.{PING}: must be "true" or "false"')

@@ -5,10 +5,23 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from cluster.config.bfd import NO_ECHO_FUNCTION
-from cluster.config.resources.kinds import BFD_PROFILE, Kind, Resource, Secret
+from cluster.config.passwords import password_remark
+from cluster.config.resources.checks import spec_of
+from cluster.config.resources.kinds import BFD_PROFILE, PEER, Kind, Resource, Secret
+from cluster.config.resources.peers import written_password
+from cluster.config.resources.specs import PeerSpec
 
 
-def remarks_on(kind: Kind, resource: Resource, secrets: Mapping[str, Secret]) -> Iterator[str]:  # noqa: ARG001
+def remarks_on(kind: Kind, resource: Resource, secrets: Mapping[str, Secret]) -> Iterator[str]:
     """One sentence for each such field. The object must have been read without an error."""
     if kind is BFD_PROFILE and resource.spec.get("echoMode"):
         yield f"spec.echoMode: {NO_ECHO_FUNCTION}"
+    if kind is not PEER:
+        return
+    spec = spec_of(resource, PeerSpec)
+    if remark := password_remark(written_password(spec, secrets)):
+        yield f"spec.{'password' if spec.password else 'passwordSecret'}: {remark}"
+    if spec.interface and spec.ebgp_multi_hop:
+        yield "spec.ebgpMultiHop: has no effect with interface"
+    if spec.source_address and not spec.peer_address:
+        yield "spec.sourceAddress: has no effect without peerAddress"

@@ -6,14 +6,17 @@ from typing import Annotated, Final
 
 from msgspec import Meta
 
+from cluster.config.passwords import MAX_KEY_BYTES
 from cluster.config.prefixes import PEER_ADDRESS, ZONE
 from cluster.config.resources.fields import (
+    ATOMIC,
     COMMUNITY,
     IMMUTABLE,
     IPV4,
     IPV6,
     IS_COMMUNITY,
     IS_DURATION,
+    NUMBERS,
     UNIQUE,
     Asn,
     Duration,
@@ -33,20 +36,19 @@ ONE_ASN: Final = "must have either peerASN or dynamicASN"
 ONE_ADDRESS: Final = "must have either peerAddress or interface"
 ONE_PASSWORD: Final = "must not have both password and passwordSecret"  # noqa: S105 - a message
 MULTIHOP: Final = "ebgpMultiHop must be left out where peerASN is myASN"
-DIRECT: Final = "sourceAddress and ebgpMultiHop must be left out with interface"
-EXTERNAL: Final = "localASN must be left out for a router of the same AS"
 HOLD_TIME: Final = "must be a duration such as 90s, 0 or 3 to 65535 seconds"
 KEEPALIVE_TIME: Final = "must be a duration such as 30s, at most 21845 seconds"
 KEEPALIVE_ABOVE: Final = "keepaliveTime must not be above holdTime"
 CONNECT_TIME: Final = "must be a duration such as 10s, 1 to 65535 whole seconds"
 AGGREGATED: Final = "serviceSelectors need aggregationLength 32 and aggregationLengthV6 128"
 
+_DASH: Final = r"[\s\v\x85\pZ]*-[\s\v\x85\pZ]*"
 _Entry = Annotated[
     str,
     Meta(max_length=100),
     rules(
         (
-            f"self.matches('^ *({IPV4}(/(3[0-2]|[12]?[0-9])| *- *{IPV4})|{IPV6}(/(12[0-8]|(1[01]|[1-9])?[0-9])| *- *{IPV6})) *$')",
+            f"self.trim().matches(r'^({IPV4}(/0*(3[0-2]|[12]?[0-9])|{_DASH}{IPV4})|{IPV6}(/0*(12[0-8]|(1[01]|[1-9])?[0-9])|{_DASH}{IPV6}))$')",
             "must be a CIDR such as 192.168.1.0/24, one address such as 192.168.1.240/32, or a range such as "
             "192.168.1.240-192.168.1.250",
         )
@@ -98,7 +100,9 @@ class L2Spec(AdvertisementSpec, frozen=True):
 
 
 _CommunityOrAlias = Annotated[
-    str, Meta(max_length=253), rules((f"!self.contains(':') || {IS_COMMUNITY}", f"{COMMUNITY}, or an alias"))
+    str,
+    Meta(max_length=253),
+    rules((f"!self.matches('^({NUMBERS})$') || {IS_COMMUNITY}", f"{COMMUNITY}, or an alias")),
 ]
 
 
@@ -148,9 +152,8 @@ _KEEPALIVE: Final = rules((f"{IS_DURATION} && {_lasts(0, 21845)}", KEEPALIVE_TIM
 _CONNECT: Final = rules(
     (f"{IS_DURATION} && {_lasts(1, 65535)} && duration(self).getMilliseconds() % 1000 == 0", CONNECT_TIME)
 )
-_PEER_ADDRESS: Final = rules(
-    (f"self.matches('^({IPV4}|{IPV6}|[fF][eE][89abAB][0-9a-fA-F]:[0-9a-fA-F:.]+%{ZONE})?$')", PEER_ADDRESS)
-)
+_LINK_LOCAL: Final = "[fF][eE][89abAB][0-9a-fA-F]:[0-9a-fA-F:.]+"
+_PEER_ADDRESS: Final = rules((f"self.matches('^({IPV4}|{IPV6}|{_LINK_LOCAL}%{ZONE})?$')", PEER_ADDRESS))
 _ROUTER_ID: Final = rules((f"self.matches('^({IPV4})?$')", "must be an IPv4 address"))
 
 
@@ -167,7 +170,9 @@ class PeerSpec(Part, frozen=True):
     ) = None
     peer_address: Annotated[str, Meta(max_length=64), _PEER_ADDRESS, says("The router's address.")] = ""
     interface: Annotated[
-        str, Meta(max_length=15), says("In place of peerAddress: the link to the router.")
+        str,
+        Meta(max_length=15),
+        says("The link to the router: in place of peerAddress, or beside a link-local one."),
     ] = ""
     source_address: Annotated[IpAddress, says("The node's end of the session.")] = ""
     peer_port: Annotated[int, Meta(ge=0, le=16384), schema(default=179), says("The router's port.")] = 179
@@ -176,8 +181,8 @@ class PeerSpec(Part, frozen=True):
     connect_time: Annotated[Duration, _CONNECT, says("The longest pause between attempts to connect.")] = ""
     router_id: Annotated[str, Meta(max_length=64), _ROUTER_ID, says("The nodes' BGP identifier.")] = ""
     node_selectors: Annotated[Selectors, says("Only nodes with such labels open a session.")] = ()
-    password: Annotated[str, Meta(max_length=80), says("The key of TCP MD5.")] = ""
-    password_secret: SecretReference | None = None
+    password: Annotated[str, Meta(max_length=MAX_KEY_BYTES + len("\r\n")), says("The key of TCP MD5.")] = ""
+    password_secret: Annotated[SecretReference, ATOMIC] | None = None
     bfd_profile: Annotated[str, says("Run BFD with this BFDProfile.")] = ""
     enable_graceful_restart: Annotated[
         bool, IMMUTABLE, says("Unless false, the router keeps the routes of a speaker that restarts.")
@@ -198,14 +203,12 @@ _TIMERS: Final = " && ".join(
 )
 PEER_RULES: Final = rules(
     (f"{given('peerASN', '0')} != has(self.dynamicASN)", ONE_ASN),
-    (f"{given('peerAddress')} != {given('interface')}", ONE_ADDRESS),
+    (
+        f"{given('peerAddress')} != {given('interface')} || (has(self.peerAddress) && self.peerAddress.matches('^{_LINK_LOCAL}$') && self.interface.matches('^{ZONE}$'))",
+        ONE_ADDRESS,
+    ),
     (f"!({given('password')} && has(self.passwordSecret) && {given('passwordSecret.name')})", ONE_PASSWORD),
     (f"!({given('ebgpMultiHop', 'false')} && has(self.peerASN) && self.peerASN == self.myASN)", MULTIHOP),
-    (f"!({given('interface')} && ({given('sourceAddress')} || {given('ebgpMultiHop', 'false')}))", DIRECT),
-    (
-        "!has(self.localASN) || !((has(self.peerASN) && self.peerASN == self.myASN) || (has(self.dynamicASN) && self.dynamicASN == 'internal'))",
-        EXTERNAL,
-    ),
     (f"!({_TIMERS}) || duration(self.keepaliveTime) <= duration(self.holdTime)", KEEPALIVE_ABOVE),
 )
 
@@ -235,11 +238,13 @@ class BfdSpec(Part, frozen=True):
 class Alias(Part, frozen=True):
     """A name for a community."""
 
-    name: str
-    value: Annotated[str, Meta(max_length=64), rules((IS_COMMUNITY, COMMUNITY))]
+    name: str = ""
+    value: Annotated[str, Meta(max_length=64), rules((IS_COMMUNITY, COMMUNITY))] = ""
 
 
 class CommunitySpec(Part, frozen=True):
     """Names that BGPAdvertisements may use for communities."""
 
-    communities: Annotated[tuple[Alias, ...], Meta(max_length=1024)] = ()
+    communities: Annotated[
+        tuple[Annotated[Alias, schema(required=["value"])], ...], Meta(max_length=1024)
+    ] = ()
