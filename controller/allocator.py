@@ -6,7 +6,7 @@ import contextlib
 import dataclasses
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from itertools import chain, product
+from itertools import chain, filterfalse, product
 
 from cluster.address import Address, by_number
 from cluster.config.model import Config, Pool, Source
@@ -27,6 +27,9 @@ from controller.reasons import (
 )
 from controller.reservations import Reservations
 from controller.space import SATURATED, capacity
+
+_REFUSALS = 64
+"""Reasons why nothing is left that are remembered at most."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -183,17 +186,20 @@ class Allocator:
         `rounds` name the pools to look in instead. Any choice from one round is better than the best from the next.
         """
         self.release(service)
-        groups = [[self._pools.states[name] for name in names] for names in rounds] or [
-            self._pools.open_to(pool)
-        ]
-        homes = [self._pools.find(address) for address in self._returning(service, terms)]
+        groups = list(rounds) or [[state.pool.name for state in self._pools.open_to(pool)]]
+        homes = {self.pool_at(address) or "" for address in self._returning(service, terms)}
         if homes:
-            for states in groups:
-                states.sort(key=lambda state: state not in homes)
-            groups.sort(key=lambda states: not any(state in homes for state in states))
+            groups = [sorted(names, key=lambda name: name not in homes) for names in groups]
+            groups.sort(key=homes.isdisjoint)
+        shared = self._shared.get(terms.keys, ()) if terms.sharing_key else ()
+        # These may have an address for the service though none is free.
+        despite = homes | {self._uses[address].state.pool.name for address in shared}
         of_family = {address.version: address for address in given}
-        for states, versions in product(groups, choices):
-            for state in states:
+        for names, versions in product(groups, choices):
+            hopeful: Iterable[str] = names
+            for full in (self._pools.full[version] for version in versions if version not in of_family):
+                hopeful = filterfalse((full - despite if despite else full).__contains__, hopeful)
+            for state in map(self._pools.states.__getitem__, hopeful):
                 found = [
                     of_family.get(version) or self._first(service, state, version, terms)
                     for version in versions
@@ -202,7 +208,7 @@ class Allocator:
                 if len(addresses) == len(versions):
                     self.hold(service, addresses, terms)
                     return addresses
-        raise AllocationError(self._nothing_left(service, list(chain(*groups)), choices[0], terms, pool))
+        raise AllocationError(self._nothing_left(service, tuple(chain(*groups)), choices[0], terms, pool))
 
     def add(self, service: str, version: Version, terms: Terms) -> Address:
         """Give a service an address of another family beside the one that it holds, from the same pool, and return it.
@@ -234,25 +240,32 @@ class Allocator:
     def _nothing_left(
         self,
         service: str,
-        states: Sequence[PoolState],
+        names: tuple[str, ...],
         versions: Sequence[Version],
         terms: Terms,
         asked: str | None,
     ) -> str:
         """Why no pool has an address of each of these families for a service."""
+        states = list(map(self._pools.states.__getitem__, names))
         gone = [
             (state.pool.name, version)
-            for state in states
-            if len(versions) > 1 and all(has_family(state.pool, each) for each in versions)
+            for state in (states if len(versions) > 1 else ())
+            if all(has_family(state.pool, each) for each in versions)
             for version in versions
             if self._first(service, state, version, terms) is None
         ]
-        pools = [each.pool for each in self._pools.states.values()]
-        why = nothing_left(pools, versions, asked, gone, self.source)
-        if asked is None:
-            why += kept_for_others(
-                [each.pool.name for each in self._pools.open_to(None) if each not in states]
-            )
+        request = names, tuple(versions), asked, tuple(gone)
+        if (why := self._pools.refusals.get(request)) is None:
+            pools = [each.pool for each in self._pools.states.values()]
+            why = nothing_left(pools, versions, asked, gone, self.source)
+            if asked is None:
+                tried = set(names)
+                why += kept_for_others(
+                    [each.name for each in pools if each.auto_assign and each.name not in tried]
+                )
+            if len(self._pools.refusals) >= _REFUSALS:
+                self._pools.refusals.clear()
+            self._pools.refusals[request] = why
         return why + "".join(self._clash(states, version, terms) for version in versions)
 
     def _clash(self, states: Sequence[PoolState], version: Version, terms: Terms) -> str:
@@ -373,6 +386,8 @@ class Allocator:
                 return address
         space = state.spaces[version]
         best = space.first_free(Taken(self._uses, self._shown))
+        if best is None:
+            self._pools.full[version].add(state.pool.name)
         limit = None if best is None else space.position(best)
         for address in self._shared.get(terms.keys, ()) if terms.sharing_key else ():
             use = self._uses[address]
@@ -411,6 +426,7 @@ class Allocator:
             return
         if (state := self._pools.find(address)) is not None:
             state.spaces[address.version].give_back(address)
+            self._pools.full[address.version].discard(state.pool.name)
 
 
 def _check_terms(use: Use, service: str, address: Address, terms: Terms, source: Source) -> None:

@@ -89,6 +89,10 @@ class Pools:
 
     def __init__(self, pools: Sequence[Pool]) -> None:
         self.states = {pool.name: PoolState(pool) for pool in pools}
+        self.full: dict[int, set[str]] = {4: set(), 6: set()}
+        """By family, the pools that had no free address at the last search and have got none back since."""
+        self.refusals: dict[object, str] = {}
+        """Why nothing is left, by request. Each takes a look at all pools."""
         self._homes = Lookup(
             (network, state) for state in self.states.values() for network in state.pool.networks
         )

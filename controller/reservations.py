@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from cluster.config.labelindex import SelectorIndex
 from cluster.config.model import Pool, Reservation, selected
 from cluster.objects import Service
 
@@ -16,7 +17,11 @@ class Reservations:
         self._reserved: dict[str, Reservation] = {}
         self._matching: dict[str, set[str]] = {}
         """For each pool with namespaceSelectors, the Namespaces that they select."""
-        self._preferred: list[str] = []
+        self._preferred: dict[str, int] = {}
+        """The reserved pools with auto-assign, each with its place in the order of priority."""
+        self._by_name: dict[str, list[str]] = {}
+        self._by_namespace = self._by_service = SelectorIndex[str](())
+        """Reserved pools by what may open them, so that a Service does not try all."""
         self._common: list[str] = []
 
     @property
@@ -31,17 +36,29 @@ class Reservations:
     def set_pools(self, pools: Sequence[Pool]) -> None:
         """These pools are in force."""
         self._reserved = {pool.name: pool.reservation for pool in pools if pool.reservation is not None}
-        self._matching = {
-            pool: {
-                name for name, labels in self._labels.items() if selected(kept.namespace_selectors, labels)
-            }
-            for pool, kept in self._reserved.items()
-            if kept.namespace_selectors
-        }
+        reserved = self._reserved.items()
+        self._matching = {pool: set() for pool, kept in reserved if kept.namespace_selectors}
+        self._by_namespace = SelectorIndex(
+            (pool, kept.namespace_selectors) for pool, kept in reserved if kept.namespace_selectors
+        )
+        self._by_service = SelectorIndex(
+            (pool, kept.service_selectors)
+            for pool, kept in reserved
+            if not (kept.namespaces or kept.namespace_selectors)
+        )
+        self._by_name = {}
+        for pool, kept in reserved:
+            for name in kept.namespaces:
+                self._by_name.setdefault(name, []).append(pool)
+        for name, labels in self._labels.items():
+            for pool in self._by_namespace.selecting(labels):
+                self._matching[pool].add(name)
         automatic = [pool for pool in pools if pool.auto_assign]
         self._common = [pool.name for pool in automatic if pool.reservation is None]
         automatic.sort(key=lambda pool: (pool.priority == 0, pool.priority))
-        self._preferred = [pool.name for pool in automatic if pool.reservation is not None]
+        self._preferred = {
+            pool.name: place for place, pool in enumerate(automatic) if pool.reservation is not None
+        }
 
     def set_labels(self, namespace: str, labels: Mapping[str, str]) -> set[str]:
         """A Namespace has these labels. Returns the Namespaces for whose services the answers may differ now."""
@@ -62,7 +79,16 @@ class Reservations:
 
     def rounds(self, service: Service) -> list[list[str]]:
         """The pools for a service that asks for none: first those kept for it, by priority, then those for everybody."""
-        return [[pool for pool in self._preferred if not self.bar(pool, service)], self._common]
+        if not self._preferred:
+            return [[], self._common]
+        meta = service.metadata
+        likely = {
+            *self._by_name.get(meta.namespace, ()),
+            *self._by_namespace.selecting(self._labels.get(meta.namespace, {})),
+            *self._by_service.selecting(meta.labels),
+        }
+        kept = [pool for pool in likely if pool in self._preferred and not self.bar(pool, service)]
+        return [sorted(kept, key=self._preferred.__getitem__), self._common]
 
     def bar(self, pool: str | None, service: Service, *, holds: bool = False) -> str:
         """Why a pool is closed to a service; empty if it is open.
