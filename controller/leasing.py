@@ -139,8 +139,18 @@ class Leasing:
         return f"/apis/coordination.k8s.io/v1/namespaces/{self._namespace or client.namespace}/leases"
 
     async def _read(self, client: ApiClient) -> Record:
+        """The manifest's Role allows the Lease NAME alone, so a controller with a class falls back to that one."""
         try:
-            lease = await client.get(f"{self._path(client)}/{self._name}", _Lease)
+            return await self._get(client, self._name)
+        except ApiError as error:
+            if error.status != 403 or self._name == NAME:
+                raise
+        record, self._name = await self._get(client, NAME), NAME
+        return record
+
+    async def _get(self, client: ApiClient, name: str) -> Record:
+        try:
+            lease = await client.get(f"{self._path(client)}/{name}", _Lease)
         except ApiError as error:
             if error.not_found:
                 return Record()
