@@ -53,6 +53,8 @@ class Routing:
     bfd: bool = False
     """300 ms x 3."""
     hold_time_s: int = 90
+    short_error_wait: bool = False
+    """BIRD has `error wait time 1, 5`, which the manual names for sessions that end by an error."""
 
     def config(self, family: Family = Family.IPV4) -> dict[str, object]:
         """The ConfigMap. Sessions, routes and next hops are all of one family."""
@@ -104,10 +106,14 @@ class Way:
         return _in(self._family, IPv4Address(self._lab.node_address(node)))
 
     async def listen(self) -> None:
-        """Let the router wait for sessions of the run's family. It starts with IPv4."""
+        """Let the router wait for sessions of the run's family, as the routing says. It starts with IPv4."""
+        config = self.program.config
+        nodes = tuple(
+            replace(each, short_error_wait=self.routing.short_error_wait) for each in config.neighbours
+        )
         if self._family is Family.IPV6:
-            config = self.program.config
-            nodes = tuple(replace(each, address=str(DATA_NETWORK6)) for each in config.neighbours)
+            nodes = tuple(replace(each, address=str(DATA_NETWORK6)) for each in nodes)
+        if nodes != config.neighbours:
             await self.program.reconfigure(replace(config, neighbours=nodes))
 
     async def execute(self, arguments: Sequence[str]) -> Process:

@@ -65,6 +65,15 @@ class _Timing(NamedTuple):
 
 _SILENT: Final = Packet(State.DOWN, mine=0, yours=0, multiplier=1, desired_tx_us=0, required_rx_us=1)
 """Stands for the last packet of a peer that was not heard for a detection time: the initial values of section 6.8.1."""
+_FRR_ECHO_RX_US: Final = 50_000
+
+
+def _reads_final_as_independent(remote: Packet) -> bool:
+    """Whether the peer looks like FRR with `check-control-plane-failure`: the C bit, and FRR's default echo interval.
+
+    Before 10.1 it tests the F bit in place of the C bit, and would keep a dead node until the hold time (docs/decisions/038).
+    """
+    return remote.independent and remote.required_echo_rx_us == _FRR_ECHO_RX_US
 
 
 class Session:
@@ -214,7 +223,9 @@ class Session:
             self._pausing = False
         elif self.state is State.UP and self._polled is None and self._agreed != self._told:
             self._polled = self._told
-        self._outputs.append(Send(self._packet()._replace(poll=self._polled is not None)))
+        poll = self._polled is not None
+        final = not poll and self.state is State.UP and _reads_final_as_independent(self._remote)
+        self._outputs.append(Send(self._packet()._replace(poll=poll, final=final)))
         self._sent_at = now
         self._jitter = self._rng.uniform(0.75, 0.9 if self.config.detect_multiplier == 1 else 1.0)
 

@@ -133,6 +133,8 @@ def _scenarios(router: RouterKind) -> Iterator[Scenario]:
         routed,
         name="bgp-silent-router",
         summary=f"the daemons of {router.upper()} stand still for longer than the hold time of {HOLD_S} s, and go on",
+        # An expired hold time is an error, after which BIRD refuses a node for a minute by default.
+        routing=Routing(router=router, hold_time_s=HOLD_S, short_error_wait=router == "bird"),
         fault=_stand_still,
         lasts_s=_SILENT_S,
         promise={**ALWAYS, "lost": 0, "sessions_back_s": 15.0},

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable, Mapping
-from ipaddress import IPv6Address
 from typing import Final, NamedTuple
 
 import anyio
@@ -178,16 +177,16 @@ def _key(router: Router) -> Key | None:
     """
     if router.address is None:
         return None
-    peer, source = _scoped(router.address, router), router.local or router.config.source_address
-    local = _scoped(source, router) if source else source_towards(peer, router.config.vrf)
+    link = str(router.address).partition("%")[2] or router.config.interface
+    peer, source = _scoped(router.address, link), router.local or router.config.source_address
+    local = _scoped(source, link) if source else source_towards(peer, router.config.vrf)
     return Key(peer, local, router.config.vrf) if local else None
 
 
-def _scoped(address: Address, router: Router) -> str:
+def _scoped(address: Address, link: str) -> str:
     """As BFD's process writes it: a link-local address has its interface."""
     text = str(address).partition("%")[0]
-    link_local = isinstance(address, IPv6Address) and address.is_link_local
-    return f"{text}%{router.interface}" if link_local and router.interface else text
+    return f"{text}%{link}" if link and address.version == 6 and address.is_link_local else text
 
 
 def _session(peer: Peer) -> SessionConfig:

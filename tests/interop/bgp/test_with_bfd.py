@@ -66,6 +66,10 @@ def logged(on, event):
     return [line for line in on.speaker.log if line.get("event") == event]
 
 
+def ups(on):
+    return [line["state"] for line in logged(on, "bfdChanged")].count("up")
+
+
 def error(on, name):
     return on.speaker.peers.get(on.key(name), {}).get("error", "")
 
@@ -126,9 +130,7 @@ async def test_changes_and_a_new_bfd_process_do_not_lock_the_node_out(tmp_path):
         await becomes(detection_time, "2.800")
         os.kill(bfd_process(on), signal.SIGKILL)
         await becomes(lambda: len(logged(on, "bfdEnded")), 1)
-        await becomes(
-            lambda: logged(on, "bfdChanged")[-1]["state"] + str(len(logged(on, "bfdChanged"))), "up3"
-        )
+        await becomes(lambda: ups(on), 2)
         await watched(on, "bird")
         assert on.speaker.events(key) == [("sessionUp", "")]
 
@@ -242,7 +244,7 @@ async def test_bfd_stays_with_a_deprecated_address_of_bgp_and_leaves_one_that_is
         node.run("ip", "address", "change", f"{old}/64", "dev", "eth0", "nodad", "preferred_lft", "0")
         # A new process has new sockets, for which the kernel would choose the new address.
         os.kill(bfd_process(on), signal.SIGKILL)
-        await becomes(lambda: [line["state"] for line in logged(on, "bfdChanged")].count("up"), 2)
+        await becomes(lambda: ups(on), 2)
         assert logged(on, "bfdDown") == []
         node.run("ip", "address", "delete", f"{old}/64", "dev", "eth0")
         await becomes(lambda: {one["local"] for one in on.speaker.peers.values()}, {new})

@@ -143,6 +143,20 @@ def test_every_packet_says_that_silence_is_no_restart():
     assert {one.independent for _, one in sent(routers.outputs + routers.up(NEAR))} == {True}
 
 
+@pytest.mark.parametrize(
+    ("independent", "echo_us", "final"), [(True, 50_000, True), (False, 50_000, False), (True, 0, False)]
+)
+def test_only_frr_that_checks_the_c_bit_gets_the_f_bit_unasked(independent, echo_us, final):
+    routers, packets = Routers({NEAR: SessionConfig()}), []
+    routers.up(NEAR)
+    fields = {"yours": routers.numbers[NEAR], "independent": independent, "required_echo_rx_us": echo_us}
+    for step in range(1, 5):
+        routers.hear(NEAR, State.UP, final=True, now=START + step / 2, **fields)
+        routers.table.handle_timer(START + step / 2)
+        packets += sent(routers.table.take_outputs())
+    assert {(one.poll, one.final) for _, one in packets} == {(False, final)}
+
+
 @pytest.mark.parametrize("multihop", [False, True])
 def test_a_session_takes_the_port_of_the_peer_and_keeps_it_while_it_is_up(multihop):
     routers = Routers({NEAR: SessionConfig(multihop=not multihop, minimum_ttl=1)})
