@@ -380,6 +380,7 @@ def test_a_speaker_that_cannot_be_reached_is_on_status_and_metrics() -> None:
 
 def test_a_speaker_whose_labels_select_no_pod_is_not_ready() -> None:
     made = state()
+    made.synced.update(made.awaited)
     made.joined, made.ring_selector = True, "app=typo in metallb-system"
     assert "app=typo in metallb-system" in (made.why_not_ready() or "")
     made.peers.set_pod(pod("speaker-1", "n1", "198.18.0.11"))
