@@ -33,6 +33,9 @@ rules:
   resources: [namespaces]    # used only where a pool has namespaceSelectors
   verbs: [list, watch]
 - apiGroups: [""]
+  resources: [nodes]    # used only where nodeSelectors decide whether two BGP objects conflict
+  verbs: [list, watch]
+- apiGroups: [""]
   resources: [events]
   verbs: [create, patch, list]    # list: once at the start, for addresses that another controller overwrote
 ---
@@ -44,13 +47,13 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [services, nodes, endpoints]    # endpoints: for MetalLB's speakers, as long as they run beside these
-  verbs: [get, list, watch]
+  verbs: [list, watch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
-  verbs: [get, list, watch]
+  verbs: [get, list, watch]    # get: for MetalLB's speakers too
 - apiGroups: [""]
   resources: [events]
-  verbs: [create, patch, list]    # list: as for the controller
+  verbs: [create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -61,7 +64,7 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [configmaps]
-  verbs: [get, list, watch]
+  verbs: [list, watch]
 - apiGroups: [metallb.io]
   resources: [ipaddresspools, l2advertisements, bgpadvertisements, bgppeers, bfdprofiles, communities]
   verbs: [list, watch]
@@ -84,7 +87,7 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [pods]
-  verbs: [get, list, watch]
+  verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -159,7 +162,11 @@ rules:
   verbs: [patch]
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
-  verbs: [get, create, patch]
+  verbs: [create]    # Kubernetes cannot limit this verb to a name
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [vipring-controller]    # with --lb-class the name has a suffix, which the controller's log shows
+  verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

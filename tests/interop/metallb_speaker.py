@@ -4,7 +4,8 @@ What it does is what MetalLB v0.9 and v0.12 do on layer 2: a member of hashicorp
 SHA-256 order over the live members; unsigned ARP answers to everybody, from the first moment; gratuitous ARP for five seconds; a goodbye of one
 second at SIGTERM. It holds no claim, asks nobody, and knows nothing of vipring.
 
-As v0.16 it reads the secret from a file and takes 32 bytes of it, answers health probes, and heeds the label that excludes a node.
+Since v0.14 it reads the secret from a file and takes 32 bytes of it, and heeds the label that excludes a node. It also announces
+all addresses to the BGPPeers that have no node selector. As v0.16 it answers health probes; as v0.14 and v0.15 it serves metrics.
 """
 
 import argparse
@@ -24,6 +25,7 @@ from cluster.client import ApiClient
 from cluster.objects import Node, Object, ObjectMeta, Pod, Service
 from cluster.reflector import Reflector
 from cluster.watch import Deleted, Upserted
+from tests.interop.metallb_bgp import Session
 
 ARP = 0x0806
 BROADCAST = b"\xff" * 6
@@ -75,6 +77,9 @@ class Speaker:
         self.announced = {}
         """The tasks that send gratuitous ARP, by address."""
         self.sockets = {}
+        self.served = {}
+        """The Service of each address that has a ready endpoint."""
+        self.sessions = []
 
     def open(self):
         """One socket on each interface with broadcasts that is no part of another."""
@@ -106,7 +111,7 @@ class Speaker:
             await asyncio.sleep(ROUND_S)
 
     def decide(self):
-        wanted = set()
+        wanted, self.served = set(), {}
         excluded = {node.metadata.name for node in self.nodes.values() if EXCLUDE in node.metadata.labels}
         for key, service in self.services.items():
             shown = service.status.load_balancer.ingress
@@ -117,6 +122,8 @@ class Speaker:
                 for subset in self.endpoints.get(key, Endpoints()).subsets or ()
                 for address in subset.addresses or ()
             }
+            if ready and self.node not in excluded:
+                self.served[shown[0].ip] = key
             if owner(self.version, service, shown[0].ip, self.members - excluded, ready) == self.node:
                 wanted.add(shown[0].ip)
         for address in self.announced.keys() - wanted:
@@ -125,6 +132,19 @@ class Speaker:
         for address in wanted - self.announced.keys():
             self.announced[address] = asyncio.create_task(self.tell(address))
             say("serviceAnnounced", ip=address)
+
+    def metrics(self):
+        lines = ["metallb_k8s_client_config_loaded_bool 1"]
+        lines += [f'metallb_bgp_session_up{{peer="{each.router}:179"}} {each.up:d}' for each in self.sessions]
+        for protocol, addresses in (
+            ("layer2", self.announced),
+            ("bgp", self.served if self.sessions else ()),
+        ):
+            lines += [
+                f'metallb_speaker_announced{{ip="{ip}",node="{self.node}",protocol="{protocol}",service="{self.served[ip]}"}} 1'
+                for ip in addresses
+            ]
+        return "\n".join(lines) + "\n"
 
     def changed(self, store, change):
         if isinstance(change, Upserted):
@@ -149,9 +169,10 @@ async def ring(speaker, process):
             speaker.decide()
 
 
-async def healthy(reader, writer):
+async def answer(page, reader, writer):
     await reader.readuntil(b"\r\n\r\n")
-    writer.write(b"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n")
+    body = page().encode()
+    writer.write(b"HTTP/1.0 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
     writer.close()
 
 
@@ -166,7 +187,7 @@ async def main():
     args = parser.parse_args()
     env = os.environ
     speaker = Speaker(env["METALLB_NODE_NAME"], tuple(int(part) for part in args.version.split(".")[:2]))
-    recent = speaker.version >= (0, 16)
+    recent = speaker.version >= (0, 14)
     if recent:
         secret = Path(env["METALLB_ML_SECRET_KEY_PATH"], "secretkey").read_bytes()  # noqa: ASYNC240
     else:
@@ -197,7 +218,16 @@ async def main():
             reflector = Reflector(client, f"/api/v1/{kind}", what, rng=random.Random())
             tasks.append(asyncio.create_task(reflector.run(partial(speaker.changed, store))))
         if recent:
-            await asyncio.start_server(healthy, "127.0.0.1", HEALTH_PORT)
+            peers, _ = await client.list(
+                f"/apis/metallb.io/v1beta2/namespaces/{client.namespace}/bgppeers", dict
+            )
+            specs = [each["spec"] for each in peers if not each["spec"].get("nodeSelectors")]
+            speaker.sessions = [Session(spec, lambda: set(speaker.served)) for spec in specs]
+            tasks += [asyncio.create_task(each.run()) for each in speaker.sessions]
+        if speaker.version >= (0, 16):
+            await asyncio.start_server(partial(answer, str), "127.0.0.1", HEALTH_PORT)
+        elif recent:
+            await asyncio.start_server(partial(answer, speaker.metrics), env["METALLB_HOST"], int(args.port))
         await ended.wait()
         # It goes on answering until it is gone, as MetalLB does.
         process.stdin.write(b"leave\n")

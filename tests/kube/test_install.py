@@ -55,16 +55,12 @@ spec:
 """
 KEPT = {
     "for MetalLB's speakers, which run under these roles during a move": {
-        *(f"metallb-system:speaker: {verb} endpoints" for verb in ("get", "list", "watch")),
+        *(f"metallb-system:speaker: {verb} endpoints" for verb in ("list", "watch")),
+        "metallb-system:speaker: get endpointslices",
     },
     "the controller uses them only after a conflict, or where it may not patch": {
         "metallb-system:controller: get services",
         "metallb-system:controller: update services/status",
-    },
-    "MetalLB's roles and the released ones have them, and `list` shows the same objects": {
-        *(f"metallb-system:speaker: get {kind}" for kind in ("services", "nodes", "endpointslices")),
-        "config-watcher: get configmaps",
-        "pod-lister: get pods",
     },
 }
 """Rights that this test need not see in use, by the reason why they stay."""

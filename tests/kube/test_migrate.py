@@ -71,12 +71,12 @@ class User:
             for each in json.loads(await self.kubectl(f"get {kinds} -o json"))["items"]
         }
 
-    async def install(self):
+    async def install(self, *more):
         metallb, api = self.metallb, self.lab.api
         await self.apply([thing("Namespace", "", metallb.namespace), *metallb.crds()])
         await self.kubectl("wait --for=condition=Established crd --all")
         await self.kubectl(f"label node n2 {EXCLUDE}=")
-        await self.apply([*metallb.configuration(self.lab.nodes, install.POOL), *metallb.objects()])
+        await self.apply([*metallb.configuration(self.lab.nodes, install.POOL), *more, *metallb.objects()])
         controller = (await api.get(metallb.ref("Deployment", "controller").path, dict))["metadata"]
         holder = {
             "apiVersion": "apps/v1",

@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final
 
+from cluster.config.resources.kinds import CONFIGURING
 from cluster.text import few, shown
+from vipring.live import WHERE
 from vipring.migrate.metallb import SAVED, MetalLB
 from vipring.migrate.objects import Ref, Store, Tree, at, of_kind
 from vipring.migrate.steps import Observed
-from vipring.migrate.workloads import Workload, is_ready, node_of
+from vipring.migrate.workloads import Workload, is_ready, node_of, speaker_in
 from vipring.plan import PlanResult
 from vipring.pods import RunningPod
 
 _HOPELESS: Final = frozenset(
     {"CrashLoopBackOff", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"}
 )
-_SYNCING: Final = {"argocd.argoproj.io/": "Argo CD", "toolkit.fluxcd.io/": "Flux"}
+_OF_RESOURCE: Final = re.compile(rf"{WHERE}: ({'|'.join(kind.name for kind in CONFIGURING)}) ")
+_WRITTEN_BY_METALLB: Final = "metallb.universe.tf/ip-allocated-from-pool"
 
 
 def of_kubernetes(version: Tree) -> Iterator[str]:
@@ -81,6 +85,8 @@ def of_configuration(planned: PlanResult) -> Iterator[str]:
     if planned.refused:
         yield from planned.errors
         return
+    # vipring runs without a broken BGP object, but MetalLB may be using it.
+    yield from filter(_OF_RESOURCE.match, planned.errors)
     if planned.source == "configmap" and planned.pools:
         yield "ConfigMap config: MetalLB ignores it, but vipring would read it in place of the resources: delete it"
     for key, allocation in planned.allocations.items():
@@ -88,10 +94,18 @@ def of_configuration(planned: PlanResult) -> Iterator[str]:
             yield f"Service {shown(key)} would lose {few(allocation.released)}: {allocation.lost}"
 
 
-def synced_by(speaker: Workload) -> list[str]:
-    """The programs that would write MetalLB's objects again."""
-    keys = [*at(speaker.tree, "metadata", "labels"), *at(speaker.tree, "metadata", "annotations")]
-    return [name for mark, name in _SYNCING.items() if any(mark in key for key in keys)]
+def remarks(planned: PlanResult) -> list[str]:
+    """What else the plan says, but for the annotation that MetalLB 0.13 wrote on every Service."""
+    return [line for line in planned.errors + planned.remarks if _WRITTEN_BY_METALLB not in line]
+
+
+def replaced_so_far(cluster: Store, pods: Collection[Tree]) -> dict[str, bool]:
+    """The nodes that a move which has stopped may have replaced, and whether they run vipring."""
+    for tree in of_kind(cluster, "DaemonSet").values():
+        speaker = Workload(tree)
+        if speaker.container and at(tree, "spec", "updateStrategy").get("type") == "OnDelete":
+            return {node_of(pod): speaker.ours for pod in pods if speaker_in(pod).ours == speaker.ours}
+    return {}
 
 
 def unobserved(live: Workload, wanted: Observed) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 import sys
 from collections.abc import Awaitable, Callable
+from ipaddress import ip_network
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, TypeVar
 
@@ -77,6 +78,20 @@ def migrate(
             "--skip-node", metavar="NODE", help="Delete this node's speaker without waiting for the new one."
         ),
     ] = None,
+    skipped_peers: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--skip-peer",
+            metavar="PEER",
+            help="Do not wait for this router, which is down: a BGPPeer's name or address.",
+        ),
+    ] = None,
+    skipped_addresses: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--skip-address", metavar="ADDRESS", help="Go on although nobody announces this address."
+        ),
+    ] = None,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask before it begins.")] = False,
     timeout_s: Annotated[
         int, typer.Option("--timeout", min=1, metavar="SECONDS", help="How long to wait for each Pod.")
@@ -86,7 +101,8 @@ def migrate(
     """Replace MetalLB 0.13 to 0.16 by vipring while traffic runs, or go back.
 
     It checks your rights and your configuration, says what it found and will do, and asks. Then it saves MetalLB's objects,
-    and replaces the controller and one speaker after the other. It stops at the first trouble. Run it again to go on.
+    and replaces the controller and one speaker after the other. It stops at the first node that lacks a BGP session
+    or an address. Run it again to go on.
 
     Exit 1 where it was refused or has stopped.
     """
@@ -96,8 +112,12 @@ def migrate(
         fail("--files needs --dry-run", 2)
     if not (yes or dry_run or sys.stdin.isatty()):
         fail("there is no terminal to ask at: --yes begins without a question, --dry-run only looks", 2)
+    prefixes = [_prefix(each) for each in skipped_addresses or ()]
     end_as_interrupted()
-    run, status = _Run(kubeconfig, namespace, timeout_s, image, back, skipped or []), 1
+    run, status = (
+        _Run(kubeconfig, namespace, timeout_s, image, back, skipped or [], skipped_peers or [], prefixes),
+        1,
+    )
     try:
         move = run.look()
         run.show(move, with_steps=not dry_run)
@@ -114,6 +134,13 @@ def migrate(
     if run.document.problem is not None:
         tell(run.document.problem)
         fail(run.way_out, status)
+
+
+def _prefix(text: str) -> str:
+    try:
+        return str(ip_network(text))
+    except ValueError:
+        fail(f"--skip-address: {text!r} is no address; allowed: an IP address or a prefix", 2)
 
 
 def shipped() -> Store:
@@ -138,12 +165,21 @@ class _Run(msgspec.Struct):
     image: str | None
     back: bool
     skipped: list[str]
+    skipped_peers: list[str] = []
+    skipped_addresses: list[str] = []
     document: MigrateDocument = msgspec.field(default_factory=MigrateDocument)
     way_out: str = "nothing was touched"
 
     def look(self) -> Move:
         return self._in_cluster(
-            lambda cluster: cluster.look(shipped(), self.image, back=self.back, skipped=self.skipped)
+            lambda cluster: cluster.look(
+                shipped(),
+                self.image,
+                back=self.back,
+                skipped=self.skipped,
+                skipped_peers=self.skipped_peers,
+                skipped_addresses=self.skipped_addresses,
+            )
         )
 
     def show(self, move: Move, *, with_steps: bool) -> None:
@@ -162,7 +198,8 @@ class _Run(msgspec.Struct):
     def write(self, move: Move, directory: Path | None, *, printed: bool) -> None:
         from vipring.migrate.script import Script
 
-        script, lines = Script(self.kubeconfig, directory), ["set -e"]
+        script = Script(self.kubeconfig, directory, baseline=move.baseline, timeout_s=self.timeout_s)
+        lines = ["set -e"]
         for number, (step, told) in enumerate(zip(move.steps, self.document.steps, strict=True), 1):
             told.commands = [script.command(action) for action in step.actions]
             lines += ["", f"# {number}. {' '.join(step.title.split())}", *told.commands]
@@ -170,6 +207,7 @@ class _Run(msgspec.Struct):
             try:
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.touch(0o600)
+                path.chmod(0o600)
                 path.write_text(text, encoding="utf-8")
             except OSError as error:
                 raise MigrateError(f"--files: {path}: {error.strerror}") from None
@@ -183,6 +221,7 @@ class _Run(msgspec.Struct):
             now = self.look()
             if now.refusals or now.steps != move.steps:
                 raise MigrateError("the cluster has changed since you were asked: start again")
+            move = now
         words = ["vipring", "migrate", "--back", "-n", self.namespace]
         words += ["--kubeconfig", self.kubeconfig] if self.kubeconfig else []
         way_back = "" if self.back else f" The way back: {shlex.join(words)}"

@@ -12,7 +12,19 @@ import msgspec
 from cluster.config.resources.kinds import CONFIGURING, GROUP, KINDS
 from cluster.text import few
 from vipring.migrate.errors import MigrateError
-from vipring.migrate.objects import BINDINGS, CRD, ROLES, WEBHOOKS, Ref, Store, Tree, at, bare, of_kind
+from vipring.migrate.objects import (
+    BINDINGS,
+    CRD,
+    ROLES,
+    STATUS_KINDS,
+    WEBHOOKS,
+    Ref,
+    Store,
+    Tree,
+    at,
+    bare,
+    of_kind,
+)
 from vipring.migrate.workloads import Workload
 
 SAVED: Final = "vipring-migration"
@@ -21,6 +33,9 @@ CRDS: Final = (*(Ref(CRD, "", f"{kind.plural}.{GROUP}") for kind in KINDS.values
 
 _KEY: Final = "metallb.json.gz"
 _FRR_K8S: Final = "frr-k8s"
+_RELIABLE_SINCE: Final = (0, 16)
+"""Earlier speakers leave status objects that name the wrong node."""
+_HTTPS_SINCE: Final = (0, 16)
 _HOST_NAME: Final = "kubernetes.io/hostname"
 
 
@@ -38,6 +53,8 @@ class MetalLB(msgspec.Struct):
     """The DaemonSet of frr-k8s, where it works for MetalLB alone."""
     generations: dict[str, int] = {}
     """Of the configuration's objects, to tell later which have changed."""
+    status_protocols: list[str] = []
+    """The protocols whose status objects it keeps, so that a missing one means a missing announcement."""
 
     @property
     def speaker(self) -> Workload:
@@ -57,7 +74,12 @@ class MetalLB(msgspec.Struct):
     @property
     def mode(self) -> str:
         """`native`, `frr` or `frr-k8s`."""
-        return self.speaker.setting("", "METALLB_BGP_TYPE") or "native"
+        return self.speaker.mode
+
+    @property
+    def shows_sessions(self) -> bool:
+        """Whether the metrics of its speakers' Pods have the BGP sessions, and need no login."""
+        return self.mode != _FRR_K8S and (self.speaker.program.version or _HTTPS_SINCE) < _HTTPS_SINCE
 
     @property
     def release(self) -> str:
@@ -77,12 +99,18 @@ class MetalLB(msgspec.Struct):
         namespace = self.speaker.setting("frrk8s-namespace", "FRRK8S_NAMESPACE") or self.namespace
         return Ref("FRRConfiguration", namespace, f"metallb-{node}")
 
+    def users_frr(self, cluster: Store) -> Store:
+        """The FRRConfigurations that no speaker has written."""
+        return {
+            ref: tree
+            for ref, tree in of_kind(cluster, "FRRConfiguration").items()
+            if ref
+            != self.frr_configuration(at(tree, "spec", "nodeSelector", "matchLabels").get(_HOST_NAME, ""))
+        }
+
     def sparing_frr(self, cluster: Store) -> MetalLB:
         """The same without the objects of frr-k8s, if the user has FRRConfigurations of their own."""
-        if all(
-            ref == self.frr_configuration(at(tree, "spec", "nodeSelector", "matchLabels").get(_HOST_NAME, ""))
-            for ref, tree in of_kind(cluster, "FRRConfiguration").items()
-        ):
+        if not self.users_frr(cluster):
             return self
         leftovers = [
             tree
@@ -109,8 +137,11 @@ class MetalLB(msgspec.Struct):
 def saved(cluster: Store, namespace: str) -> MetalLB | None:
     """What an earlier run has saved. Raises MigrateError."""
     secret = cluster.get(Ref("Secret", namespace, SAVED))
-    if secret is None:
-        return None
+    return None if secret is None else unpacked(secret)
+
+
+def unpacked(secret: Tree) -> MetalLB:
+    """The content of the Secret SAVED. Raises MigrateError."""
     try:
         return msgspec.json.decode(gzip.decompress(base64.b64decode(secret["data"][_KEY])), type=MetalLB)
     except (KeyError, ValueError, OSError, EOFError, zlib.error, msgspec.DecodeError):
@@ -148,13 +179,18 @@ def found_in(cluster: Store, speaker: Workload, controller: Workload) -> MetalLB
     def take(*refs: Ref) -> list[Tree]:
         return [bare(cluster[ref]) for ref in dict.fromkeys(refs) if ref in cluster]
 
+    if (speaker.program.version or _RELIABLE_SINCE) >= _RELIABLE_SINCE:
+        found.status_protocols = [
+            protocol for protocol, kind in STATUS_KINDS.items() if of_kind(cluster, kind)
+        ]
     found.rbac = take(*_rbac(cluster, found, prefix))
     found.crds = take(*(ref for ref in CRDS if ref != OLD_POOLS))
     found.webhooks = take(*_webhooks(cluster, found.namespace, GROUP))
     services = [hook["clientConfig"]["service"]["name"] for one in found.webhooks for hook in one["webhooks"]]
     found.leftovers = take(
         OLD_POOLS,
-        Ref("ConfigMap", found.namespace, f"{prefix}frr-startup"),
+        *(Ref("ConfigMap", found.namespace, f"{name}frr-startup") for name in (prefix, f"{prefix}speaker-")),
+        Ref("Service", found.namespace, f"{prefix}speaker-frr-metrics"),
         *(Ref("Service", found.namespace, name) for name in (*services, "metallb-webhook-service")),
     )
     of_frr = [
@@ -175,7 +211,7 @@ def _release(tree: Tree) -> str:
 
 def _rbac(cluster: Store, found: MetalLB, prefix: str) -> list[Ref]:
     """Roles and bindings with the names of MetalLB's. Others that the user gave to its accounts are not touched."""
-    names = {prefix + name for name in ("controller", "pod-lister", "config-watcher")}
+    names = {prefix + name for name in ("controller", "speaker", "pod-lister", "config-watcher")}
     owners = (prefix.rstrip("-"), f"{prefix}metallb-system", found.namespace)
     names |= {f"{owner}:{part}" for owner in owners for part in ("controller", "speaker")}
     bindings = [

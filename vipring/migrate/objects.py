@@ -8,7 +8,8 @@ from typing import Any, Final, NamedTuple
 
 from typing_extensions import override
 
-from cluster.config.resources.kinds import CONFIGURING
+from cluster.config.resources.kinds import BGP_STATUS, KINDS, L2_STATUS
+from speaker.decide import BGP, LAYER2
 
 Tree = dict[str, Any]
 
@@ -17,12 +18,13 @@ WEBHOOKS: Final = "ValidatingWebhookConfiguration"
 ROLES: Final = ("ClusterRole", "Role")
 BINDINGS: Final = ("ClusterRoleBinding", "RoleBinding")
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
+STATUS_KINDS: Final = {LAYER2: L2_STATUS.name, BGP: BGP_STATUS.name}
 
 _VERSIONS: Final = {
-    **dict.fromkeys(("Pod", "Service", "Secret", "ConfigMap", "Node", "Namespace"), "v1"),
+    **dict.fromkeys(("Pod", "Service", "Secret", "ConfigMap", "Node", "Namespace", "ServiceAccount"), "v1"),
     **dict.fromkeys(("DaemonSet", "Deployment"), "apps/v1"),
     **dict.fromkeys(ROLES + BINDINGS, "rbac.authorization.k8s.io/v1"),
-    **{kind.name: kind.api_version for kind in CONFIGURING},
+    **{kind.name: kind.api_version for kind in KINDS.values()},
     CRD: "apiextensions.k8s.io/v1",
     WEBHOOKS: "admissionregistration.k8s.io/v1",
     "EndpointSlice": "discovery.k8s.io/v1",
@@ -30,7 +32,7 @@ _VERSIONS: Final = {
     "AddressPool": "metallb.io/v1beta1",
     "FRRConfiguration": "frrk8s.metallb.io/v1beta1",
 }
-_PLURALS: Final = {kind.name: kind.plural for kind in CONFIGURING}
+_PLURALS: Final = {kind.name: kind.plural for kind in KINDS.values()}
 _COUNTERS: Final = ("deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation")
 
 
@@ -109,6 +111,14 @@ def bare(tree: Tree) -> Tree:
     if copy["kind"] == "Service" and copy["spec"].get("clusterIP") != "None":
         copy["spec"] = {key: value for key, value in copy["spec"].items() if not key.startswith("clusterIP")}
     return copy
+
+
+def has_patch(live: object, patch: object) -> bool:
+    """Whether a merge patch would leave `live` as it is."""
+    if isinstance(patch, dict):
+        there = live if isinstance(live, dict) else {}
+        return all(has_patch(there.get(key), value) for key, value in patch.items())
+    return covers(live, patch)
 
 
 def covers(live: object, wanted: object) -> bool:

@@ -5,14 +5,16 @@ A step is planned only where the cluster differs from what the step makes. So a 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+import zlib
+from collections.abc import Callable, Collection, Iterable
 from copy import deepcopy
 from typing import Final
 
-from cluster.config.resources.kinds import CONFIGURING, PEER, POOL
+from cluster.config.resources.kinds import CONFIGURING, L2_STATUS, PEER
 from cluster.text import few
 from controller.leasing import NAME as LEASE_NAME
-from vipring.migrate import checks
+from vipring.migrate import checks, pruning, routers
+from vipring.migrate.announcements import StatusTerms
 from vipring.migrate.errors import MigrateError
 from vipring.migrate.metallb import CRDS, SAVED, MetalLB, found_in, generations, saved, workloads
 from vipring.migrate.objects import (
@@ -30,21 +32,33 @@ from vipring.migrate.objects import (
     ref_of,
     stored,
 )
-from vipring.migrate.steps import Action, Delete, End, Move, Observed, Patch, Pods, Put, Ready, Step
-from vipring.migrate.workloads import REVISION, Workload, converted, is_ready, node_of, revision_of
+from vipring.migrate.steps import Action, Clear, Delete, End, Move, Observed, Patch, Pods, Put, Ready, Step
+from vipring.migrate.workloads import (
+    REVISION,
+    Workload,
+    converted,
+    is_ready,
+    node_of,
+    revision_of,
+    speaker_in,
+)
 
 _SHIPPED_IN: Final = "metallb-system"
-_ONE_FAMILY_SINCE: Final = (0, 15)
-"""From this MetalLB on, FRR sends a peer only the routes of its session's family."""
 _BY_HAND: Final = {"type": "OnDelete"}
 
 
 def forward(
-    cluster: Store, namespace: str, shipped: Store, image: str | None = None, skipped: Collection[str] = ()
+    cluster: Store,
+    namespace: str,
+    shipped: Store,
+    image: str | None = None,
+    skipped: Collection[str] = (),
+    troubled: Collection[str] = (),
 ) -> Move:
     """The way to vipring. Raises MigrateError where there is no MetalLB to move from.
 
     `shipped` are the objects of its manifests. Nobody waits for a speaker on the `skipped` nodes.
+    The speakers on the `troubled` nodes lack a session or an address, so they come first.
     """
     speaker, controller = workloads(cluster, namespace)
     before = saved(cluster, namespace)
@@ -52,12 +66,28 @@ def forward(
         raise MigrateError(f"vipring runs in {namespace} already, and there is no Secret {SAVED} of a move")
     metallb = before.sparing_frr(cluster) if before else found_in(cluster, speaker, controller)
     draft = _Draft(cluster, metallb)
-    move, rbac = draft.move, _rbac(shipped, metallb)
+    move, rbac = draft.move, _rbac(shipped, metallb, controller)
     move.refusals += checks.of_installation(cluster, metallb, speaker)
+    if not speaker.ours or not all(speaker_in(pod).ours for pod in speaker.pods(cluster).values()):
+        move.refusals += routers.conflicts(cluster, metallb)
+    needed = [*rbac, *stored(metallb.rbac), *of_kind(shipped, CRD)]
+    for each in (speaker, controller, metallb.speaker, metallb.controller):
+        needed += pruning.needed_by(each)
+    tools = pruning.managers(cluster[ref] for ref in needed if ref in cluster)
+
+    def protected(tree: Tree) -> Tree:
+        return pruning.annotated(tree, pruning.protection(tree, tools))
+
+    rbac = {ref: protected(tree) for ref, tree in rbac.items()}
     # A move that stopped after the controller goes on with the same image.
     image = image or (controller.container["image"] if controller.ours and not speaker.ours else None)
     new_speaker, new_controller = (
-        converted(old, Workload(shipped[Ref(old.ref.kind, _SHIPPED_IN, old.part)]), image, move.notes)
+        converted(
+            Workload(protected(old.tree)),
+            Workload(shipped[Ref(old.ref.kind, _SHIPPED_IN, old.part)]),
+            image,
+            move.notes,
+        )
         for old in (speaker, controller)
     )
     if before is None:
@@ -65,7 +95,7 @@ def forward(
         move.refusals += [f"{ref} is not MetalLB's, and vipring needs its name: rename it" for ref in taken]
         draft.step(f"Save MetalLB's objects in the Secret {SAVED}", draft.put([metallb.secret()]))
     if not speaker.ours:
-        move.notes += _notes(metallb, speaker)
+        move.notes += [*_notes(metallb, speaker, tools), *routers.notes(cluster, metallb)]
     if before is None and metallb.release and not draft.release("helm", "vipring"):
         move.notes.append(
             f"Helm's records are not in {namespace}: `helm uninstall` would still delete your configuration"
@@ -74,19 +104,23 @@ def forward(
         f"Hide the release {metallb.release} from Helm, since `helm uninstall` would delete your configuration",
         draft.release("helm", "vipring"),
     )
+    draft.step(
+        f"Keep {' and '.join(tools)} from pruning what vipring needs",
+        draft.annotate(needed, lambda tree: pruning.protection(tree, tools)),
+    )
     draft.step("Let the ring's secret outlive the controller", _disowned(cluster, controller))
     draft.step("Give the service accounts the rights of both programs", draft.unite(rbac.values()))
     draft.step("Remove MetalLB's webhooks", draft.delete(stored(metallb.webhooks)))
-    crds = [crd for ref, crd in of_kind(shipped, CRD).items() if not covers(cluster.get(ref), crd)]
+    crds = [protected(crd) for ref, crd in of_kind(shipped, CRD).items() if not covers(cluster.get(ref), crd)]
     draft.step("Replace the CRDs and their conversion webhook; their objects stay", draft.put(crds))
     if not controller.ours:
-        draft.step("Let BGP peers keep the routes of both families", _both_families(cluster, metallb))
+        draft.step("Let BGP peers keep the routes of both families", routers.both_families(cluster, metallb))
     draft.controller(new_controller)
     draft.step(
         "Remove the DaemonSet of frr-k8s; each Pod stays until its node's turn",
         draft.delete(stored(metallb.frr_daemons), orphan=True),
     )
-    draft.speakers(new_speaker, skipped)
+    draft.speakers(new_speaker, skipped, troubled)
     frr = [pod for daemon in metallb.frr_daemons for pod in Workload(daemon).pods(cluster)]
     frr += [metallb.frr_configuration(node.name) for node in of_kind(cluster, "Node")]
     left = [ref for ref in (*frr, *stored(metallb.leftovers)) if ref in draft.cluster]
@@ -95,7 +129,13 @@ def forward(
     return move
 
 
-def back(cluster: Store, namespace: str, shipped: Store, skipped: Collection[str] = ()) -> Move:
+def back(
+    cluster: Store,
+    namespace: str,
+    shipped: Store,
+    skipped: Collection[str] = (),
+    troubled: Collection[str] = (),
+) -> Move:
     """The way to the MetalLB that was saved. Raises MigrateError where none was."""
     metallb = saved(cluster, namespace)
     if metallb is None:
@@ -104,21 +144,35 @@ def back(cluster: Store, namespace: str, shipped: Store, skipped: Collection[str
     draft.move.refusals += checks.of_saved(cluster, metallb)
     if changed := sorted(name for name, _ in generations(cluster).items() - metallb.generations.items()):
         draft.move.notes.append(f"changed since the move, so check that MetalLB takes them: {few(changed)}")
+    if of_kind(cluster, PEER.name) and not metallb.shows_sessions:
+        draft.move.notes.append(
+            "this MetalLB does not show its BGP sessions to this command: watch them at the routers"
+        )
     draft.step("Give the service accounts the rights of both programs", draft.unite(metallb.rbac))
     missing = [tree for tree in (*metallb.leftovers, *metallb.frr_daemons) if ref_of(tree) not in cluster]
     draft.step(f"Bring back {', '.join(map(str, stored(missing)))}", draft.put(missing))
-    draft.speakers(metallb.speaker, skipped)
+    draft.speakers(metallb.speaker, skipped, troubled)
+    if Ref(CRD, "", Ref(L2_STATUS.name).resource) in stored(metallb.crds).keys() & cluster.keys():
+        # MetalLB 0.14 takes over another node's object, whose field `node` cannot be changed.
+        draft.step(
+            "Let MetalLB write its ServiceL2Status objects anew", [Clear(Ref(L2_STATUS.name, namespace))]
+        )
     # MetalLB's controller writes its certificate into the CRD of BGPPeer, so that comes first.
     draft.step("Bring back MetalLB's CRDs; their objects stay", draft.put(metallb.crds))
     draft.controller(metallb.controller)
     draft.step("Bring back MetalLB's webhooks", draft.put(metallb.webhooks))
     kept = stored(metallb.crds + metallb.leftovers)
     configuring = {Ref(kind.name).resource for kind in CONFIGURING}
+    controller = Workload(cluster.get(metallb.controller.ref, metallb.deployment))
     added = [ref for ref in CRDS if ref not in kept and ref.name not in configuring]
     draft.step(
         "Take away the rights and objects that only vipring needed",
-        draft.narrow(stored(metallb.rbac), _rbac(shipped, metallb))
-        + draft.delete([*added, Ref("Lease", namespace, LEASE_NAME)]),
+        draft.narrow(stored(metallb.rbac), _rbac(shipped, metallb, controller))
+        + draft.delete([*added, Ref("Lease", namespace, lease_name(controller.setting("lb-class")))]),
+    )
+    draft.step(
+        "Let Argo CD and Flux prune MetalLB's objects again",
+        draft.annotate(list(draft.cluster), pruning.restoration),
     )
     draft.step(f"Show the release {metallb.release} to Helm again", draft.release("vipring", "helm"))
     draft.step(f"Remove the Secret {SAVED}", draft.delete([Ref("Secret", namespace, SAVED)]))
@@ -134,6 +188,8 @@ class _Draft:
         pods = metallb.speaker.pods(cluster)
         ours = sum(revision_of(pod) is not None for pod in pods.values())
         self.move = Move(f"{metallb.title}; {ours} of {len(pods)} speakers run vipring")
+        self.move.speakers = Pods(metallb.namespace, metallb.speaker.selector)
+        self.move.terms = StatusTerms(metallb.status_protocols, routers.by_name(cluster))
 
     def step(self, title: str, actions: list[Action]) -> None:
         if actions:
@@ -149,6 +205,14 @@ class _Draft:
 
     def delete(self, refs: Iterable[Ref], *, orphan: bool = False, wait: bool = True) -> list[Action]:
         return [Delete(ref, orphan, wait) for ref in refs if self.cluster.pop(ref, None)]
+
+    def annotate(self, refs: Iterable[Ref], changes_for: Callable[[Tree], Tree]) -> list[Action]:
+        actions: list[Action] = []
+        for ref in refs:
+            if ref in self.cluster and (changes := changes_for(self.cluster[ref])):
+                actions.append(Patch(ref, {"metadata": {"annotations": changes}}))
+                self.cluster[ref] = pruning.annotated(self.cluster[ref], changes)
+        return actions
 
     def release(self, owner: str, next_owner: str) -> list[Action]:
         """Helm finds the records of a release by the label `owner`."""
@@ -183,8 +247,8 @@ class _Draft:
         actions += self._strategy(wanted.ref, "strategy", at(wanted.tree, "spec", "strategy"))
         self.step(f"Replace the controller by {wanted.container['image']}", actions)
 
-    def speakers(self, wanted: Workload, skipped: Collection[str]) -> None:
-        """One node after the other, and those first whose speaker does not work anyway."""
+    def speakers(self, wanted: Workload, skipped: Collection[str], troubled: Collection[str]) -> None:
+        """One node after the other. Those that are already replaced come first, then those that do not work anyway."""
         pods = {ref: pod for ref, pod in wanted.pods(self.cluster).items() if node_of(pod)}
         strategy = at(wanted.tree, "spec", "updateStrategy")
         if strategy.get("type") == _BY_HAND["type"]:
@@ -199,11 +263,16 @@ class _Draft:
         unfinished = at(self.cluster[wanted.ref], "spec", "updateStrategy") != strategy
         if strategy.get("type") == _BY_HAND["type"]:
             # The user's own strategy is that of a move, so only the Pods tell of one that has stopped.
-            broken = any(node_of(pod) in up - working for pod in pods.values())
+            broken = any(node_of(pod) in (up - working) | (up & set(troubled)) for pod in pods.values())
             unfinished |= any_old or (broken and wanted.ours)
-        for ref, pod in sorted(pods.items(), key=lambda each: (is_ready(each[1]), node_of(each[1]))):
-            node, old = node_of(pod), revision_of(pod) != wanted.revision
-            ready = Ready(_pods(wanted, node), ring)
+
+        def turn(ref: Ref) -> tuple[bool, bool, str]:
+            pod, node = pods[ref], node_of(pods[ref])
+            return revision_of(pod) != wanted.revision, is_ready(pod) and node not in troubled, node
+
+        for ref in sorted(pods, key=turn):
+            pod, (old, _, node) = pods[ref], turn(ref)
+            ready = Ready(_pods(wanted, node), ring, wanted.port if wanted.ours else 0)
             if old and node not in up:
                 self.step(
                     f"Delete the speaker on {node}, a node that is down or skipped", [Delete(ref, wait=False)]
@@ -269,8 +338,8 @@ def _pods(wanted: Workload, node: str = "") -> Pods:
     return Pods(wanted.ref.namespace, f"{wanted.selector},{revision}", node)
 
 
-def _rbac(shipped: Store, metallb: MetalLB) -> Store:
-    """vipring's roles and bindings, for MetalLB's namespace and service accounts."""
+def _rbac(shipped: Store, metallb: MetalLB, controller: Workload) -> Store:
+    """vipring's roles and bindings, for MetalLB's namespace and service accounts, and the controller's Lease."""
     accounts = {each.part: each.account for each in (metallb.speaker, metallb.controller)}
     trees = deepcopy(list(of_kind(shipped, *ROLES, *BINDINGS).values()))
     for tree in trees:
@@ -279,6 +348,9 @@ def _rbac(shipped: Store, metallb: MetalLB) -> Store:
                 named[key] = named[key].replace(_SHIPPED_IN, metallb.namespace)
         for subject in tree.get("subjects", ()):
             subject.update(name=accounts[subject["name"]], namespace=metallb.namespace)
+        for rule in tree.get("rules", ()):
+            if rule.get("resourceNames") == [lease_name("")]:
+                rule["resourceNames"] = [lease_name(controller.setting("lb-class"))]
     return stored(trees)
 
 
@@ -291,30 +363,13 @@ def _disowned(cluster: Store, controller: Workload) -> list[Action]:
     ]
 
 
-def _both_families(cluster: Store, metallb: MetalLB) -> list[Action]:
-    if (
-        metallb.mode == "native"
-        or (metallb.speaker.program.version or _ONE_FAMILY_SINCE) >= _ONE_FAMILY_SINCE
-    ):
-        return []
-    families = {
-        ":" in each for pool in of_kind(cluster, POOL.name).values() for each in pool["spec"]["addresses"]
-    }
-    peers = {ref: at(peer, "spec") for ref, peer in of_kind(cluster, PEER.name).items()}
-    return [
-        Patch(ref, {"spec": {"dualStackAddressFamily": True}})
-        for ref, spec in peers.items()
-        if families - {":" in spec.get("peerAddress", "")}
-        and not (spec.get("disableMP") or spec.get("dualStackAddressFamily"))
-    ]
-
-
-def _notes(metallb: MetalLB, speaker: Workload) -> list[str]:
+def _notes(metallb: MetalLB, speaker: Workload, tools: Collection[str]) -> list[str]:
     announce = "announce" if speaker.program.ignores_label else "do not announce"
     notes = [f"as before, nodes labelled exclude-from-external-load-balancers {announce}"]
     notes += [
-        f"{name} manages MetalLB and would undo the move: suspend it first"
-        for name in checks.synced_by(speaker)
+        f"{name} seems to manage MetalLB, and would undo the move: suspend it first. "
+        "Afterwards remove MetalLB from Git, but keep your pools, advertisements and peers there"
+        for name in tools
     ]
     if speaker.program.version is None:
         notes.append(f"the image {speaker.program.image} does not tell its version: it counts as 0.16")
@@ -323,3 +378,8 @@ def _notes(metallb: MetalLB, speaker: Workload) -> list[str]:
             "frr-k8s stays, since it is not MetalLB's alone. It keeps the ports of BFD and its own sessions"
         )
     return notes
+
+
+def lease_name(lb_class: str) -> str:
+    """The Lease of the controllers of a class."""
+    return f"{LEASE_NAME}-{zlib.crc32(lb_class.encode()):08x}" if lb_class else LEASE_NAME

@@ -6,11 +6,30 @@ import json
 import shlex
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Final
 
+from speaker.decide import BGP
+from vipring.migrate.announcements import ANNOUNCED_METRIC, SESSION, SESSION_METRIC, Baseline, Item
 from vipring.migrate.errors import MigrateError
 from vipring.migrate.objects import Ref, Tree, ref_of
-from vipring.migrate.steps import Action, Delete, End, Observed, Patch, Pods, Put, Ready
-from vipring.migrate.workloads import Workload
+from vipring.migrate.redaction import secrets_in
+from vipring.migrate.steps import Action, Clear, Delete, End, Observed, Patch, Pods, Put, Ready
+
+_CHECK: Final = """\
+(
+  for try in $(seq {tries}); do
+    pod=$({pod}) && page=$({raw}metrics) || page=
+    missing=
+    for line in {lines}; do
+      printf '%s\\n' "$page" | grep -q "^$line" || missing=$line
+    done
+    [ -n "$missing" ] || exit 0
+    sleep 1
+  done
+  echo "stopped: the metrics of the speaker on {node} lack $missing. The way back: vipring migrate --back" >&2
+  {raw}status | tr -d '\\n' | grep -o '"peer": *"[^"]*", *"my_asn[^}}]*' >&2
+  exit 1
+)"""
 
 
 @dataclass(slots=True)
@@ -20,9 +39,11 @@ class Script:
     kubeconfig: str | None = None
     directory: Path | None = None
     files: dict[Path, str] = field(default_factory=dict)
+    baseline: Baseline = field(default_factory=Baseline)
+    timeout_s: int = 300
 
     def command(self, action: Action) -> str:
-        """What does the same as the action. A command that waits has no time limit, and does not look at the ring."""
+        """What does the same as the action. Only the check of a speaker has a time limit, and nothing looks at the ring."""
         match action:
             case Put(tree, new):
                 return self._put(tree, "create" if new else "replace")
@@ -31,6 +52,8 @@ class Script:
             case Delete(ref, orphan, wait):
                 flags = ["--cascade=orphan"] * orphan + ["--wait=false"] * (not wait)
                 return self._kubectl("delete", ref, "--ignore-not-found", *flags)
+            case Clear(ref):
+                return self._kubectl("delete", ref, "--all")
             case Observed(ref, spared):
                 seen = "eq .metadata.generation .status.observedGeneration"
                 if not spared:
@@ -38,17 +61,34 @@ class Script:
                 return _until(self._kubectl("get", ref, "-o", "go-template={{" + seen + "}}"), "true")
             case End(pods):
                 return self._pods("delete", pods)
-            case Ready(pods):
-                ready = 'jsonpath={.items[*].status.conditions[?(@.type=="Ready")].status}'
-                return _until(self._pods("get", pods, "-o", ready), "True")
+            case Ready():
+                return self._ready(action)
+
+    def _ready(self, wanted: Ready) -> str:
+        pods, node = wanted.pods, wanted.pods.node
+        condition = 'jsonpath={.items[*].status.conditions[?(@.type=="Ready")].status}'
+        ready = _until(self._pods("get", pods, "-o", condition), "True")
+        if not wanted.port:
+            return ready
+        items = self.baseline.of_node(node)
+        proxy = f"{Ref('Pod', pods.namespace).path}/$pod:{wanted.port}/proxy/"
+        check = _CHECK.format(
+            tries=self.timeout_s,
+            node=node,
+            pod=self._pods("get", pods, "-o", "jsonpath={.items[*].metadata.name}"),
+            raw=f'{self._line("get", "--raw")} "{proxy}"',
+            lines=shlex.join(["metallb_k8s_client_config_loaded_bool 1", *filter(None, map(_metric, items))]),
+        )
+        # A speaker stays unready while all of its routers are down.
+        excused = self.baseline.skipped_peers or any(each.node == node for each in self.baseline.excused)
+        sessions = any(each.kind == SESSION for each in items)
+        return check if excused and not sessions else f"{check}\n{ready}"
 
     def _put(self, tree: Tree, verb: str) -> str:
         if self.directory is None:
-            if tree["kind"] == "DaemonSet" and Workload(tree).setting(
-                "ml-secret-key", "METALLB_ML_SECRET_KEY"
-            ):
+            if secrets_in(tree):
                 raise MigrateError(
-                    f"{ref_of(tree)} holds the ring's key, which would be printed: add --files DIR"
+                    f"{ref_of(tree)} holds a key or password, which would be printed: add --files DIR"
                 )
             return f"{self._line(verb, '-f', '-')} <<'END'\n{json.dumps(tree)}\nEND"
         ref = ref_of(tree)
@@ -70,6 +110,16 @@ class Script:
         return shlex.join(
             filter(None, ("kubectl", self.kubeconfig and f"--kubeconfig={self.kubeconfig}", *words))
         )
+
+
+def _metric(item: Item) -> str:
+    """A pattern for the line that shows an item. Empty for an aggregate, which no line names."""
+    if item.kind == SESSION:
+        return f'{SESSION_METRIC}{{peer="[[]*{item.name}[]:%].*}} 1'
+    address, _, length = item.name.partition("/")
+    if item.kind == BGP and length != ("128" if ":" in address else "32"):
+        return ""
+    return f'{ANNOUNCED_METRIC}{{ip="{address}".*protocol="{item.kind}"'
 
 
 def _until(command: str, word: str) -> str:

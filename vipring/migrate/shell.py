@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -11,29 +12,69 @@ import anyio
 import msgspec
 
 from cluster.client import ApiClient
-from cluster.config.resources.kinds import CONFIGURING
+from cluster.config.resources.kinds import CONFIGURING, PEER
 from cluster.errors import ApiError, UnreachableError
-from cluster.objects import Service
-from cluster.text import few
-from vipring.live import read_cluster
-from vipring.migrate import checks, planner
+from cluster.text import few, shown
+from speaker.status import SpeakerStatus
+from vipring.live import cluster_document
+from vipring.migrate import announcements, checks, planner, routers
+from vipring.migrate.announcements import SESSION, Baseline
 from vipring.migrate.errors import MigrateError
-from vipring.migrate.metallb import CRDS, workloads
-from vipring.migrate.objects import CRD, WEBHOOKS, Ref, Store, Tree, at, covers, ref_of, stored
-from vipring.migrate.steps import Action, Delete, End, Move, Observed, Patch, Pods, Put, Ready, Right, rights
-from vipring.migrate.workloads import Workload
-from vipring.plan import plan
+from vipring.migrate.metallb import CRDS
+from vipring.migrate.objects import (
+    CRD,
+    STATUS_KINDS,
+    WEBHOOKS,
+    Ref,
+    Store,
+    Tree,
+    at,
+    has_patch,
+    of_kind,
+    ref_of,
+    stored,
+)
+from vipring.migrate.redaction import redacted, secrets_in
+from vipring.migrate.steps import (
+    Action,
+    Clear,
+    Delete,
+    End,
+    Move,
+    Observed,
+    Patch,
+    Pods,
+    Put,
+    Ready,
+    Right,
+    rights,
+)
+from vipring.migrate.survey import Survey
+from vipring.migrate.workloads import Workload, is_ready, node_of, speaker_in
+from vipring.objectfiles import load
+from vipring.plan import PlanResult, plan
 from vipring.pods import RunningPod
 from vipring.source import NO_SERVICE, SourceError, Where, ask
 
 _POLL_S: Final = 0.25
+_STEADY_S: Final = 3.0
+"""How long sessions must last. A router may accept a session, and end it when the routes arrive."""
+_SURVEY_S: Final = 1.0
+_REPLAN_S: Final = 5.0
+"""Between two looks at Services and their Pods while something is missing."""
+_EXPLAIN_S: Final = 15.0
+"""A wait that takes longer says what it is for."""
+_WITHOUT_SESSION: Final = "no BGP session"
+"""How /readyz begins when a speaker lacks nothing else."""
 _REVIEWS: Final = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 _IN_NAMESPACE: Final = (
     *("DaemonSet", "Deployment", "Pod", "Service", "ConfigMap", "Secret", "Role", "RoleBinding", "Lease"),
+    "ServiceAccount",
     *("AddressPool", *(kind.name for kind in CONFIGURING)),
 )
-_EVERYWHERE: Final = ("Node", "ClusterRole", "ClusterRoleBinding", WEBHOOKS, "FRRConfiguration")
-_FOR_PLAN: Final = ("Service", "EndpointSlice", "Namespace")
+_EVERYWHERE: Final = ("Node", "Namespace", "ClusterRole", "ClusterRoleBinding", WEBHOOKS, "FRRConfiguration")
+_WITH_SECRETS: Final = ("DaemonSet", "Deployment", "Secret", PEER.name)
+_FOR_PLAN: Final = ("Service", "EndpointSlice")
 
 
 class Cluster:
@@ -46,24 +87,64 @@ class Cluster:
         self._namespace = namespace
         self._timeout_s = timeout_s
         self._tell = tell
+        self._survey = Survey(client, namespace)
+        self._baseline = Baseline()
+        self._said: set[str] = set()
 
-    async def look(self, shipped: Store, image: str | None, *, back: bool, skipped: Collection[str]) -> Move:
+    async def look(
+        self,
+        shipped: Store,
+        image: str | None,
+        *,
+        back: bool,
+        skipped: Collection[str],
+        skipped_peers: Collection[str] = (),
+        skipped_addresses: Collection[str] = (),
+    ) -> Move:
         """The move, with all reasons against it. Changes nothing."""
         lists = [*(Ref(kind, self._namespace) for kind in _IN_NAMESPACE), *map(Ref, _EVERYWHERE)]
-        needed = [Right("get", Ref(CRD)), *(Right("list", ref) for ref in (*lists, *map(Ref, _FOR_PLAN)))]
-        if lacking := await self._lacking(needed):
+        statuses = [Ref(kind, self._namespace) for kind in STATUS_KINDS.values()]
+        listed = (*lists, *statuses, *map(Ref, _FOR_PLAN))
+        if lacking := await self._lacking([Right("get", Ref(CRD)), *(Right("list", ref) for ref in listed)]):
             return Move(refusals=lacking)
-        cluster = await self._read(lists)
-        if back:
-            move = planner.back(cluster, self._namespace, shipped, skipped)
-        else:
-            move = planner.forward(cluster, self._namespace, shipped, image, skipped)
-            speaker, _ = workloads(cluster, self._namespace)
-            objects = await read_cluster(self._client, self._namespace)
-            planned = plan(objects, namespace=self._namespace, lb_class=speaker.setting("lb-class"))
+        cluster = await self._read(lists) | await self._samples(statuses)
+
+        def planned_with(troubled: Collection[str]) -> Move:
+            if back:
+                return planner.back(cluster, self._namespace, shipped, skipped, troubled)
+            return planner.forward(cluster, self._namespace, shipped, image, skipped, troubled)
+
+        draft = planned_with(())
+        pods = await self._trees(draft.speakers)
+        planned = await self._plan(pods, draft.actions)
+        terms = draft.terms._replace(routed=announcements.routed(planned))
+        reports = await Survey(self._client, self._namespace, terms).reports(pods, [*map(node_of, pods)])
+        peers = routers.named(cluster, skipped_peers)
+        replaced = checks.replaced_so_far(cluster, pods)
+        down = [ref.name for ref, node in of_kind(cluster, "Node").items() if not is_ready(node)]
+        baseline = announcements.baseline_of(
+            planned,
+            reports,
+            replaced=[node for node, ours in replaced.items() if ours != back],
+            skipped_nodes=[*skipped, *down],
+            skipped_peers=peers,
+            skipped_addresses=skipped_addresses,
+        )
+        move = planned_with({item.node for item in baseline.lacking} & replaced.keys())
+        move.baseline, move.terms = baseline, terms
+        move.secrets = set().union(*map(secrets_in, of_kind(cluster, *_WITH_SECRETS).values()))
+        if not back:
             move.refusals += checks.of_kubernetes(await self._client.get("/version", Tree))
-            move.refusals += checks.of_configuration(planned)
-            move.notes += [line for line in planned.errors + planned.remarks if line not in move.refusals]
+            errors = list(checks.of_configuration(planned))
+            move.refusals += errors
+            move.notes += [line for line in checks.remarks(planned) if line not in errors]
+            if not errors and any(isinstance(action, Ready) for action in move.actions):
+                refusals, notes = announcements.routers_down(baseline, reports)
+                move.refusals += [
+                    *refusals,
+                    *announcements.unplanned(planned, reports, peers, skipped_addresses),
+                ]
+                move.notes += notes
         move.refusals += await self._lacking(right for action in move.actions for right in rights(action))
         if not move.refusals:
             move.refusals += await self._rehearse(move)
@@ -71,15 +152,83 @@ class Cluster:
 
     async def take(self, move: Move, done: list[str]) -> None:
         """Take the steps, and add the title of each to `done`."""
-        before = await self._addresses()
+        self._survey, self._baseline = (
+            Survey(self._client, self._namespace, move.terms),
+            move.baseline,
+        )
+        before = await self._survey.addresses()
         for number, step in enumerate(move.steps, 1):
             self._tell(f"{number}/{len(move.steps)} {step.title}")
-            for action in step.actions:
-                await self._until(partial(self._act, action))
-            replaced = any(isinstance(action, Ready) for action in step.actions)
-            if replaced and (lost := checks.lost(before, await self._addresses())):
+            try:
+                for action in step.actions:
+                    await self._until(partial(self._act, action))
+            except ApiError as error:
+                raise MigrateError(redacted(str(error), move.secrets)) from None
+            waits = [action for action in step.actions if isinstance(action, Ready)]
+            if waits and (lost := checks.lost(before, await self._survey.addresses())):
                 raise MigrateError(lost)
+            # One survey after the last of several speakers that are only checked covers them all.
+            if (
+                waits
+                and waits[-1].pods.node
+                and not any(each.only_waits for each in move.steps[number : number + 1])
+            ):
+                await self._verify(move, waits[-1])
             done.append(step.title)
+
+    async def _verify(self, move: Move, wanted: Ready) -> None:
+        """Wait until the sessions and addresses of the baseline are there."""
+        planned_at = anyio.current_time()
+
+        async def attempt() -> str:
+            nonlocal planned_at
+            if pending := await self._ready(wanted):
+                return pending
+            pods = await self._trees(move.speakers)
+            replaced = set(map(node_of, await self._trees(Pods(self._namespace, wanted.pods.labels))))
+            reports = await self._survey.reports(pods, replaced)
+            unmet = self._baseline.unmet(reports, replaced)
+            if unmet and anyio.current_time() > planned_at + _REPLAN_S:
+                self._baseline = self._baseline.following(await self._plan(pods))
+                unmet, planned_at = self._baseline.unmet(reports, replaced), anyio.current_time()
+            if not unmet:
+                return ""
+            if unmet[0].kind == SESSION and wanted.port:
+                other = Ready(replace(wanted.pods, node=unmet[0].node), port=wanted.port)
+                if pending := await self._ready(other):
+                    return pending
+            return self._baseline.explained(unmet[0]) + f" ({len(unmet) - 1} more are missing)" * (
+                len(unmet) > 1
+            )
+
+        sessions = any(item.kind == SESSION for item in self._baseline.of_node(wanted.pods.node))
+        await self._until(attempt, _STEADY_S if sessions else 0, _SURVEY_S)
+
+    async def _plan(self, pods: Collection[Tree], actions: Iterable[Action] = ()) -> PlanResult:
+        """What vipring does after these actions, with a working speaker in the place of each Pod whose node is up."""
+        name, text = await cluster_document(self._client, self._namespace)
+        document = msgspec.json.decode(text)
+        objects = stored(document["items"])
+        for action in actions:
+            if isinstance(action, Patch) and action.ref.kind == PEER.name and action.ref in objects:
+                objects[action.ref]["spec"] |= action.body["spec"]
+        up = {
+            node_of(pod)
+            for pod in pods
+            if is_ready(pod) or is_ready(objects.get(Ref("Node", "", node_of(pod)), {}))
+        }
+        found = load([(name, msgspec.json.encode(document).decode())])
+        lb_class = next((speaker_in(pod).setting("lb-class") for pod in pods), None)
+        return plan(found, sorted(up) or None, namespace=self._namespace, lb_class=lb_class)
+
+    async def _samples(self, lists: Iterable[Ref]) -> Store:
+        """One object of each kind, where a kind can have too many to read."""
+        trees = []
+        for ref in lists:
+            with _if_there():
+                page = await self._client.list_page(ref.path, Tree, limit=1)
+                trees += [{"kind": ref.kind, **item} for item in page.items]
+        return stored(trees)
 
     async def _read(self, lists: Iterable[Ref]) -> Store:
         trees = [tree for ref in CRDS if (tree := await self._get(ref))]
@@ -111,12 +260,19 @@ class Cluster:
                     await self._put(action, dryRun="All")
                 except ApiError as error:
                     if not error.conflict:
-                        lines.append(f"the API server would refuse {ref}: {error.message}")
+                        lines.append(
+                            f"the API server would refuse {ref}: {redacted(error.message, move.secrets)}"
+                        )
         return lines
 
-    async def _until(self, attempt: Callable[[], Awaitable[str]]) -> None:
-        """Repeat an attempt until it names nothing to wait for. The API server may be behind an address that just moves."""
-        deadline = anyio.current_time() + self._timeout_s
+    async def _until(
+        self, attempt: Callable[[], Awaitable[str]], steady_s: float = 0, poll_s: float = _POLL_S
+    ) -> None:
+        """Repeat an attempt until it has named nothing to wait for during `steady_s`.
+
+        The API server may be behind an address that just moves.
+        """
+        began, good_since, explained = anyio.current_time(), None, False
         while True:
             try:
                 pending = await attempt()
@@ -124,11 +280,16 @@ class Cluster:
                 if isinstance(error, ApiError) and not (error.transient or error.conflict):
                     raise
                 pending = str(error)
-            if not pending:
+            now = anyio.current_time()
+            good_since = None if pending else good_since or now
+            if good_since is not None and now >= good_since + steady_s:
                 return
-            if anyio.current_time() > deadline:
+            if pending and now > began + self._timeout_s:
                 raise MigrateError(f"after {self._timeout_s:g} s: {pending}")
-            await anyio.sleep(_POLL_S)
+            if pending and now > began + _EXPLAIN_S and not explained:
+                explained = True
+                self._tell(f"still waiting: {pending}")
+            await anyio.sleep(poll_s)
 
     async def _act(self, action: Action) -> str:
         """One attempt. Returns what is still to wait for."""
@@ -138,13 +299,16 @@ class Cluster:
             case Patch(ref, body):
                 patched = await self._client.patch(ref.path, body, Tree)
                 # For a moment after a CRD has changed, the API server still drops the new fields.
-                return "" if covers(patched, body) else f"{ref} does not take the change"
+                return "" if has_patch(patched, body) else f"{ref} does not take the change"
             case Delete(ref, orphan, wait):
                 with _if_there():
                     await self._client.delete(
                         ref.path, propagationPolicy="Orphan" if orphan else "Background"
                     )
                 return f"{ref} is still there" if wait and await self._get(ref) else ""
+            case Clear(ref):
+                with _if_there():
+                    await self._client.delete(ref.path)
             case Observed(ref):
                 return checks.unobserved(Workload(await self._client.get(ref.path, Tree)), action)
             case End(pods):
@@ -166,25 +330,39 @@ class Cluster:
 
     async def _ready(self, wanted: Ready) -> str:
         pods = await self._pods(wanted.pods)
-        ready = [pod for pod in pods if pod.ready]
         if not pods:
             return f"there is no new Pod: see `kubectl get events -n {self._namespace}`"
-        if not ready:
-            if why := checks.hopeless(pods):
-                raise MigrateError(why)
-            name = pods[0].metadata.name
-            return f"Pod {name} is not ready: see `kubectl describe pod -n {self._namespace} {name}`, and its log"
-        if not wanted.ring:
-            return ""
-        try:
-            status = await ask(
-                self._client, Where(namespace=self._namespace), ready, NO_SERVICE, lambda _: None
-            )
-        except SourceError as error:
-            self._tell(f"the speaker is ready, but its ring is not checked: {error}")
+        pod = next((each for each in pods if each.ready), pods[0])
+        if not pod.ready and (why := checks.hopeless(pods)):
+            raise MigrateError(why)
+        status = await self._status(pod, wanted.port)
+        if status and (down := announcements.sessions_down(status, wanted.pods.node, self._baseline)):
+            return down
+        if not pod.ready:
+            name = pod.metadata.name
+            why = await self._survey.page(name, wanted.port, "readyz") if status else ""
+            # All sessions that it lacks are excused.
+            if not why.startswith(_WITHOUT_SESSION):
+                said = f" ({shown(why.strip(), 500)})" if why else ""
+                return f"Pod {name} is not ready{said}: see `kubectl describe pod -n {self._namespace} {name}`, and its log"
+        if status is None:
             return ""
         missing = set(wanted.ring) - {each.name for each in status.ring.members if each.state == "alive"}
         return f"the ring of the speaker on {status.node} lacks {few(sorted(missing))}" if missing else ""
+
+    async def _status(self, pod: RunningPod, port: int) -> SpeakerStatus | None:
+        """None without a `port`, or without an answer."""
+        if not port or pod.metadata.deletion_timestamp:
+            return None
+        try:
+            return await ask(
+                self._client, Where(namespace=self._namespace, port=port), [pod], NO_SERVICE, lambda _: None
+            )
+        except SourceError as error:
+            if pod.ready and pod.metadata.name not in self._said:
+                self._said.add(pod.metadata.name)
+                self._tell(f"the speaker is ready, but its ring is not checked: {error}")
+            return None
 
     async def _get(self, ref: Ref) -> Tree:
         """Empty where there is no such object."""
@@ -202,13 +380,12 @@ class Cluster:
         )
         return found
 
-    async def _addresses(self) -> dict[str, set[str]]:
-        services, _ = await self._client.list(Ref("Service").path, Service)
-        return {
-            service.metadata.key: {each.ip for each in service.status.load_balancer.ingress}
-            for service in services
-            if service.spec.type == "LoadBalancer"
-        }
+    async def _trees(self, pods: Pods | None) -> list[Tree]:
+        if pods is None:
+            return []
+        path = Ref("Pod", pods.namespace).path
+        found, _ = await self._client.list(path, Tree, label_selector=pods.labels, field_selector=pods.fields)
+        return [pod for pod in found if node_of(pod)]
 
 
 @contextmanager

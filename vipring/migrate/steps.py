@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from typing_extensions import override
 
+from vipring.migrate.announcements import Baseline, StatusTerms
 from vipring.migrate.objects import BINDINGS, ROLES, Ref, Tree, ref_of
 
 
@@ -34,6 +35,13 @@ class Delete:
     ref: Ref
     orphan: bool = False
     wait: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Clear:
+    """Delete all objects of a kind in a namespace."""
+
+    ref: Ref
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,13 +78,17 @@ class End:
 
 @dataclass(frozen=True, slots=True)
 class Ready:
-    """Wait until one of these Pods is ready. A speaker of vipring must also have the nodes of `ring` in its ring."""
+    """Wait until one of these Pods is ready.
+
+    A speaker of vipring has a `port`. It must also have its BGP sessions, and the nodes of `ring` in its ring.
+    """
 
     pods: Pods
     ring: tuple[str, ...] = ()
+    port: int = 0
 
 
-Action = Put | Patch | Delete | Observed | End | Ready
+Action = Put | Patch | Delete | Clear | Observed | End | Ready
 
 
 class Step(NamedTuple):
@@ -84,6 +96,11 @@ class Step(NamedTuple):
 
     title: str
     actions: list[Action]
+
+    @property
+    def only_waits(self) -> bool:
+        """Whether it only waits for Pods to be ready."""
+        return all(isinstance(action, Ready) for action in self.actions)
 
 
 @dataclass(slots=True)
@@ -94,6 +111,12 @@ class Move:
     notes: list[str] = field(default_factory=list)
     refusals: list[str] = field(default_factory=list)
     steps: list[Step] = field(default_factory=list)
+    speakers: Pods | None = None
+    """The speakers of both programs."""
+    terms: StatusTerms = StatusTerms()  # noqa: RUF009 - a tuple
+    baseline: Baseline = field(default_factory=Baseline)
+    secrets: set[str] = field(default_factory=set, repr=False)
+    """Keys and passwords that a message of the API server may quote."""
 
     @property
     def actions(self) -> list[Action]:
@@ -128,10 +151,12 @@ def rights(action: Action) -> Iterator[Right]:
             yield Right("patch", ref.collection)
         case Delete(ref):
             yield from (Right(verb, ref.collection) for verb in ("get", "delete"))
+        case Clear(ref):
+            yield Right("deletecollection", ref)
         case Observed(ref):
             yield Right("get", ref.collection)
         case End(pods):
             yield from rights(Delete(Ref("Pod", pods.namespace)))
-        case Ready(pods, ring):
-            if ring:
+        case Ready(pods, _, port):
+            if port:
                 yield Right("get", Ref("Pod", pods.namespace), "proxy")

@@ -33,6 +33,8 @@ from vipring.migrate.objects import (
 
 REVISION: Final = "vipring.io/revision"
 """A label of the Pods that a move makes. Its value changes with image and manifest."""
+FRR_LOCAL_PREF: Final = 100
+"""What FRR sends for an advertisement without localPref."""
 
 _SIDECARS: Final = re.compile(
     r"frr|reloader|frr-metrics|kube-rbac-proxy(-frr)?|cp-(frr-files|reloader|metrics|liveness)"
@@ -70,8 +72,9 @@ class Workload:
 
     @property
     def container(self) -> Tree:
-        """The container of the program; empty where none has its name."""
-        return _by_name(self.pod, "containers").get(self.part, {})
+        """The container of the program; empty where none has its name. Bitnami's chart has the longer one."""
+        containers = _by_name(self.pod, "containers")
+        return containers.get(self.part) or containers.get(f"metallb-{self.part}", {})
 
     @property
     def ours(self) -> bool:
@@ -117,7 +120,10 @@ class Workload:
         found: dict[str, str | None] = {}
         name = ""
         for word in (*self.container.get("command", ()), *self.container.get("args", ())):
-            if word.startswith("-"):
+            if name == "ml-secret-key" and found[name] is None:
+                # A key that begins with a dash must not be named in a note as an unknown flag.
+                found[name] = word
+            elif word.startswith("-"):
                 name, equals, value = word.lstrip("-").partition("=")
                 found[name] = value if equals else None
             elif name and found[name] is None:
@@ -134,10 +140,32 @@ class Workload:
         return self.flags.get(flag) or str(at(self.env, variable).get("value", ""))
 
     @property
+    def mode(self) -> str:
+        """How MetalLB speaks BGP: `native`, `frr` or `frr-k8s`."""
+        return self.setting("", "METALLB_BGP_TYPE") or "native"
+
+    @property
+    def port(self) -> int:
+        """Where it serves its metrics."""
+        return int(port) if (port := self.setting("port")).isdigit() else DEFAULT_HTTP_PORT
+
+    @property
+    def frr_port(self) -> int:
+        """Where a sidecar serves the metrics of FRR's sessions; 0 without one."""
+        words = _by_name(self.pod, "containers").get("frr-metrics", {}).get("args", ())
+        found = re.search(r"-metrics-port[= ](\d+)", " ".join(words))
+        return int(found[1]) if found else 0
+
+    @property
     def has_ring(self) -> bool:
         """Whether memberlist is on."""
         bound = "ml-bindaddr" in self.flags or "METALLB_ML_BIND_ADDR" in self.env
         return bound and bool(self.setting("ml-labels", "METALLB_ML_LABELS"))
+
+
+def speaker_in(pod: Tree) -> Workload:
+    """What a speaker's Pod runs, which during a move is not what its DaemonSet says."""
+    return Workload({"kind": "DaemonSet", "spec": {"template": pod}})
 
 
 def revision_of(pod: Tree) -> str | None:
@@ -209,6 +237,8 @@ def _flags(old: Workload, shipped: Workload, said: list[str]) -> dict[str, str |
         said.append(f"it keeps port {flags['port']}, so `vipring members` and `explain` need --url")
     if old.part == "speaker" and flags.get("ignore-exclude-lb") != "always":
         flags["ignore-exclude-lb"] = None if old.program.ignores_label else "false"
+    if old.part == "speaker" and not old.ours and old.mode != "native":
+        flags["default-local-pref"] = str(FRR_LOCAL_PREF)
     return flags
 
 

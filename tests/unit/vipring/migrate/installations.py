@@ -1,5 +1,6 @@
 """Objects like those that MetalLB 0.13 to 0.16 installs: their names, labels, flags and variables, and little else."""
 
+import json
 from dataclasses import dataclass
 
 from vipring.migrate.objects import CRD, WEBHOOKS, Ref
@@ -16,9 +17,8 @@ READ = ["get", "list", "watch"]
 
 
 def thing(kind, namespace, name, /, meta=(), **fields):
-    version = "v1" if kind == "ServiceAccount" else Ref(kind).api_version
     metadata = {"name": name, **({"namespace": namespace} if namespace else {}), **dict(meta)}
-    return {"apiVersion": version, "kind": kind, "metadata": metadata, **fields}
+    return {"apiVersion": Ref(kind).api_version, "kind": kind, "metadata": metadata, **fields}
 
 
 def rule(group, resources, verbs=READ):
@@ -247,10 +247,33 @@ class Installation:
         return self._program("DaemonSet", "speaker", env, mounts, container, **pod)
 
 
+class Bitnami(Installation):
+    """Bitnami's chart has other names for containers, one role, the ring's volume and FRR's ConfigMap."""
+
+    def __str__(self):
+        return f"0.{self.minor}-bitnami-{self.mode}"
+
+    def image(self, part):
+        return f"bitnami/metallb-{part}:0.{self.minor}.2-debian-12-r6"
+
+    def objects(self):
+        text = json.dumps(super().objects())
+        for theirs, bitnamis in (
+            ('"name": "speaker", "image"', '"name": "metallb-speaker", "image"'),
+            ('"name": "controller", "image"', '"name": "metallb-controller", "image"'),
+            ('"metallb:speaker"', '"metallb-speaker"'),
+            ('"metallb-frr-startup"', '"metallb-speaker-frr-startup"'),
+            ('"name": "memberlist"', '"name": "memberlist-secret"'),
+            ('"name": "monitoring"', '"name": "metrics"'),
+        ):
+            text = text.replace(theirs, bitnamis)
+        return json.loads(text)
+
+
 ALL = [
     Installation(minor, helm, mode, "lb" if helm else "metallb-system")
     for minor in (13, 14, 15, 16)
     for helm in (False, True)
     for mode in ("native", "frr", "frr-k8s")
     if (minor, mode) != (13, "frr-k8s")
-]
+] + [Bitnami(13, True), Bitnami(15, True, "frr")]

@@ -11,8 +11,7 @@ from vipring.flags import parse_controller, parse_speaker
 from vipring.migrate import checks, planner
 from vipring.migrate.errors import MigrateError
 from vipring.migrate.objects import BINDINGS, CRD, ROLES, WEBHOOKS, Ref, of_kind
-from vipring.migrate.script import Script
-from vipring.migrate.steps import Delete, Observed, Put, Ready
+from vipring.migrate.steps import Clear, Delete, Observed, Put, Ready
 from vipring.objectfiles import load
 from vipring.plan import plan
 from vipring.pods import RunningPod
@@ -79,7 +78,7 @@ def test_the_speakers_start_in_the_same_ring_with_the_same_owners(start, tmp_pat
 @everywhere
 def test_there_and_back_each_program_has_its_rights_while_it_runs(start):
     paper = Paper(start)
-    needed = {"metallb/speaker": grants(paper), "metallb/controller": grants(paper)}
+    needed = {start.image(part).partition(":")[0]: grants(paper) for part in ("speaker", "controller")}
     needed["vipring/vipring"] = grants(moved(Paper(start)))
     for way in (paper.forward, paper.back):
         for action in way().actions:
@@ -245,6 +244,11 @@ OLD_CONFIG = "address-pools: [{name: old, protocol: layer2, addresses: [198.18.0
     ("kind", "fields", "said"),
     [
         ("IPAddressPool", {"spec": {"addresses": ["198.18.0.0/24"]}}, "overlap"),
+        (
+            "BGPPeer",
+            {"spec": {"myASN": 1, "peerASN": 2, "peerAddress": "198.18.9.9", "bfdProfile": "none"}},
+            "bfdProfile",
+        ),
         ("ConfigMap", {"data": {"config": OLD_CONFIG}}, "MetalLB ignores it"),
         (
             "Service",
@@ -384,7 +388,88 @@ def test_an_upgrade_spares_an_frr_k8s_that_the_user_has_installed_since():
     assert ref in moved(paper, "v:2").objects
 
 
-def test_a_dry_run_does_not_print_the_rings_key():
-    actions = Paper(Installation(13, flags=("--ml-secret-key=hunter2",))).forward().actions
-    with pytest.raises(MigrateError, match="add --files"):
-        list(map(Script().command, actions))
+@everywhere
+def test_speakers_keep_the_local_pref_of_their_mode_also_over_an_upgrade(start):
+    paper = Paper(start)
+    assert any("localPref" in note for note in paper.forward().notes) == (start.mode != "native")
+    flags = moved(moved(paper), "v:2").speaker.flags
+    assert flags.get("default-local-pref") == (None if start.mode == "native" else "100")
+
+
+@pytest.mark.parametrize("image", [None, "v:2"])
+def test_a_second_run_begins_with_the_ready_speaker_that_lacks_a_session(image):
+    paper = Paper(Installation())
+    paper.objects[Ref("Node", "", "n3")]["status"] = {}
+    for title, actions in paper.forward().steps:
+        paper.take(actions)
+        if title == "Replace the speaker on n2":
+            break
+    forward = planner.forward(paper.objects, SPACE, SHIPPED, image, troubled=["n2"])
+    assert next(title for title, _ in forward.steps if "speaker on" in title).endswith("on n2")
+    back = planner.back(paper.objects, SPACE, SHIPPED, troubled=["n2"])
+    assert next(title for title, _ in back.steps if "speaker on" in title).endswith("on n2")
+    pods = paper.speaker.pods(paper.objects).values()
+    assert checks.replaced_so_far(paper.objects, pods) == {"n1": True, "n2": True}
+
+
+def test_the_way_back_clears_the_layer_2_statuses_after_the_last_speaker():
+    actions = moved(Paper(Installation(14))).back().actions
+    last = max(number for number, each in enumerate(actions) if isinstance(each, Ready) and each.pods.node)
+    assert Clear(Ref("ServiceL2Status", SPACE)) in actions[last:]
+
+
+def test_a_controller_with_a_class_may_use_its_own_lease_alone():
+    paper = Paper(Installation())
+    paper.controller.container["args"].append("--lb-class=inner")
+    rules = moved(paper).objects[Ref("Role", SPACE, "controller-status")]["rules"]
+    (name,) = (name for rule in rules for name in rule.get("resourceNames", ()))
+    assert name.startswith("vipring-controller-")
+    paper.add("Lease", name)
+    assert not of_kind(paper.take(paper.back().actions).objects, "Lease")
+
+
+def test_no_note_on_the_annotation_that_metallb_wrote_itself():
+    paper = Paper(Installation(13))
+    for name in ("ip-allocated-from-pool", "address-pool"):
+        paper.add(
+            "Service", name, meta={"annotations": {f"metallb.universe.tf/{name}": "pool"}}, spec=SERVICE
+        )
+    objects = load([("cluster", json.dumps({"kind": "List", "items": list(paper.objects.values())}))])
+    (note,) = (line for line in checks.remarks(plan(objects, namespace=SPACE)) if "deprecated" in line)
+    assert note.endswith("address-pool")
+
+
+NEIGHBOR = {"address": "2001:2::1", "asn": 64501}
+
+
+@pytest.mark.parametrize(
+    ("peer", "own", "refused"),
+    [
+        ({}, {"bgp": {"routers": [{"neighbors": [NEIGHBOR]}]}}, True),
+        ({"peerAddress": "2001:2:0::1"}, {"bgp": {"routers": [{"neighbors": [NEIGHBOR]}]}}, True),
+        (
+            {"peerAddress": "", "interface": "eth1"},
+            {"bgp": {"routers": [{"neighbors": [{"interface": "eth1"}]}]}},
+            True,
+        ),
+        ({}, {"raw": {"rawConfig": "router bgp 64500\n neighbor 2001:2::1 remote-as 64501"}}, True),
+        ({"bfdProfile": "fast"}, {}, True),
+        ({"peerAddress": "2001:2::2"}, {"bgp": {"routers": [{"neighbors": [NEIGHBOR]}]}}, False),
+        ({}, {"bgp": {"routers": [{"vrf": "red", "neighbors": [NEIGHBOR]}]}}, False),
+        (
+            {},
+            {"bgp": {"routers": [{"neighbors": [NEIGHBOR]}]}, "nodeSelector": {"matchLabels": {"a": "b"}}},
+            False,
+        ),
+        (
+            {"sourceAddress": "2001:2::7"},
+            {"bgp": {"routers": [{"neighbors": [NEIGHBOR | {"sourceaddress": "2001:2::8"}]}]}},
+            False,
+        ),
+    ],
+)
+def test_frr_k8s_that_stays_must_leave_room_for_the_speakers(peer, own, refused):
+    paper = Paper(Installation(mode="frr-k8s"))
+    paper.add("BGPPeer", "shared", spec={"peerAddress": "2001:2::1"} | peer)
+    paper.add("FRRConfiguration", "mine", spec=own)
+    assert ["BGPPeer shared" in line for line in paper.forward().refusals] == [True] * refused

@@ -1,0 +1,185 @@
+"""What a move expects of the speakers, by the real plan."""
+
+import json
+
+import pytest
+
+from speaker.status import PeerStatus
+from tests.unit.vipring.migrate.installations import thing
+from tests.unit.vipring.migrate.paper import NODES, READY
+from vipring.migrate import announcements
+from vipring.migrate.announcements import (
+    Report,
+    StatusTerms,
+    baseline_of,
+    from_metrics,
+    from_statuses,
+    unplanned,
+)
+from vipring.objectfiles import load
+from vipring.plan import plan
+
+SPACE, ROUTER, VIP = "metallb-system", "198.18.0.101", "198.19.200.1"
+LAYER2 = thing("L2Advertisement", SPACE, "all")
+BGP = thing("BGPAdvertisement", SPACE, "all")
+PEER = thing("BGPPeer", SPACE, "router", spec={"myASN": 1, "peerASN": 2, "peerAddress": ROUTER})
+NOWHERE = {"spec": {"nodeSelectors": [{"matchLabels": {"rack": "none"}}]}}
+
+
+def planned(*resources, endpoints=("n1",), policy="Cluster", pool="198.19.200.0/24"):
+    status = READY | {"addresses": [{"type": "InternalIP", "address": "198.18.0.11"}]}
+    spec = {"type": "LoadBalancer", "ports": [{"port": 80}], "externalTrafficPolicy": policy}
+    items = [
+        *(thing("Node", "", node, status=status) for node in NODES),
+        thing("IPAddressPool", SPACE, "pool", spec={"addresses": [pool]}),
+        thing("Service", "default", "web", spec=spec, status={"loadBalancer": {"ingress": [{"ip": VIP}]}}),
+        thing(
+            "EndpointSlice",
+            "default",
+            "web",
+            {"labels": {"kubernetes.io/service-name": "web"}},
+            addressType="IPv4",
+            endpoints=[{"addresses": ["198.19.65.3"], "nodeName": node} for node in endpoints],
+        ),
+        *resources,
+    ]
+    result = plan(load([("cluster", json.dumps({"kind": "List", "items": items}))]), NODES, namespace=SPACE)
+    assert not result.errors
+    return result
+
+
+def speaker(*protocols, up=None, ours=False):
+    lines = ["metallb_k8s_client_config_loaded_bool 1"]
+    lines += [
+        f'metallb_speaker_announced{{ip="{VIP}",protocol="{each}",service="default/web"}} 1'
+        for each in protocols
+    ]
+    lines += [f'metallb_bgp_session_up{{peer="{ROUTER}:179"}} {up:d}'] if up is not None else []
+    return from_metrics("\n".join(lines), ours=ours)
+
+
+def by_status(protocol, *peers, ours=False, terms=StatusTerms()):  # noqa: B008
+    status = {"serviceNamespace": "default", "serviceName": "web", "peers": peers}
+    return from_statuses("n1", {protocol: [status]}, {"default/web": [VIP]}, terms, ours=ours)
+
+
+WORKING = dict.fromkeys(NODES, speaker("bgp", up=True))
+
+
+def unmet(baseline, reports, *replaced):
+    return [str(item) for item in baseline.unmet(reports, replaced)]
+
+
+@pytest.mark.parametrize("report", [speaker("layer2"), by_status("layer2")])
+def test_an_address_on_layer_2_that_would_have_no_owner(report):
+    (refusal,) = unplanned(planned(LAYER2 | NOWHERE), {"n1": report})
+    assert refusal.startswith(f"Service default/web: {VIP} is announced on layer 2 today")
+    assert not list(unplanned(planned(LAYER2), {"n1": report}))
+    assert not list(unplanned(planned(LAYER2 | NOWHERE), {"n1": report}, (), [f"{VIP}/32"]))
+
+
+@pytest.mark.parametrize("report", [speaker("bgp", up=True), by_status("bgp")])
+def test_an_address_that_would_lose_its_routes_and_keep_layer_2(report):
+    (refusal,) = unplanned(planned(LAYER2, BGP | NOWHERE, PEER), {"n1": report})
+    assert "is announced by BGP today" in refusal
+    assert not list(unplanned(planned(BGP | {"spec": {"aggregationLength": 24}}, PEER), {"n1": report}))
+
+
+def test_metallb_reports_routes_also_without_a_router():
+    assert not list(unplanned(planned(LAYER2, BGP), {"n1": speaker("bgp")}))
+
+
+def test_a_session_that_vipring_would_not_have():
+    elsewhere = planned(BGP, PEER | {"spec": PEER["spec"] | NOWHERE["spec"]})
+    (refusal,) = unplanned(elsewhere, {"n1": speaker(up=True)})
+    assert refusal.startswith(f"n1 has a BGP session with {ROUTER} today")
+
+
+@pytest.mark.parametrize("before", [WORKING, dict.fromkeys(NODES, Report())], ids=["seen", "implied"])
+@pytest.mark.parametrize("advertisement", [BGP, BGP | {"spec": {"aggregationLength": 24}}])
+def test_a_new_speaker_needs_its_sessions_and_its_routes(before, advertisement):
+    baseline = baseline_of(planned(advertisement, PEER), before)
+    assert not unmet(baseline, before | {"n1": speaker("bgp", up=True, ours=True)}, "n1")
+    (line,) = unmet(baseline, before | {"n1": speaker(up=True, ours=True)}, "n1")
+    assert line.startswith("n1 does not announce 198.19.200.")
+    for up in (False, None):
+        assert (
+            unmet(baseline, before | {"n1": speaker(up=up, ours=True)}, "n1")[0]
+            == f"n1 has no BGP session with {ROUTER}"
+        )
+
+
+def test_status_objects_show_the_sessions_where_metrics_cannot_be_read():
+    result = planned(BGP, PEER)
+    terms, baseline = (
+        StatusTerms((), {"router": ROUTER}, announcements.routed(result)),
+        baseline_of(result, WORKING),
+    )
+    assert not unmet(baseline, {"n1": by_status("bgp", "router", ours=True, terms=terms)}, "n1")
+    assert unmet(baseline, {"n1": by_status("bgp", "other", ours=True, terms=terms)}, "n1")
+
+
+def test_an_address_on_layer_2_is_missed_whichever_node_was_replaced():
+    result = planned(LAYER2)
+    owner = result.owners[VIP].node
+    other = next(node for node in NODES if node != owner)
+    silent = dict.fromkeys(NODES, speaker())
+    baseline = baseline_of(result, silent | {owner: speaker("layer2")})
+    assert unmet(baseline, silent, other) == [f"nobody announces {VIP} on layer 2, where {owner} should"]
+    assert not unmet(baseline, silent | {other: speaker("layer2")}, other)
+    assert not unmet(baseline, silent | {owner: Report()}, other)
+
+
+def test_what_was_missing_before_is_excused_but_not_in_a_second_run():
+    result, reports = planned(BGP, PEER), WORKING | {"n1": speaker(up=False, ours=True)}
+    first = baseline_of(result, reports)
+    assert not unmet(first, reports, "n1")
+    refusals, (note,) = announcements.routers_down(first, reports)
+    assert (refusals, "down today on n1" in note) == ([], True)
+    assert unmet(baseline_of(result, reports, replaced=["n1"]), reports, "n1")
+    assert not unmet(baseline_of(result, reports, replaced=["n1"], skipped_peers=[ROUTER]), reports, "n1")
+
+
+def test_a_router_that_is_down_for_all_must_be_skipped():
+    result, reports = planned(BGP, PEER), dict.fromkeys(NODES, speaker("bgp", up=False))
+    (refusal,), _ = announcements.routers_down(baseline_of(result, reports), reports)
+    assert refusal.endswith(f"--skip-peer {ROUTER}")
+    assert announcements.routers_down(baseline_of(result, reports, skipped_peers=[ROUTER]), reports) == (
+        [],
+        [],
+    )
+
+
+@pytest.mark.parametrize(
+    ("later", "stops"),
+    [
+        ({"endpoints": ["n2"]}, False),
+        ({"endpoints": []}, False),
+        ({"endpoints": ["n1"]}, True),
+        ({"endpoints": ["elsewhere"]}, True),
+    ],
+)
+def test_pods_may_move_or_end_meanwhile(later, stops):
+    baseline = baseline_of(planned(BGP, PEER, policy="Local"), WORKING)
+    now = baseline.following(planned(BGP, PEER, policy="Local", **later))
+    assert bool(unmet(now, {"n1": speaker(up=True, ours=True)}, "n1")) == stops
+
+
+@pytest.mark.parametrize(
+    ("place", "router"),
+    [
+        ("198.18.0.1:179@red", "198.18.0.1"),
+        ("[2001:2::1]:179", "2001:2::1"),
+        ("2001:2:0::1:179", "2001:2::1"),
+        ("eth1:179", "eth1"),
+    ],
+)
+def test_a_session_that_is_down_is_named_with_its_last_error(place, router):
+    class Status:
+        peers = (PeerStatus(place, 1, 2, "active", "", "Unsupported Capability"),)
+
+    line = announcements.sessions_down(Status, "n1", announcements.Baseline())
+    assert line.startswith(f"n1 has no BGP session with {place} (Unsupported Capability)")
+    assert not announcements.sessions_down(
+        Status, "n1", announcements.Baseline(skipped_peers=frozenset({router}))
+    )

@@ -1,0 +1,105 @@
+"""Keeps Argo CD and Flux from deleting what vipring needs when MetalLB leaves Git (docs/migration.md). Pure."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Iterable, Iterator
+from typing import Final
+
+from vipring.migrate.objects import Ref, Tree, at
+from vipring.migrate.workloads import Workload
+
+ARGO: Final = "Argo CD"
+FLUX: Final = "Flux"
+BEFORE: Final = "vipring.io/annotations-before-migration"
+"""The former values of the annotations that a move has set, as JSON, for the way back."""
+
+_OPTIONS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
+    ARGO: {
+        "argocd.argoproj.io/sync-options": ("Prune=false", "Delete=false"),
+        "argocd.argoproj.io/compare-options": ("IgnoreExtraneous",),
+    },
+    FLUX: {"kustomize.toolkit.fluxcd.io/prune": ("disabled",)},
+}
+_KEYS: Final = {ARGO: "argocd.argoproj.io/", FLUX: "toolkit.fluxcd.io/"}
+_MANAGERS: Final = {ARGO: ("argocd",), FLUX: ("kustomize-controller", "helm-controller")}
+_ARGO_LABEL: Final = "app.kubernetes.io/instance"
+"""Argo CD before 3.0 tracks by this label alone. Helm's charts set it too."""
+
+
+def managers(trees: Iterable[Tree]) -> list[str]:
+    """The GitOps tools that manage one of these objects."""
+    found = set()
+    for metadata in (tree["metadata"] for tree in trees):
+        keys = [*at(metadata, "labels"), *at(metadata, "annotations")]
+        writers = [each.get("manager", "") for each in metadata.get("managedFields", ())]
+        found |= {tool for tool, mark in _KEYS.items() if any(mark in key for key in keys)}
+        found |= {
+            tool for tool, names in _MANAGERS.items() if any(each.startswith(names) for each in writers)
+        }
+        if _ARGO_LABEL in keys and not any("helm.sh/" in key for key in at(metadata, "annotations")):
+            found.add(ARGO)
+    return sorted(found)
+
+
+def protection(tree: Tree, tools: Collection[str]) -> Tree:
+    """The annotations that an object lacks, to be safe from these tools. Its other options stay."""
+    present, changes = at(tree, "metadata", "annotations"), {}
+    for key, options in (each for tool in tools for each in _OPTIONS[tool].items()):
+        given = [each.strip() for each in present.get(key, "").split(",") if each.strip()]
+        if not set(options) <= set(given):
+            names = {each.partition("=")[0] for each in options}
+            others = [
+                each for each in given if each.partition("=")[0] not in names and key not in _OPTIONS[FLUX]
+            ]
+            changes[key] = ",".join([*others, *options])
+    if changes:
+        changes[BEFORE] = json.dumps(
+            {key: present.get(key) for key in changes} | _before(tree), sort_keys=True
+        )
+    return changes
+
+
+def restoration(tree: Tree) -> Tree:
+    """The changes of annotations that undo `protection`; None removes one."""
+    return _before(tree) | {BEFORE: None} if BEFORE in at(tree, "metadata", "annotations") else {}
+
+
+def annotated(tree: Tree, changes: Tree) -> Tree:
+    """A copy with these changes of annotations."""
+    if not changes:
+        return tree
+    merged = at(tree, "metadata", "annotations") | changes
+    annotations = {key: value for key, value in merged.items() if value is not None}
+    return tree | {"metadata": tree["metadata"] | {"annotations": annotations}}
+
+
+def needed_by(workload: Workload) -> Iterator[Ref]:
+    """A workload, its namespace and service account, and the Secrets and ConfigMaps that its Pods name."""
+    space = workload.ref.namespace
+    yield from (workload.ref, Ref("Namespace", "", space), Ref("ServiceAccount", space, workload.account))
+    yield from (Ref("Secret", space, each["name"]) for each in workload.pod.get("imagePullSecrets") or ())
+    yield from _sources(workload.pod, space)
+
+
+def _sources(value: object, space: str) -> Iterator[Ref]:
+    if isinstance(value, list):
+        for each in value:
+            yield from _sources(each, space)
+    elif isinstance(value, dict):
+        for key, inner in value.items():
+            kind = {"secret": "Secret", "configMap": "ConfigMap"}.get(
+                key.removesuffix("Ref").removesuffix("Key")
+            )
+            if kind and isinstance(inner, dict):
+                yield Ref(kind, space, inner.get("secretName") or inner.get("name", ""))
+            else:
+                yield from _sources(inner, space)
+
+
+def _before(tree: Tree) -> Tree:
+    try:
+        before = json.loads(at(tree, "metadata", "annotations").get(BEFORE, "{}"))
+    except ValueError:
+        return {}
+    return before if isinstance(before, dict) else {}

@@ -1,0 +1,131 @@
+"""What a move changes for BGP routers, and where frr-k8s would be in vipring's way. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator
+from typing import Final
+
+import msgspec
+
+from cluster.config.resources.checks import selector
+from cluster.config.resources.fields import LabelSelector
+from cluster.config.resources.kinds import PEER, POOL
+from cluster.errors import ConfigError
+from cluster.text import few, shown
+from speaker.diagnosis import parse
+from vipring.migrate.announcements import router_named
+from vipring.migrate.errors import MigrateError
+from vipring.migrate.metallb import MetalLB
+from vipring.migrate.objects import Store, Tree, at, of_kind
+from vipring.migrate.steps import Action, Patch
+from vipring.migrate.workloads import FRR_LOCAL_PREF
+
+_ONE_FAMILY_SINCE: Final = (0, 15)
+"""From this MetalLB on, FRR sends a peer only the routes of its session's family."""
+_RAW_NEIGHBOR: Final = re.compile(r"^\s*neighbor\s+(\S+)\s+(?:remote-as|interface|peer-group)", re.MULTILINE)
+
+
+def both_families(cluster: Store, metallb: MetalLB) -> list[Action]:
+    """The changes that let peers keep the routes of the other IP family."""
+    if (
+        metallb.mode == "native"
+        or (metallb.speaker.program.version or _ONE_FAMILY_SINCE) >= _ONE_FAMILY_SINCE
+    ):
+        return []
+    families = {
+        ":" in each for pool in of_kind(cluster, POOL.name).values() for each in pool["spec"]["addresses"]
+    }
+    peers = {ref: at(peer, "spec") for ref, peer in of_kind(cluster, PEER.name).items()}
+    return [
+        Patch(ref, {"spec": {"dualStackAddressFamily": True}})
+        for ref, spec in peers.items()
+        if families - {":" in spec.get("peerAddress", "")}
+        and not (spec.get("disableMP") or spec.get("dualStackAddressFamily"))
+    ]
+
+
+def notes(cluster: Store, metallb: MetalLB) -> Iterator[str]:
+    """What routers will notice."""
+    peers = _peers(cluster)
+    if metallb.mode != "native":
+        yield (
+            f"the speakers get --default-local-pref={FRR_LOCAL_PREF}: as with FRR, that is the LOCAL_PREF "
+            "of advertisements without localPref"
+        )
+    if silent := [name for name, spec in peers.items() if "enableGracefulRestart" not in spec]:
+        yield (
+            f"BGPPeer {few(silent)}: vipring offers graceful restart, so routers keep a stopped speaker's routes for up to 20 s. "
+            "`enableGracefulRestart: false` keeps MetalLB's behaviour"
+        )
+
+
+def conflicts(cluster: Store, metallb: MetalLB) -> Iterator[str]:
+    """Why vipring cannot run beside an frr-k8s that stays. Today it has one session for both MetalLB and the user."""
+    if metallb.mode != "frr-k8s" or metallb.frr_daemons:
+        return
+    peers = _peers(cluster)
+    for ref, tree in metallb.users_frr(cluster).items():
+        nodes = _selected(cluster, [at(tree, "spec", "nodeSelector")])
+        for name, peer in peers.items():
+            shared = any(_same_session(peer, each) for each in _neighbors(tree))
+            if shared and nodes & _selected(cluster, peer.get("nodeSelectors") or [{}]):
+                yield (
+                    f"{ref} and BGPPeer {name} both peer with {shown(_router(peer))}, which takes one session from each address: "
+                    "remove one of them, or give each a source address of its own"
+                )
+    if with_bfd := [name for name, peer in peers.items() if peer.get("bfdProfile")]:
+        yield (
+            f"BGPPeer {few(with_bfd)}: spec.bfdProfile: frr-k8s stays and keeps the ports of BFD, so vipring cannot use them: "
+            "remove the field first"
+        )
+
+
+def by_name(cluster: Store) -> dict[str, str]:
+    """The address or interface of each BGPPeer."""
+    return {name: _router(peer) for name, peer in _peers(cluster).items()}
+
+
+def named(cluster: Store, names: Collection[str]) -> set[str]:
+    """The routers that the values of --skip-peer mean. Raises MigrateError."""
+    routers = by_name(cluster)
+    found = {name: routers.get(name) or router_named(name) for name in names}
+    for name, router in found.items():
+        if router not in routers.values() and not parse(router):
+            raise MigrateError(
+                f"--skip-peer: there is no BGPPeer {shown(name)}; allowed: the name, address or interface of one"
+            )
+    return set(found.values())
+
+
+def _peers(cluster: Store) -> dict[str, Tree]:
+    return {ref.name: at(tree, "spec") for ref, tree in of_kind(cluster, PEER.name).items()}
+
+
+def _router(spec: Tree) -> str:
+    return router_named(spec.get("peerAddress") or spec.get("address") or spec.get("interface", ""))
+
+
+def _neighbors(configuration: Tree) -> Iterator[Tree]:
+    for router in at(configuration, "spec", "bgp").get("routers") or ():
+        yield from ({"vrf": router.get("vrf"), **each} for each in router.get("neighbors") or ())
+    raw = at(configuration, "spec", "raw").get("rawConfig", "")
+    yield from ({"address": each} for each in _RAW_NEIGHBOR.findall(raw))
+
+
+def _same_session(peer: Tree, neighbor: Tree) -> bool:
+    source = peer.get("sourceAddress")
+    return (
+        _router(peer) == _router(neighbor)
+        and (peer.get("vrf") or "") == (neighbor.get("vrf") or "")
+        and not (source and neighbor.get("sourceaddress") not in (None, "", source))
+    )
+
+
+def _selected(cluster: Store, selectors: list[Tree]) -> set[str]:
+    nodes = {ref.name: at(tree, "metadata", "labels") for ref, tree in of_kind(cluster, "Node").items()}
+    try:
+        parsed = [selector(msgspec.convert(each, LabelSelector), "") for each in selectors]
+    except (ConfigError, msgspec.ValidationError):
+        return set(nodes)
+    return {name for name, labels in nodes.items() if any(each.matches(labels) for each in parsed)}
