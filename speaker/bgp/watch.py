@@ -177,7 +177,7 @@ def _key(router: Router) -> Key | None:
     """
     if router.address is None:
         return None
-    link = str(router.address).partition("%")[2] or router.config.interface
+    link = router.interface
     peer, source = _scoped(router.address, link), router.local or router.config.source_address
     local = _scoped(source, link) if source else source_towards(peer, router.config.vrf)
     return Key(peer, local, router.config.vrf) if local else None

@@ -75,7 +75,7 @@ def _neighbour(neighbour: Neighbour, config: RouterConfig) -> Iterator[str]:
         yield "  error wait time 1, 5;"
     if neighbour.graceful_restart != "helper":
         yield f"  graceful restart {neighbour.graceful_restart};"
-    received = "all" if neighbour.asn == config.asn else "filter received"
+    received = "filter received" if neighbour.shutdown_filter and neighbour.asn != config.asn else "all"
     extended = " extended next hop on;" if neighbour.extended_next_hop or neighbour.interface else ""
     yield f"  ipv4 {{ import {received}; export all;{extended} }};"
     yield f"  ipv6 {{ import {received}; export all; }};"
@@ -174,7 +174,7 @@ def _address(details: Mapping[str, str]) -> str:
 
 
 class Bird(Router):
-    """BIRD. Its filter honours graceful shutdown, and it helps neighbours that restart."""
+    """BIRD. It honours graceful shutdown by a filter alone, and helps neighbours that restart."""
 
     package: ClassVar[str] = "bird2"
 
