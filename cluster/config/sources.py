@@ -181,7 +181,7 @@ class Sources:
         if source == "resources":
             self._last_good, self._all_pools = Config(), None
         if not pools:
-            uses_resources = not self._had_config_map and (self.has_crds or any(self.resources.values()))
+            uses_resources = not self._had_config_map and self.has_crds
             return Reading(found, "resources" if uses_resources else source)
         first = pools[min(pools)].metadata
         unused = self._unused(source, "the deleted ConfigMap") if source == "configmap" else ""
