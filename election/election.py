@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from types import MappingProxyType
 from typing import Final, TypeAlias
@@ -11,7 +11,7 @@ from typing import Final, TypeAlias
 from election.candidates import Rule, refusal, rule_of
 from election.lost import LostSegments
 from election.model import Address, Network, NodeView, Ranking, Reason, ServiceView
-from election.order import Order, digest
+from election.order import Order, digest, digests
 
 Rank: TypeAlias = tuple[int, int, bytes]
 """Sort key of a candidate, lowest first: whether it is a makeshift, negated weight, digest."""
@@ -25,12 +25,14 @@ soon is the worse one."""
 class _Entry:
     """One address: the keys of its Services in order, their rule, and the winner's rank."""
 
-    __slots__ = ("best", "keys", "rule")
+    __slots__ = ("best", "by_digest", "keys", "rule")
 
     def __init__(self, keys: list[str], rule: Rule) -> None:
         self.keys = keys
         self.rule = rule
         self.best: Rank | None = None
+        self.by_digest: Sequence[str] = ()
+        """With `Election.keeps_rankings`: the candidates of the last election, in the order of their digests."""
 
 
 class Election:
@@ -49,6 +51,8 @@ class Election:
     """
 
     def __init__(self, order: Order) -> None:
+        self.keeps_rankings = False
+        """Spend memory so that `ranking` need not hash again. For callers that ask for the rankings of all addresses."""
         self._order = order
         self._serving_alike = False
         self._heeds_maintenance = True
@@ -218,16 +222,34 @@ class Election:
         """
         entry = self._entries[address]
         candidates = self._candidates(address, entry.rule)
-        nodes = sorted(candidates, key=lambda node: self._rank(entry.rule, node))
+        nodes = entry.by_digest
+        if len(nodes) != len(candidates) or not candidates.issuperset(nodes):
+            nodes = _by_value(digests(candidates, entry.rule.text))
+        nodes = self._by_preference(entry.rule, nodes)
         spared = set[str]()
-        if nodes and nodes[0] not in self._spared:
+        if self._spared and nodes and nodes[0] not in self._spared:
             spared = self._spared.intersection(nodes)
             nodes = [node for node in nodes if node not in spared]
-        excluded = {
-            node: Reason.NODE_IN_MAINTENANCE if node in spared else self._refusal(address, entry, node)
-            for node in sorted((self._known() - candidates) | spared)
-        }
+        others = self._known() - candidates
+        excluded = dict.fromkeys(sorted(others | spared), Reason.NODE_IN_MAINTENANCE)
+        for alike in self._refused_alike(address, entry, others):
+            excluded.update(dict.fromkeys(alike, self._refusal(address, entry, next(iter(alike)))))
         return Ranking(address, nodes[0] if nodes else None, tuple(nodes), excluded)
+
+    def _refused_alike(self, address: Address, entry: _Entry, nodes: set[str]) -> Iterator[set[str]]:
+        """Nodes that are no candidates, in groups with the same `_refusal`. Most differ in nothing that it looks at."""
+        services = [self._services[key] for key in entry.keys]
+        scopes = [each.scope for each in services if each.scope is not None]
+        single = (nodes - self._eligible).union(
+            self._homes.get(address, ()),
+            (endpoint.node or "" for each in services for endpoint in each.endpoints),
+            *(scope.reasons for scope in scopes),
+        )
+        yield from ({node} for node in single & nodes)
+        groups = [nodes - single]
+        for named in (entry.rule.nodes or frozenset(), *(scope.nodes for scope in scopes)):
+            groups = [part for group in groups for part in (group & named, group - named) if part]
+        yield from groups
 
     def _refusal(self, address: Address, entry: _Entry, node: str) -> Reason:
         """Why a node is no candidate for an address."""
@@ -275,13 +297,23 @@ class Election:
             return self._eligible - lost
         return {node for node in rule.nodes if node not in lost and self._ineligible(node) is None}
 
-    def _rank(self, rule: Rule, node: str) -> Rank:
+    def _by_preference(self, rule: Rule, nodes: Sequence[str]) -> Sequence[str]:
+        """Candidates that are in the order of their digests, best first."""
+        unusual = self._spared.union(rule.ending, rule.weights)
+        if not unusual:
+            return nodes
+        ranks = dict.fromkeys(nodes, (0, 0))
+        ranks.update((node, self._preference(rule, node)) for node in unusual if node in ranks)
+        return sorted(nodes, key=ranks.__getitem__)
+
+    def _preference(self, rule: Rule, node: str) -> tuple[int, int]:
+        """The part of a `Rank` that counts before the digest."""
         makeshift = 0
         if node in self._spared:
             makeshift = MAINTENANCE
         if node in rule.ending:
             makeshift += ENDING
-        return makeshift, -rule.weights.get(node, 0), digest(node, rule.text)
+        return makeshift, -rule.weights.get(node, 0)
 
     def _rule(self, address: Address, keys: list[str]) -> Rule:
         """The rule of an address used by these Services, here and now."""
@@ -356,12 +388,12 @@ class Election:
 
     def _elect(self, address: Address, entry: _Entry) -> None:
         """Rank all candidates of one address."""
-        best = min(
-            ((self._rank(entry.rule, node), node) for node in self._candidates(address, entry.rule)),
-            default=None,
-        )
-        entry.best = best[0] if best else None
-        self._move(address, best[1] if best else None)
+        hashed = digests(self._candidates(address, entry.rule), entry.rule.text)
+        nodes = _by_value(hashed)
+        entry.by_digest = nodes if self.keeps_rankings else ()
+        best = next(iter(self._by_preference(entry.rule, nodes)), None)
+        entry.best = None if best is None else (*self._preference(entry.rule, best), hashed[best])
+        self._move(address, best)
 
     def _compete(self, node: str) -> None:
         """Let a newly eligible node have the addresses for which it ranks first."""
@@ -402,3 +434,7 @@ class Election:
         """The addresses whose owner is different since the last call."""
         touched, self._touched = self._touched, {}
         return {address for address, before in touched.items() if self._owners.get(address) != before}
+
+
+def _by_value(hashed: Mapping[str, bytes]) -> tuple[str, ...]:
+    return tuple(sorted(hashed, key=hashed.__getitem__))

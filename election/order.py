@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import enum
 import hashlib
+from collections.abc import Iterable
 
 
 class Order(enum.StrEnum):
@@ -25,3 +26,9 @@ def digest(node: str, text: str) -> bytes:
     `text` is the canonical address under Order.CURRENT, `namespace/name` of the Service under Order.V09.
     """
     return hashlib.sha256(f"{node}#{text}".encode()).digest()
+
+
+def digests(nodes: Iterable[str], text: str) -> dict[str, bytes]:
+    """The `digest` of each node, at a lower cost than one by one."""
+    tail, sha256 = f"#{text}".encode(), hashlib.sha256
+    return {node: sha256(node.encode() + tail).digest() for node in nodes}

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from itertools import combinations
 
+from cluster.config.labelindex import LabelIndex
 from cluster.config.model import Advertisement, BgpAdvertisement, Layer2Advertisement, Peer, Pool, selected
 from cluster.objects import Node, Service
 from election.model import Reason, Scope, ServiceView
@@ -30,12 +31,14 @@ class Advertising:
         self._nodes = nodes
         self._default_local_pref = default_local_pref
         self._selections: dict[_Key, _Selection] = {}
+        self._labelled: LabelIndex | None = None
         self._routed: dict[_Key, tuple[str, ...]] = {}
         self._pools: dict[tuple[str, tuple[Advertisement, ...]], Pool] = {}
 
     def nodes_changed(self) -> bool:
         """A Node came, went or has other labels. Tells whether that concerns any Service."""
         self._routed.clear()
+        self._labelled = None
         before, self._selections = self._selections, {key: self._select(*key) for key in self._selections}
         return before != self._selections
 
@@ -86,12 +89,26 @@ class Advertising:
             return dataclasses.replace(advertisement, localpref=self._default_local_pref)
         return advertisement
 
+    def _concerned(self, advertisements: Collection[Advertisement]) -> Iterable[str]:
+        """The nodes that `_select` has to look at: none where layer 2 treats all alike, else those that may be selected."""
+        if all(
+            isinstance(each, Layer2Advertisement) and not (each.node_selectors or each.preferences)
+            for each in advertisements
+        ):
+            return ()
+        if not all(each.node_selectors for each in advertisements):
+            return self._nodes
+        if self._labelled is None:
+            self._labelled = LabelIndex((name, node.metadata.labels) for name, node in self._nodes.items())
+        selectors = (one for each in advertisements for one in each.node_selectors)
+        return {name for one in selectors for name in self._labelled.matching(one) if name in self._nodes}
+
     def _select(self, advertisements: tuple[Advertisement, ...], version: int) -> _Selection:
         admitted: set[str] = set()
         reasons: dict[str, Reason] = {}
         weights: dict[str, int] = {}
-        for name, node in self._nodes.items():
-            labels = node.metadata.labels
+        for name in self._concerned(advertisements):
+            labels = self._nodes[name].metadata.labels
             here = [each for each in advertisements if selected(each.node_selectors, labels)]
             if _contradict(here, version):
                 reasons[name] = Reason.CONFLICTING_ADVERTISEMENTS

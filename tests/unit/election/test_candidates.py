@@ -189,8 +189,7 @@ def test_a_service_may_change_its_address() -> None:
 def test_a_death_hashes_only_for_the_dead_nodes_addresses(
     nodes: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    import election.election as module
-    from election.order import digest
+    import hashlib
 
     made = Election(Order.CURRENT)
     names = [f"n{index}" for index in range(nodes)]
@@ -203,13 +202,13 @@ def test_a_death_hashes_only_for_the_dead_nodes_addresses(
             f"d/s{index}", (ip_address(base + index),), False, (EndpointView(None, True, True),)
         )
         made.set_service(view)
-    hashes = []
+    hashes, sha256 = [], hashlib.sha256
 
-    def counting(node: str, text: str) -> bytes:
-        hashes.append(node)
-        return digest(node, text)
+    def counting(data: bytes) -> object:
+        hashes.append(data)
+        return sha256(data)
 
-    monkeypatch.setattr(module, "digest", counting)
+    monkeypatch.setattr(hashlib, "sha256", counting)
     moved = made.set_members(names[1:])
     assert len(hashes) == len(moved) * (nodes - 1)
     hashes.clear()
