@@ -178,6 +178,8 @@ class ResponderStatus(msgspec.Struct, frozen=True):
     pid: int = 0
     interfaces: tuple[str, ...] = ()
     lease: str = "none"
+    networks: tuple[str, ...] = ()
+    """The subnets of its interfaces. Hosts there ask by ARP or NDP for their addresses, and use no router."""
 
 
 class WireStatus(NamedTuple):

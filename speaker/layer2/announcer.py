@@ -76,6 +76,7 @@ class ResponderFacts:
     drops: dict[DropReason, int] = field(default_factory=dict)
     leases_expired: int = 0
     stalls: int = 0
+    networks: tuple[str, ...] = ()
 
     def missed(self, has_address_in: Callable[[Collection[Network]], bool]) -> list[str]:
         """The lost links behind which this node owns no addresses, by name. One that is down or gone counts while an address belongs
@@ -271,7 +272,8 @@ class Layer2:
 
     def process(self) -> ResponderStatus:
         """The responder process."""
-        return ResponderStatus(pid=self.facts.pid, interfaces=self.facts.interfaces, lease=self.facts.lease)
+        facts = self.facts
+        return ResponderStatus(facts.pid, facts.interfaces, facts.lease, facts.networks)
 
     def metrics(self) -> Iterator[Metric]:
         """The metrics of claims and responder."""
@@ -320,6 +322,8 @@ class Layer2:
             case InterfacesChanged():
                 facts.told = True
                 facts.interfaces = tuple(interface.name for interface in event.interfaces)
+                own = (address for interface in event.interfaces for address in interface.addresses)
+                facts.networks = tuple(dict.fromkeys(str(address.network) for address in own))
                 if facts.interfaces:
                     log.info("interfacesChanged", interfaces=facts.interfaces)
                 elif self.version == 4:
