@@ -264,6 +264,7 @@ class KubernetesFeed:
 
     def _config_refused(self, refusal: Refusal) -> None:
         self._state.config_stale, self._state.config_error = True, refusal.error
+        self._state.config_bgp_only = refusal.bgp_only
         self._state.update_errors += 1
         log.error("configStale", **self._source(), error=refusal.error)
 

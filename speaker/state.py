@@ -67,6 +67,8 @@ class SpeakerState:
     api_errors: dict[str, str] = field(default_factory=dict)
     config_stale: bool = False
     config_error: str | None = None
+    config_bgp_only: bool = False
+    """Only BGP objects are invalid, and all else is applied."""
     makeshift: bool = False
     """The decider has only the rest of a refused configuration."""
     stood_in: bool = False
@@ -168,6 +170,7 @@ class SpeakerState:
             error=self.config_error,
             source=self.config_source,
             unused=self.config_unused,
+            bgp_only=self.config_stale and self.config_bgp_only,
             pools=tuple(pool.name for pool in config.pools) if config is not None else (),
         )
 

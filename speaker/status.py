@@ -163,6 +163,8 @@ class ConfigStatus(msgspec.Struct, frozen=True):
     pools: tuple[str, ...] = ()
     source: str = "configmap"
     unused: str = ""
+    bgp_only: bool = False
+    """Only BGP objects are invalid, and all else is applied."""
 
 
 class ApiStatus(msgspec.Struct, frozen=True):

@@ -65,7 +65,9 @@ class Expectation:
         """Whether another speaker's session is one that this speaker should have too."""
         if self.config_error:
             return session.has_routes
-        return any(session.peer in (peer.name, place_of(peer)) for peer in self.peers)
+        # The name of one of several sessions with a router ends in its source address.
+        router = session.peer.partition(" ")[0]
+        return any(router in (peer.name, place_of(peer)) for peer in self.peers)
 
     def lack(self, own: Collection[OwnSession], other: OtherSession | None) -> str:
         """What `/readyz` says after its first words. `other` is None until the other speakers have answered."""

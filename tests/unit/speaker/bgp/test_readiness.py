@@ -48,6 +48,7 @@ def test_only_peers_that_select_the_node_are_expected():
     assert expected.nodes_to_ask(racked, []) == ["n2"]
     assert expected.includes(OtherSession("n2", ROUTER, has_routes=False))
     assert expected.includes(OtherSession("n2", PEER.name, has_routes=True))
+    assert expected.includes(OtherSession("n2", f"{ROUTER} from 198.18.0.12", has_routes=True))
     assert not expected.includes(OtherSession("n2", "198.18.9.9:179", has_routes=True))
 
 
