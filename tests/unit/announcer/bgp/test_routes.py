@@ -96,3 +96,9 @@ def test_scapy_reads_the_prefixes():
 @pytest.mark.parametrize("family", Family)
 def test_the_end_of_routes_carries_none(family):
     assert read_update(body(end_of_routes(family)), internal=False, four_byte_asn=True) == Received(0, 0)
+
+
+def test_a_route_of_last_resort_loses_by_origin_and_by_med():
+    (message,) = announce(external(HOP, last_resort=True), V4, Family.IPV4, four_byte_asn=True)
+    found = attributes(message)
+    assert (found[1].origin, found[4].med) == (2, 2**31 - 1)

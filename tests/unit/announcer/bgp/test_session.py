@@ -6,7 +6,9 @@ from itertools import pairwise
 import pytest
 
 from announcer.bgp.outgoing import Route
+from announcer.bgp.ownaddresses import Missing
 from announcer.bgp.session import (
+    ADDRESS_GRACE_S,
     BUSY_ATTEMPTS,
     CONNECT_WAIT_S,
     OPEN_WAIT_S,
@@ -20,7 +22,8 @@ from announcer.bgp.session import (
 )
 from announcer.bgp.wire.framing import KEEPALIVE, Kind, encode_notification, frame
 from announcer.bgp.wire.notification import Cease, Code, Notification, cease
-from announcer.bgp.wire.opening import Open
+from announcer.bgp.wire.opening import Open, decode_open
+from announcer.bgp.wire.prefixes import Family
 from tests.unit.announcer.bgp.pair import START, UP, Pair, Side
 
 OPEN = Open(asn=64500, hold_time_s=90, router_id=IPv4Address("198.18.0.2")).encode()
@@ -324,3 +327,74 @@ def test_a_broken_attribute_is_named_and_the_session_goes_on():
     side.pump()
     assert side.outputs == [Oddity("AS_PATH is missing")]
     assert side.session.state is State.ESTABLISHED
+
+
+V4, V6, BOTH = frozenset({Family.IPV4}), frozenset({Family.IPV6}), frozenset(Family)
+
+
+@pytest.mark.parametrize(("wanted", "offers"), [(V4, [V4, BOTH]), (V6, [V6, BOTH]), (BOTH, [BOTH, V4, V6])])
+def test_refused_families_are_varied_and_an_error_once_all_are_refused(wanted, offers):
+    side, errors = Side(1, PeerConfig(my_as=64512, peer_as=64500, families=wanted)), []
+    session, now = side.session, START
+    session.start(now)
+    for _ in range(len(offers) + 1):
+        session.connected(side.own, side.own[Family.IPV4], now)
+        session.receive(encode_notification(Notification(Code.OPEN, 7)), now)
+        errors.append(session.last_error)
+        session.handle_timer(now := session.next_deadline())
+    side.pump()
+    assert [decode_open(body).families for _, body in side.messages()] == [*offers, wanted]
+    assert errors == [""] * (len(offers) - 1) + ["the peer said: OPEN refused: capability missing"] * 2
+
+
+def test_a_new_next_hop_is_one_update_in_the_same_session():
+    pair, prefix = Pair(), ip_network("2001:2:0:200::1/128")
+    session = pair.left.session
+    session.outgoing.want({prefix: Route(), ip_network("198.19.200.1/32"): Route()})
+    pair.start()
+    before, moved = session.sent[Kind.UPDATE], pair.left.own[Family.IPV6] + 8
+    session.addresses_changed({**pair.left.own, Family.IPV6: moved}, None, pair.now)
+    pair.run(1)
+    assert (session.outgoing.told[prefix].next_hop, session.sent[Kind.UPDATE] - before) == (moved, 1)
+    assert session.sent[Kind.OPEN] == 1
+
+
+@pytest.mark.parametrize(
+    ("source", "restart_s", "notified"), [(True, 20, True), (False, 20, False), (False, None, True)]
+)
+def test_a_session_ends_when_an_address_of_its_own_stays_away(source, restart_s, notified):
+    pair = Pair(PeerConfig(my_as=64512, peer_as=64500, restart_s=restart_s)).start()
+    session, own = pair.left.session, pair.left.own
+    missing = Missing(own[Family.IPV4], source)
+    for each, seconds in ((missing, ADDRESS_GRACE_S * 0.9), (None, 10)):
+        session.addresses_changed(own, each, pair.now)
+        pair.run(seconds)
+    assert (pair.states, session.last_error) == (UP, "")
+    for _ in range(2):
+        session.addresses_changed(own, missing, pair.now)
+        pair.run(ADDRESS_GRACE_S * 0.55)
+    assert session.last_error.startswith("this node no longer has the address 198.18.0.1")
+    assert pair.left.notifications() == [cease(Cease.CONFIGURATION_CHANGED)] * notified
+
+
+@pytest.mark.parametrize(
+    ("state", "outputs"),
+    [
+        (State.IDLE, []),
+        (State.ACTIVE, [Connect()]),
+        (State.CONNECT, [Close(), Connect()]),
+        (State.ESTABLISHED, []),
+    ],
+)
+def test_another_source_address_ends_the_wait_of_a_session_that_has_begun(state, outputs):
+    session = in_state(state).session
+    session.source_changed(START)
+    assert [each for each in session.take_outputs() if not isinstance(each, Changed)] == outputs
+
+
+def test_a_new_keepalive_time_needs_no_new_session():
+    pair = Pair().start()
+    session = pair.left.session
+    session.set_timers(keepalive_s=1, longest_pause_s=1)
+    pair.run(60)
+    assert (session.sent[Kind.OPEN], session.sent[Kind.KEEPALIVE] >= 30) == (1, True)

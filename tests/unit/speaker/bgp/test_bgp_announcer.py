@@ -10,14 +10,14 @@ from announcer.bgp.outgoing import Outgoing, Route, Terms
 from announcer.bgp.session import Changed, State, Told
 from announcer.bgp.wire.notification import Cease
 from announcer.bgp.wire.prefixes import Family
-from cluster.config.model import LabelRequirement, NodeSelector, Peer
+from cluster.config.model import BgpAdvertisement, LabelRequirement, NodeSelector, Peer
 from speaker.announced import ServiceAnnounced, ServiceWithdrawn
 from speaker.announcer import Announcer
 from speaker.bgp import announcer as module
 from speaker.bgp import routers
 from speaker.bgp.announcer import Bgp
 from speaker.bgp.router import Router, key_of
-from speaker.bgp.routes import GRACEFUL_SHUTDOWN
+from speaker.bgp.routes import GRACEFUL_SHUTDOWN, Routes
 from speaker.views import MAINTENANCE_LABEL
 from tests.unit.speaker.bgp.test_everywhere import VIP, decider, labelled
 from tests.unit.speaker.builders import CONFIG, piece, service
@@ -203,3 +203,13 @@ def test_a_node_that_returns_at_once_never_withdraws():
         stage.turn()
     assert router.wanted == {PREFIX: Route()}
     assert stage.said() == [(ServiceAnnounced, "default/web")]
+
+
+def test_a_route_that_is_given_up_loses_its_preference():
+    routes = Routes()
+    routes.set_address(
+        VIP, replace(CONFIG.pool_of(VIP), bgp_advertisements=(BgpAdvertisement(localpref=150),))
+    )
+    assert routes.route(PREFIX, ONE).local_pref == 150
+    routes.set_leaving(VIP)
+    assert routes.route(PREFIX, ONE).local_pref == 0

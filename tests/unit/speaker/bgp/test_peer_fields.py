@@ -14,9 +14,9 @@ from announcer.bgp import unnumbered
 from announcer.bgp.outgoing import Outgoing, Route
 from announcer.bgp.session import PeerConfig, Session
 from announcer.bgp.wire.prefixes import Family
-from cluster.config.model import Peer
+from cluster.config.model import BfdProfile, Peer
 from speaker.bgp.metrics import bgp_metrics
-from speaker.bgp.router import Router, key_of, session_config
+from speaker.bgp.router import Router, key_of, session_config, sessions_of
 from tests.unit.announcer.bgp.pair import UP, Pair
 
 PEER = Peer(64512, 64500, IPv4Address("198.18.0.2"))
@@ -112,3 +112,54 @@ async def test_metrics_name_interface_and_vrf():
         {"peer": "198.18.0.2:179", "vrf": "red"},
         {"peer": "eth1:179"},
     ]
+
+
+def test_a_router_has_a_session_for_each_source_address_and_running_ones_keep_their_names():
+    one, two = (replace(PEER, source_address=IPv4Address(f"198.18.0.{number}")) for number in (11, 12))
+    plain = "198.18.0.2:179"
+    assert sessions_of([one, replace(one, hold_time_s=30)]) == {plain: one}
+    assert sessions_of([one, PEER]) == {f"{plain} from 198.18.0.11": one, f"{plain} from default": PEER}
+    running = sessions_of([two, one], {plain: one})
+    assert running == {plain: one, f"{plain} from 198.18.0.12": two}
+    assert sessions_of([two], running) == {f"{plain} from 198.18.0.12": two}
+    assert sessions_of([two], {plain: one}) == {plain: two}
+
+
+@pytest.mark.anyio
+async def test_two_sessions_with_one_router_have_different_labels():
+    peers = [replace(PEER, vrf="red", source_address=source) for source in (None, IPv4Address("198.18.0.11"))]
+    routers = {
+        name: Router(peer, "n1", rng=Random(1), on_news=print) for name, peer in sessions_of(peers).items()
+    }
+    for name, router in routers.items():
+        router.name = name
+    assert [sample.labels for sample in next(bgp_metrics(routers)).samples] == [
+        {"peer": "198.18.0.2:179 from default", "vrf": "red"},
+        {"peer": "198.18.0.2:179 from 198.18.0.11", "vrf": "red"},
+    ]
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize(
+    ("change", "stays"),
+    [
+        ({"bfd": BfdProfile(receive_interval_ms=400)}, True),
+        ({"keepalive_time_s": 5, "connect_time_s": 5}, True),
+        ({"bfd": None}, False),
+        ({"multihop": True}, False),
+        ({"hold_time_s": 30}, False),
+        ({"password": "new"}, False),
+    ],
+)
+async def test_which_edits_need_a_new_session(change, stays):
+    before = replace(PEER, bfd=BfdProfile())
+    router, after = Router(before, "n1", rng=Random(1), on_news=print), replace(before, **change)
+    assert (router.takes(after), router.config) == (stays, after if stays else before)
+
+
+def test_a_local_as_makes_a_router_of_our_own_as_an_external_one():
+    ours = session_config(replace(PEER, peer_asn=64512, local_asn=64999))
+    pair, prefix = Pair(ours, PeerConfig(my_as=64512, peer_as=64999)), ip_network("198.19.200.1/32")
+    pair.left.session.outgoing.want({prefix: Route()})
+    path = pair.start().left.session.outgoing.told[prefix]
+    assert (pair.states, path.local_as, path.local_pref) == (UP, 64999, None)
