@@ -10,6 +10,7 @@ from itertools import accumulate
 from typing import ClassVar, Literal, TypeAlias
 
 from cluster.address import Address, Network
+from cluster.config.labelindex import SelectorIndex
 from cluster.config.lookup import Bound, Lookup, bounds, place
 
 PoolProtocol: TypeAlias = Literal["layer2", "bgp"]
@@ -156,6 +157,8 @@ class Pool:
     reservation: Reservation | None = None
     _first: tuple[Bound, ...] = field(init=False, repr=False, compare=False)
     _last: tuple[Bound, ...] = field(init=False, repr=False, compare=False)
+    _protocols: frozenset[str] = field(init=False, repr=False, compare=False)
+    _by_service: SelectorIndex[Advertisement] | None = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         """Fill `protocol` and `bgp_advertisements` from `advertisements` or the other way, and sort the bounds for `contains`."""
@@ -165,10 +168,13 @@ class Pool:
             advertisements = advertised_by(self.protocol or protocol, self.bgp_advertisements)
             protocol, by_bgp = _summary(advertisements)
         found = sorted(map(bounds, self.networks))
+        selecting = [(each, each.service_selectors) for each in advertisements]
         for name, value in {
             "advertisements": advertisements,
             "bgp_advertisements": by_bgp,
             "protocol": protocol,
+            "_protocols": frozenset(each.protocol for each in advertisements),
+            "_by_service": SelectorIndex(selecting) if any(some for _, some in selecting) else None,
             "_first": tuple(first for first, _ in found),
             "_last": tuple(accumulate((last for _, last in found), max)),
         }.items():
@@ -177,7 +183,11 @@ class Pool:
     @property
     def protocols(self) -> frozenset[str]:
         """The protocols by which the addresses are advertised."""
-        return frozenset(each.protocol for each in self.advertisements)
+        return self._protocols
+
+    def advertisements_for(self, labels: Mapping[str, str]) -> list[Advertisement]:
+        """The advertisements that select a Service with these labels. Those for other Services cost nothing."""
+        return list(self.advertisements) if self._by_service is None else self._by_service.selecting(labels)
 
     def contains(self, address: Address) -> bool:
         """Whether the address lies in one of the networks; `avoid_buggy_ips` is not looked at.

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Final, Generic, NamedTuple, TypeVar
 
+from cluster.config.labelindex import LabelIndex
 from cluster.config.model import (
     Advertisement,
     BgpAdvertisement,
@@ -36,7 +37,14 @@ class Attached(NamedTuple, Generic[A_co]):
     named: tuple[str, ...]
 
 
-def layer2_of(resource: Resource, pools: Mapping[str, WrittenPool]) -> Attached[Layer2Advertisement]:
+def pool_labels(pools: Mapping[str, WrittenPool]) -> LabelIndex:
+    """The `labelled` of `layer2_of` and `bgp_of`. A caller with many advertisements makes it once."""
+    return LabelIndex((name, pool.labels) for name, pool in pools.items())
+
+
+def layer2_of(
+    resource: Resource, pools: Mapping[str, WrittenPool], labelled: LabelIndex | None = None
+) -> Attached[Layer2Advertisement]:
     """What an L2Advertisement says."""
     spec = spec_of(resource, L2Spec)
     made = Layer2Advertisement(
@@ -50,11 +58,14 @@ def layer2_of(resource: Resource, pools: Mapping[str, WrittenPool]) -> Attached[
             for number, each in enumerate(spec.preferred_node_selectors)
         ),
     )
-    return Attached(made, _selected(spec, pools), spec.ip_address_pools)
+    return Attached(made, _selected(spec, pools, labelled), spec.ip_address_pools)
 
 
 def bgp_of(
-    resource: Resource, pools: Mapping[str, WrittenPool], aliases: Mapping[str, int | LargeCommunity]
+    resource: Resource,
+    pools: Mapping[str, WrittenPool],
+    aliases: Mapping[str, int | LargeCommunity],
+    labelled: LabelIndex | None = None,
 ) -> Attached[BgpAdvertisement]:
     """What a BGPAdvertisement says."""
     spec = spec_of(resource, BgpSpec)
@@ -71,7 +82,7 @@ def bgp_of(
             raise ConfigError(
                 f"{path}: no valid Community has the alias {quoted(text)}: add it, or write numbers such as 64512:100 or large:64512:1:2"
             )
-    chosen = _selected(spec, pools)
+    chosen = _selected(spec, pools, labelled)
     for name in sorted(chosen):
         entries, where = pools[name].entries, f"for IPAddressPool {shown(name)}"
         check_aggregation(entries, 4, spec.aggregation_length, f"spec.aggregationLength: {where}")
@@ -107,10 +118,12 @@ def _community(text: str, path: str) -> int | LargeCommunity:
     raise ConfigError(f"{path}: invalid community {quoted(text, only_ascii=True)}: {COMMUNITY}")
 
 
-def _selected(spec: AdvertisementSpec, pools: Mapping[str, WrittenPool]) -> frozenset[str]:
+def _selected(
+    spec: AdvertisementSpec, pools: Mapping[str, WrittenPool], labelled: LabelIndex | None
+) -> frozenset[str]:
     names = unique(spec.ip_address_pools, "spec.ipAddressPools")
     by_label = selectors(spec.ip_address_pool_selectors, "spec.ipAddressPoolSelectors")
     if not names and not by_label:
         return frozenset(pools)
-    labelled = (name for each in by_label for name, pool in pools.items() if each.matches(pool.labels))
-    return frozenset(pools.keys() & names).union(labelled)
+    matched = map((labelled or pool_labels(pools)).matching, by_label) if by_label else ()
+    return frozenset(pools.keys() & names).union(*matched)
