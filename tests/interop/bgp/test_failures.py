@@ -114,7 +114,7 @@ def signalled(router, number):
 async def test_a_session_that_breaks_says_why_and_comes_back(tmp_path):
     async with stage(BROKEN, tmp_path) as on:
         for name, (kind, _, _) in BROKEN.items():
-            await on.add(name, kind)
+            await on.add(name, kind, short_error_wait=True)
         on.start(*(on.peer(name, hold_time="3s") for name in BROKEN))
         await on.up(*map(on.key, BROKEN))
         by_event = {

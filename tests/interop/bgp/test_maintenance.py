@@ -2,7 +2,6 @@
 
 import pytest
 
-from chaos.lab.routers import bird
 from chaos.lab.routers.config import Neighbour
 from chaos.lab.routers.seen import GRACEFUL_SHUTDOWN
 from speaker.views import MAINTENANCE_LABEL
@@ -29,16 +28,13 @@ async def used(router):
     [pytest.param(MY_AS, 0, marks=pytest.mark.essence), (MY_AS, 150), (ROUTER_AS, 0)],
     ids=["internal", "internal with a preference", "external"],
 )
-async def test_routers_turn_to_the_other_node_while_they_still_have_the_route(
-    asn, preference, monkeypatch, tmp_path
-):
-    render = bird.render
-    monkeypatch.setattr(
-        bird, "render", lambda config: render(config).replace("import filter received", "import all")
-    )
+async def test_routers_turn_to_the_other_node_while_they_still_have_the_route(asn, preference, tmp_path):
     async with stage(["other", *KINDS], tmp_path) as on:
         leaves, stays = on.address(NODE), on.address("other")
-        neighbours = tuple(Neighbour(address=address, asn=MY_AS, passive=True) for address in (leaves, stays))
+        neighbours = tuple(
+            Neighbour(address=address, asn=MY_AS, passive=True, shutdown_filter=False)
+            for address in (leaves, stays)
+        )
         for name in KINDS:
             await on.add(name, asn=asn, router={"neighbours": neighbours})
         peers, pool = [on.peer(name, asn=asn) for name in KINDS], POOL % preference

@@ -30,7 +30,9 @@ async def test_routes_have_their_attributes(ipv6, hop, internal, tmp_path):
         if ":" in hop:
             on.network.hosts[NODE].run("ip", "address", "delete", "198.18.0.1/24", "dev", "eth0")
         for name in KINDS:
-            await on.add(name, ipv6=ipv6, asn=asn, router={"networks": NETWORKS})
+            await on.add(
+                name, ipv6=ipv6, asn=asn, router={"networks": NETWORKS}, extended_next_hop=":" in hop
+            )
         on.start(*(on.peer(name, ipv6=ipv6, asn=asn) for name in KINDS))
         for name in KINDS:
             expected = {
