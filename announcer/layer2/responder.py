@@ -61,7 +61,7 @@ from announcer.layer2.segment.requesters import Requesters
 from announcer.layer2.strangers import Strangers
 from announcer.layer2.turns import Turns
 from announcer.layer2.unsigned import UnsignedFrames
-from announcer.layer2.wire import arp
+from announcer.layer2.wire import arp, mld
 from announcer.layer2.wire.echo import MULTICAST
 from announcer.layer2.wire.frame import REPLY, DropReason, Said, Wire, unpacked
 from announcer.layer2.wire.signed import Kind, Signer
@@ -102,6 +102,7 @@ class ResponderCore:
         """A frame had more to it than its reply, or many wait to be counted: `handle_timer` and what comes after it must not
         wait for the deadline."""
         self._wire = wire
+        self._entropy = entropy
         self._mark, self._marked = wire.mark, wire.marked
         self._has_echoes = wire.version == 4
         self.pings = Pings(now=now)
@@ -347,9 +348,17 @@ class ResponderCore:
             ):
                 reply = self._look_closer(interface, frame, reply, now)
         if isinstance(reply, DropReason):
-            self._counts.drop(reply, now)
+            if view is None or not self._hear_query(interface, frame, now):
+                self._counts.drop(reply, now)
             return None
         return reply
+
+    def _hear_query(self, interface: int, frame: bytes, now: float) -> bool:
+        """Take in the frame if it is a query of MLD, also after a stall: the switch still waits for the answer."""
+        if self._groups is None or (query := mld.parse_query(frame)) is None:
+            return False
+        self.busy |= self._groups.hear(interface, query, int.from_bytes(self._entropy(2)) / 2**16, now)
+        return True
 
     def receive_ping(
         self, interface: int, frame: bytes, now: float, kernel_has: Callable[[bytes], bool]
@@ -610,6 +619,8 @@ class ResponderCore:
     def _remove(self, address: bytes) -> None:
         if self._table.pop(address, None) is None:
             return
+        if self._groups is not None and address not in self._claims:
+            self._groups.leave(address)
         self.pings.silenced(address)
         self._announcing.remove(address)
         self._strangers.forget(address)

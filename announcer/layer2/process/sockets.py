@@ -1,4 +1,4 @@
-"""Packet sockets that receive ARP, or NDP, of one interface and nothing else."""
+"""Packet sockets that receive ARP, or NDP and MLD queries, of one interface and nothing else."""
 
 import _socket as socket
 import errno
@@ -9,11 +9,13 @@ from announcer.layer2.process import privileges
 from announcer.layer2.process.filters import INTERFACE, PACKET_TYPE, assembled
 from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.wire.arp import FOREIGN_BYTES
+from announcer.layer2.wire.mld import QUERY
 
 FRAME_BYTES: Final = 256
 """What is read of a frame: more than any that is answered."""
 _ETHERTYPE_ARP: Final = 0x0806
 _ETHERTYPE_IPV6: Final = 0x86DD
+_HOP_BY_HOP: Final = 0
 _ICMPV6: Final = 58
 _SOLICITATION: Final = 135
 _ADVERTISEMENT: Final = 136
@@ -43,10 +45,13 @@ def _arp_of(interface: int) -> bytes:
 
 
 def _ndp_of(interface: int) -> bytes:
-    """Classic BPF: solicitations and advertisements of this interface that are for this host or a group."""
+    """Classic BPF: solicitations, advertisements and MLD queries of this interface that are for this host or a group."""
     return assembled(
         (0x28, 0, 0, 20),  # load next header and hop limit: with a lower one kernels passed it on
-        (0x15, 0, 8, _ICMPV6 << 8 | 255),
+        (0x15, 3, 0, _ICMPV6 << 8 | 255),
+        (0x15, 0, 10, _HOP_BY_HOP << 8 | 1),
+        (0x30, 0, 0, 62),  # load the type behind the router alert
+        (0x15, 3, 8, QUERY),
         (0x30, 0, 0, 54),  # load the type
         (0x15, 1, 0, _SOLICITATION),
         (0x15, 0, 5, _ADVERTISEMENT),
@@ -60,7 +65,7 @@ def _ndp_of(interface: int) -> bytes:
 
 
 def open_socket(view: InterfaceView, version: int) -> socket.socket:
-    """Open a packet socket that has received nothing but ARP (`version` 4) or NDP (6) of this interface from its first frame on.
+    """Open a packet socket that has received nothing but ARP (`version` 4) or NDP and MLD queries (6) of this interface from its first frame on.
 
     Raises OSError.
     """

@@ -5,19 +5,26 @@ docs/decisions/029-own-reports-of-groups.md
 """
 
 from collections.abc import Iterable
+from itertools import islice
+from math import inf
 from typing import Final
 
 from announcer.layer2.segment.neighbours import Neighbours
-from announcer.layer2.wire.mld import reports
+from announcer.layer2.segment.querier import Querier
+from announcer.layer2.wire.mld import Query, reports, v1_report
+from announcer.layer2.wire.ndp import solicited
 
 AGAIN_S: Final = 1.0
 """A report may be lost: it is repeated after so long (RFC 3810 9.11)."""
 ALL_S: Final = 60.0
 """Between two reports of all groups. A switch forgets what it has not heard of for 260 s (RFC 3810 9.4)."""
+V1_AT_ONCE: Final = 64
+V1_GAP_S: Final = 0.02
+"""MLDv1 needs a frame for each group. So many go out at once, so far apart: requests are answered in between."""
 
 
 class Groups:
-    """Tells on every interface in use which groups are listened to. Times are monotonic seconds, addresses packed."""
+    """Tells on every interface in use which groups are listened to, unasked and in answer to queries. Times are monotonic seconds, addresses packed."""
 
     def __init__(self, neighbours: Neighbours) -> None:
         self._neighbours = neighbours
@@ -26,6 +33,10 @@ class Groups:
         self._again: list[bytes] = []
         self._again_at: float | None = None
         self._all_at = 0.0
+        self._queriers: dict[int, Querier] = {}
+        self._v1_unsent: dict[int, dict[bytes, None]] = {}
+        """By interface, the addresses whose reports of MLDv1 wait for their turn."""
+        self._v1_at = -inf
 
     def join(self, address: bytes) -> None:
         """Questions for the address are wanted from now on."""
@@ -45,33 +56,76 @@ class Groups:
         """Somebody may not know any of them: an interface is in use that was not."""
         self._new = list(self._wanted)
 
+    def hear(self, interface: int, query: Query, chance: float, now: float) -> bool:
+        """Take in a query; `chance` is random, from 0 to 1. Tells whether an answer is due earlier than before."""
+        querier = self._queriers.setdefault(interface, Querier())
+        before = querier.due_at
+        querier.hear(query, chance, now)
+        return querier.due_at < before
+
     def next_deadline(self) -> float | None:
         """When `handle_timer` has something to do."""
         if self._new:
-            return float("-inf")
+            return -inf
         if not self._wanted:
             return None
-        return self._all_at if self._again_at is None else min(self._again_at, self._all_at)
+        return min(
+            self._all_at,
+            inf if self._again_at is None else self._again_at,
+            self._v1_at if self._v1_unsent else inf,
+            *(querier.due_at for querier in self._queriers.values()),
+        )
 
     def handle_timer(self, now: float) -> None:
-        """Report what is new, or due."""
+        """Report what is new, due or asked for."""
+        for index, querier in list(self._queriers.items()):
+            if index not in self._neighbours.interfaces:
+                del self._queriers[index]
+                self._v1_unsent.pop(index, None)
+            elif due := querier.take_due(self._wanted, now):
+                self._report_on(index, due, now, asked=True)
         again = self._again_at is not None and now >= self._again_at
         if self._wanted and now >= self._all_at:
             self._all_at = now + ALL_S
-            self._report(self._wanted)
+            self._report(self._wanted, now)
         elif self._new or again:
-            self._report([*self._new, *(self._again if again else ())])
+            self._report([*self._new, *(self._again if again else ())], now)
         if again:
             self._again, self._again_at = [], None
         if self._new:
             self._again += self._new
             self._again_at = self._again_at or now + AGAIN_S
             self._new = []
+        if self._v1_unsent and now >= self._v1_at:
+            self._v1_at = now + V1_GAP_S
+            self._send_v1()
 
-    def _report(self, addresses: Iterable[bytes]) -> None:
+    def _report(self, addresses: Iterable[bytes], now: float) -> None:
         known = [address for address in addresses if address in self._wanted]
-        for index, view in self._neighbours.interfaces.items():
-            sender = next((own.packed for own in self._neighbours.own_addresses(index)), None)
-            if sender is not None:
-                said = reports(known, mac=view.mac, sender=sender)
-                self._neighbours.frames += [(index, frame) for frame in said]
+        for index in self._neighbours.interfaces:
+            self._report_on(index, known, now, asked=False)
+
+    def _report_on(self, index: int, addresses: Iterable[bytes], now: float, *, asked: bool) -> None:
+        querier = self._queriers.get(index)
+        if querier is not None and now < querier.v1_until:
+            self._v1_unsent.setdefault(index, {}).update(dict.fromkeys(addresses))
+        elif (sender := self._sender(index)) is not None:
+            said = reports(addresses, mac=self._neighbours.interfaces[index].mac, sender=sender, asked=asked)
+            self._neighbours.frames += [(index, frame) for frame in said]
+
+    def _send_v1(self) -> None:
+        for index, unsent in list(self._v1_unsent.items()):
+            addresses = list(islice(unsent, V1_AT_ONCE))
+            for address in addresses:
+                del unsent[address]
+            if not unsent:
+                del self._v1_unsent[index]
+            if (sender := self._sender(index)) is not None:
+                mac = self._neighbours.interfaces[index].mac
+                groups = dict.fromkeys(solicited(each) for each in addresses if each in self._wanted)
+                self._neighbours.frames += [
+                    (index, v1_report(each, mac=mac, sender=sender)) for each in groups
+                ]
+
+    def _sender(self, index: int) -> bytes | None:
+        return next((own.packed for own in self._neighbours.own_addresses(index)), None)

@@ -126,7 +126,8 @@ def test_a_switch_is_told_of_each_group_once() -> None:
     told = list(mld.reports(addresses, mac=MAC, sender=OWN))
     # Ethernet, IPv6, its extension header and the report's own head; a record has 20 bytes.
     groups = [frame[at + 4 : at + 20] for frame in told for at in range(70, len(frame), 20)]
-    assert [len(frame) for frame in told] == [70 + 70 * 20, 70 + 31 * 20]
+    assert [len(frame) for frame in told] == [70 + 61 * 20, 70 + 40 * 20]
+    assert len(told[0]) - 14 <= 1280
     assert len(groups) == len(set(groups)) == 101
     assert ip_address(GROUP).packed in groups
     for frame in map(Ether, told):
