@@ -11,10 +11,14 @@ from chaos import install
 from chaos.lab.lab import Lab
 from chaos.lab.settings import LabSettings
 from chaos.stage import Stage, until
-from cluster.config.resources.kinds import L2_STATUS, POOL, STATE
-from tests.resources import NAMESPACE, config_map, l2, pool
+from cluster.annotations import RESERVED
+from cluster.config.orphans import GRACE_S
+from cluster.config.resources.kinds import KINDS, L2_STATUS, PEER, POOL, STATE
+from cluster.objects import Service
+from tests.resources import NAMESPACE, RACK, bgp, config_map, l2, peer, pool
 
 SOON_S = 30
+WEB = "/api/v1/namespaces/default/services/web"
 
 
 class Cluster:
@@ -65,6 +69,29 @@ class Cluster:
             )
 
         await until(f"no Event {reason}", there, SOON_S)
+
+    async def apply(self, tree):
+        """By server-side apply, as GitOps tools do."""
+        path = f"{KINDS[tree['kind']].path(NAMESPACE)}/{tree['metadata']['name']}"
+        await self.lab.api.patch(path, tree, dict, "application/apply-patch+yaml", fieldManager="gitops")
+
+    async def web(self, what, holds):
+        async def there():
+            return holds(await self.lab.api.get(WEB, Service))
+
+        await until(f"Service web {what}", there, SOON_S)
+
+    async def controllers(self, count):
+        path = f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/controller"
+        await self.lab.api.patch(path, {"spec": {"replicas": count}}, dict)
+
+        async def there():
+            path = f"/api/v1/namespaces/{NAMESPACE}/pods"
+            return (
+                len((await self.lab.api.list(path, dict, label_selector="component=controller"))[0]) == count
+            )
+
+        await until(f"there are not {count} controllers", there, SOON_S)
 
     async def change(self, *objects):
         """Apply objects, and wait until the cluster is as the plan said. Returns address and owner."""
@@ -130,3 +157,63 @@ async def test_from_a_config_map_to_resources_and_through_their_changes():
         await cluster.event("announceFailed")
         await cluster.shows(L2_STATUS, dict, [])
         assert "lladdr" not in await cluster.asked(address)
+
+
+async def test_objects_arrive_one_by_one_while_processes_restart():
+    async with Lab(2, settings=LabSettings(kubernetes="real")) as lab:
+        stage, cluster = Stage(lab), Cluster(lab)
+        for name in ("namespace.yaml", "crds.yaml", "vipring.yaml"):
+            await lab.apply(install.manifest(name))
+        await lab.apply([install.secret(install.random_key())])
+        incomplete = peer("passwordSecret: {name: later}")
+        for_no_node = bgp(f"localPref: 2, ipAddressPools: [z], {RACK}"), bgp("ipAddressPools: [z]", "b")
+        unused = pool("autoAssign: false", "z", "198.18.3.0/28")
+        await lab.apply([pool(addresses="198.18.1.0/28"), unused, l2(), incomplete, *for_no_node])
+        await lab.apply(install.echo_objects(stage.nodes, {"web": ()}))
+        await stage.ring_is(stage.nodes, 90)
+        address = (await stage.external_ips(["web"], 60))["web"]
+        owner = (await cluster.vipring("plan", "--live"))["owners"][address]["node"]
+        await cluster.owned_by(owner, address)
+        await cluster.shows(PEER, lambda each: each["conditions"][0]["status"], ["False"])
+        await cluster.shows(
+            KINDS["BGPAdvertisement"], lambda each: each["conditions"][0]["status"], ["True"] * 2
+        )
+        await cluster.shows(STATE, lambda each: each.get("errorSummary", "")[:9], ["BGPPeer a"] * 3)
+
+        # The pool is split, and its second half comes later.
+        await cluster.apply(pool(addresses="198.18.1.8/29"))
+        await cluster.event("WaitingForPool")
+        await cluster.owned_by(owner, address)
+        await cluster.apply(pool("autoAssign: false", "fixed", "198.18.1.0/29"))
+        await cluster.web(
+            "is not in the new pool", lambda each: "fixed" in each.metadata.annotations.values()
+        )
+        assert await stage.services() == {"web": address}
+
+        foreign = {"status": {"loadBalancer": {"ingress": [{"ip": lab.node_address(owner)}]}}}
+        await lab.api.patch(f"{WEB}/status", foreign, dict)
+        await cluster.web(
+            "has no reservation", lambda each: each.metadata.annotations.get(RESERVED) == address
+        )
+
+        # The owner's speaker and the controller both start after the pool has gone.
+        await cluster.controllers(0)
+        await lab.api.delete(f"{POOL.path(NAMESPACE)}/fixed")
+        before = (await stage.speaker_pods())[owner].metadata
+        await lab.api.delete(f"/api/v1/namespaces/{NAMESPACE}/pods/{before.name}")
+
+        async def replaced():
+            pods = await stage.speaker_pods()
+            return owner in pods and pods[owner].metadata.uid != before.uid
+
+        await until("the speaker is not replaced", replaced, SOON_S)
+        await stage.ring_is(stage.nodes, SOON_S)
+        await cluster.owned_by(owner, address)
+        began = time.monotonic()
+        await cluster.controllers(1)
+        await cluster.web(
+            "is not renumbered", lambda each: each.status.load_balancer.ingress[0].ip == "198.18.1.8"
+        )
+        print(f"renumbered {time.monotonic() - began:.1f} s after the controller was started")
+        assert time.monotonic() - began > GRACE_S
+        await cluster.web("keeps its reservation", lambda each: RESERVED not in each.metadata.annotations)

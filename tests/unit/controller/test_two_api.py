@@ -158,6 +158,12 @@ async def test_the_released_roles_are_enough_unless_the_lease_is_required(bench)
         assert (await status(made)).api_errors == {}
 
 
+async def test_a_class_uses_the_lease_that_the_manifest_allows(bench):
+    async with controller(bench, require_lease=True, lb_class="example.org/x") as made:
+        await says(made, lambda said: said.at_work)
+        assert (await bench.admin.get(LEASE, dict))["spec"]["holderIdentity"]
+
+
 async def test_the_pool_of_the_namespace_is_used_and_left_when_it_is_deleted(bench, monkeypatch):
     monkeypatch.setattr("controller.term.GRACE_S", 0.2)
     await pools(bench)

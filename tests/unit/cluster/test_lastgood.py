@@ -1,0 +1,107 @@
+"""An invalid BGP object affects as little as possible, and conflicts count where a Node has them."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.config.reading import applicable
+from cluster.config.resources.kinds import PEER
+from cluster.objects import Node, ObjectMeta
+from tests.resources import RACK, aliases, bfd, bgp, l2, peer, pool, secret, sources
+
+WORKING = (
+    pool(),
+    l2(),
+    secret(password="eA=="),
+    bfd(),
+    aliases("{name: quiet, value: '1:2'}"),
+    peer("passwordSecret: {name: s}, bfdProfile: a"),
+    bgp("communities: [quiet], localPref: 5"),
+)
+
+
+def applied(made):
+    return applicable(made.verdict().found)
+
+
+def routes(made):
+    return {each.name: [one.localpref for one in each.bgp_advertisements] for each in applied(made).pools}
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        secret(user="eA=="),
+        bfd("detectMultiplier: 0"),
+        aliases("{name: quiet, value: nonsense}"),
+        aliases("{name: quiet, value: '3:4'}", "0"),
+        peer("bfdProfile: later"),
+        peer(name="0"),
+        peer("passwordSecret: {name: s}, bfdProfile: a", annotations={"vipring.io/next-hops": "nonsense"}),
+        bgp("communities: [later]"),
+        bgp("aggregationLength: 8"),
+        bgp("localPref: 9", "0"),
+    ],
+    ids=lambda each: each["kind"],
+)
+def test_what_works_keeps_its_last_good_state(change):
+    made = sources(*WORKING)
+    before = applied(made)
+    for _ in range(2):
+        assert sources(change, into=made).verdict().errors
+        assert (applied(made).pools, applied(made).peers) == (before.pools, before.peers)
+        made.set_secret("unrelated", None)
+
+
+def test_a_deleted_object_is_gone_though_it_was_invalid():
+    made = sources(*WORKING)
+    applied(made)
+    assert applied(sources(peer("bfdProfile: later"), into=made)).peers
+    made.set_resource(PEER, "a", None)
+    assert not applied(made).peers
+
+
+def test_without_a_last_good_state_only_the_invalid_parts_are_left_out():
+    made = sources(
+        pool(),
+        pool(name="small", addresses="198.18.2.0/28"),
+        peer(),
+        peer("bfdProfile: later", "b", "myASN: 1, peerASN: 2, peerAddress: 198.18.0.2"),
+        aliases("{name: quiet, value: '1:2'}, {name: bad, value: nonsense}"),
+        bgp("aggregationLength: 24, localPref: 1, communities: [quiet]"),
+        bgp("communities: [bad]", "b"),
+    )
+    assert ([each.name for each in applied(made).peers], routes(made)) == (["a"], {"a": [1], "small": []})
+
+
+@pytest.mark.parametrize(("addresses", "kept"), [("198.18.1.0/25", [1]), ("198.18.7.0/25", [])])
+def test_a_last_good_aggregate_never_covers_new_addresses(addresses, kept):
+    made = sources(pool(), bgp("aggregationLength: 24, localPref: 1"))
+    applied(made)
+    assert routes(sources(pool(addresses=addresses), into=made)) == {"a": kept}
+
+
+def test_an_invalid_pool_refuses_everything_and_is_named_first():
+    made = sources(peer("bfdProfile: later"), pool(), l2("ipAddressPools: [a, a]"))
+    assert applied(made) is None
+    assert made.verdict().found.error.startswith("L2Advertisement a: ")
+
+
+@pytest.mark.parametrize(
+    "pair", [(bgp(f"localPref: 2, {RACK}"), bgp("localPref: 1", "b")), (peer(RACK), peer(name="b"))]
+)
+def test_a_conflict_needs_a_node_that_gets_both(pair):
+    made = sources(pool(), *pair)
+    assert made.verdict().needs_nodes
+    for rack, errors in (("z", 0), ("a", 2)):
+        assert made.set_node("n1", Node(ObjectMeta(labels={"rack": rack})))
+        assert len(made.verdict().errors) == errors
+    config = applied(made)
+    assert [each.name for each in config.peers] == ["b"] or routes(made) == {"a": [1]}, (
+        "the one for all nodes stays"
+    )
+
+
+def test_one_router_may_be_reached_from_two_source_addresses():
+    made = sources(peer("sourceAddress: 198.18.0.11"), peer("sourceAddress: 198.18.0.12", "b"))
+    assert (len(applied(made).peers), made.verdict().errors) == (2, ())

@@ -1,0 +1,162 @@
+"""Pools that arrive late, and statuses that another controller overwrites, on a clock that the test moves."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.annotations import RESERVED
+from cluster.config.model import Config
+from cluster.config.orphans import GRACE_S
+from cluster.config.reading import Refusal
+from cluster.objects import LoadBalancerIngress
+from controller.reconcile import Reconciler
+from tests.unit.controller.builders import dual, patched, pool, resources, service
+
+A0, A1, B0, SIX, FOREIGN = "198.18.1.0", "198.18.1.1", "198.18.2.0", "2001:2::100", "198.18.0.11"
+A, B = pool("a", f"{A0}/31"), pool("b", f"{B0}/31")
+POOL, FROM, KEY = "metallb.io/address-pool", "metallb.io/ip-allocated-from-pool", "metallb.io/allow-shared-ip"
+
+
+class Cluster:
+    """A controller whose writes arrive at once."""
+
+    def __init__(self, config, *services):
+        self.core, self.now, self.services, self.events = Reconciler(grace_s=GRACE_S), 0.0, {}, []
+        for each in services:
+            self.put(each)
+        self.core.set_synced()
+        self.apply(config)
+
+    def put(self, each):
+        self.services[each.metadata.name] = each
+        self.core.set_service(each)
+
+    def apply(self, config):
+        self.config = config
+        self.core.take_config(config)
+        return self.after(0)
+
+    def after(self, seconds):
+        """The addresses of Service web then."""
+        self.now += seconds
+        self.core.handle_timer(self.now)
+        while (step := self.core.step()) is not None:
+            self.events += [(event.type, event.reason) for event in step.events]
+            if step.write:
+                key = step.service.metadata.key
+                write = *self.core.wanted(key), self.core.annotations(key)
+                self.core.written(*write)
+                self.put(patched(*write))
+        self.core.handle_timer(self.now)
+        return self.ips()
+
+    def ips(self, name="web"):
+        return [entry.ip for entry in self.services[name].status.load_balancer.ingress]
+
+    def restarted(self):
+        return Cluster(self.config, *self.services.values())
+
+
+@pytest.mark.parametrize("restart", [False, True])
+@pytest.mark.parametrize(
+    ("pools", "then"),
+    [([B], [B0]), ([], []), ([pool("a", A1)], [A1]), ([pool("a", f"{A0}/31", avoid_buggy=True)], [A1])],
+)
+def test_a_service_is_renumbered_only_after_the_grace_period(pools, then, restart):
+    cluster = Cluster(resources(A), service())
+    cluster.apply(resources(*pools))
+    cluster = cluster.restarted() if restart else cluster
+    cluster.after(GRACE_S / 2)
+    cluster.apply(resources(*pools))
+    assert cluster.after(GRACE_S / 2 - 0.25) == [A0]
+    assert [each for each in cluster.events if each[1] != "IPAllocated"] == [("Normal", "WaitingForPool")]
+    assert (cluster.core.config_error, list(cluster.core.grace.waiting)) == (None, ["default/web"])
+    assert (cluster.after(0.25), cluster.core.grace.waiting) == (then, {})
+
+
+def test_others_get_addresses_meanwhile_but_not_this_one_and_the_next_period_is_whole():
+    cluster = Cluster(resources(A), service())
+    cluster.apply(resources(pool("a", A1)))
+    for name, spec in (("new", {}), ("greedy", {"loadBalancerIP": A0}), ("any", {})):
+        cluster.put(service(name, **spec))
+    cluster.after(GRACE_S - 1)
+    assert cluster.ips("new") == [A1]
+    assert cluster.apply(resources(pool("a", A1), pool("z", A0))) == [A0]
+    assert (cluster.ips("greedy"), cluster.ips("any")) == ([], [])
+    assert cluster.services["web"].metadata.annotations[FROM] == "z"
+    cluster.apply(resources())
+    assert cluster.after(GRACE_S - 1) == [A0]
+
+
+def test_a_renamed_pool_waits_for_the_annotation_of_the_service():
+    cluster = Cluster(resources(A), service(annotations={POOL: "a"}))
+    assert cluster.apply(resources(B, pool("z", f"{A0}/31"))) == [A0]
+    cluster.put(patched(cluster.services["web"], [LoadBalancerIngress(A0)], {POOL: "z"}))
+    assert (cluster.after(1), cluster.core.grace.waiting) == ([A0], {})
+
+
+@pytest.mark.parametrize("wish", [{POOL: "b"}, {"metallb.io/loadBalancerIPs": B0}])
+def test_a_service_that_asks_for_something_else_does_not_wait(wish):
+    cluster = Cluster(resources(A), service())
+    cluster.apply(resources(B))
+    cluster.put(patched(cluster.services["web"], [LoadBalancerIngress(A0)], wish))
+    assert cluster.after(0) == [B0]
+
+
+def test_the_period_does_not_run_while_the_pools_are_refused():
+    cluster = Cluster(resources(A), service())
+    cluster.apply(resources(B))
+    cluster.apply(Refusal("overlap", resources(B), "resources"))
+    assert cluster.after(2 * GRACE_S) == [A0]
+    assert cluster.apply(Refusal("no Secret", resources(B), "resources", bgp_only=True)) == [A0]
+    assert cluster.after(GRACE_S) == [B0]
+
+
+def test_a_renumbered_family_keeps_its_place_and_the_other_its_address():
+    cluster = Cluster(resources(pool("a", A0, SIX)), dual())
+    assert cluster.apply(resources(pool("a", B0, SIX))) == [A0, SIX]
+    assert cluster.after(GRACE_S) == [B0, SIX]
+
+
+def test_an_address_of_another_load_balancer_has_no_grace_period():
+    assert Cluster(resources(A), service(ingress=[FOREIGN])).ips() == [A0]
+
+
+@pytest.mark.parametrize("config", [resources(A), Config((A,))], ids=["resources", "configmap"])
+def test_the_address_of_a_contested_status_is_stored_in_the_service(config):
+    cluster = Cluster(config, service(ingress=[A1]))
+    assert RESERVED not in cluster.services["web"].metadata.annotations
+    cluster.put(patched(cluster.services["web"], [LoadBalancerIngress(FOREIGN)], {}))
+    cluster.after(0)
+    overwritten = patched(cluster.services["web"], [LoadBalancerIngress(FOREIGN)], {})
+    assert overwritten.metadata.annotations[RESERVED] == A1
+    again = Cluster(config, service("a"), service("b"), overwritten)
+    assert (again.ips(), again.ips("b")) == ([A1], [])
+
+
+@pytest.mark.parametrize(("value", "shown"), [(A1, []), ("nonsense", [FOREIGN]), (f"{A1},{A0}", [FOREIGN])])
+def test_a_copied_or_invalid_annotation_reserves_nothing_and_is_removed(value, shown):
+    cluster = Cluster(resources(A), service(ingress=shown, annotations={RESERVED: value}))
+    assert cluster.ips() == [A0]
+    assert RESERVED not in cluster.services["web"].metadata.annotations
+
+
+LOCAL = {"externalTrafficPolicy": "Local", "selector": {"app": "x"}}
+
+
+@pytest.mark.parametrize(
+    ("key", "theirs", "ours", "words"),
+    [
+        ("k", LOCAL, {}, "externalTrafficPolicy is Local for one of them only"),
+        ("k", LOCAL, LOCAL | {"selector": {"app": "y"}}, "the selectors differ"),
+        ("other", {}, {}, 'the sharing keys differ, "k" and "other"'),
+        ("", {}, {}, "default/a has no annotation metallb.io/allow-shared-ip"),
+        ("k", {"ports": ["TCP/25"]}, {}, "port TCP/25 is already in use"),
+    ],
+)
+def test_no_available_ips_says_why_two_services_cannot_share(key, theirs, ours, words):
+    holder = service("a", annotations={KEY: key}, **theirs)
+    web = service(annotations={KEY: "k"}, ports=["TCP/25"], **ours)
+    error = Cluster(resources(pool("a", A0)), holder, web).core.pending["default/web"].error
+    assert error.startswith("no available IPs; ")
+    assert words in error
