@@ -73,7 +73,9 @@ class Cluster:
     async def apply(self, tree):
         """By server-side apply, as GitOps tools do."""
         path = f"{KINDS[tree['kind']].path(NAMESPACE)}/{tree['metadata']['name']}"
-        await self.lab.api.patch(path, tree, dict, "application/apply-patch+yaml", fieldManager="gitops")
+        await self.lab.api.patch(
+            path, tree, dict, "application/apply-patch+yaml", fieldManager="gitops", force="true"
+        )
 
     async def web(self, what, holds):
         async def there():

@@ -13,7 +13,7 @@ from cluster.config.resources.statuses import L2Status
 from cluster.statusobjects import Report, StatusObjects
 from tests.resources import l2, peer, pool
 from tests.unit.controller import test_end_to_end
-from tests.unit.controller.test_end_to_end import SYSTEM, controller, until
+from tests.unit.controller.test_end_to_end import SYSTEM, controller, status, until
 
 bench = test_end_to_end.bench
 
@@ -60,6 +60,18 @@ async def test_an_incomplete_bgp_peer_is_reported_and_allocation_goes_on(bench):
         assert "BFDProfile" in (await status_of(bench, STATE))["errorSummary"]
         assert (await status_of(bench, KINDS["BGPPeer"]))["conditions"][0]["status"] == "False"
         assert (await status_of(bench, POOL))["conditions"][0]["reason"] == "Reconciled"
+
+
+async def test_a_service_without_any_pool_is_not_told_of_a_config_map(bench):
+    await create(bench, l2())
+    await bench.service("a")
+    async with controller(bench) as made:
+
+        async def told():
+            return (await status(made)).pending == {"default/a": f"There is no IPAddressPool in {SYSTEM}"}
+
+        await until(told)
+        assert (await status(made)).config.source == "resources"
 
 
 async def test_a_pool_that_nobody_has_counted_shows_no_counts(bench):
