@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import errno
 import os
+import re
 import signal
 import struct
 from collections.abc import Callable, Iterable, Iterator
@@ -20,13 +22,20 @@ CLONE_NEWUSER: Final = 0x10000000
 CLONE_NEWPID: Final = 0x20000000
 CLONE_NEWNET: Final = 0x40000000
 
+_MS_RDONLY: Final = 1
 MS_NOSUID: Final = 2
 MS_NODEV: Final = 4
 MS_NOEXEC: Final = 8
+_MS_REMOUNT: Final = 32
 MS_BIND: Final = 4096
 MS_REC: Final = 16384
 MS_PRIVATE: Final = 1 << 18
 _MNT_DETACH: Final = 2
+
+O_PATH: Final[int] = getattr(os, "O_PATH", 0o10000000)
+"""Pythons that were built for old C libraries, such as conda-forge's, lack the name."""
+POLL_S: Final = 0.01
+"""Between two looks at a child where there is no `pidfd`."""
 
 _PR_SET_PDEATHSIG: Final = 1
 _PR_CAPBSET_DROP: Final = 24
@@ -107,7 +116,7 @@ def make_private() -> None:
 
 
 def make_read_only(path: str) -> None:
-    """Make a mount and everything mounted under it read-only (mount_setattr(2), Linux 5.12)."""
+    """Make a mount and everything mounted under it read-only."""
     _mount_attributes(path, _AT_RECURSIVE, _MOUNT_ATTR_RDONLY, 0)
 
 
@@ -126,7 +135,44 @@ def _mount_attributes(path: str, flags: int, put: int, clear: int) -> None:
         attributes,
         ctypes.c_size_t(len(attributes)),
     )
-    _check(result, f"mount_setattr {path}")
+    if result == 0 or ctypes.get_errno() not in (errno.ENOSYS, errno.EPERM):
+        _check(result, f"mount_setattr {path}")
+        return
+    # mount_setattr(2) came with Linux 5.12, and older seccomp profiles refuse it.
+    _remount(path, read_only=bool(put))
+    for below in _mounts_below(path) if flags & _AT_RECURSIVE else ():
+        try:
+            _remount(below, read_only=bool(put))
+        except OSError as error:
+            # A mount that another one hides is out of reach for the container too.
+            if error.errno not in (errno.ENOENT, errno.EINVAL, errno.EACCES):
+                raise
+
+
+def _remount(path: str, *, read_only: bool) -> None:
+    kept = os.statvfs(path).f_flag & (MS_NOSUID | MS_NODEV | MS_NOEXEC)
+    mount("none", path, flags=_MS_REMOUNT | MS_BIND | kept | (_MS_RDONLY if read_only else 0))
+
+
+def _mounts_below(path: str) -> list[str]:
+    with open("/proc/self/mountinfo", "rb") as table:
+        escaped = [line.split(b" ")[4] for line in table]
+    points = (re.sub(rb"\\([0-7]{3})", lambda code: bytes([int(code[1], 8)]), each) for each in escaped)
+    start = f"{os.path.realpath(path)}/"
+    return [point for point in map(os.fsdecode, points) if point.startswith(start)]
+
+
+def pidfd(pid: int) -> int | None:
+    """A descriptor that is readable once the child has ended. None where Python, kernel or seccomp profile lacks pidfd_open(2)."""
+    try:
+        return os.pidfd_open(pid)
+    except (AttributeError, OSError):
+        return None
+
+
+def has_ended(pid: int) -> bool:
+    """Whether a child has ended; it is left to be reaped."""
+    return os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
 
 
 def pivot_root(path: str) -> None:

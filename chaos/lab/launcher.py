@@ -51,7 +51,7 @@ def _mounts(run_dir: str) -> None:
     kernel.make_private()
     kernel.mount("proc", "/proc", "proc", kernel.MS_NOSUID | kernel.MS_NODEV | kernel.MS_NOEXEC)
     # Named network namespaces of the lab are files below /run; a run directory down there must stay in sight.
-    keep = os.open(run_dir, os.O_PATH | os.O_CLOEXEC)
+    keep = os.open(run_dir, kernel.O_PATH | os.O_CLOEXEC)
     kernel.mount("tmpfs", "/run", "tmpfs", kernel.MS_NOSUID | kernel.MS_NODEV, "mode=0755")
     if Path(run_dir).resolve().is_relative_to("/run"):
         os.makedirs(run_dir)
@@ -83,11 +83,14 @@ def _engine(settings: EngineSettings) -> NoReturn:
 def _stand_by(pid: int) -> int:
     """Wait until the engine or the handle has ended; see to it that the engine has. Its exit code."""
     poll = select.poll()
-    fd = os.pidfd_open(pid)
-    poll.register(fd, select.POLLIN)
+    fd = kernel.pidfd(pid)
+    if fd is not None:
+        poll.register(fd, select.POLLIN)
     poll.register(sys.stdin.fileno(), 0)  # POLLHUP alone: the engine reads
-    poll.poll()
-    os.close(fd)
+    while not poll.poll(kernel.POLL_S * 1000 if fd is None else None) and not kernel.has_ended(pid):
+        pass
+    if fd is not None:
+        os.close(fd)
     os.kill(pid, signal.SIGKILL)
     _, status = os.waitpid(pid, 0)
     return os.waitstatus_to_exitcode(status)

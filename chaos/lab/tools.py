@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import tempfile
 from collections.abc import Collection, Sequence
 from typing import BinaryIO
 
@@ -22,7 +23,11 @@ def tool_environment() -> dict[str, str]:
 
 async def exited(pid: int) -> None:
     """Wait until a child has ended; it is left to be reaped."""
-    fd = os.pidfd_open(pid)
+    fd = kernel.pidfd(pid)
+    if fd is None:
+        while not kernel.has_ended(pid):  # noqa: ASYNC110 - nothing tells of it but SIGCHLD, which is the program's
+            await anyio.sleep(kernel.POLL_S)
+        return
     try:
         await anyio.wait_readable(fd)
     finally:
@@ -47,7 +52,10 @@ def set_sysctl(name: str, value: str, *, namespace: str | None = None) -> None:
 
 
 def _memory_file(name: str) -> BinaryIO:
-    return open(os.memfd_create(name), "w+b")
+    try:
+        return open(os.memfd_create(name), "w+b")
+    except (AttributeError, OSError):  # Python, kernel or seccomp profile lacks it.
+        return tempfile.TemporaryFile()
 
 
 async def run_tool(arguments: Sequence[str], text: str = "", *, allowed: Collection[int] = (0,)) -> str:

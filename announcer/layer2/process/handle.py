@@ -6,7 +6,6 @@ garbage collection, JSON or interpreter lock of the speaker delays an answer. It
 
 import _socket as socket
 import os
-import select
 import signal
 import time
 from collections import deque
@@ -305,11 +304,12 @@ class Responder:
 def _reap(pid: int) -> str:
     """Wait for a child whose socket was closed, kill it after a second; tell how it ended."""
     try:
-        ended = os.pidfd_open(pid)
-        try:
-            select.select([ended], [], [], 1.0)
-        finally:
-            os.close(ended)
+        # By polling: pidfd_open is missing before Linux 5.3, under some seccomp profiles and in some builds of Python.
+        deadline = time.monotonic() + 1.0
+        while (
+            not os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) and time.monotonic() < deadline
+        ):
+            time.sleep(0.001)
         os.kill(pid, signal.SIGKILL)
         code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
     except (ChildProcessError, ProcessLookupError):

@@ -12,8 +12,6 @@ import struct
 _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
 _PR_SET_NO_NEW_PRIVS = 38
-_PR_CAP_AMBIENT = 47
-_PR_CAP_AMBIENT_CLEAR_ALL = 4
 _CAPABILITY_VERSION_3 = 0x20080522
 _CAP_NET_RAW = 13
 _SIGKILL = 9
@@ -29,11 +27,11 @@ _libc = ctypes.CDLL(None, use_errno=True)
 def keep_only_raw_sockets() -> None:
     """Give up every capability but CAP_NET_RAW, and the right to gain any by executing a file. Raises OSError."""
     _prctl(_PR_SET_NO_NEW_PRIVS, 1)
-    _prctl(_PR_CAP_AMBIENT, _PR_CAP_AMBIENT_CLEAR_ALL)
     kept = 1 << _CAP_NET_RAW
     # struct __user_cap_header_struct, and effective, permitted, inheritable for capabilities 0 to 31 and 32 to 63
     header = ctypes.create_string_buffer(struct.pack("=Ii", _CAPABILITY_VERSION_3, 0))
     sets = ctypes.create_string_buffer(struct.pack("=6I", kept, kept, 0, 0, 0, 0))
+    # Without inheritable capabilities the ambient ones go too (capabilities(7)); Linux before 4.3 has no prctl for them.
     _checked("capset", _libc.capset(header, sets))
 
 
