@@ -18,7 +18,7 @@ _Selection = tuple[Scope | None, Mapping[str, int]]
 def matching(pool: Pool | None, service: Service | None) -> list[Advertisement]:
     """The advertisements of a pool that select a Service."""
     labels = service.metadata.labels if service is not None else {}
-    return [each for each in pool.advertisements if selected(each.service_selectors, labels)] if pool else []
+    return pool.advertisements_for(labels) if pool else []
 
 
 class Advertising:

@@ -9,6 +9,7 @@ from typing import Final, TypeAlias
 from cluster.address import Address, Network, by_number
 from cluster.aggregation import ObjectReference
 from cluster.config.model import Config, Peer, Pool
+from cluster.config.orphans import orphans
 from cluster.objects import Endpoint, EndpointSlice, Node, Service
 from election.election import Election
 from election.everywhere import announces
@@ -235,14 +236,9 @@ class Decided:
 
         Those that the controller has replaced by addresses of `config` do not count.
         """
-        homeless = (
-            one
-            for one in used
-            if not config.allows(one)
-            and one not in self._next_hops.addresses
-            and not self.replaced(one, config)
-        )
-        return min(homeless, default=None, key=by_number)
+        hops = self._next_hops.addresses
+        found = (one for one in orphans(config, used) if one not in hops and not self.replaced(one, config))
+        return next(found, None)
 
     def replaced(self, address: Address, config: Config) -> bool:
         """Whether the status of each Service that uses the address shows one from a pool of `config` in its place."""
