@@ -165,7 +165,7 @@ rules:
   verbs: [create]    # Kubernetes cannot limit this verb to a name
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
-  resourceNames: [vipring-controller]    # with --lb-class the name has a suffix, which the controller's log shows
+  resourceNames: [vipring-controller]    # controllers of a second --lb-class in this namespace need their Lease's name here too
   verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -34,6 +34,11 @@ EVERY_KIND = f"""
 ---
 {{apiVersion: metallb.io/v1beta1, kind: BGPAdvertisement, metadata: {{name: all}}}}
 ---
+apiVersion: metallb.io/v1beta1
+kind: BGPAdvertisement
+metadata: {{name: conflicts-only-on-a-rack-without-nodes}}
+spec: {{localPref: 200, nodeSelectors: [{{matchLabels: {{rack: new}}}}]}}
+---
 {{apiVersion: v1, kind: Secret, type: kubernetes.io/basic-auth, metadata: {{name: peer}}, stringData: {{password: lab}}}}
 ---
 apiVersion: metallb.io/v1beta2
@@ -55,31 +60,30 @@ spec:
 """
 KEPT = {
     "for MetalLB's speakers, which run under these roles during a move": {
-        *(f"metallb-system:speaker: {verb} endpoints" for verb in ("list", "watch")),
-        "metallb-system:speaker: get endpointslices",
+        *(f"speaker: {verb} endpoints" for verb in ("list", "watch")),
+        "speaker: get endpointslices",
     },
     "the controller uses them only after a conflict, or where it may not patch": {
-        "metallb-system:controller: get services",
-        "metallb-system:controller: update services/status",
+        "controller: get services",
+        "controller: update services/status",
     },
 }
 """Rights that this test need not see in use, by the reason why they stay."""
 
 
 class Right(NamedTuple):
-    """One verb on one resource, as a role of the manifest grants it."""
+    """One verb on one resource, as a role of the manifest grants it to one account."""
 
-    role: str
-    accounts: tuple[str, ...]
+    account: str
     verb: str
     group: str
     resource: str
 
     def __str__(self) -> str:
-        return f"{self.role}: {self.verb} {self.resource}"
+        return f"{self.account}: {self.verb} {self.resource}"
 
     def allows(self, call: Call) -> bool:
-        return call.account in self.accounts and (call.verb, call.group, call.resource) == self[2:]
+        return (call.account, call.verb, call.group, call.resource) == self
 
 
 def rights() -> list[Right]:
@@ -90,10 +94,12 @@ def rights() -> list[Right]:
         if "roleRef" in one
     }
     return [
-        Right(role["metadata"]["name"], bound[role["metadata"]["name"]], *granted)
+        Right(*granted)
         for role in objects
         for rule in role.get("rules", ())
-        for granted in itertools.product(rule["verbs"], rule["apiGroups"], rule["resources"])
+        for granted in itertools.product(
+            bound[role["metadata"]["name"]], rule["verbs"], rule["apiGroups"], rule["resources"]
+        )
     ]
 
 
@@ -184,12 +190,10 @@ async def withdraw_and_announce(lab: Lab, kubectl: Kubectl) -> None:
     await nginx_answers(lab)
 
 
-async def restart_a_speaker_under_a_foreign_status(lab: Lab, kubectl: Kubectl) -> None:
-    """The new speaker looks for the overwritten address in Events. No controller may repair the status before."""
-    kubectl("delete", "deployment", "controller", "--cascade=foreground")
-    await lab.api.patch(
-        f"{NGINX}/status", {"status": {"loadBalancer": {"ingress": [{"ip": "198.18.7.7"}]}}}, dict
-    )
+async def replace_status_objects_and_restart_a_speaker(lab: Lab, kubectl: Kubectl) -> None:
+    """Every speaker replaces an object that has lost its labels, as the controller does."""
+    kubectl("patch", "configurationstate", "speaker-n2", "--type=merge", "-p", '{"metadata":{"labels":null}}')
+    await listed(lab, f"{OURS}/configurationstates", 1, label_selector="metallb.io/node-name=n2")
     kubectl("delete", "pods", "--selector=component=speaker", "--field-selector=spec.nodeName=n1")
 
 
@@ -202,7 +206,7 @@ async def test_no_call_is_refused_and_no_right_is_without_use(
     await configure_every_kind(lab, kubectl, checkout)
     for _ in range(2):
         await withdraw_and_announce(lab, kubectl)
-    await restart_a_speaker_under_a_foreign_status(lab, kubectl)
+    await replace_status_objects_and_restart_a_speaker(lab, kubectl)
 
     def unused() -> set[str]:
         calls = set(audit.requests())
@@ -215,3 +219,14 @@ async def test_no_call_is_refused_and_no_right_is_without_use(
         await lab.wait(all_used, 30)
     assert [call for call in audit.requests() if call.code in (400, 403, 422)] == []
     assert unused() - kept == set()
+
+
+def test_the_controller_may_change_no_other_lease(kubectl: Kubectl) -> None:
+    kubectl(
+        "apply", "-f", "-", stdin="{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: other}}"
+    )
+    controller = f"--as=system:serviceaccount:{NAMESPACE}:controller"
+    assert kubectl("get", "lease", "vipring-controller", controller)
+    assert "Forbidden" in kubectl(
+        "patch", "lease", "other", "--type=merge", "-p", "{}", controller, fails=True
+    )

@@ -168,6 +168,7 @@ async def there_and_back(metallb):
 
 async def test_from_the_manifests_after_a_wrong_image_and_back_by_hand(tmp_path):
     async with there_and_back(Installation()) as user:
+        await user.kubectl("label daemonset speaker kustomize.toolkit.fluxcd.io/name=infra")
         stopped = json.loads(
             await user.migrate("--yes", "--json", "--image=missing:1", "--timeout=3", status=1)
         )
@@ -178,7 +179,11 @@ async def test_from_the_manifests_after_a_wrong_image_and_back_by_hand(tmp_path)
         with answering("y") as terminal:
             await user.migrate("--image=vipring/vipring:other", stdin=terminal)
         await user.vipring_works()
+        needed = "namespace/metallb-system serviceaccount/speaker secret/memberlist crd/bgppeers.metallb.io"
+        for each in json.loads(await user.kubectl(f"get {needed} -o json"))["items"]:
+            assert each["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/prune"] == "disabled"
         await user.typed("--back", f"--files={tmp_path}")
+        await user.kubectl("label daemonset speaker kustomize.toolkit.fluxcd.io/name-")
 
 
 async def test_from_helm_with_frr_k8s_by_hand_and_back():
@@ -186,4 +191,6 @@ async def test_from_helm_with_frr_k8s_by_hand_and_back():
         await user.typed()
         await user.vipring_works()
         assert not await user.kubectl("get frrconfigurations,validatingwebhookconfigurations -o name")
+        await user.apply([thing("ServiceL2Status", "lb", "of-another-node")])
         await user.migrate("--back", "--yes")
+        assert not await user.kubectl("get servicel2statuses -o name")

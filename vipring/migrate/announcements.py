@@ -225,7 +225,8 @@ def unplanned(
                 f"Service {shown(each.service)}: {addresses[0]} is announced {how} today, and vipring would not announce it ({why}): "
                 f"see `vipring plan --live`, or say --skip-address {addresses[0]}"
             )
-    for node in sorted(reports.keys() & planned.routes.keys()):
+    # A plan with peers leaves out the nodes that announce nothing.
+    for node in sorted(node for node in reports if node in planned.routes or not planned.routes):
         for router, up in reports[node].sessions.items():
             address = parse(router)
             # FRR names an unnumbered peer by its link-local address, and the plan by its interface.
@@ -302,13 +303,14 @@ def from_statuses(
     *,
     ours: bool,
 ) -> Report:
-    """What a speaker's `statuses` say, given by protocol. Only those of vipring tell of sessions."""
+    """What a speaker's `statuses` say, given by protocol. Only those of vipring show that a session is down."""
     announced = set()
     for protocol, found in statuses.items():
         keys = (f"{each.get('serviceNamespace')}/{each.get('serviceName')}" for each in found)
         announced |= {Announcement(protocol, key, tuple(sorted(addresses.get(key, ())))) for key in keys}
     up = {terms.routers.get(name) for each in statuses.get(BGP, ()) for name in each.get("peers") or ()}
     sessions = {each: each in up for each in terms.routed.get(node, ()) if ours and BGP in statuses}
+    sessions |= dict.fromkeys(filter(None, up), True)
     return Report(
         frozenset(announced), sessions, frozenset(each for each in statuses if ours or each in terms.reliable)
     )
@@ -356,7 +358,11 @@ def _routes(planned: PlanResult) -> Iterator[tuple[Item, str]]:
 
 
 def _planned(planned: PlanResult) -> Iterator[Item]:
-    yield from (Item(LAYER2, each.node, address) for address, each in planned.owners.items() if each.node)
+    # Next hops have owners too, but no Service, and so no metric.
+    given = {address for each in planned.allocations.values() for address in each.ips}
+    yield from (
+        Item(LAYER2, each.node, one) for one, each in planned.owners.items() if each.node and one in given
+    )
     yield from (item for item, _ in _routes(planned))
     for node, peers in planned.routes.items():
         yield from (Item(SESSION, node, router_named(name)) for name in peers)

@@ -5,14 +5,13 @@ A step is planned only where the cluster differs from what the step makes. So a 
 
 from __future__ import annotations
 
-import zlib
 from collections.abc import Callable, Collection, Iterable
 from copy import deepcopy
 from typing import Final
 
 from cluster.config.resources.kinds import CONFIGURING, L2_STATUS, PEER
 from cluster.text import few
-from controller.leasing import NAME as LEASE_NAME
+from controller.leasing import lease_name
 from vipring.migrate import checks, pruning, routers
 from vipring.migrate.announcements import StatusTerms
 from vipring.migrate.errors import MigrateError
@@ -378,8 +377,3 @@ def _notes(metallb: MetalLB, speaker: Workload, tools: Collection[str]) -> list[
             "frr-k8s stays, since it is not MetalLB's alone. It keeps the ports of BFD and its own sessions"
         )
     return notes
-
-
-def lease_name(lb_class: str) -> str:
-    """The Lease of the controllers of a class."""
-    return f"{LEASE_NAME}-{zlib.crc32(lb_class.encode()):08x}" if lb_class else LEASE_NAME

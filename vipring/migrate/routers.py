@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import base64
 import re
 from collections.abc import Collection, Iterator
 from typing import Final
 
 import msgspec
 
+from cluster.config.passwords import differs_in_frr, key_of
 from cluster.config.resources.checks import selector
 from cluster.config.resources.fields import LabelSelector
 from cluster.config.resources.kinds import PEER, POOL
@@ -17,7 +19,7 @@ from speaker.diagnosis import parse
 from vipring.migrate.announcements import router_named
 from vipring.migrate.errors import MigrateError
 from vipring.migrate.metallb import MetalLB
-from vipring.migrate.objects import Store, Tree, at, of_kind
+from vipring.migrate.objects import Ref, Store, Tree, at, of_kind
 from vipring.migrate.steps import Action, Patch
 from vipring.migrate.workloads import FRR_LOCAL_PREF
 
@@ -61,6 +63,21 @@ def notes(cluster: Store, metallb: MetalLB) -> Iterator[str]:
 
 
 def conflicts(cluster: Store, metallb: MetalLB) -> Iterator[str]:
+    """Why sessions that FRR has today would not come back."""
+    if metallb.mode != "native":
+        yield from _passwords(cluster, metallb.namespace)
+    yield from _beside_frr_k8s(cluster, metallb)
+
+
+def _passwords(cluster: Store, namespace: str) -> Iterator[str]:
+    for name, peer in _peers(cluster).items():
+        secret = cluster.get(Ref("Secret", namespace, at(peer, "passwordSecret").get("name", "")), {})
+        stored = base64.b64decode(at(secret, "data").get("password", "")).decode(errors="replace")
+        if differs_in_frr(key_of(peer.get("password") or stored)):
+            yield f"BGPPeer {name}: its password begins or ends with a space, which FRR drops and vipring keeps: delete the space"
+
+
+def _beside_frr_k8s(cluster: Store, metallb: MetalLB) -> Iterator[str]:
     """Why vipring cannot run beside an frr-k8s that stays. Today it has one session for both MetalLB and the user."""
     if metallb.mode != "frr-k8s" or metallb.frr_daemons:
         return

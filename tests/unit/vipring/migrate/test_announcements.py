@@ -93,6 +93,8 @@ def test_a_session_that_vipring_would_not_have():
     elsewhere = planned(BGP, PEER | {"spec": PEER["spec"] | NOWHERE["spec"]})
     (refusal,) = unplanned(elsewhere, {"n1": speaker(up=True)})
     assert refusal.startswith(f"n1 has a BGP session with {ROUTER} today")
+    named = by_status("bgp", "router", terms=StatusTerms((), {"router": ROUTER}))
+    assert list(unplanned(planned(BGP), {"n1": named})) == [refusal]
 
 
 @pytest.mark.parametrize("before", [WORKING, dict.fromkeys(NODES, Report())], ids=["seen", "implied"])

@@ -1,5 +1,6 @@
 """The steps of a move, from every starting point."""
 
+import base64
 import json
 
 import msgspec
@@ -437,6 +438,17 @@ def test_no_note_on_the_annotation_that_metallb_wrote_itself():
     objects = load([("cluster", json.dumps({"kind": "List", "items": list(paper.objects.values())}))])
     (note,) = (line for line in checks.remarks(plan(objects, namespace=SPACE)) if "deprecated" in line)
     assert note.endswith("address-pool")
+
+
+@pytest.mark.parametrize(
+    ("mode", "password", "refused"),
+    [("frr", "word ", True), ("frr", "word\n", False), ("native", "word ", False)],
+)
+def test_a_password_that_frr_has_trimmed(mode, password, refused):
+    paper = Paper(Installation(15, mode=mode))
+    paper.add("Secret", "peer", data={"password": base64.b64encode(password.encode()).decode()})
+    paper.add("BGPPeer", "signed", spec={"peerAddress": "198.18.9.9", "passwordSecret": {"name": "peer"}})
+    assert ["delete the space" in line for line in paper.forward().refusals] == [True] * refused
 
 
 NEIGHBOR = {"address": "2001:2::1", "asn": 64501}
