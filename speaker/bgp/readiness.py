@@ -23,6 +23,11 @@ class OwnSession(NamedTuple):
     routes: int
     error: str
 
+    @property
+    def stable(self) -> bool:
+        """Whether it has been established long enough to count."""
+        return self.up_s is not None and self.up_s >= STABLE_S
+
 
 class OtherSession(NamedTuple):
     """An established session of another node's speaker. `peer` is the router's address and port, or the name of its BGPPeer."""
@@ -31,26 +36,28 @@ class OtherSession(NamedTuple):
     peer: str
     has_routes: bool
 
+    def is_with(self, peers: Iterable[Peer]) -> bool:
+        """Whether its router is one of these."""
+        # The name of one of several sessions with a router ends in its source address.
+        router = self.peer.partition(" ")[0]
+        return any(router in (peer.name, place_of(peer)) for peer in peers)
+
 
 @dataclass(frozen=True, slots=True)
 class Expectation:
-    """What this speaker must have where others have it. `peers` are those that select its node.
+    """What this speaker must have where others have it. `peers` select its node, `all_peers` are those of the configuration.
 
     `config_error`: part of the configuration is refused. Running speakers keep the last good peers and advertisements, which a new
-    one never saw. So any peer counts then, but only a session with routes.
+    one never saw. Then it must have routes if any other speaker has, and know every router that gets some.
     """
 
     peers: tuple[Peer, ...]
-    config_error: str | None = None
+    all_peers: tuple[Peer, ...]
+    config_error: str | None
 
-    def met_by(self, sessions: Iterable[OwnSession]) -> bool:
+    def met_by(self, own: Iterable[OwnSession]) -> bool:
         """Whether these sessions are enough, whatever other speakers have."""
-        if not self.peers and not self.config_error:
-            return True
-        return any(
-            each.up_s is not None and each.up_s >= STABLE_S and (each.routes or not self.config_error)
-            for each in sessions
-        )
+        return not self.config_error and (not self.peers or any(each.stable for each in own))
 
     def nodes_to_ask(self, decider: Decided, running: Iterable[str]) -> list[str]:
         """The other nodes that may have one of the expected sessions. `running` are those with a speaker Pod, in the ring or not."""
@@ -61,13 +68,12 @@ class Expectation:
             or any(peer.selects(decider.node_object(name).metadata.labels) for peer in self.peers)
         ]
 
-    def includes(self, session: OtherSession) -> bool:
-        """Whether another speaker's session is one that this speaker should have too."""
-        if self.config_error:
-            return session.has_routes
-        # The name of one of several sessions with a router ends in its source address.
-        router = session.peer.partition(" ")[0]
-        return any(router in (peer.name, place_of(peer)) for peer in self.peers)
+    def misses(self, own: Iterable[OwnSession], other: OtherSession) -> bool:
+        """Whether another speaker's session shows that this speaker's `own` are not enough."""
+        if not self.config_error:
+            return other.is_with(self.peers)
+        has_routes = any(each.stable and each.routes for each in own)
+        return other.has_routes and not (has_routes and other.is_with(self.all_peers))
 
     def lack(self, own: Collection[OwnSession], other: OtherSession | None) -> str:
         """What `/readyz` says after its first words. `other` is None until the other speakers have answered."""
@@ -82,4 +88,4 @@ def expectation(decider: Decided, config_error: str | None) -> Expectation:
     """Of the speaker that `decider` decides for."""
     labels = decider.node_object(decider.node).metadata.labels
     peers = decider.config.peers if decider.config is not None else ()
-    return Expectation(tuple(peer for peer in peers if peer.selects(labels)), config_error)
+    return Expectation(tuple(peer for peer in peers if peer.selects(labels)), peers, config_error)

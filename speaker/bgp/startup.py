@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Final
 
 import anyio
@@ -95,6 +96,6 @@ class StartupCheck:
         last = [node for node in nodes if self._other is not None and node == self._other.node]
         for asked in (last, nodes):
             hosts = {node: decider.node_object(node).host_ip for node in asked}
-            if (found := await survey.first(hosts, expected.includes)) is not None:
+            if (found := await survey.first(hosts, partial(expected.misses, self._own()))) is not None:
                 return found
         return None

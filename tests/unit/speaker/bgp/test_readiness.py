@@ -46,10 +46,10 @@ def test_only_peers_that_select_the_node_are_expected():
     expected = expectation(racked, None)
     assert not expected.met_by([])
     assert expected.nodes_to_ask(racked, []) == ["n2"]
-    assert expected.includes(OtherSession("n2", ROUTER, has_routes=False))
-    assert expected.includes(OtherSession("n2", PEER.name, has_routes=True))
-    assert expected.includes(OtherSession("n2", f"{ROUTER} from 198.18.0.12", has_routes=True))
-    assert not expected.includes(OtherSession("n2", "198.18.9.9:179", has_routes=True))
+    assert expected.misses([], OtherSession("n2", ROUTER, has_routes=False))
+    assert expected.misses([], OtherSession("n2", PEER.name, has_routes=True))
+    assert expected.misses([], OtherSession("n2", f"{ROUTER} from 198.18.0.12", has_routes=True))
+    assert not expected.misses([], OtherSession("n2", "198.18.9.9:179", has_routes=True))
 
 
 @pytest.mark.parametrize(("up_s", "met"), [(None, False), (STABLE_S / 2, False), (STABLE_S, True)])
@@ -58,14 +58,22 @@ def test_one_session_is_enough_once_it_has_lasted(up_s, met):
     assert expectation(decider(peer()), None).met_by(sessions) is met
 
 
-def test_with_a_refused_object_the_routes_of_others_are_expected():
-    made = decider()
+@pytest.mark.parametrize(
+    ("own_routes", "other", "missed"),
+    [
+        (0, OtherSession("n3", ROUTER, has_routes=True), True),
+        (0, OtherSession("n3", ROUTER, has_routes=False), False),
+        (1, OtherSession("n3", ROUTER, has_routes=True), False),
+        (1, OtherSession("n3", "198.18.9.9:179", has_routes=True), True),
+    ],
+)
+def test_with_a_refused_object_what_others_still_announce_is_expected(own_routes, other, missed):
+    made, own = decider(peer(RACK)), [OwnSession(ROUTER, 9.0, own_routes, "")]
     expected = expectation(made, "BGPPeer tor: no such Secret")
-    assert not expected.met_by([OwnSession(ROUTER, 9.0, 0, "")])
-    assert expected.met_by([OwnSession(ROUTER, 9.0, 1, "")])
+    assert not expected.met_by(own)
     assert expected.nodes_to_ask(made, []) == ["n2", "n3"]
-    assert [expected.includes(OtherSession("n3", "any", routes)) for routes in (True, False)] == [True, False]
-    assert "no such Secret" in expected.lack([], OtherSession("n3", "any", has_routes=True))
+    assert expected.misses(own, other) is missed
+    assert "no such Secret" in expected.lack(own, other)
 
 
 @pytest.mark.parametrize("state", [State.ESTABLISHED, State.ACTIVE])
