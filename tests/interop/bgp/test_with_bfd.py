@@ -84,6 +84,7 @@ def bfd_process(on):
     ("end", "loss"),
     [pytest.param("SIGTERM", True, marks=pytest.mark.essence), ("SIGTERM", False), ("SIGKILL", True)],
 )
+@pytest.mark.timeout(60 + 10 * RESTARTS)
 async def test_bird_takes_a_restarted_speaker_back(end, loss, tmp_path):
     async with stage(["bird"], tmp_path) as on:
         await behind_bird(on, loss=loss)
