@@ -112,5 +112,6 @@ async def _planned(objects: Sequence[object], members: Sequence[str], *flags: st
     """The owner of each address, as `vipring plan` says."""
     given = msgspec.json.encode({"apiVersion": "v1", "kind": "List", "items": objects}).decode()
     words = ["plan", "-f", "-", "--members", ",".join(members), "--json", *flags]
-    said = await run_tool([sys.executable, "-m", "vipring", *words], given)
+    # The exit status is 1 where an address has no owner.
+    said = await run_tool([sys.executable, "-m", "vipring", *words], given, allowed=(0, 1))
     return {address: owner.node for address, owner in msgspec.json.decode(said, type=_Plan).owners.items()}

@@ -19,6 +19,8 @@ def shown(text: str, most: int = SHOWN, *, only_ascii: bool = False) -> str:
     values in which a dash or a letter from elsewhere only looks right. Of a longer text the first `most` characters are
     shown, and how many there are.
     """
+    if len(text) <= most and text.isascii() and text.isprintable():
+        return text
     # Only what people can see is printable; ascii also escapes what is no text at all (lone surrogates).
     seen = "".join(
         char if char.isprintable() and (char.isascii() or not only_ascii) else ascii(char)[1:-1]

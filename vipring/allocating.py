@@ -49,7 +49,7 @@ def hindrance(
     if not status.at_work:
         why = status.api_errors.get("leases", "one takes the Lease over within some 10 s")
         return f"no controller is at work: {shown(why, 500)}"
-    if status.config.error:
+    if status.config.error and not status.config.bgp_only:
         stands = (
             "the last one counts until it is restarted"
             if status.config.loaded

@@ -1,12 +1,13 @@
-"""Whether the owner of an address really announces it, from its own speaker's status. Pure."""
+"""Whether the nodes that should announce an address really do, from their own speakers' statuses. Pure."""
 
 from __future__ import annotations
 
 import ipaddress
+from collections.abc import Mapping
 
 import msgspec
 
-from speaker.status import ClaimStatus, SpeakerStatus, VipStatus
+from speaker.status import ClaimStatus, RouteStatus, SpeakerStatus, VipStatus
 
 
 class Announcement(msgspec.Struct, frozen=True):
@@ -23,6 +24,43 @@ class Announcement(msgspec.Struct, frozen=True):
     interfaces: tuple[str, ...] = ()
     claim: ClaimStatus | None = None
     other: str | None = None
+
+
+class Routing(msgspec.Struct, frozen=True):
+    """What the nodes do that should announce one address by BGP. Each of them is in one of the first three fields.
+
+    `announcing` have sent the route to a peer. `failing` have not, each with its reason. The speakers of `unknown` were not
+    heard. `peers` has, for each peer of the nodes that were heard, the nodes from which it has the route.
+    """
+
+    announcing: tuple[str, ...]
+    failing: dict[str, str]
+    unknown: tuple[str, ...]
+    peers: dict[str, list[str]]
+
+
+def routing(route: RouteStatus, heard: Mapping[str, SpeakerStatus]) -> Routing:
+    """What is known of the address `route`; `heard` are the statuses by node. Only a node's own speaker knows its sessions."""
+    announcing, failing, unknown = [], {}, []
+    peers: dict[str, list[str]] = {}
+    for node in route.nodes:
+        if node not in heard:
+            unknown.append(node)
+            continue
+        own = next((each for each in heard[node].routes if each.address == route.address), None)
+        sent = own.routes if own is not None else ()
+        reached = {each.peer for each in sent if each.next_hop is not None}
+        for peer in dict.fromkeys(each.peer for each in sent):
+            peers.setdefault(peer, []).extend([node] if peer in reached else [])
+        if reached:
+            announcing.append(node)
+        elif sent:
+            failing[node] = "; ".join(dict.fromkeys(f"{each.peer}: {each.why}" for each in sent))
+        elif own is None or node not in own.nodes or heard[node].peers:
+            failing[node] = "its own speaker has no route for the address"
+        else:
+            failing[node] = "no BGP peer selects this node"
+    return Routing(tuple(announcing), failing, tuple(unknown), peers)
 
 
 def announcement(vip: VipStatus, own: SpeakerStatus | None) -> Announcement:

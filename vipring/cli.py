@@ -5,7 +5,6 @@ from __future__ import annotations
 import importlib
 import sys
 from contextlib import ExitStack
-from dataclasses import replace
 from datetime import UTC, datetime
 from enum import StrEnum
 from io import TextIOWrapper
@@ -15,27 +14,30 @@ from typing import Annotated, TextIO
 import msgspec
 import typer
 
-from speaker.status import MemberStatus, RouteStatus, ServiceDiagnosis, SpeakerStatus, VipStatus
-from vipring import __version__, logfiles, render, timeline
-from vipring.allocating import ASKED_FOR
-from vipring.announcing import Announcement, announcement
+from speaker.status import MemberStatus, OutsiderStatus
+from vipring import __version__, findings, logfiles, render, timeline
 from vipring.drill.command import EXAMPLES, drill
+from vipring.explaining import EXAMPLES as EXPLAIN_EXAMPLES
+from vipring.explaining import ExplainDocument as ExplainDocument  # noqa: PLC0414 - released under this name
+from vipring.explaining import explain
 from vipring.migrate.command import EXAMPLES as MIGRATE_EXAMPLES
 from vipring.migrate.command import migrate
 from vipring.peering import EXAMPLES as PEERS_EXAMPLES
-from vipring.peering import peers, show_route
+from vipring.peering import peers
 from vipring.planning import CONVERT_EXAMPLES, PLAN_EXAMPLES, convert, plan
 from vipring.planning import OrderName as OrderName  # noqa: PLC0414 - released under this name
-from vipring.source import NO_SERVICE, SourceError, Where, fetch_hindrance, fetch_status
+from vipring.source import NO_SERVICE, SourceError, Where, fetch_status
 from vipring.terminal import (
     Json,
     Kubeconfig,
     Namespace,
+    NodeName,
+    Url,
     console,
     examples,
     fail,
     print_json,
-    service_key,
+    report,
     tell,
 )
 
@@ -50,11 +52,6 @@ app = typer.Typer(
 
 PASS_THROUGH = {"allow_extra_args": True, "ignore_unknown_options": True, "help_option_names": []}
 
-Url = Annotated[
-    str | None, typer.Option("--url", metavar="URL", help="Ask this speaker, e.g. http://10.0.0.11:7472.")
-]
-NodeName = Annotated[str | None, typer.Option("--node", help="Ask the speaker of this node (default: any).")]
-
 
 class Switch(StrEnum):
     """On or off."""
@@ -64,25 +61,15 @@ class Switch(StrEnum):
 
 
 class MembersDocument(msgspec.Struct):
-    """What `vipring members --json` prints."""
+    """What `vipring members --json` prints. `enabled` is false for a speaker without a ring."""
 
     node: str
     encrypted: bool
     members: tuple[MemberStatus, ...]
-
-
-class ExplainDocument(msgspec.Struct, omit_defaults=True):
-    """What `vipring explain --json` prints; `announcements` is by address. `controller` is what hinders it to give an address, left
-    out where the Service has one or the controller was not asked."""
-
-    node: str
-    service: ServiceDiagnosis | None
-    vips: list[VipStatus]
-    announcements: dict[str, Announcement]
-    controller: str | None = None
-    routes: list[RouteStatus] = []
-    unused: str = ""
-    """Which of a ConfigMap and resources is not in force, where the cluster has both."""
+    enabled: bool = True
+    outsiders: tuple[OutsiderStatus, ...] = ()
+    errors: list[str] = []
+    remarks: list[str] = []
 
 
 @app.callback(invoke_without_command=True)
@@ -147,7 +134,11 @@ def members(
     ] = None,
     as_json: Json = False,
 ) -> None:
-    """Show the ring: who is alive, seen by one speaker now, or by all whose logs are given."""
+    """Show the ring: who is alive, seen by one speaker now, or by all whose logs are given.
+
+    Exit 1 when the speaker does not answer, has no configuration because that is refused, or no live member has a link to
+    some segment. A dead member is no error: its addresses have moved.
+    """
     if from_logs:
         _members_from_logs([*from_logs, *(files or [])], at, as_json=as_json)
         return
@@ -158,10 +149,20 @@ def members(
         status = fetch_status(where, service=NO_SERVICE, tell=tell)
     except SourceError as error:
         fail(str(error))
-    if as_json:
-        print_json(MembersDocument(status.node, status.ring.encrypted, status.ring.members))
-    else:
-        render.members(console, status, datetime.now(UTC))
+    ring, found = status.ring, findings.of_members(status)
+    report(
+        MembersDocument(
+            status.node,
+            ring.encrypted,
+            ring.members,
+            ring.enabled,
+            ring.outsiders,
+            found.errors,
+            found.remarks,
+        ),
+        lambda: render.members(console, status, datetime.now(UTC)),
+        as_json=as_json,
+    )
 
 
 def _members_from_logs(names: list[str], at: str | None, *, as_json: bool) -> None:
@@ -193,97 +194,7 @@ def _members_from_logs(names: list[str], at: str | None, *, as_json: bool) -> No
         render.timeline(console, told)
 
 
-@app.command(
-    short_help="Say who announces a Service's address, and why.",
-    epilog=examples(
-        "vipring explain default/nginx", "vipring explain nginx --url http://10.0.0.11:7472 --json"
-    ),
-)
-def explain(
-    service: Annotated[
-        str, typer.Argument(metavar="[NAMESPACE/]SERVICE", help="The Service; namespace default.")
-    ],
-    url: Url = None,
-    kubeconfig: Kubeconfig = None,
-    namespace: Namespace = "metallb-system",
-    node: NodeName = None,
-    as_json: Json = False,
-) -> None:
-    """Say who announces a Service's address and why, or what is missing.
-
-    Exit 1 when there is no owner or it does not announce the address: its claim is held, asking or conflicted, or there is
-    another reason, which is printed. While it is held another node still answers, and clients notice nothing. Through the
-    API server the owner's own speaker is asked as well; with --url, or where it does not answer, that is said, and the
-    exit status is 0.
-
-    Where the Service has no address the controller is asked as well, through the API server.
-    """
-    key = service_key(service)
-    where = Where(url=url, kubeconfig=kubeconfig, namespace=namespace, node=node)
-    try:
-        status = fetch_status(where, service=key, tell=tell)
-    except SourceError as error:
-        fail(str(error))
-    vips = [vip for vip in status.vips if key in vip.services]
-    heard = _owners(where, key, status, vips)
-    found = {vip.address: announcement(vip, heard.get(vip.owner or "")) for vip in vips}
-    teller, routes = _routes(where, key, status)
-    hindrance = _hindrance(where, key, status)
-    if as_json:
-        print_json(
-            ExplainDocument(status.node, status.service, vips, found, hindrance, routes, status.config.unused)
-        )
-    else:
-        for route in routes:
-            show_route(console, route, teller)
-        render.explain(console, key, status, vips, found)
-        if hindrance is not None:
-            console.print(hindrance, highlight=False, markup=False, soft_wrap=True)
-    problem = status.service is not None and status.service.problem is not None
-    unheard = any(teller in route.nodes and not route.announcing for route in routes)
-    if problem or unheard or any(each.announcing is False for each in found.values()):
-        raise typer.Exit(1)
-
-
-def _routes(where: Where, key: str, status: SpeakerStatus) -> tuple[str, list[RouteStatus]]:
-    """The Service's addresses that are announced by BGP, and the node whose speaker says so: one that announces them, if possible."""
-    routes = [route for route in status.routes if key in route.services]
-    announcing = next((route.nodes for route in routes if route.nodes), (status.node,))
-    if where.url is None and status.node not in announcing:
-        try:
-            other = fetch_status(replace(where, node=announcing[0]), service=key, tell=tell)
-        except SourceError as error:
-            tell(f"{announcing[0]}: {error}")
-        else:
-            return other.node, [route for route in other.routes if key in route.services]
-    return status.node, routes
-
-
-def _hindrance(where: Where, key: str, status: SpeakerStatus) -> str | None:
-    """What the controller says of a Service without a good address, or without the second one, where it can be asked."""
-    service = status.service
-    if where.url is not None or service is None:
-        return None
-    if service.problem not in ASKED_FOR and service.missing_family is None:
-        return None
-    try:
-        return fetch_hindrance(where, key)
-    except SourceError as error:
-        tell(f"the controller cannot be asked: {error}")
-        return None
-
-
-def _owners(where: Where, key: str, status: SpeakerStatus, vips: list[VipStatus]) -> dict[str, SpeakerStatus]:
-    """The statuses of those owners that can be asked; only they know whether they announce."""
-    heard = {status.node: status}
-    if where.url is not None:
-        return heard
-    for owner in sorted({vip.owner for vip in vips if vip.owner is not None} - {status.node}):
-        try:
-            heard[owner] = fetch_status(replace(where, node=owner), service=key, tell=tell)
-        except SourceError as error:
-            tell(f"owner {owner}: {error}")
-    return heard
+app.command(short_help="Say who announces a Service's address, and why.", epilog=EXPLAIN_EXAMPLES)(explain)
 
 
 app.command(short_help="List the BGP sessions of all nodes.", epilog=PEERS_EXAMPLES)(peers)

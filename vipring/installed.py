@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import pairwise
@@ -19,7 +20,8 @@ _OVER: Final = frozenset({"Succeeded", "Failed"})
 class Installed:
     """Namespace of the pods, and namespace and name of the ConfigMap that they read. None where no pod tells it.
 
-    `error` says that they read different ones. That of the controller counts then.
+    `error` says that they read different ones. That of the controller counts then. `error_for_resources` is the same for users
+    of resources, for whom only the namespace counts.
     """
 
     namespace: str | None = None
@@ -27,6 +29,8 @@ class Installed:
     config_name: str | None = None
     error: str | None = None
     lb_class: str = ""
+    default_local_pref: int = 0
+    error_for_resources: str | None = None
 
 
 def installed(pods: Iterable[Pod]) -> Installed:
@@ -53,7 +57,21 @@ def installed(pods: Iterable[Pod]) -> Installed:
             f"pod {shown(first)} reads ConfigMap {_named(config_map)}, pod {shown(other[2])} reads {_named(other[3])}: "
             "controller and speakers need the same --config and --namespace"
         )
-    return Installed(home, *config_map, error, _flag(flags, "--lb-class") or "")
+    apart = next((each for each in found if each[1] == home and each[3][0] != config_map[0]), None)
+    for_resources = apart and (
+        f"pod {shown(first)} reads namespace {shown(config_map[0])}, pod {shown(apart[2])} reads {shown(apart[3][0])}: "
+        "controller and speakers need the same --namespace"
+    )
+    of_speaker = next((each[4] for each in found if each[:2] == (_PARTS.index("speaker"), home)), [])
+    preference = _flag(of_speaker, "--default-local-pref") or ""
+    return Installed(
+        home,
+        *config_map,
+        error,
+        _flag(flags, "--lb-class") or "",
+        int(preference) if re.fullmatch("[0-9]{1,10}", preference) else 0,
+        for_resources,
+    )
 
 
 def _ours(pod: Pod) -> Iterable[tuple[str, list[str]]]:

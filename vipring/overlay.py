@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 
 import msgspec
 
@@ -21,7 +21,11 @@ def overlaid(present: Objects, changed: Objects, plan: Callable[[Objects], PlanR
     after = plan(changed)
     # Processes that run go on with the last good configuration.
     after.changes = [] if after.refused else list(_changes(before, after))
-    if before.refused and not after.refused:
+    # What nobody announces already is not the overlay's fault.
+    known, lines = set(before.unannounced or ()), after.unannounced or ()
+    after.remarks += [line for line in lines if line in known]
+    after.unannounced = [line for line in lines if line not in known] or msgspec.UNSET
+    if (before.refused or before.bgp_refused) and not (after.refused or after.bgp_refused):
         after.remarks.append(
             "the present configuration is refused, and no object shows the last good one: what runs may differ from BEFORE"
         )
@@ -38,7 +42,17 @@ def _changes(before: PlanResult, after: PlanResult) -> Iterator[Change]:
         "owner",
         *({ip: [each.node] for ip, each in one.owners.items() if each.node} for one in (before, after)),
     )
-    old, new = _routes(before), _routes(after)
+    if after.bgp_refused:
+        # Speakers that run keep the last good version of each invalid object.
+        return
+    differing = {
+        peer
+        for one, other in ((before, after), (after, before))
+        for node, peers in one.routes.items()
+        for peer, routes in peers.items()
+        if routes != other.routes.get(node, {}).get(peer, ())
+    }
+    old, new = _routes(before, differing), _routes(after, differing)
     for key in old | new:
         if old.get(key) != new.get(key):
             were, are = list(old.get(key, ())), list(new.get(key, ()))
@@ -53,10 +67,10 @@ def _differing(
             yield Change(what, key, before.get(key, []), after.get(key, []))
 
 
-def _routes(result: PlanResult) -> dict[str, dict[str, RoutePlan]]:
+def _routes(result: PlanResult, wanted: Container[str]) -> dict[str, dict[str, RoutePlan]]:
     found: dict[str, dict[str, RoutePlan]] = {}
     for node, peers in result.routes.items():
         for peer, routes in peers.items():
-            for route in routes:
+            for route in routes if peer in wanted else ():
                 found.setdefault(f"{route.prefix} to {peer}", {})[node] = route
     return found

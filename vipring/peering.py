@@ -1,7 +1,8 @@
-"""`vipring peers`: every node's sessions with its routers; and what `vipring explain` says of routes."""
+"""`vipring peers`: every node's sessions with its routers."""
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
 
@@ -9,12 +10,14 @@ import msgspec
 import typer
 from rich.console import Console
 
-from speaker.status import PeerStatus, RouteStatus, SpeakerStatus
-from vipring import render
-from vipring.source import SourceError, Where, fetch_statuses
-from vipring.terminal import Json, Kubeconfig, Namespace, console, examples, fail, print_json, tell
+from cluster.text import few
+from speaker.status import PeerStatus, SpeakerStatus
+from vipring import findings, render
+from vipring.findings import ESTABLISHED as ESTABLISHED  # noqa: PLC0414 - released under this name
+from vipring.renderexplain import show_route as show_route  # noqa: PLC0414 - released under this name
+from vipring.source import SourceError, Where, fetch_status, survey
+from vipring.terminal import Json, Kubeconfig, Namespace, console, examples, fail, report, tell
 
-ESTABLISHED: Final = "established"
 EXAMPLES: Final = examples(
     "vipring peers",
     "vipring peers --node n1",
@@ -22,10 +25,13 @@ EXAMPLES: Final = examples(
 )
 
 
-class PeersDocument(msgspec.Struct):
-    """What `vipring peers --json` prints: the sessions of each node that answered."""
+class PeersDocument(msgspec.Struct, omit_defaults=True):
+    """What `vipring peers --json` prints: the sessions of each node that answered, and why the others did not."""
 
     nodes: dict[str, tuple[PeerStatus, ...]]
+    unanswered: dict[str, str] = {}
+    errors: list[str] = []
+    remarks: list[str] = []
 
 
 def peers(
@@ -39,27 +45,50 @@ def peers(
 ) -> None:
     """List the BGP sessions of all nodes: their state, since when, the last error, and how many routes the router was told.
 
-    Exit 1 when a session is not established.
+    Exit 1 when a session is not established, or is missing because the configuration is refused or a speaker does not
+    answer. Also when addresses need BGP and no router gets any route.
     """
     where = Where(url=url, kubeconfig=kubeconfig, namespace=namespace, node=node)
     try:
-        statuses = fetch_statuses(where, tell=tell)
+        heard, unanswered = survey(where, tell=tell)
     except SourceError as error:
         fail(str(error))
-    if as_json:
-        print_json(PeersDocument({status.node: status.peers for status in statuses}))
-    else:
-        show_peers(console, statuses, datetime.now(UTC))
-    if any(peer.state != ESTABLISHED for status in statuses for peer in status.peers):
-        raise typer.Exit(1)
+    statuses = list(heard.values())
+    found = findings.of_peers(statuses, unanswered, _without_peer(where, statuses))
+    sessions = {status.node: status.peers for status in statuses}
+    report(
+        PeersDocument(sessions, unanswered, found.errors, found.remarks),
+        lambda: show_peers(console, statuses, datetime.now(UTC)),
+        as_json=as_json,
+        shown=set(findings.sessions_down(statuses)),
+    )
+
+
+def _without_peer(where: Where, statuses: list[SpeakerStatus]) -> str | None:
+    """A Service that needs BGP and has no peer. The list of all addresses is large, so it is read only if no route is sent."""
+    if any(peer.routes for status in statuses for peer in status.peers):
+        return None
+    one = replace(where, node=max(statuses, key=lambda status: status.ready).node)
+    try:
+        status = fetch_status(one, tell=tell)
+        owned = {vip.address for vip in status.vips}
+        needing = (each.services for each in status.routes if each.nodes and each.address not in owned)
+        for key in next(needing, ())[:1]:
+            diagnosis = fetch_status(one, service=key, tell=tell).service
+            if diagnosis is not None and diagnosis.problem == "noPeers":
+                return key
+    except SourceError as error:
+        tell(f"{one.node}: {error}")
+    return None
 
 
 def show_peers(console: Console, statuses: list[SpeakerStatus], now: datetime) -> None:
     """One line a session."""
     if not any(status.peers for status in statuses):
-        render.say(
-            console, "no node has a BGP peer: the configuration has no peers, or none that selects a node"
-        )
+        names = [status.node for status in statuses]
+        refused = any(status.config.error for status in statuses)
+        why = "" if refused else ": the configuration has no peers, or none that selects them"
+        render.say(console, f"no node has a BGP peer (asked: {few(names)}){why}")
         return
     rows = render.table("NODE", "PEER", "AS", "STATE", "SINCE", "ROUTES", "BFD", "LAST ERROR")
     for status in statuses:
@@ -79,20 +108,3 @@ def show_peers(console: Console, statuses: list[SpeakerStatus], now: datetime) -
                 error or "-",
             )
     render.print_table(console, rows)
-
-
-def show_route(console: Console, route: RouteStatus, node: str) -> None:
-    """One address that is announced by BGP: by whom, and what this node tells its routers."""
-    count = f"{len(route.nodes)} nodes" if len(route.nodes) != 1 else "1 node"
-    render.say(console, f"{route.address}  by BGP from {count}: {', '.join(route.nodes) or 'none'}", "bold")
-    rows = render.table("  PEER", "PREFIX", "NEXT HOP", "WHY NOT")
-    for told in route.routes:
-        render.add_row(rows, f"  {told.peer}", told.prefix, told.next_hop or "-", told.why or "-")
-    if route.routes:
-        render.say(console, f"  {node} tells its peers:")
-        render.print_table(console, rows)
-    elif node in route.nodes:
-        render.say(
-            console, f"  {node} has no peer to tell it to (node-selectors of the configuration's peers)"
-        )
-    render.excluded(console, route.excluded)

@@ -6,11 +6,13 @@ copy of any rule here.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 import msgspec
 
+from cluster.address import Address
 from cluster.config.model import Config
+from cluster.config.reading import MISSING, no_pool
 from cluster.objects import LoadBalancerStatus, Node, ObjectMeta, Service, ServiceStatus
 from cluster.text import few, shown
 from controller.allocator import FamilyUsage
@@ -18,13 +20,15 @@ from controller.outcome import Outcome
 from controller.reconcile import Reconciler, Step
 from controller.service import annotations_for, is_ours
 from election.order import Order
-from speaker.bgp.plan import RoutePlan, planned_routes
+from speaker.bgp.plan import PeerPlan, RoutePlan, planned_bgp
 from speaker.decide import Decider
+from speaker.diagnosis import Diagnosis
 from speaker.dialect import Dialect, dialect_of, program_of, speaker_pods
 from speaker.views import EXCLUDE_LABEL
 from vipring.alive import Speakers, live_speakers
 from vipring.installed import installed
 from vipring.objectfiles import Objects
+from vipring.planannounced import Observed, in_node_subnets, problems_of, unannounced
 from vipring.planconfig import (
     CONFIG_NAME,
     Chosen,
@@ -67,7 +71,10 @@ class OwnerPlan(msgspec.Struct):
 
 
 class PoolPlan(msgspec.Struct):
-    """One pool: how many addresses it can hand out, how many of them are used then, also for each family, and its ranges."""
+    """One pool: how many addresses it can hand out, how many of them are used then, also for each family, and its ranges.
+
+    `protocols` are all by which it is advertised. `protocol` is the first of them, or empty.
+    """
 
     name: str
     protocol: str
@@ -76,6 +83,11 @@ class PoolPlan(msgspec.Struct):
     addresses: int
     ranges: list[str]
     families: dict[str, FamilyUsage] = {}
+    protocols: list[str] = []
+
+    def __post_init__(self) -> None:
+        if self.protocol and not self.protocols:
+            self.protocols = [self.protocol]
 
 
 class Change(msgspec.Struct):
@@ -97,6 +109,9 @@ class PlanResult(msgspec.Struct):
     `remarks` are lines on what is right and yet good to know. `order` is the order of election that counts. `routes` are those
     that each node announces by BGP, by node and address of the peer. `source` is the kind of configuration in force, and
     `refused` says that running processes would not take it. JSON has `changes` only with an overlay.
+
+    `peers` summarises `routes` by peer. `unannounced` has a line for each address that nobody announces; the command counts
+    them among the errors. `bgp_refused`: BGP objects are invalid, and the rest applies. JSON leaves these out where empty.
     """
 
     allocations: dict[str, Allocation]
@@ -109,6 +124,9 @@ class PlanResult(msgspec.Struct):
     source: str = "configmap"
     refused: bool = False
     changes: list[Change] | msgspec.UnsetType = msgspec.UNSET
+    peers: dict[str, PeerPlan] | msgspec.UnsetType = msgspec.UNSET
+    unannounced: list[str] | msgspec.UnsetType = msgspec.UNSET
+    bgp_refused: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 def plan(
@@ -120,14 +138,16 @@ def plan(
     config_name: str | None = None,
     namespace: str | None = None,
     lb_class: str | None = None,
+    default_local_pref: int | None = None,
+    observe: Callable[[], Observed] = Observed,
 ) -> PlanResult:
     """What the cluster of `objects` comes to, as after a restart of controller and speakers.
 
     `members` are the nodes with a live speaker; if None those of the speaker pods, and without such pods all Nodes. Without
     Nodes too, the ring counts as off. With members and no Node among the objects, every member counts as a healthy Node.
     `order` is the speakers' `--order`; without it the speaker pods decide, as they do in a speaker. `ignore_exclude_label` is
-    the speakers' `--ignore-exclude-lb` where no pod of vipring tells it. The last three are the `--config`, `--namespace` and
-    `--lb-class` of all; pods tell them too.
+    the speakers' `--ignore-exclude-lb` where no pod of vipring tells it. The next four are the flags `--config`, `--namespace`,
+    `--lb-class` and `--default-local-pref`; pods tell them too. `observe` asks running speakers, and is called only for BGP.
     """
     running = installed(objects.pods.values())
     config_name = config_name or running.config_name or CONFIG_NAME
@@ -138,18 +158,22 @@ def plan(
     core = Reconciler(lb_class)
     core.config_name = config_name
     steps = _reconcile(core, objects, both)
-    errors, remarks, refused = _configuration_says(core, objects, chosen, both)
+    errors, remarks, refused = _configuration_says(core, objects, chosen, both, lb_class)
     if core.config is not None:
         _controller_says(core, steps, objects, errors, remarks)
-    if running.error is not None:
-        errors.append(running.error)
+    errors += filter(None, [running.error_for_resources if _uses_resources(objects, both) else running.error])
     home = running.namespace or both.namespace
     pods = speaker_pods(pod for pod in objects.pods.values() if pod.metadata.namespace == home)
     told = any(program is not None and program.ours for program in map(program_of, pods))
     dialect = dialect_of(pods, flag=order, ignores_label=ignore_exclude_label and not told)
     decider = Decider(
-        node="", order=dialect.order, ignore_exclude_label=dialect.ignores_label, lb_class=lb_class
+        node="",
+        order=dialect.order,
+        ignore_exclude_label=dialect.ignores_label,
+        lb_class=lb_class,
+        default_local_pref=running.default_local_pref if default_local_pref is None else default_local_pref,
     )
+    decider.election.keeps_rankings = True
     decider.set_dialect(
         dialect.order, serving_alike=dialect.serving_alike, maintenance=dialect.maintenance, cause="plan"
     )
@@ -163,12 +187,33 @@ def plan(
     _decide(decider, core.config, objects, outcomes, speakers.live)
     if ignore_exclude_label and not dialect.ignores_label:
         remarks += _excluded_remarks(objects)
-    remarks += [*speakers.remarks, *_order_remarks(dialect), *_speakers_remarks(decider, objects)]
-    allocations = {
-        key: _allocation(service, of_service.get(key, ()), decider, lb_class)
-        for key, service in sorted(objects.services.items())
-        if service.spec.type == "LoadBalancer"
+    remarks += [*speakers.remarks, *_order_remarks(dialect)]
+    by_bgp = core.config is not None and any(pool.bgp_advertisements for pool in core.config.pools)
+    seen = observe() if by_bgp else Observed()
+    bgp = planned_bgp(decider, seen.down)
+    balanced = {
+        key: each for key, each in sorted(objects.services.items()) if each.spec.type == "LoadBalancer"
     }
+    diagnoses = {key: decider.diagnose(key) for key in balanced}
+    problems = {key: problems_of(decider, key, bgp.routed) for key in balanced}
+    allocations = {
+        key: _allocation(
+            service, of_service.get(key, ()), decider, lb_class, _problem(diagnoses[key], problems[key])
+        )
+        for key, service in balanced.items()
+    }
+    only_controller = running.namespace is not None and not pods and members is None
+    lines = (
+        list(unannounced(decider, objects, problems, only_controller=only_controller))
+        if speakers.live is not None
+        else []
+    )
+    remarks += _speakers_remarks(decider, objects, diagnoses, lines)
+    remarks += [*in_node_subnets(decider, objects, seen), *seen.remarks]
+    if only_controller:
+        remarks.append(
+            "a controller of vipring runs, but no speaker: owners and routes are those that speakers would have"
+        )
     return PlanResult(
         allocations,
         _owners(decider),
@@ -176,31 +221,49 @@ def plan(
         [shown(remark, LINE) for remark in remarks],
         _pools(core),
         str(dialect.order),
-        planned_routes(decider),
-        both.reading.source,
+        bgp.routes,
+        "resources" if _uses_resources(objects, both) else "configmap",
         refused,
+        peers=bgp.peers or msgspec.UNSET,
+        unannounced=[shown(line, LINE) for line in lines] or msgspec.UNSET,
+        bgp_refused=(core.refusal is not None and core.refusal.bgp_only) or msgspec.UNSET,
     )
 
 
+def _uses_resources(objects: Objects, both: Configured) -> bool:
+    """Whether resources apply, or are all that there is of a configuration."""
+    return both.reading.source == "resources" or (
+        both.reading.found == MISSING and bool(objects.custom.resources)
+    )
+
+
+def _problem(diagnosis: Diagnosis, problems: Mapping[Address, str | None]) -> str | None:
+    """Why none of a Service's addresses is announced, None where one is."""
+    return diagnosis.problem or (next(iter(problems.values()), None) if all(problems.values()) else None)
+
+
 def _configuration_says(
-    core: Reconciler, objects: Objects, chosen: Chosen, both: Configured
+    core: Reconciler, objects: Objects, chosen: Chosen, both: Configured, lb_class: str
 ) -> tuple[list[str], list[str], bool]:
     """What is wrong in the files and their configuration, remarks on it, and whether running processes refuse it."""
     errors, remarks = [*objects.errors, *both.errors], list(both.remarks)
-    of_config_map, refused = both.reading.source == "configmap", core.config_error is not None
+    of_config_map = both.reading.source == "configmap"
+    refused = core.refusal is not None and not core.refusal.bgp_only
     if of_config_map:
-        errors += chosen.errors
+        # A file that cannot be read may hold the configuration.
+        errors += () if objects.errors else chosen.errors
         remarks += chosen.remarks
         if core.config_error is not None:
             errors.append(chosen.located(core.config_error))
     if core.config is None:
         return errors, [*remarks, *without_config(objects)], refused
     if not core.config.pools:
-        remarks.append("the configuration has no address-pools: no Service gets an address")
+        none = "the configuration has no address-pools" if of_config_map else no_pool(both.namespace)
+        remarks.append(f"{none}: no Service gets an address")
     remarks += core.config.remarks
     if (other := other_controller(objects, core.config)) is not None:
         remarks.append(other)
-    if of_config_map and (refusal := refusal_while_in_use(objects, core.config)) is not None:
+    if of_config_map and (refusal := refusal_while_in_use(objects, core.config, lb_class)) is not None:
         return [*errors, chosen.located(refusal)], remarks, True
     return errors, remarks, refused
 
@@ -264,7 +327,9 @@ def _reconcile(core: Reconciler, objects: Objects, both: Configured) -> list[Ste
     return steps
 
 
-def _allocation(service: Service, steps: Sequence[Step], decider: Decider, lb_class: str) -> Allocation:
+def _allocation(
+    service: Service, steps: Sequence[Step], decider: Decider, lb_class: str, problem: str | None
+) -> Allocation:
     """What the steps of a service came to."""
     before = [entry.ip for entry in service.status.load_balancer.ingress if entry.ip]
     if not is_ours(service, lb_class):
@@ -284,7 +349,6 @@ def _allocation(service: Service, steps: Sequence[Step], decider: Decider, lb_cl
     word = next((fact.fields["reason"] for fact in cleared), None)
     if any(event.reason == "LoadBalancerFailed" for event in outcome.events):
         word = "invalidRequest"
-    problem = decider.diagnose(service.metadata.key).problem
     return Allocation(now, outcome.pool, word, released, lost, problem)
 
 
@@ -309,19 +373,20 @@ def _order_remarks(dialect: Dialect) -> list[str]:
     ]  # fmt: skip
 
 
-def _speakers_remarks(decider: Decider, objects: Objects) -> list[str]:
-    """What speakers find unusual, in the words of `vipring explain` and of Events."""
+def _speakers_remarks(
+    decider: Decider, objects: Objects, diagnoses: Mapping[str, Diagnosis], said: Sequence[str]
+) -> list[str]:
+    """What speakers find unusual, in the words of `vipring explain` and of Events. Lines in `said` are left out."""
     found = dict.fromkeys(decider.pools_over_nodes().values())
     if decider.addresses() and not (objects.slices or objects.endpoints):
         # Only objects of a cluster have a uid.
         unknown = not any(service.metadata.uid for service in objects.services.values())
         also = ", and which addresses other Services of the cluster have is not known" if unknown else ""
         found[f"the files hold no EndpointSlices: without endpoints nobody announces an address{also}"] = None
-    for key, service in sorted(decider.services.items()):
-        if service.spec.type == "LoadBalancer":
-            found.update(
-                {f"{shown(key)}: {note}": None for note in decider.diagnose(key).notes if note not in found}
-            )
+    for key, diagnosis in diagnoses.items():
+        found.update({f"{shown(key)}: {note}": None for note in diagnosis.notes if note not in found})
+    for line in said:
+        found.pop(line, None)
     return list(found)
 
 
@@ -353,8 +418,7 @@ def _owners(decider: Decider) -> dict[str, OwnerPlan]:
     owners = {}
     for address in decider.addresses():
         ranking = decider.ranking(address)
-        excluded = {node: str(reason) for node, reason in ranking.excluded.items()}
-        owners[str(address)] = OwnerPlan(ranking.owner, list(ranking.nodes), excluded)
+        owners[str(address)] = OwnerPlan(ranking.owner, list(ranking.nodes), dict(ranking.excluded))
     return owners
 
 
@@ -371,6 +435,7 @@ def _pools(core: Reconciler) -> list[PoolPlan]:
             usage[pool.name].addresses,
             pool.ranges(),
             dict(usage[pool.name].families),
+            sorted(pool.protocols, reverse=True),
         )
         for pool in core.config.pools
     ]

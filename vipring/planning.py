@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from enum import StrEnum
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Annotated, Final
 
@@ -24,7 +24,9 @@ from vipring.live import cluster_document
 from vipring.objectfiles import load, text_of
 from vipring.overlay import overlaid
 from vipring.plan import plan as work_out
+from vipring.planannounced import Observed, observed
 from vipring.planconfig import CONFIG_NAME, NAMESPACE, chosen_config
+from vipring.source import SourceError, Where, survey
 from vipring.terminal import Json, Kubeconfig, console, examples, fail, print_json, tell
 
 PLAN_EXAMPLES: Final = examples(
@@ -95,8 +97,25 @@ def plan(
         str | None,
         typer.Option("--lb-class", help="That of controller and speakers (default: as their pods tell)."),
     ] = None,
+    default_local_pref: Annotated[
+        int | None,
+        typer.Option(
+            "--default-local-pref",
+            min=0,
+            max=2**32 - 1,
+            metavar="N",
+            help="That of the speakers (default: as their pods tell).",
+        ),
+    ] = None,
+    all_routes: Annotated[
+        bool, typer.Option("--all-routes", help="List every BGP route, in place of a summary for each peer.")
+    ] = False,
 ) -> None:
-    """Say what would be allocated and announced for the objects in files or in a cluster. Changes nothing. Exit 1 on errors."""
+    """Say what would be allocated and announced for the objects in files or in a cluster. Changes nothing.
+
+    Exit 1 when an object or the configuration is refused, a Service gets no address, or nobody announces one. The last
+    counts only where Nodes and endpoints are known; with --overlay, only if the change causes it.
+    """
     changes = _read(overlay)
     documents = _documents(files, live, kubeconfig, namespace)
     alive = [name.strip() for name in members.split(",") if name.strip()] if members is not None else None
@@ -110,14 +129,34 @@ def plan(
         ignore_exclude_label=ignore_exclude_lb,
         namespace=namespace,
         lb_class=lb_class,
+        default_local_pref=default_local_pref,
     )
+    if live and installed(objects.pods.values()).namespace is not None:
+        where = Where(kubeconfig=kubeconfig, namespace=namespace or NAMESPACE)
+        # Other objects may lead to other sessions.
+        planned = partial(
+            planned, observe=cache(partial(_observe, where, sessions=not files and not changes))
+        )
     result = overlaid(objects, load([*documents, *changes]), planned) if changes else planned(objects)
+    # They often follow from another error, which is then the one to mend.
+    (result.remarks if result.errors else result.errors).extend(result.unannounced or ())
     if as_json:
         print_json(result)
     else:
-        render.plan(console, result)
+        render.plan(console, result, all_routes=all_routes)
     if result.errors:
         raise typer.Exit(1)
+
+
+def _observe(where: Where, *, sessions: bool) -> Observed:
+    """What the running speakers know beyond the cluster's objects."""
+    try:
+        heard, unanswered = survey(where)
+    except SourceError as error:
+        return Observed(
+            remarks=(f"the speakers cannot be asked, so BGP sessions count as established: {error}",)
+        )
+    return observed(heard.values(), unanswered, sessions=sessions)
 
 
 def convert(

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 import msgspec
 
+from cluster.config.labelindex import LabelIndex
 from cluster.config.resources.checks import selector
 from cluster.config.resources.fields import LabelSelector
 from cluster.config.resources.kinds import POOL
@@ -65,6 +66,8 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
     sources.set_config_map(chosen.config_map)
     for key, service in objects.services.items():
         sources.set_service(key, service)
+    for name, node in objects.nodes.items():
+        sources.set_node(name, node)
     reading = sources.reading()
     errors = [f"{shown(files[each.kind, each.name].file)}: {each.line}" for each in sources.verdict().errors]
     if reading.unused:
@@ -82,17 +85,25 @@ def namespaces(objects: Objects) -> list[Namespace]:
     ]
 
 
+def _index(objects: Iterable[ObjectMeta]) -> LabelIndex:
+    return LabelIndex((each.key, each.labels) for each in objects)
+
+
 def _unmatched(objects: Objects, valid: Sequence[Filed]) -> Iterator[str]:
     """A line for each selector that selects nothing."""
-    nodes = "Node", [each.metadata.labels for each in objects.nodes.values()]
+    nodes = "Node", _index(each.metadata for each in objects.nodes.values())
     candidates = {
         "nodeSelectors": nodes,
         "preferredNodeSelectors": nodes,
-        "serviceSelectors": ("Service", [each.metadata.labels for each in objects.services.values()]),
-        "namespaceSelectors": ("Namespace", [each.metadata.labels for each in namespaces(objects)]),
+        "serviceSelectors": ("Service", _index(each.metadata for each in objects.services.values())),
+        "namespaceSelectors": ("Namespace", _index(each.metadata for each in namespaces(objects))),
         "ipAddressPoolSelectors": (
             POOL.name,
-            [each.resource.metadata.labels for each in valid if each.kind is POOL],
+            LabelIndex(
+                (each.resource.metadata.key, each.resource.metadata.labels)
+                for each in valid
+                if each.kind is POOL
+            ),
         ),
     }
     for kind, resource, _ in valid:
@@ -101,7 +112,7 @@ def _unmatched(objects: Objects, valid: Sequence[Filed]) -> Iterator[str]:
         for field, (what, labelled) in candidates.items():
             for number, raw in enumerate(msgspec.convert(spec.get(field, ()), list[dict[str, object]])):
                 one = selector(msgspec.convert(raw.get("preference", raw), LabelSelector), path)
-                if not any(map(one.matches, labelled)):
+                if not any(labelled.matching(one)):
                     none = "" if labelled else ": the files hold none"
                     yield Finding(
                         kind, resource.metadata.name, f"{path}.{field}[{number}]: selects no {what}{none}"

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, TypeVar
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 from urllib.parse import quote
 
 import msgspec
@@ -67,43 +67,69 @@ def fetch_status(
     return anyio.run(_from_api, where, service, tell)
 
 
+class Survey(NamedTuple):
+    """The statuses of the speakers that answered, by node, and for each other node why there is none."""
+
+    heard: dict[str, SpeakerStatus]
+    unanswered: dict[str, str]
+
+
 def fetch_statuses(where: Where, *, tell: Callable[[str], None] = lambda _: None) -> list[SpeakerStatus]:
     """The statuses of all speakers that answer, or of those that `where` names, by node and without addresses. Raises SourceError."""
+    return list(survey(where, tell=tell).heard.values())
+
+
+def survey(
+    where: Where,
+    *,
+    service: str = NO_SERVICE,
+    nodes: Collection[str] | None = None,
+    tell: Callable[[str], None] = lambda _: None,
+) -> Survey:
+    """Ask all speakers that `where` names, or those on `nodes`, side by side. Raises SourceError if none answers."""
     if where.url:
-        return [_from_url(where, where.url, NO_SERVICE)]
+        status = _from_url(where, where.url, service)
+        return Survey({status.node: status}, {})
     import anyio
 
-    return anyio.run(_all_from_api, where, tell)
+    return anyio.run(_all_from_api, where, service, nodes or ([where.node] if where.node else None), tell)
 
 
-async def _all_from_api(where: Where, tell: Callable[[str], None]) -> list[SpeakerStatus]:
+async def _all_from_api(
+    where: Where, service: str, nodes: Collection[str] | None, tell: Callable[[str], None]
+) -> Survey:
     import anyio
 
     from cluster.client import ApiClient
 
-    found: list[SpeakerStatus] = []
+    heard: dict[str, SpeakerStatus] = {}
+    unanswered: dict[str, str] = {}
+    turns = anyio.CapacityLimiter(AT_ONCE)
+
+    async def one(node: str, pods: list[RunningPod]) -> None:
+        async with turns:
+            try:
+                heard[node] = await ask(client, replace(where, node=node), pods, service, lambda _: None)
+            except (SourceError, ClusterError) as error:
+                unanswered[node] = str(error)
+                tell(f"{node}: {error}")
+
     try:
         async with ApiClient.from_kubeconfig(where.kubeconfig) as client:
             pods = await speakers(client, where.namespace)
-            running = [pod for pod in pods if where.node in (None, pod.spec.node_name)]
-            turns = anyio.CapacityLimiter(AT_ONCE)
-
-            async def one(pod: RunningPod) -> None:
-                async with turns:
-                    try:
-                        found.append(await ask(client, where, [pod], NO_SERVICE, lambda _: None))
-                    except (SourceError, ClusterError) as error:
-                        tell(f"{pod.spec.node_name}: {error}")
-
+            by_node: dict[str, list[RunningPod]] = {}
+            for pod in pods:
+                if pod.spec.node_name and (nodes is None or pod.spec.node_name in nodes):
+                    by_node.setdefault(pod.spec.node_name, []).append(pod)
             async with anyio.create_task_group() as tasks:
-                for pod in running:
-                    tasks.start_soon(one, pod)
+                for node, there in by_node.items():
+                    tasks.start_soon(one, node, there)
     except ClusterError as error:
         raise SourceError(str(error)) from None
-    if not found:
-        _candidates(where, running)
+    if not heard:
+        _candidates(where, pods)
         raise SourceError("no speaker answers")
-    return sorted(found, key=lambda status: status.node)
+    return Survey(dict(sorted(heard.items())), dict(sorted(unanswered.items())))
 
 
 def _query(service: str | None) -> str:

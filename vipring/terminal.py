@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import sys
-from typing import Annotated, NoReturn
+from collections.abc import Callable, Container
+from typing import Annotated, NoReturn, Protocol
 
 import msgspec
 import typer
 from rich.console import Console
+
+from vipring.tables import conclude
 
 console = Console(markup=False, emoji=False)
 
@@ -19,6 +22,17 @@ Kubeconfig = Annotated[
 ]
 Namespace = Annotated[str, typer.Option("--namespace", "-n", help="Namespace of the speakers.")]
 Json = Annotated[bool, typer.Option("--json", help="Print JSON for scripts.")]
+Url = Annotated[
+    str | None, typer.Option("--url", metavar="URL", help="Ask this speaker, e.g. http://10.0.0.11:7472.")
+]
+NodeName = Annotated[str | None, typer.Option("--node", help="Ask the speaker of this node (default: any).")]
+
+
+class Document(Protocol):
+    """What a command prints with --json."""
+
+    errors: list[str]
+    remarks: list[str]
 
 
 def examples(*commands: str) -> str:
@@ -29,6 +43,22 @@ def examples(*commands: str) -> str:
 def print_json(document: object) -> None:
     """A document for scripts."""
     sys.stdout.write(msgspec.json.format(msgspec.json.encode(document), indent=2).decode() + "\n")
+
+
+def report(
+    document: Document, show: Callable[[], None], *, as_json: bool, shown: Container[str] = ()
+) -> None:
+    """Print the document, or what `show` makes of it with its remarks and errors. The exit status is 1 if it has errors.
+
+    `shown` are errors that `show` makes plain by itself.
+    """
+    if as_json:
+        print_json(document)
+    else:
+        show()
+        conclude(console, document.remarks, [each for each in document.errors if each not in shown])
+    if document.errors:
+        raise typer.Exit(1)
 
 
 def tell(text: str) -> None:

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections import Counter
+from collections.abc import Collection, Container, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import groupby
+from typing import NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
-from announcer.bgp.outgoing import Route, Terms
+from announcer.bgp.outgoing import Route
 from announcer.bgp.wire.prefixes import Address, Family, Prefix, family_of
 from cluster.address import by_number
-from cluster.config.model import Peer
+from cluster.config.labelindex import SelectorIndex
+from cluster.config.model import Config, Peer
 from cluster.config.values import community_text
 from cluster.objects import Node
-from speaker.bgp.router import key_of
+from speaker.bgp.router import key_of, session_config, sessions_of
 from speaker.bgp.routes import Routes
 from speaker.decide import Decider
 from speaker.diagnosis import parse
@@ -21,7 +27,7 @@ from speaker.diagnosis import parse
 class RoutePlan(msgspec.Struct, frozen=True):
     """One route. `next_hop` is null where the node has no address of the family; `localpref` is sent to peers of the same AS only.
     Communities are as `64512:100` or `large:64512:1:2`. `next_hop` is also null where only the node knows it: for an unnumbered
-    peer, and in a VRF."""
+    or link-local peer, and in a VRF."""
 
     prefix: str
     next_hop: str | None
@@ -29,43 +35,201 @@ class RoutePlan(msgspec.Struct, frozen=True):
     communities: tuple[str, ...]
 
 
+class PeerPlan(msgspec.Struct, frozen=True):
+    """What one peer gets: `routes` prefixes, from these `nodes`. `localprefs` is empty for a peer of another AS.
+
+    `down` are the nodes whose session with it is known to be down. Their routes are not counted.
+    """
+
+    routes: int
+    nodes: list[str]
+    next_hops: list[str | None]
+    localprefs: list[int]
+    down: list[str]
+
+
+class BgpPlan(NamedTuple):
+    """`routes` by node and peer, and their summary by peer."""
+
+    routes: dict[str, dict[str, tuple[RoutePlan, ...]]]
+    peers: dict[str, PeerPlan]
+    routed: set[Address]
+    """The addresses to which some peer gets a route."""
+
+
 def planned_routes(decider: Decider) -> dict[str, dict[str, tuple[RoutePlan, ...]]]:
     """By node and address of the peer."""
-    peers = decider.config.peers if decider.config is not None else ()
-    if not peers:
-        return {}
-    nodes = {name: Routes() for name in sorted(decider.election.eligible)}
-    for address in sorted(decider.in_use(), key=by_number):
-        local = decider.is_local(address)
-        for name, refusal in decider.everywhere(address).items():
-            if refusal is None:
-                nodes[name].set_address(address, decider.advertised(address, name), local=local)
+    return planned_bgp(decider).routes
+
+
+def planned_bgp(decider: Decider, down: Container[tuple[str, str]] = ()) -> BgpPlan:
+    """All routes. Sessions in `down` carry none: each is a node and a name of `sessions_of`."""
+    config = decider.config
+    if config is None or not config.peers:
+        return BgpPlan({}, {}, set())
+    planner, names = _Planner(decider, config), _names(config.peers)
+    peers = SelectorIndex((each, each.node_selectors) for each in config.peers if each.node_selectors)
+    routes: dict[str, dict[str, tuple[RoutePlan, ...]]] = {}
+    summaries: dict[str, _Summary] = {}
+    for node in sorted(decider.election.eligible):
+        routes[node] = {}
+        for session, peer in sessions_of(peers.selecting(decider.node_object(node).metadata.labels)).items():
+            name = names[key_of(peer)] + session.removeprefix(key_of(peer))
+            summary = summaries.setdefault(name, _Summary())
+            if (node, session) in down:
+                routes[node][name] = ()
+                summary.down.append(node)
+            else:
+                sent = planner.sent(node, peer)
+                routes[node][name] = sent.routes
+                summary.add(node, sent, internal=_is_internal(peer))
+    used = {name.partition(" ")[0] for name in summaries}
+    summaries |= {name: _Summary() for name in names.values() if name not in used}
+    return BgpPlan(routes, {name: each.plan() for name, each in summaries.items()}, planner.routed)
+
+
+def _names(peers: Collection[Peer]) -> dict[str, str]:
+    """By `key_of` each peer: its address or interface, with its port and VRF where another one has the same."""
+    hosts = Counter(peer.peer_address or peer.interface for peer in peers)
     return {
-        name: {
-            _name(peer, peers): tuple(
-                _routes(routes, peer, decider.next_hop(name, peer), _internal(decider.node_object(name)))
-            )
-            for peer in peers
-            if peer.selects(decider.node_object(name).metadata.labels)
-        }
-        for name, routes in nodes.items()
+        key_of(peer): str(host) if hosts[host := peer.peer_address or peer.interface] == 1 else key_of(peer)
+        for peer in peers
     }
 
 
-def _name(peer: Peer, peers: Collection[Peer]) -> str:
-    """The address or interface of a peer, with its port and VRF where another one has the same."""
-    host = peer.peer_address or peer.interface
-    alone = [other.peer_address or other.interface for other in peers].count(host) == 1
-    return str(host) if alone else key_of(peer)
+def _is_internal(peer: Peer) -> bool:
+    """Whether the session is iBGP, so that it carries LOCAL_PREF."""
+    config = session_config(peer)
+    return config.my_as == config.peer_as
 
 
-def _routes(
-    routes: Routes, peer: Peer, next_hop: Address | None, own: Mapping[Family, Address]
-) -> Iterator[RoutePlan]:
-    known = {} if peer.interface or peer.vrf else own
-    terms = Terms(local_as=None, four_byte_asn=True, families=frozenset(Family), own=known)
-    for prefix, route in routes.all_for(peer, next_hop).items():
-        yield _plan(prefix, route, terms)
+class _Sent(NamedTuple):
+    """The routes of one session, and the values that occur in them."""
+
+    routes: tuple[RoutePlan, ...]
+    prefixes: frozenset[str]
+    next_hops: dict[str | None, None]
+    localprefs: frozenset[int]
+
+
+@dataclass(slots=True)
+class _Summary:
+    """A `PeerPlan` in the making."""
+
+    prefixes: set[str] = field(default_factory=set)
+    nodes: list[str] = field(default_factory=list)
+    next_hops: dict[str | None, None] = field(default_factory=dict)
+    localprefs: set[int] = field(default_factory=set)
+    down: list[str] = field(default_factory=list)
+
+    def add(self, node: str, sent: _Sent, *, internal: bool) -> None:
+        if sent.routes:
+            self.nodes.append(node)
+        self.prefixes |= sent.prefixes
+        self.next_hops |= sent.next_hops
+        if internal:
+            self.localprefs |= sent.localprefs
+
+    def plan(self) -> PeerPlan:
+        return PeerPlan(
+            len(self.prefixes), self.nodes, list(self.next_hops), sorted(self.localprefs), self.down
+        )
+
+
+@dataclass(slots=True)
+class _Block:
+    """Addresses whose routes depend on no other address, as some nodes announce them."""
+
+    table: Routes
+    plans: dict[object, list[tuple[RoutePlan, Family | None]]] = field(default_factory=dict)
+    """By kind of peer and shared next hop. A route with a family still lacks the node's own address of it as next hop."""
+
+
+class _Planner:
+    """Works out each route once for all nodes and peers that are alike: those of a large cluster mostly are."""
+
+    def __init__(self, decider: Decider, config: Config) -> None:
+        self._decider = decider
+        self._advertisements = {each for pool in config.pools for each in pool.bgp_advertisements}
+        self._named = {name for each in self._advertisements for name in each.peers}
+        self._blocks: dict[str, list[_Block]] = {node: [] for node in decider.election.eligible}
+        self._sent: dict[object, _Sent] = {}
+        self.routed: set[Address] = set()
+        selecting = SelectorIndex((each, each.node_selectors) for each in self._advertisements)
+        kinds: dict[object, str] = {}
+        alike = {
+            node: kinds.setdefault(
+                tuple(selecting.selecting(decider.node_object(node).metadata.labels)), node
+            )
+            for node in self._blocks
+        }
+        addresses = sorted(filter(decider.goes_everywhere, decider.in_use()), key=by_number)
+        widest = {
+            version: bits - min((each.length(version) for each in self._advertisements), default=bits)
+            for version, bits in ((4, 32), (6, 128))
+        }
+        for _, block in groupby(addresses, lambda each: (each.version, int(each) >> widest[each.version])):
+            self._add(list(block), alike)
+
+    def _add(self, addresses: Sequence[Address], alike: Mapping[str, str]) -> None:
+        """`alike` has for each node the first one that the same advertisements select."""
+        decider = self._decider
+        announced: dict[str, list[int]] = {}
+        for number, address in enumerate(addresses):
+            for node, refusal in decider.everywhere(address).items():
+                if refusal is None:
+                    announced.setdefault(node, []).append(number)
+        blocks: dict[object, _Block] = {}
+        for node, numbers in announced.items():
+            key = alike[node], *numbers
+            if key not in blocks:
+                blocks[key] = _Block(Routes())
+                for address in map(addresses.__getitem__, numbers):
+                    pool, local = decider.advertised(address, node), decider.is_local(address)
+                    blocks[key].table.set_address(address, pool, local=local)
+            self._blocks[node].append(blocks[key])
+
+    def sent(self, node: str, peer: Peer) -> _Sent:
+        """What a node sends a peer."""
+        kind = peer.name if peer.name in self._named else "", peer.gets(4), peer.gets(6)
+        shared = self._decider.next_hop(node, peer)
+        own = _own(self._decider.node_object(node), peer)
+        key = node, kind, shared, *own.values()
+        if key not in self._sent:
+            hops = {family: str(address) for family, address in own.items()}
+            routes = tuple(
+                replace(route, next_hop=hops[family]) if family in hops else route
+                for block in self._blocks[node]
+                for route, family in self._plans(block, peer, kind, shared)
+            )
+            self._sent[key] = _Sent(
+                routes,
+                frozenset(route.prefix for route in routes),
+                dict.fromkeys(route.next_hop for route in routes),
+                frozenset(route.localpref for route in routes),
+            )
+        return self._sent[key]
+
+    def _plans(
+        self, block: _Block, peer: Peer, kind: object, shared: Address | None
+    ) -> list[tuple[RoutePlan, Family | None]]:
+        if (found := block.plans.get((kind, shared))) is None:
+            found = block.plans[kind, shared] = []
+            for prefix, route in block.table.all_for(peer, shared).items():
+                found.append((_plan(prefix, route), family_of(prefix) if route.next_hop is None else None))
+                self.routed.update(block.table.under(prefix))
+        return found
+
+
+def _own(node: Node, peer: Peer) -> Mapping[Family, Address]:
+    """The node's own next hops for a peer, as far as the objects tell them."""
+    on_link = peer.peer_address is None or (
+        peer.peer_address.version == 6 and peer.peer_address.is_link_local
+    )
+    if on_link or peer.vrf:
+        return {}
+    source = {} if peer.source_address is None else {family_of(peer.source_address): peer.source_address}
+    return {**_internal(node), **source}
 
 
 def _internal(node: Node) -> Mapping[Family, Address]:
@@ -78,11 +242,10 @@ def _internal(node: Node) -> Mapping[Family, Address]:
     return found
 
 
-def _plan(prefix: Prefix, route: Route, terms: Terms) -> RoutePlan:
-    hop = terms.next_hop(family_of(prefix), route.next_hop)
+def _plan(prefix: Prefix, route: Route) -> RoutePlan:
     return RoutePlan(
         prefix=str(prefix),
-        next_hop=str(hop) if hop is not None else None,
+        next_hop=str(route.next_hop) if route.next_hop is not None else None,
         localpref=route.local_pref,
         communities=(
             *map(community_text, sorted(route.communities)),

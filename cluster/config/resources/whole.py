@@ -23,7 +23,7 @@ from cluster.config.model import (
 )
 from cluster.config.prefixes import MAX_PREFIXES, find_overlap
 from cluster.config.reading import Refusal
-from cluster.config.resources.advertisements import Attached, aliases_of, bgp_of, layer2_of
+from cluster.config.resources.advertisements import Attached, aliases_of, bgp_of, layer2_of, pool_labels
 from cluster.config.resources.kinds import (
     BFD_PROFILE,
     BGP_ADVERTISEMENT,
@@ -126,8 +126,9 @@ class _Reader:
         hops = self._next_hops()
         sessions = self._peers()
         peers = self._with_next_hops(sessions, hops)
-        layer2 = self._each(L2_ADVERTISEMENT, lambda each: layer2_of(each, written))
-        bgp = self._each(BGP_ADVERTISEMENT, lambda each: bgp_of(each, written, aliases))
+        labelled = pool_labels(written)
+        layer2 = self._each(L2_ADVERTISEMENT, lambda each: layer2_of(each, written, labelled))
+        bgp = self._each(BGP_ADVERTISEMENT, lambda each: bgp_of(each, written, aliases, labelled))
         self.advertisements = (*layer2.values(), *bgp.values())
         routed = self._routed(bgp, written, aliases)
         attached: dict[str, list[Advertisement]] = {name: [] for name in sorted(written)}

@@ -56,7 +56,10 @@ def test_resources_alone(run):
             l2("nodeSelectors: [{}, {matchLabels: {rack: z}}]"),
             "L2Advertisement a: spec.nodeSelectors[1]: selects no Node",
         ),
-        (l2("serviceSelectors: [{matchLabels: {a: z}}]"), "spec.serviceSelectors[0]: selects no Service"),
+        (
+            l2("serviceSelectors: [{matchLabels: {a: z}}]", name="b"),
+            "spec.serviceSelectors[0]: selects no Service",
+        ),
         (
             pool(name="b", addresses="198.18.2.0/24", more="serviceAllocation: {namespaceSelectors: [{}]}"),
             "selects no Namespace: the files hold none",

@@ -1,0 +1,126 @@
+"""Which addresses of a plan do not reach their clients. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Container, Iterator, Mapping
+from dataclasses import dataclass, field
+from ipaddress import ip_network
+
+from cluster.address import Address, Network
+from cluster.config.lookup import Lookup
+from cluster.text import few, shown
+from speaker.decide import BGP, LAYER2, Decider
+from speaker.diagnosis import address_problem, parse, pooled_addresses, why_nobody
+from speaker.status import SpeakerStatus
+from vipring.findings import ESTABLISHED
+from vipring.objectfiles import Objects
+from vipring.subnets import USUAL_LENGTH, subnets_of, without_layer2
+
+NO_SESSION = "noSession"
+"""The problem of an address whose routes would all go over sessions that are down."""
+
+
+@dataclass(frozen=True, slots=True)
+class Observed:
+    """What running speakers say. `down` are the sessions that are not established: node and peer as in /status."""
+
+    down: Collection[tuple[str, str]] = frozenset()
+    subnets: list[Network] = field(default_factory=list)
+    remarks: tuple[str, ...] = ()
+
+
+def observed(statuses: Collection[SpeakerStatus], unanswered: Collection[str], *, sessions: bool) -> Observed:
+    """What these statuses add to a plan. `unanswered` are nodes. `sessions`: their present state counts."""
+    if not sessions:
+        return Observed(subnets=subnets_of(statuses))
+    down = {(each.node, peer.peer) for each in statuses for peer in each.peers if peer.state != ESTABLISHED}
+    remarks = []
+    if down:
+        named = few(f"{node} to {peer}" for node, peer in sorted(down))
+        remarks.append(
+            f"BGP sessions are down, and their routes are not counted: {named}; see `vipring peers`"
+        )
+    if unanswered:
+        remarks.append(f"no speaker answers on {few(unanswered)}: BGP sessions there count as established")
+    return Observed(down, subnets_of(statuses), tuple(remarks))
+
+
+def problems_of(decider: Decider, key: str, routed: Container[Address]) -> dict[Address, str | None]:
+    """For each address of a Service why nobody announces it, or None. `routed` are those to which a peer gets a route."""
+    found = {}
+    for address in pooled_addresses(decider, key):
+        unsent = decider.owner(address) is None and address not in routed
+        found[address] = address_problem(decider, key, address) or (NO_SESSION if unsent else None)
+    return found
+
+
+def unannounced(
+    decider: Decider,
+    objects: Objects,
+    problems: Mapping[str, Mapping[Address, str | None]],
+    *,
+    only_controller: bool,
+) -> Iterator[str]:
+    """A line for each address that nobody announces, as far as the objects show that.
+
+    Manifests have no endpoints, so a Service without any counts only if it comes from a cluster. With `only_controller`
+    another program may announce by BGP, such as Calico.
+    """
+    served = {piece.service_key for piece in objects.service_slices()}
+    if not served:
+        return
+    for key, found in problems.items():
+        known = key in served or bool(objects.services[key].metadata.uid)
+        for address, problem in found.items():
+            if only_controller:
+                if decider.is_elected(address) and objects.services[key].metadata.uid:
+                    yield f"{shown(key)}: nobody announces {address}: no speaker runs"
+                continue
+            if problem is None or (problem == "noReadyEndpoint" and not known):
+                continue
+            why = why_nobody(problem, len(decider.endpoints(key)))
+            if problem == NO_SESSION:
+                why = "all BGP sessions that would carry its route are down"
+            yield f"{shown(key)}: nobody announces {address}: {why}"
+
+
+def in_node_subnets(decider: Decider, objects: Objects, seen: Observed) -> Iterator[str]:
+    """A remark for each pool with addresses that only BGP announces, though they lie in a subnet of the nodes."""
+    config = decider.config
+    if config is None or not (pools := [pool for pool in config.pools if BGP in pool.protocols]):
+        return
+    given = {peer.next_hops.network for peer in config.peers if peer.next_hops is not None}
+    exact = {*seen.subnets, *given}
+    assumed = {
+        ip_network((address, USUAL_LENGTH[address.version]), strict=False)
+        for address in _internal_addresses(objects)
+        if not any(each.version == address.version for each in seen.subnets)
+    }
+    subnets = _widest(exact | assumed)
+    lookup = Lookup((each, each) for each in subnets)
+    found: dict[str, tuple[str, Network]] = {}
+    pairs = [(pool, lookup.find(each.network_address)) for pool in pools for each in pool.networks]
+    for pool, subnet in (*pairs, *((config.pool_of(each.network_address), each) for each in subnets)):
+        if pool is not None and subnet is not None and pool.protocols == {BGP}:
+            found.setdefault(pool.name, (f'pool "{shown(pool.name)}"', subnet))
+    # A pool's L2Advertisement may select only some Services.
+    for address in decider.in_use():
+        pool, subnet = config.pool_of(address), lookup.find(address)
+        if pool and subnet and LAYER2 in pool.protocols and not decider.is_elected(address):
+            found.setdefault(pool.name, (str(address), subnet))
+    for what, subnet in found.values():
+        yield without_layer2(what, subnet, config.source, assumed=subnet not in exact)
+
+
+def _internal_addresses(objects: Objects) -> Iterator[Address]:
+    entries = (entry for node in objects.nodes.values() for entry in node.status.addresses)
+    return filter(None, (parse(entry.address) for entry in entries if entry.type == "InternalIP"))
+
+
+def _widest(networks: Collection[Network]) -> list[Network]:
+    """Those that lie in no other one."""
+    found: list[Network] = []
+    for each in sorted(networks, key=lambda each: (each.version, int(each.network_address), each.prefixlen)):
+        if not found or each.network_address not in found[-1]:
+            found.append(each)
+    return found

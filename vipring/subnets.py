@@ -1,0 +1,35 @@
+"""Addresses that only BGP announces, though they lie in a subnet of the nodes. `explain` and `plan` say it alike. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+from ipaddress import ip_network
+from typing import Final
+
+from cluster.address import Network
+from speaker.status import SpeakerStatus
+
+USUAL_LENGTH: Final = {4: 24, 6: 64}
+"""The prefix length that is assumed for a Node's address. Node objects have none."""
+
+
+def subnets_of(statuses: Iterable[SpeakerStatus]) -> list[Network]:
+    """The subnets on these speakers' interfaces. Single addresses are left out: nobody else is on such a subnet."""
+    responders = (each for status in statuses for each in (status.responder, status.ndp) if each is not None)
+    found: list[Network] = []
+    for text in dict.fromkeys(text for each in responders for text in each.networks):
+        with suppress(ValueError):
+            found.append(ip_network(text))
+    return [network for network in found if network.num_addresses > 1]
+
+
+def without_layer2(what: str, subnet: Network, source: str, *, assumed: bool = False) -> str:
+    """The sentences for an address or a pool (`what`). `source` is the kind of configuration."""
+    question = "ARP" if subnet.version == 4 else "NDP"
+    cure = "Add an L2Advertisement" if source == "resources" else "Give the pool protocol: layer2"
+    return (
+        f"{what} is announced by BGP alone, but lies in the nodes' subnet {subnet}"
+        f"{' (its prefix length is assumed)' if assumed else ''}. "
+        f"Nobody answers {question} for it, so hosts in that subnet cannot reach it. {cure}, or use addresses outside the subnet"
+    )

@@ -1,0 +1,110 @@
+"""Tables, lines and short forms that the commands print."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from rich.cells import cell_len
+from rich.console import Console
+from rich.segment import Segment, Segments
+from rich.text import Text
+
+from cluster.text import shown
+from vipring.timeline import moment
+
+FEW: Final = 3
+"""Names that a cell lists. The others are counted."""
+_CELL: Final = 1000
+"""Characters of a cell at most: each row is padded to the widest."""
+_SENTENCE: Final = 4000
+"""Characters of a line outside of tables at most."""
+_GAP: Final = 2
+
+
+@dataclass(slots=True)
+class Table:
+    """Rows of cells; the first one has the headers. rich's tables take half a millisecond a row, too long for a large cluster."""
+
+    rows: list[Sequence[str | Text]] = field(default_factory=list)
+
+    def add_row(self, *cells: str | Text) -> None:
+        """A row whose cells stay on its line, whatever users have written into them."""
+        self.rows.append([shown(cell, _CELL) if isinstance(cell, str) else cell for cell in cells])
+
+
+add_row: Final = Table.add_row
+
+
+def table(*headers: str) -> Table:
+    """A borderless table, like kubectl's."""
+    return Table([[Text(header, style="bold") for header in headers]])
+
+
+def print_table(console: Console, rows: Table) -> None:
+    """Print a table as wide as it is: like kubectl's it overflows a narrow terminal rather than lose a column or a name."""
+    widths = [max(map(_width, column)) + _GAP for column in zip(*rows.rows, strict=True)]
+    segments: list[Segment] = []
+    for row in rows.rows:
+        for cell, width in zip(row, widths, strict=True):
+            style = None if isinstance(cell, str) or not cell.style else console.get_style(cell.style)
+            segments += [Segment(str(cell), style), Segment(" " * (width - _width(cell)))]
+        segments[-1] = Segment.line()
+    console.print(Segments(segments), crop=False)
+
+
+def _width(cell: str | Text) -> int:
+    text = str(cell)
+    return len(text) if text.isascii() else cell_len(text)
+
+
+def say(console: Console, text: str, style: str = "") -> None:
+    """A line as it is: never folded, brackets kept."""
+    console.print(shown(text, _SENTENCE), style=style, highlight=False, markup=False, soft_wrap=True)
+
+
+def footnote(console: Console, text: str) -> None:
+    """A dim line below a table."""
+    say(console, text, "dim")
+
+
+def conclude(console: Console, notes: Sequence[str], errors: Sequence[str]) -> None:
+    """The last lines of a command."""
+    for note in notes:
+        say(console, f"note: {note}", "yellow")
+    for error in errors:
+        say(console, f"error: {error}", "red")
+
+
+def age(since: str, now: datetime) -> str:
+    """How long ago an RFC 3339 moment was, in kubectl's short form (12s, 5m, 3h, 2d)."""
+    try:
+        moment = datetime.fromisoformat(since[:19]).replace(tzinfo=UTC)
+    except ValueError:
+        return since
+    seconds = max(0, int((now - moment) / timedelta(seconds=1)))
+    for limit, unit, size in ((120, "s", 1), (7200, "m", 60), (172800, "h", 3600)):
+        if seconds < limit:
+            return f"{seconds // size}{unit}"
+    return f"{seconds // 86400}d"
+
+
+def more(count: int) -> str:
+    """The end of a list of which `count` entries are left out."""
+    return f" and {count} more" if count > 0 else ""
+
+
+def some(texts: Sequence[str], between: str) -> str:
+    """The first few texts, and how many more there are."""
+    return between.join(texts[:FEW]) + more(len(texts) - FEW)
+
+
+def clock(ts: str) -> str:
+    """Date and milliseconds of an RFC 3339 moment, in UTC; nanoseconds are for machines."""
+    nanoseconds = moment(ts)
+    if nanoseconds is None:
+        return ts
+    wall = datetime.fromtimestamp(nanoseconds // 1_000_000_000, UTC)
+    return f"{wall:%Y-%m-%d %H:%M:%S}.{nanoseconds // 1_000_000 % 1000:03d}"
