@@ -19,7 +19,14 @@ from cluster.config.nexthops import ANNOTATION, given, next_hops_of
 from cluster.config.peers import peer_of
 from cluster.config.ping import ANNOTATION as PING
 from cluster.config.ping import pinged
-from cluster.config.prefixes import MAX_PREFIXES, Prefix, check_aggregation, find_overlap, parse_prefixes
+from cluster.config.prefixes import (
+    MAX_PREFIXES,
+    Prefix,
+    check_aggregation,
+    find_overlap,
+    largest_blocks,
+    parse_prefixes,
+)
 from cluster.config.schema import RawAdvertisement, RawPool, decode
 from cluster.config.values import bounded, community, one_word
 from cluster.errors import ConfigError
@@ -132,8 +139,9 @@ def _pool(raw: RawPool, path: str, communities: dict[str, int], prefixes: list[P
             f"{path}.bgp-advertisements: cannot have bgp-advertisements configuration element in a layer2 "
             "address pool: must be left out, or protocol must be bgp"
         )
+    blocks = largest_blocks(entries)
     by_bgp = tuple(
-        _advertisement(advertisement, f"{path}.bgp-advertisements[{number}]", entries, communities)
+        _advertisement(advertisement, f"{path}.bgp-advertisements[{number}]", blocks, communities)
         for number, advertisement in enumerate(raw.bgp_advertisements or ())
     )
     return Pool(
@@ -157,15 +165,15 @@ def _protocol(text: str | None, path: str) -> PoolProtocol:
 
 
 def _advertisement(
-    raw: RawAdvertisement, path: str, entries: Sequence[Sequence[Network]], aliases: dict[str, int]
+    raw: RawAdvertisement, path: str, blocks: Sequence[Sequence[Network]], aliases: dict[str, int]
 ) -> BgpAdvertisement:
     length = 32 if raw.aggregation_length is None else int(raw.aggregation_length)
     if not 0 <= length <= 32:
         raise ConfigError(f"{path}.aggregation-length: invalid aggregation length {length}: must be 0 to 32")
     given_v6 = bounded(raw.aggregation_length_v6, f"{path}.aggregation-length-v6", 0, 128)
     length_v6 = 128 if given_v6 is None else given_v6
-    check_aggregation(entries, 4, length, f"{path}.aggregation-length")
-    check_aggregation(entries, 6, length_v6, f"{path}.aggregation-length-v6")
+    check_aggregation(blocks, 4, length, f"{path}.aggregation-length")
+    check_aggregation(blocks, 6, length_v6, f"{path}.aggregation-length-v6")
     values: set[int] = set()
     for number, text in enumerate(raw.communities or ()):
         try:

@@ -105,6 +105,15 @@ def find_overlap(prefixes: Iterable[Prefix]) -> tuple[Prefix, Prefix] | None:
     return None
 
 
+def largest_blocks(entries: Iterable[Sequence[Network]]) -> list[list[Network]]:
+    """A few entries that `check_aggregation` judges as it does all: of their largest blocks, the first of each family and length."""
+    blocks: dict[tuple[int, int], Network] = {}
+    for found in entries:
+        largest = min(found, key=lambda network: network.prefixlen)
+        blocks.setdefault((largest.version, largest.prefixlen), largest)
+    return [[block] for block in blocks.values()]
+
+
 def check_aggregation(entries: Sequence[Sequence[Network]], version: int, length: int, path: str) -> None:
     """Raise ConfigError unless the largest block of each entry of `addresses` fits, as v0.12 has it. Its smaller ones need not."""
     for found in entries:

@@ -84,9 +84,9 @@ def bgp_of(
             )
     chosen = _selected(spec, pools, labelled)
     for name in sorted(chosen):
-        entries, where = pools[name].entries, f"for IPAddressPool {shown(name)}"
-        check_aggregation(entries, 4, spec.aggregation_length, f"spec.aggregationLength: {where}")
-        check_aggregation(entries, 6, spec.aggregation_length_v6, f"spec.aggregationLengthV6: {where}")
+        blocks, where = pools[name].blocks, f"for IPAddressPool {shown(name)}"
+        check_aggregation(blocks, 4, spec.aggregation_length, f"spec.aggregationLength: {where}")
+        check_aggregation(blocks, 6, spec.aggregation_length_v6, f"spec.aggregationLengthV6: {where}")
     made = BgpAdvertisement(
         aggregation_length=spec.aggregation_length,
         aggregation_length_v6=spec.aggregation_length_v6,

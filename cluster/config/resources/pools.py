@@ -9,7 +9,7 @@ from typing import NamedTuple
 from cluster.address import Network
 from cluster.config.model import Pool, Reservation
 from cluster.config.ping import ANNOTATION as PING
-from cluster.config.prefixes import MAX_PREFIXES, Prefix, parse_prefixes
+from cluster.config.prefixes import MAX_PREFIXES, Prefix, largest_blocks, parse_prefixes
 from cluster.config.resources.checks import selectors, spec_of, unique
 from cluster.config.resources.kinds import Resource
 from cluster.config.resources.specs import PoolSpec, ServiceAllocation
@@ -23,6 +23,8 @@ class WrittenPool(NamedTuple):
     pool: Pool
     labels: Mapping[str, str]
     entries: list[list[Network]]
+    blocks: list[list[Network]]
+    """The `largest_blocks` of the entries."""
 
     def prefixes(self) -> Iterator[Prefix]:
         """Its networks, with the entries that they come from."""
@@ -56,7 +58,7 @@ def pool_of(resource: Resource) -> WrittenPool:
         reservation=_reservation(allocation) if allocation is not None else None,
         ping=ping == "true",
     )
-    return WrittenPool(pool, resource.metadata.labels, entries)
+    return WrittenPool(pool, resource.metadata.labels, entries, largest_blocks(entries))
 
 
 def networks_in(resource: Resource) -> Iterator[Network]:

@@ -1,5 +1,6 @@
 """The bounds on aliases and depth hold wherever YAML is read."""
 
+import time
 from pathlib import Path
 
 import pytest
@@ -89,6 +90,19 @@ def test_thousands_of_services_may_share_an_anchor():
     more = "".join(f"- {{<<: *s, metadata: {{name: s{n}}}}}\n" for n in range(2000))
     objects = load([("x.yaml", f"kind: List\nitems:\n{first}{more}")])
     assert (objects.errors, len(objects.services)) == ([], 2001)
+
+
+def test_aliased_advertisements_do_not_multiply_the_cost_of_a_pool():
+    addresses = ",".join(f"198.18.{n // 256}.{n % 256}/32" for n in range(2000))
+
+    def cost(count):
+        before = time.process_time()
+        parse_config(
+            f"address-pools: [{{name: a, protocol: bgp, addresses: [{addresses}], bgp-advertisements: [&a {{}}{',*a' * count}]}}]"
+        )
+        return time.process_time() - before
+
+    assert cost(2000) < 20 * cost(0)
 
 
 def test_the_manual_states_the_bounds():
