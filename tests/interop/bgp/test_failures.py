@@ -40,7 +40,7 @@ FAILURES = {
     "long": (None, {}, {"password": 81 * "x"}, "the password has more than 80 bytes"),
     "lacking": (None, {}, {"source_address": "198.18.0.99"}, "this node does not have the source address 198.18.0.99"),
     "mixed": (None, {}, {"source_address": "2001:2::1"}, "the source address 2001:2::1 is of another IP version than the peer"),
-    "nearby": (None, {}, {"peer_address": "fe80::99"}, "no route to host"),
+    "nearby": (None, {}, {"peer_address": "fe80::7%absent"}, "this node has no interface absent"),
     "elsewhere": (None, {}, {"peer_address": "198.19.0.1"}, "network is unreachable"),
     "silent": (None, {}, {}, "no OPEN from the peer for 30 s"),
 }  # a table  # fmt: skip
