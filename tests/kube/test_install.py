@@ -175,6 +175,9 @@ async def configure_every_kind(lab: Lab, kubectl: Kubectl, checkout: Path) -> No
     # An object that has lost its labels is replaced.
     kubectl("patch", "configurationstate", "controller", "--type=merge", "-p", '{"metadata":{"labels":null}}')
     await listed(lab, f"{OURS}/configurationstates", 1, label_selector="metallb.io/component-type=controller")
+    await listed(lab, f"{OURS}/configurationstates", 1, label_selector="metallb.io/node-name=n2")
+    kubectl("patch", "configurationstate", "speaker-n2", "--type=merge", "-p", '{"metadata":{"labels":null}}')
+    await listed(lab, f"{OURS}/configurationstates", 1, label_selector="metallb.io/node-name=n2")
 
 
 async def withdraw_and_announce(lab: Lab, kubectl: Kubectl) -> None:
@@ -190,11 +193,14 @@ async def withdraw_and_announce(lab: Lab, kubectl: Kubectl) -> None:
     await nginx_answers(lab)
 
 
-async def replace_status_objects_and_restart_a_speaker(lab: Lab, kubectl: Kubectl) -> None:
-    """Every speaker replaces an object that has lost its labels, as the controller does."""
-    kubectl("patch", "configurationstate", "speaker-n2", "--type=merge", "-p", '{"metadata":{"labels":null}}')
-    await listed(lab, f"{OURS}/configurationstates", 1, label_selector="metallb.io/node-name=n2")
+async def restart_a_speaker_under_a_foreign_status(lab: Lab, kubectl: Kubectl) -> None:
+    """The new speaker must not look for the overwritten address in Events. No controller may repair the status before."""
+    kubectl("delete", "deployment", "controller", "--cascade=foreground")
+    await lab.api.patch(
+        f"{NGINX}/status", {"status": {"loadBalancer": {"ingress": [{"ip": "198.18.7.7"}]}}}, dict
+    )
     kubectl("delete", "pods", "--selector=component=speaker", "--field-selector=spec.nodeName=n1")
+    kubectl("rollout", "status", "daemonset/speaker")
 
 
 async def test_no_call_is_refused_and_no_right_is_without_use(
@@ -206,7 +212,7 @@ async def test_no_call_is_refused_and_no_right_is_without_use(
     await configure_every_kind(lab, kubectl, checkout)
     for _ in range(2):
         await withdraw_and_announce(lab, kubectl)
-    await replace_status_objects_and_restart_a_speaker(lab, kubectl)
+    await restart_a_speaker_under_a_foreign_status(lab, kubectl)
 
     def unused() -> set[str]:
         calls = set(audit.requests())
@@ -223,7 +229,10 @@ async def test_no_call_is_refused_and_no_right_is_without_use(
 
 def test_the_controller_may_change_no_other_lease(kubectl: Kubectl) -> None:
     kubectl(
-        "apply", "-f", "-", stdin="{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: other}}"
+        "apply",
+        "-f",
+        "-",
+        stdin="---\n{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: other}}",
     )
     controller = f"--as=system:serviceaccount:{NAMESPACE}:controller"
     assert kubectl("get", "lease", "vipring-controller", controller)
