@@ -26,6 +26,7 @@ ALONE = (
     "new_service",
     "controlplane",
     "decide",
+    "planning",
     "rest",
     "detection",
     "kills",

@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 
 from cluster.client import ApiClient
-from cluster.config.resources.kinds import BASIC_AUTH, CONFIGURING, PEER, Kind, Resource
+from cluster.config.resources.kinds import BASIC_AUTH, CONFIGURING, PEER, POOL, Kind, Resource
 from cluster.config.resources.peers import secret_named
 from cluster.errors import ApiError
 from vipring.objectfiles import Objects, load
@@ -40,6 +40,17 @@ async def cluster_document(client: ApiClient, namespace: str) -> tuple[str, str]
     if any(secret_named(msgspec.convert(each, Resource)) for each in items if each["kind"] == PEER.name):
         items += await _listed(client, f"{own}/secrets", "v1", "Secret", f"type={BASIC_AUTH}")
     return WHERE, msgspec.json.encode({"apiVersion": "v1", "kind": "List", "items": items}).decode()
+
+
+async def has_crds(client: ApiClient, namespace: str) -> bool:
+    """Whether the cluster knows IPAddressPools. Raises ClusterError."""
+    try:
+        await client.list(POOL.path(namespace), Tree, limit=500)
+    except ApiError as error:
+        if error.not_found:
+            return False
+        raise
+    return True
 
 
 async def _resources(client: ApiClient, kind: Kind, namespace: str, *, everywhere: bool = True) -> list[Tree]:

@@ -7,10 +7,11 @@ copy of any rule here.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 
 import msgspec
 
-from cluster.address import Address
+from cluster.config.configmap import DATA_KEY
 from cluster.config.model import Config
 from cluster.config.reading import MISSING, no_pool
 from cluster.objects import LoadBalancerStatus, Node, ObjectMeta, Service, ServiceStatus
@@ -20,15 +21,14 @@ from controller.outcome import Outcome
 from controller.reconcile import Reconciler, Step
 from controller.service import annotations_for, is_ours
 from election.order import Order
-from speaker.bgp.plan import PeerPlan, RoutePlan, planned_bgp
+from speaker.bgp.plan import PeerPlan, RoutePlan
 from speaker.decide import Decider
-from speaker.diagnosis import Diagnosis
 from speaker.dialect import Dialect, dialect_of, program_of, speaker_pods
 from speaker.views import EXCLUDE_LABEL
 from vipring.alive import Speakers, live_speakers
 from vipring.installed import installed
 from vipring.objectfiles import Objects
-from vipring.planannounced import Observed, in_node_subnets, problems_of, unannounced
+from vipring.planannounced import Observed, announced
 from vipring.planconfig import (
     CONFIG_NAME,
     Chosen,
@@ -140,6 +140,7 @@ def plan(
     lb_class: str | None = None,
     default_local_pref: int | None = None,
     observe: Callable[[], Observed] = Observed,
+    has_crds: bool = False,
 ) -> PlanResult:
     """What the cluster of `objects` comes to, as after a restart of controller and speakers.
 
@@ -148,12 +149,15 @@ def plan(
     `order` is the speakers' `--order`; without it the speaker pods decide, as they do in a speaker. `ignore_exclude_label` is
     the speakers' `--ignore-exclude-lb` where no pod of vipring tells it. The next four are the flags `--config`, `--namespace`,
     `--lb-class` and `--default-local-pref`; pods tell them too. `observe` asks running speakers, and is called only for BGP.
+    `has_crds`: the cluster has the metallb.io CRDs, so a missing configuration is a missing IPAddressPool.
     """
     running = installed(objects.pods.values())
     config_name = config_name or running.config_name or CONFIG_NAME
     namespace = namespace or running.config_namespace
     lb_class = running.lb_class if lb_class is None else lb_class
     chosen = chosen_config(objects, config_name, namespace)
+    if has_crds and not (objects.custom.resources or _has_config_key(objects)):
+        chosen = replace(chosen, errors=(f"{no_pool(chosen.namespace)}: nothing is allocated or announced",))
     both = configured(objects, chosen, namespace, lb_class)
     core = Reconciler(lb_class)
     core.config_name = config_name
@@ -161,7 +165,10 @@ def plan(
     errors, remarks, refused = _configuration_says(core, objects, chosen, both, lb_class)
     if core.config is not None:
         _controller_says(core, steps, objects, errors, remarks)
-    errors += filter(None, [running.error_for_resources if _uses_resources(objects, both) else running.error])
+    source = both.reading.source
+    if both.reading.found == MISSING and (has_crds or objects.custom.resources):
+        source = "resources"
+    errors += filter(None, [running.error_for_resources if source == "resources" else running.error])
     home = running.namespace or both.namespace
     pods = speaker_pods(pod for pod in objects.pods.values() if pod.metadata.namespace == home)
     told = any(program is not None and program.ours for program in map(program_of, pods))
@@ -188,32 +195,15 @@ def plan(
     if ignore_exclude_label and not dialect.ignores_label:
         remarks += _excluded_remarks(objects)
     remarks += [*speakers.remarks, *_order_remarks(dialect)]
-    by_bgp = core.config is not None and any(pool.bgp_advertisements for pool in core.config.pools)
-    seen = observe() if by_bgp else Observed()
-    bgp = planned_bgp(decider, seen.down)
-    balanced = {
-        key: each for key, each in sorted(objects.services.items()) if each.spec.type == "LoadBalancer"
-    }
-    diagnoses = {key: decider.diagnose(key) for key in balanced}
-    problems = {key: problems_of(decider, key, bgp.routed) for key in balanced}
-    allocations = {
-        key: _allocation(
-            service, of_service.get(key, ()), decider, lb_class, _problem(diagnoses[key], problems[key])
-        )
-        for key, service in balanced.items()
-    }
     only_controller = running.namespace is not None and not pods and members is None
-    lines = (
-        list(unannounced(decider, objects, problems, only_controller=only_controller))
-        if speakers.live is not None
-        else []
+    found = announced(
+        decider, objects, observe, nodes_known=speakers.live is not None, only_controller=only_controller
     )
-    remarks += _speakers_remarks(decider, objects, diagnoses, lines)
-    remarks += [*in_node_subnets(decider, objects, seen), *seen.remarks]
-    if only_controller:
-        remarks.append(
-            "a controller of vipring runs, but no speaker: owners and routes are those that speakers would have"
-        )
+    remarks += found.remarks
+    allocations = {
+        key: _allocation(objects.services[key], of_service.get(key, ()), decider, lb_class, problem)
+        for key, problem in found.problems.items()
+    }
     return PlanResult(
         allocations,
         _owners(decider),
@@ -221,25 +211,18 @@ def plan(
         [shown(remark, LINE) for remark in remarks],
         _pools(core),
         str(dialect.order),
-        bgp.routes,
-        "resources" if _uses_resources(objects, both) else "configmap",
+        found.bgp.routes,
+        source,
         refused,
-        peers=bgp.peers or msgspec.UNSET,
-        unannounced=[shown(line, LINE) for line in lines] or msgspec.UNSET,
+        peers=found.bgp.peers or msgspec.UNSET,
+        unannounced=[shown(line, LINE) for line in found.unannounced] or msgspec.UNSET,
         bgp_refused=(core.refusal is not None and core.refusal.bgp_only) or msgspec.UNSET,
     )
 
 
-def _uses_resources(objects: Objects, both: Configured) -> bool:
-    """Whether resources apply, or are all that there is of a configuration."""
-    return both.reading.source == "resources" or (
-        both.reading.found == MISSING and bool(objects.custom.resources)
-    )
-
-
-def _problem(diagnosis: Diagnosis, problems: Mapping[Address, str | None]) -> str | None:
-    """Why none of a Service's addresses is announced, None where one is."""
-    return diagnosis.problem or (next(iter(problems.values()), None) if all(problems.values()) else None)
+def _has_config_key(objects: Objects) -> bool:
+    """Whether some ConfigMap may be meant as the configuration, under whatever name."""
+    return any(DATA_KEY in (each.data or {}) for each in objects.config_maps.values())
 
 
 def _configuration_says(
@@ -371,23 +354,6 @@ def _order_remarks(dialect: Dialect) -> list[str]:
         *(f"{one}: which order it follows cannot be read from that, give --order" for one in dialect.unread),
         *(f"{one}, but --order={dialect.order} was given: some addresses would have no owner or two" for one in dialect.against),
     ]  # fmt: skip
-
-
-def _speakers_remarks(
-    decider: Decider, objects: Objects, diagnoses: Mapping[str, Diagnosis], said: Sequence[str]
-) -> list[str]:
-    """What speakers find unusual, in the words of `vipring explain` and of Events. Lines in `said` are left out."""
-    found = dict.fromkeys(decider.pools_over_nodes().values())
-    if decider.addresses() and not (objects.slices or objects.endpoints):
-        # Only objects of a cluster have a uid.
-        unknown = not any(service.metadata.uid for service in objects.services.values())
-        also = ", and which addresses other Services of the cluster have is not known" if unknown else ""
-        found[f"the files hold no EndpointSlices: without endpoints nobody announces an address{also}"] = None
-    for key, diagnosis in diagnoses.items():
-        found.update({f"{shown(key)}: {note}": None for note in diagnosis.notes if note not in found})
-    for line in said:
-        found.pop(line, None)
-    return list(found)
 
 
 def _decide(

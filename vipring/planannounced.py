@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Iterator, Mapping
+from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import ip_network
+from typing import Final, NamedTuple
 
 from cluster.address import Address, Network
 from cluster.config.lookup import Lookup
 from cluster.text import few, shown
+from speaker.bgp.plan import BgpPlan, planned_bgp
 from speaker.decide import BGP, LAYER2, Decider
-from speaker.diagnosis import address_problem, parse, pooled_addresses, why_nobody
+from speaker.diagnosis import Diagnosis, address_problem, parse, pooled_addresses, why_nobody
 from speaker.status import SpeakerStatus
 from vipring.findings import ESTABLISHED
 from vipring.objectfiles import Objects
 from vipring.subnets import USUAL_LENGTH, subnets_of, without_layer2
 
-NO_SESSION = "noSession"
+NO_SESSION: Final = "noSession"
 """The problem of an address whose routes would all go over sessions that are down."""
 
 
@@ -45,7 +47,72 @@ def observed(statuses: Collection[SpeakerStatus], unanswered: Collection[str], *
     return Observed(down, subnets_of(statuses), tuple(remarks))
 
 
-def problems_of(decider: Decider, key: str, routed: Container[Address]) -> dict[Address, str | None]:
+class Announced(NamedTuple):
+    """`problems` has every LoadBalancer Service, with the reason why none of its addresses is announced, or None.
+
+    `unannounced` has a line for each address that nobody announces.
+    """
+
+    bgp: BgpPlan
+    problems: dict[str, str | None]
+    unannounced: list[str]
+    remarks: list[str]
+
+
+def announced(
+    decider: Decider,
+    objects: Objects,
+    observe: Callable[[], Observed],
+    *,
+    nodes_known: bool,
+    only_controller: bool,
+) -> Announced:
+    """What follows from the speakers' decisions. `only_controller`: vipring is installed without speakers."""
+    pools = decider.config.pools if decider.config is not None else ()
+    seen = observe() if any(pool.bgp_advertisements for pool in pools) else Observed()
+    bgp = planned_bgp(decider, seen.down)
+    keys = sorted(key for key, each in objects.services.items() if each.spec.type == "LoadBalancer")
+    diagnoses = {key: decider.diagnose(key) for key in keys}
+    by_address = {key: _problems(decider, key, bgp.routed) for key in keys}
+    problems = {
+        key: diagnoses[key].problem or (next(iter(found.values()), None) if all(found.values()) else None)
+        for key, found in by_address.items()
+    }
+    lines = (
+        list(_unannounced(decider, objects, by_address, only_controller=only_controller))
+        if nodes_known
+        else []
+    )
+    remarks = [
+        *_speakers_remarks(decider, objects, diagnoses, lines),
+        *_in_node_subnets(decider, objects, seen),
+        *seen.remarks,
+    ]
+    if only_controller:
+        remarks.append(
+            "a controller of vipring runs, but no speaker: owners and routes are those that speakers would have"
+        )
+    return Announced(bgp, problems, lines, remarks)
+
+
+def _speakers_remarks(
+    decider: Decider, objects: Objects, diagnoses: Mapping[str, Diagnosis], said: Sequence[str]
+) -> list[str]:
+    """What speakers find unusual, in the words of `vipring explain` and of Events. Lines in `said` are left out."""
+    found = dict.fromkeys(decider.pools_over_nodes().values())
+    if decider.addresses() and not (objects.slices or objects.endpoints):
+        # Only objects of a cluster have a uid.
+        unknown = not any(service.metadata.uid for service in objects.services.values())
+        also = ", and which addresses other Services of the cluster have is not known" if unknown else ""
+        found[f"the files hold no EndpointSlices: without endpoints nobody announces an address{also}"] = None
+    for key, diagnosis in diagnoses.items():
+        found.update({f"{shown(key)}: {note}": None for note in diagnosis.notes if note not in found})
+    for line in said:
+        found.pop(line, None)
+    return list(found)
+
+
+def _problems(decider: Decider, key: str, routed: Container[Address]) -> dict[Address, str | None]:
     """For each address of a Service why nobody announces it, or None. `routed` are those to which a peer gets a route."""
     found = {}
     for address in pooled_addresses(decider, key):
@@ -54,7 +121,7 @@ def problems_of(decider: Decider, key: str, routed: Container[Address]) -> dict[
     return found
 
 
-def unannounced(
+def _unannounced(
     decider: Decider,
     objects: Objects,
     problems: Mapping[str, Mapping[Address, str | None]],
@@ -84,7 +151,7 @@ def unannounced(
             yield f"{shown(key)}: nobody announces {address}: {why}"
 
 
-def in_node_subnets(decider: Decider, objects: Objects, seen: Observed) -> Iterator[str]:
+def _in_node_subnets(decider: Decider, objects: Objects, seen: Observed) -> Iterator[str]:
     """A remark for each pool with addresses that only BGP announces, though they lie in a subnet of the nodes."""
     config = decider.config
     if config is None or not (pools := [pool for pool in config.pools if BGP in pool.protocols]):

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import gc
 import sys
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from enum import StrEnum
 from functools import cache, partial
 from pathlib import Path
-from typing import Annotated, Final
+from typing import Annotated, Final, TypeVar
 
 import anyio
 import typer
@@ -20,7 +23,7 @@ from election.order import Order
 from vipring import render
 from vipring.converting import converted
 from vipring.installed import installed
-from vipring.live import cluster_document
+from vipring.live import cluster_document, has_crds
 from vipring.objectfiles import load, text_of
 from vipring.overlay import overlaid
 from vipring.plan import plan as work_out
@@ -28,6 +31,8 @@ from vipring.planannounced import Observed, observed
 from vipring.planconfig import CONFIG_NAME, NAMESPACE, chosen_config
 from vipring.source import SourceError, Where, survey
 from vipring.terminal import Json, Kubeconfig, console, examples, fail, print_json, tell
+
+T = TypeVar("T")
 
 PLAN_EXAMPLES: Final = examples(
     "vipring plan --live",
@@ -61,6 +66,19 @@ class OrderName(StrEnum):
     V09 = "v0.9"
 
 
+@contextmanager
+def _without_garbage_collector() -> Iterator[None]:
+    """A plan keeps nearly all that it makes. Searching that for cycles again and again took a sixth of a large one's time."""
+    enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if enabled:
+            gc.enable()
+
+
+@_without_garbage_collector()
 def plan(
     files: Files = None,
     members: Annotated[
@@ -131,6 +149,8 @@ def plan(
         lb_class=lb_class,
         default_local_pref=default_local_pref,
     )
+    if live and not objects.custom.resources:
+        planned = partial(planned, has_crds=_ask(has_crds, kubeconfig, namespace))
     if live and installed(objects.pods.values()).namespace is not None:
         where = Where(kubeconfig=kubeconfig, namespace=namespace or NAMESPACE)
         # Other objects may lead to other sessions.
@@ -195,13 +215,20 @@ def _documents(
     if not files and not live:
         fail("name files with --file (-f), or read the cluster with --live", 2)
     documents = _read(files)
+    return [_ask(cluster_document, kubeconfig, namespace), *documents] if live else documents
 
-    async def fetch() -> tuple[str, str]:
+
+def _ask(
+    question: Callable[[ApiClient, str], Awaitable[T]], kubeconfig: str | None, namespace: str | None
+) -> T:
+    """The cluster's answer. Ends the command where there is none."""
+
+    async def fetch() -> T:
         async with ApiClient.from_kubeconfig(kubeconfig) if kubeconfig else ApiClient.from_env() as client:
-            return await cluster_document(client, namespace or NAMESPACE)
+            return await question(client, namespace or NAMESPACE)
 
     try:
-        return [anyio.run(fetch), *documents] if live else documents
+        return anyio.run(fetch)
     except ClusterError as error:
         fail(str(error))
 

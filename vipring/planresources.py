@@ -8,6 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from cluster.config.labelindex import LabelIndex
+from cluster.config.reading import no_pool
 from cluster.config.resources.checks import selector
 from cluster.config.resources.fields import LabelSelector
 from cluster.config.resources.kinds import POOL
@@ -40,7 +41,8 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
     if namespace is None and chosen.config_map is None and len(with_pools) == 1 and home not in with_pools:
         (home,) = with_pools
         remarks.append(
-            f"the pools are in namespace {shown(home)}: this plan holds only if controller and speakers run there too"
+            f"{no_pool(chosen.namespace)}; the pools are in namespace {shown(home)}: "
+            "this plan holds only if controller and speakers run there too"
         )
     sources, files = Sources(lb_class), {}
     # One without a namespace comes last: with `kubectl apply -n` it replaces the cluster's.

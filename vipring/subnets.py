@@ -29,7 +29,7 @@ def without_layer2(what: str, subnet: Network, source: str, *, assumed: bool = F
     question = "ARP" if subnet.version == 4 else "NDP"
     cure = "Add an L2Advertisement" if source == "resources" else "Give the pool protocol: layer2"
     return (
-        f"{what} is announced by BGP alone, but lies in the nodes' subnet {subnet}"
+        f"{what} is advertised by BGP alone, but lies in the nodes' subnet {subnet}"
         f"{' (its prefix length is assumed)' if assumed else ''}. "
         f"Nobody answers {question} for it, so hosts in that subnet cannot reach it. {cure}, or use addresses outside the subnet"
     )

@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from bench import arp, bgp, controlplane, decide, frames, new_service, simspeed, speaker_rest
+from bench import arp, bgp, controlplane, decide, frames, new_service, planning, simspeed, speaker_rest
 from bench.facts import RESULTS, ROOT
 from bench.frames_tap import KINDS
 from bench.pages.marks import Make, filled, short, table
@@ -211,6 +211,21 @@ def simspeed_table(text: bytes) -> list[str]:
     return [*table(head, rows), "", f"Commit {short(facts.commit)}."]
 
 
+def planning_table(text: bytes) -> list[str]:
+    """Processor time of `vipring plan`."""
+    facts = msgspec.json.decode(text, type=planning.Facts)
+    rows = [
+        [one.shape, str(one.services), extremes(one.small_s), extremes(one.large_s), f"{one.factor:.1f}"]
+        for one in facts.rows
+    ]
+    head = ["cluster", "Services", "a tenth of it", "all of it", "factor"]
+    return [
+        *table(head, rows),
+        "",
+        f"Commit {short(facts.commit)}, {facts.runs} runs each. Seconds: median (lowest-highest).",
+    ]
+
+
 def _of(name: str, make: Callable[[bytes], list[str]]) -> Make:
     return lambda: make((RESULTS / f"{name}.json").read_bytes())
 
@@ -224,6 +239,7 @@ TABLES: Final[Mapping[str, Make]] = {"bench.arp --family ipv6": _of("ndp", ndp_t
         ("controlplane", controlplane_table),
         ("new_service", new_service_table),
         ("decide", decide_table),
+        ("planning", planning_table),
         ("bgp", bgp_table),
         ("simspeed", simspeed_table),
     )

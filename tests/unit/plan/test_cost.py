@@ -13,14 +13,17 @@ LAYER2 = [shape for shape in SHAPES if shape != "BGP"]
 
 
 def planned(shape, services, *flags):
-    """The output, how often Python functions were entered, and how many hashes were made."""
+    """The output, how often Python functions were entered, and the calls of each function by name."""
     text, profile = cluster(shape, services), cProfile.Profile()
     said = profile.runcall(CliRunner().invoke, app, ["plan", "-f", "-", *flags], text, catch_exceptions=False)
     assert said.exit_code == (shape == "too few addresses"), said.stdout[-500:]
     entries = profile.getstats()
     calls = sum(each.callcount for each in entries if not isinstance(each.code, str))
-    hashes = sum(each.callcount for each in entries if isinstance(each.code, str) and "sha256" in each.code)
-    return said.stdout, calls, hashes
+    return (
+        said.stdout,
+        calls,
+        {getattr(each.code, "co_qualname", each.code): each.callcount for each in entries},
+    )
 
 
 @pytest.fixture(scope="module")
@@ -32,7 +35,8 @@ def fixed():
 @pytest.mark.parametrize(("shape", "flags"), [*((shape, ()) for shape in LAYER2), ("one pool", ("--json",))])
 def test_ten_times_the_objects_are_ten_times_the_work(fixed, shape, flags):
     _, few, _ = planned(shape, FEW, *flags)
-    _, many, hashes = planned(shape, MANY, *flags)
+    _, many, by_name = planned(shape, MANY, *flags)
+    hashes = sum(count for name, count in by_name.items() if "sha256" in name)
     assert many - fixed <= 10.5 * (few - fixed)
     assert 0 < hashes <= MANY * (MANY // SERVICES_A_NODE), "the election needs one for each address and node"
 
@@ -40,6 +44,6 @@ def test_ten_times_the_objects_are_ten_times_the_work(fixed, shape, flags):
 def test_a_route_that_many_nodes_announce_is_worked_out_once():
     services = 320
     nodes = services // SERVICES_A_NODE
-    said, calls, _ = planned("BGP", services)
+    said, _, by_name = planned("BGP", services)
     assert len(said.splitlines()) < services + nodes + 10
-    assert calls - planned("one pool", services)[1] < 30 * services * nodes
+    assert by_name["Routes.route"] == by_name["Routes.set_address"] == services

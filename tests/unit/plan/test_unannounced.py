@@ -7,6 +7,7 @@ import yaml
 from typer.testing import CliRunner
 
 from chaos import install
+from cluster.config.resources.kinds import POOL
 from tests.resources import bgp, l2, peer, pool
 from tests.unit.plan.test_resources import run as run  # noqa: PLC0414 - a fixture
 from tests.unit.vipring.fakeapi import FakePod, fake_api
@@ -178,3 +179,16 @@ def test_live_counts_the_sessions_that_are_established(tmp_path, monkeypatch, do
     assert found["peers"]["198.18.0.1"]["nodes"] == ["n1", "n2"][0 if overlay else down :]
     assert found["allocations"]["default/web"].get("problem") == ("noSession" if code else None)
     assert any("the nodes' subnet 198.18.0.0/16. Nobody answers ARP" in each for each in found["remarks"])
+
+
+@pytest.mark.parametrize(
+    ("answer", "words"), [({"items": []}, "There is no IPAddressPool in"), (404, "no ConfigMap")]
+)
+def test_an_empty_cluster_with_the_crds_lacks_a_pool(tmp_path, monkeypatch, answer, words):
+    async def document(*_):
+        return "cluster", yaml.safe_dump_all(CLUSTER)
+
+    monkeypatch.setattr("vipring.planning.cluster_document", document)
+    with fake_api(tmp_path, objects={POOL.path("metallb-system"): answer}) as api:
+        said = CliRunner().invoke(app, ["plan", "--live", "--kubeconfig", api.kubeconfig])
+    assert said.stdout.splitlines()[-1].startswith(f"error: {words}")
