@@ -195,19 +195,26 @@ def awaited_pool(service: Service, current: Sequence[Address], allocator: Alloca
     A service that asks for another address, or for another pool that exists, has no reason to wait.
     """
     asked = first_annotation(service, POOL_ANNOTATIONS)[1] if allocator.source == "resources" else ""
-    astray = [
-        each for each in current if not allocator.covers(each) or asked not in ("", allocator.pool_at(each))
-    ]
+    astray = {each: where for each in current if (where := _misplaced(service, each, asked, allocator))}
     if not astray or _obstacle(service):
         return ""
-    astray = [each for each in astray if each.version in versions_of(service)]
-    with contextlib.suppress(AllocationError):
-        other = {each.version for each in requested_addresses(service) if each not in current}
-        astray = [each for each in astray if each.version not in other]
-    if not astray or (allocator.has_pool(asked) and asked != service.metadata.annotations.get(FROM_POOL)):
+    if allocator.has_pool(asked) and asked != service.metadata.annotations.get(FROM_POOL):
         return ""
-    where = f'not in pool "{shown(asked)}"' if allocator.covers(astray[0]) else "in no pool"
-    return f'"{astray[0]}" is {where}'
+    wanted = set(versions_of(service))
+    with contextlib.suppress(AllocationError):
+        wanted -= {each.version for each in requested_addresses(service) if each not in current}
+    return next((f'"{each}" is {where}' for each, where in astray.items() if each.version in wanted), "")
+
+
+def _misplaced(service: Service, address: Address, asked: str, allocator: Allocator) -> str:
+    """Where an address is, if the pools do not let the service keep it; else empty. `asked` is the pool that it asks for."""
+    if not allocator.covers(address):
+        return "in no pool"
+    home = allocator.pool_at(address)
+    if asked not in ("", home):
+        return f'not in pool "{shown(asked)}"'
+    closed = allocator.reservations.bar(home, service, holds=True)
+    return f'in pool "{home}", whose serviceAllocation leaves the Service out' if closed else ""
 
 
 def change_warnings(service: Service, allocator: Allocator) -> Iterator[EventFact]:

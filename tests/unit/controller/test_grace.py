@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.annotations import RESERVED
 from cluster.config.model import Config
@@ -10,7 +11,7 @@ from cluster.config.orphans import GRACE_S
 from cluster.config.reading import Refusal
 from cluster.objects import LoadBalancerIngress
 from controller.reconcile import Reconciler
-from tests.unit.controller.builders import dual, patched, pool, resources, service
+from tests.unit.controller.builders import dual, kept, patched, pool, resources, service
 
 A0, A1, B0, SIX, FOREIGN = "198.18.1.0", "198.18.1.1", "198.18.2.0", "2001:2::100", "198.18.0.11"
 A, B = pool("a", f"{A0}/31"), pool("b", f"{B0}/31")
@@ -93,6 +94,17 @@ def test_a_renamed_pool_waits_for_the_annotation_of_the_service():
     assert cluster.apply(resources(B, pool("z", f"{A0}/31"))) == [A0]
     cluster.put(patched(cluster.services["web"], [LoadBalancerIngress(A0)], {POOL: "z"}))
     assert (cluster.after(1), cluster.core.grace.waiting) == ([A0], {})
+
+
+@pytest.mark.parametrize(("labels", "then"), [({"app": "web"}, [A0]), ({}, [B0])])
+def test_a_pool_that_is_reserved_waits_for_the_label_of_the_service(labels, then):
+    cluster = Cluster(resources(A, B), service())
+    assert cluster.apply(resources(kept(A, apps="web"), B)) == [A0]
+    assert cluster.after(GRACE_S - 1) == [A0]
+    web = cluster.services["web"]
+    cluster.put(replace(web, metadata=replace(web.metadata, labels=labels)))
+    cluster.after(0)
+    assert (cluster.after(1), cluster.core.grace.waiting) == (then, {})
 
 
 @pytest.mark.parametrize("wish", [{POOL: "b"}, {"metallb.io/loadBalancerIPs": B0}])
