@@ -175,7 +175,9 @@ class Gobgp:
         self.routers, self.known = routers, 0
 
     async def start(self):
-        neighbours = tuple(Neighbour(address=address, asn=ROUTER_AS) for address in self.routers.addresses)
+        neighbours = tuple(
+            Neighbour(address=address, asn=ROUTER_AS, connect_retry_s=1) for address in self.routers.addresses
+        )
         config = RouterConfig(asn=MY_AS, router_id=NODE, neighbours=neighbours)
         made = GoBgp(config, enter=self.routers.node.enter, directory=self.routers.directory / "gobgp")
         self.gobgp = await self.routers.stack.enter_async_context(made)

@@ -62,7 +62,7 @@ SCENARIOS = (
         _OFF,
         name="bgp-power-off-bird",
         summary="the same behind BIRD",
-        routing=Routing(router="bird", hold_time_s=HOLD_S),
+        routing=Routing(router="bird", hold_time_s=HOLD_S, short_error_wait=True),
         promise={**ALWAYS, "outage_s": 1.0, "other_flows_hit": 0},
         typical={"outage_s": 0.65},
     ),

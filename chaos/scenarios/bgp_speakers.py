@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 import anyio
@@ -111,6 +112,8 @@ def _scenarios(router: RouterKind) -> Iterator[Scenario]:
     own = Routing(router=router, protected=False, bfd=router == "frr", hold_time_s=HOLD_S)
     lead = "routes lead to the nodes' own addresses" + (", and BFD runs" if own.bfd else "")
     held = Routing(router=router, hold_time_s=HOLD_S)
+    # Only where a node loses power: BIRD would refuse it for a minute after each run. Restarts need no such setting.
+    after_outage = partial(replace, short_error_wait=router == "bird")
     yield replace(
         _QUIET,
         name="bgp-restart-speaker",
@@ -148,7 +151,7 @@ def _scenarios(router: RouterKind) -> Iterator[Scenario]:
         _QUIET,
         name="bgp-drain",
         summary=f"{behind} a node goes into maintenance, which asks the router to use others, and loses power once its routes are gone",
-        routing=own,
+        routing=after_outage(own),
         fault=_empty,
         after=_fill,
         down_after=True,
@@ -159,7 +162,7 @@ def _scenarios(router: RouterKind) -> Iterator[Scenario]:
             _QUIET,
             name=f"bgp-node-returns{suffix}",
             summary=f"{behind} a node comes back that had no power until the router had noticed; {words}",
-            routing=routing,
+            routing=after_outage(routing),
             before=_switch_off,
             fault=_switch_on,
             comes_back=True,

@@ -63,7 +63,10 @@ def announcer(
     bfd: Bfd | None = None,
 ) -> Router:
     """Announces an address from a node, as a speaker would."""
-    routers = tuple(Neighbour(address=str(r.address), asn=ROUTER_ASN, bfd=bfd) for r in ROUTERS.values())
+    routers = tuple(
+        Neighbour(address=str(r.address), asn=ROUTER_ASN, bfd=bfd, connect_retry_s=1)
+        for r in ROUTERS.values()
+    )
     config = RouterConfig(
         asn=NODE_ASN, router_id=lab.node_address(node), neighbours=routers, networks=(f"{vip}/32",)
     )
@@ -72,7 +75,10 @@ def announcer(
 
 async def connect(lab: Lab, kind: RouterKind) -> None:
     """Have a router connect to the nodes, instead of waiting for them: GoBGP takes its time."""
-    nodes = tuple(Neighbour(address=lab.node_address(node), asn=NODE_ASN, bfd=Bfd()) for node in lab.nodes)
+    nodes = tuple(
+        Neighbour(address=lab.node_address(node), asn=NODE_ASN, bfd=Bfd(), connect_retry_s=1)
+        for node in lab.nodes
+    )
     router = lab.routers[kind]
     await router.reconfigure(replace(router.config, neighbours=nodes))
 
