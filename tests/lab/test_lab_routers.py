@@ -64,7 +64,7 @@ def announcer(
 ) -> Router:
     """Announces an address from a node, as a speaker would."""
     routers = tuple(
-        Neighbour(address=str(r.address), asn=ROUTER_ASN, bfd=bfd, connect_retry_s=1)
+        Neighbour(address=str(r.address), asn=ROUTER_ASN, bfd=bfd, connect_retry_s=1, short_error_wait=True)
         for r in ROUTERS.values()
     )
     config = RouterConfig(
@@ -76,7 +76,9 @@ def announcer(
 async def connect(lab: Lab, kind: RouterKind) -> None:
     """Have a router connect to the nodes, instead of waiting for them: GoBGP takes its time."""
     nodes = tuple(
-        Neighbour(address=lab.node_address(node), asn=NODE_ASN, bfd=Bfd(), connect_retry_s=1)
+        Neighbour(
+            address=lab.node_address(node), asn=NODE_ASN, bfd=Bfd(), connect_retry_s=1, short_error_wait=True
+        )
         for node in lab.nodes
     )
     router = lab.routers[kind]

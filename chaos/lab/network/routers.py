@@ -16,7 +16,13 @@ _PROGRAMS: Mapping[RouterKind, type[Router]] = {"frr": Frr, "bird": Bird}
 
 def make_router(plan: RouterPlan, enter: Sequence[str], directory: Path) -> Router:
     """A router that waits for all nodes, with BFD for those that speak it. `reconfigure` has it do anything else."""
-    nodes = Neighbour(address=str(DATA_NETWORK), asn=NODE_ASN, bfd=DEFAULT_BFD, shutdown_filter=False)
+    nodes = Neighbour(
+        address=str(DATA_NETWORK),
+        asn=NODE_ASN,
+        bfd=DEFAULT_BFD,
+        shutdown_filter=False,
+        extended_next_hop=False,
+    )
     config = RouterConfig(
         asn=ROUTER_ASN, router_id=str(plan.address), neighbours=(nodes,), networks=(str(FAR_NETWORK),)
     )

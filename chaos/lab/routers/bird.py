@@ -76,7 +76,7 @@ def _neighbour(neighbour: Neighbour, config: RouterConfig) -> Iterator[str]:
     if neighbour.graceful_restart != "helper":
         yield f"  graceful restart {neighbour.graceful_restart};"
     received = "filter received" if neighbour.shutdown_filter and neighbour.asn != config.asn else "all"
-    extended = " extended next hop on;" if neighbour.extended_next_hop or neighbour.interface else ""
+    extended = " extended next hop on;" if neighbour.extended_next_hop and ":" in neighbour.address else ""
     yield f"  ipv4 {{ import {received}; export all;{extended} }};"
     yield f"  ipv6 {{ import {received}; export all; }};"
     yield "}"

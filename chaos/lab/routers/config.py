@@ -43,8 +43,8 @@ class Neighbour:
     """BIRD's `error wait time 1, 5` (docs/bfd.md). Without it BIRD refuses a neighbour for a minute after an error."""
     shutdown_filter: bool = True
     """BIRD lowers the preference of routes with 65535:0, as FRR does by itself (RFC 8326). Speakers do not need that."""
-    extended_next_hop: bool = False
-    """Take IPv4 routes with IPv6 next hops (RFC 8950). An unnumbered neighbour always does."""
+    extended_next_hop: bool = True
+    """Take IPv4 routes with IPv6 next hops from an IPv6 neighbour (RFC 8950), which nodes without IPv4 need."""
     multihop: bool = False
     """The neighbour may be on another network; with BFD, BIRD then needs a `local_address`."""
     local_address: str = ""

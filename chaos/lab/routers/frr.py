@@ -94,7 +94,7 @@ def _neighbour(neighbour: Neighbour) -> Iterator[str]:
         yield f"neighbor {name} ebgp-multihop"
     if neighbour.passive:
         yield f"neighbor {name} passive"
-    if neighbour.extended_next_hop:
+    if neighbour.extended_next_hop and ":" in neighbour.address:
         yield f"neighbor {name} capability extended-nexthop"
     if neighbour.bfd:
         profile = _profile_name(neighbour)
