@@ -13,7 +13,7 @@ from cluster.config.model import Config, Pool, Source
 from cluster.config.orphans import orphans, refusal_for
 from cluster.families import Version
 from controller.errors import AllocationError, IncompatiblePoolsError
-from controller.pools import Pools, PoolState, Taken, Terms, Use
+from controller.pools import Pools, PoolState, Port, Taken, Terms, Use
 from controller.reasons import (
     has_family,
     in_use,
@@ -67,7 +67,9 @@ class Allocator:
         self._pools = Pools(())
         self._uses: dict[Address, Use] = {}
         self._held: dict[str, tuple[Address, ...]] = {}
-        self._shared: dict[tuple[str, str], dict[Address, None]] = {}
+        self._shared: dict[tuple[str, str], dict[Address, Use]] = {}
+        self._shared_ports: Counter[tuple[tuple[str, str], Port]] = Counter()
+        """On how many addresses with these keys a port is in use."""
         self._shown: dict[Address, dict[str, Terms]] = {}
         self._shows: dict[str, frozenset[Address]] = {}
         self.releases = 0
@@ -191,9 +193,8 @@ class Allocator:
         if homes:
             groups = [sorted(names, key=lambda name: name not in homes) for names in groups]
             groups.sort(key=homes.isdisjoint)
-        shared = self._shared.get(terms.keys, ()) if terms.sharing_key else ()
         # These may have an address for the service though none is free.
-        despite = homes | {self._uses[address].state.pool.name for address in shared}
+        despite = homes | {use.state.pool.name for _, use in self._sharable(terms)}
         of_family = {address.version: address for address in given}
         for names, versions in product(groups, choices):
             hopeful: Iterable[str] = names
@@ -310,7 +311,8 @@ class Allocator:
             state.services += 1
         self._held[service] = (*held, address)
         if terms.sharing_key:
-            self._shared.setdefault(terms.keys, {})[address] = None
+            self._shared.setdefault(terms.keys, {})[address] = use
+            self._shared_ports.update((terms.keys, port) for port in terms.ports)
 
     def _drop(self, service: str, address: Address) -> None:
         """Take one address away from a service."""
@@ -318,6 +320,10 @@ class Allocator:
         terms = use.users.pop(service)
         for port in terms.ports:
             del use.ports[port]
+            if terms.sharing_key:
+                self._shared_ports[terms.keys, port] -= 1
+                if not self._shared_ports[terms.keys, port]:
+                    del self._shared_ports[terms.keys, port]
         held = tuple(each for each in self._held.pop(service) if each != address)
         if held:
             self._held[service] = held
@@ -389,16 +395,22 @@ class Allocator:
         if best is None:
             self._pools.full[version].add(state.pool.name)
         limit = None if best is None else space.position(best)
-        for address in self._shared.get(terms.keys, ()) if terms.sharing_key else ():
-            use = self._uses[address]
+        for address, use in self._sharable(terms):
             if use.state is not state or address.version != version:
                 continue
             position = space.position(address)
             if position is None or (limit is not None and position > limit):
                 continue
-            if use.ports.keys().isdisjoint(terms.ports) and self._bar("", address, terms) is None:
+            if self._bar("", address, terms) is None:
                 best, limit = address, position
         return best
+
+    def _sharable(self, terms: Terms) -> list[tuple[Address, Use]]:
+        """The addresses with the keys of these terms on which none of their ports is in use."""
+        shared = self._shared.get(terms.keys, {})
+        if any(self._shared_ports[terms.keys, port] == len(shared) for port in terms.ports):
+            return []
+        return [each for each in shared.items() if each[1].ports.keys().isdisjoint(terms.ports)]
 
     def _returning(self, service: str, terms: Terms) -> list[Address]:
         """The addresses that the status of a service shows, though it does not hold them, and that it can have."""
@@ -431,8 +443,10 @@ class Allocator:
 
 def _check_terms(use: Use, service: str, address: Address, terms: Terms, source: Source) -> None:
     """Raise AllocationError unless `service` may be on a used address on these terms."""
-    others = sorted(user for user in use.users if user != service)
-    if others and not terms.may_share(theirs := use.users[others[0]]):
+    # All users of an address have the same keys.
+    theirs = next((each for user, each in use.users.items() if user != service), None)
+    if theirs is not None and not terms.may_share(theirs):
+        others = sorted(user for user in use.users if user != service)
         raise AllocationError(in_use(service, others, terms.keys, theirs.keys, source))
     for port in sorted(terms.ports):
         if (holder := use.ports.get(port, service)) != service:
