@@ -96,7 +96,7 @@ def why_nobody(problem: str | None, endpoints: int) -> str:
     if problem == "noReadyEndpoint":
         return f"no ready endpoint ({endpoints} known); check the Service's selector and its pods"
     if problem == "noMatchingAdvertisement":
-        return "no L2Advertisement or BGPAdvertisement selects its pool and the Service"
+        return "no valid L2Advertisement or BGPAdvertisement selects its pool and the Service"
     if problem == "noPeers":
         return "no BGP peer gets its route; check the peers' node selectors and address families, and the advertisement's peers"
     return "no node that may announce it runs a live speaker"

@@ -35,6 +35,7 @@ def of_members(status: SpeakerStatus) -> Findings:
     found = Findings([], list(_api([status])))
     for line in _refusals([status]):
         found.add(line, error=not status.config.loaded)
+        found.remarks.append(f"only {status.node} was asked; `vipring peers` names all nodes that refuse it")
     if not status.ready:
         found.remarks.append(f"the speaker on {status.node} is not ready: its page /readyz says why")
     if not status.ring.enabled:

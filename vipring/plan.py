@@ -36,6 +36,7 @@ from vipring.planconfig import (
     other_controller,
     refusal_while_in_use,
     without_config,
+    without_invalid_bgp,
 )
 from vipring.planresources import Configured, configured, namespaces
 
@@ -239,7 +240,9 @@ def _configuration_says(
         if core.config_error is not None:
             errors.append(chosen.located(core.config_error))
     if core.config is None:
-        return errors, [*remarks, *without_config(objects)], refused
+        return errors, [*remarks, *without_config(objects, both.reading.source)], refused
+    if core.refusal is not None and core.refusal.bgp_only:
+        remarks += without_invalid_bgp(objects)
     if not core.config.pools:
         none = "the configuration has no address-pools" if of_config_map else no_pool(both.namespace)
         remarks.append(f"{none}: no Service gets an address")

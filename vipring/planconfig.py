@@ -9,7 +9,7 @@ from typing import Final
 
 from cluster.address import Address
 from cluster.config.configmap import DATA_KEY
-from cluster.config.model import Config
+from cluster.config.model import Config, Source
 from cluster.config.orphans import refusal_for
 from cluster.config.reading import no_pool
 from cluster.config.resources.kinds import POOL
@@ -135,13 +135,29 @@ def refusal_while_in_use(objects: Objects, config: Config, lb_class: str | None 
     )
 
 
-def without_config(objects: Objects) -> Iterator[str]:
+def without_config(objects: Objects, source: Source = "configmap") -> Iterator[str]:
     """A remark on what goes on in a cluster that has no usable configuration, if the files show one that had one."""
-    if any(is_ours(service) and current_addresses(service) for service in objects.services.values()):
+    if _has_addresses(objects):
+        anew = "give and announce nothing until there is one"
+        if source == "resources":
+            anew = "give no address and are not ready, and speakers announce only by the valid objects"
         yield (
             "controller and speakers that run already go on with the last good configuration, if they had one; those that start "
-            "anew give and announce nothing until there is one"
+            f"anew {anew}"
         )
+
+
+def without_invalid_bgp(objects: Objects) -> Iterator[str]:
+    """The same where only BGP objects are invalid."""
+    if _has_addresses(objects):
+        yield (
+            "this plan leaves the invalid BGP objects out, as a speaker does that starts; speakers that run already keep "
+            "their last good sessions and routes"
+        )
+
+
+def _has_addresses(objects: Objects) -> bool:
+    return any(is_ours(service) and current_addresses(service) for service in objects.services.values())
 
 
 def other_controller(objects: Objects, config: Config) -> str | None:

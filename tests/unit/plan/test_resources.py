@@ -42,6 +42,19 @@ def run(tmp_path, monkeypatch):
     return command
 
 
+@pytest.mark.parametrize(
+    ("broken", "words"),
+    [
+        (bgp("communities: [later]"), "speakers that run already keep their last good sessions and routes"),
+        (pool(name="overlapping"), "speakers announce only by the valid objects"),
+    ],
+)
+def test_the_plan_says_what_running_speakers_do_beside_an_invalid_object(run, broken, words):
+    web = {**install.echo_service("web"), "status": {"loadBalancer": {"ingress": [{"ip": "198.18.1.0"}]}}}
+    said = run("plan --json", [*CLUSTER[:2], web, pool(), peer(), broken], code=1)
+    assert any(words in line for line in said["remarks"]), said
+
+
 def test_resources_alone(run):
     found = run("plan --json", [*CLUSTER, *RIGHT])
     assert (found["source"], found["owners"]["198.18.1.240"]["ranking"]) == ("resources", ["na", "nb"])

@@ -76,10 +76,10 @@ def test_one_event_says_that_nobody_announces_a_service_any_more() -> None:
 @pytest.mark.parametrize(
     ("objects", "why"),
     [
-        ([], "no L2Advertisement or BGPAdvertisement selects"),
+        ([], "no valid L2Advertisement or BGPAdvertisement selects"),
         (
             [l2("serviceSelectors: [{matchLabels: {app: other}}]")],
-            "no L2Advertisement or BGPAdvertisement selects",
+            "no valid L2Advertisement or BGPAdvertisement selects",
         ),
         ([l2(RACK)], "no node that may announce it"),
         ([bgp()], "no BGP peer gets its route"),
