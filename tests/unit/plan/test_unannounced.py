@@ -49,8 +49,11 @@ def pod(part, node, *args):
 
 
 BROKEN = [
-    ([pool()], "no L2Advertisement or BGPAdvertisement"),
-    ([pool(), l2("serviceSelectors: [{matchLabels: {a: z}}]")], "no L2Advertisement or BGPAdvertisement"),
+    ([pool()], "no valid L2Advertisement or BGPAdvertisement"),
+    (
+        [pool(), l2("serviceSelectors: [{matchLabels: {a: z}}]")],
+        "no valid L2Advertisement or BGPAdvertisement",
+    ),
     ([pool(), l2(rack(9))], "no node that may announce it"),
     ([pool(), bgp()], "no BGP peer"),
     ([pool(), bgp(), peer(rack(9))], "no BGP peer"),
