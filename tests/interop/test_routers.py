@@ -19,8 +19,8 @@ from tests.interop.network import Network, network
 pytestmark = pytest.mark.anyio
 SOON_S = 20.0
 SERVICE = "198.19.200.1/32"
-Called = partial(Neighbour, connect_retry_s=1)
-"""A neighbour that the router calls: no speaker does that here, and the programs' own timers are slow."""
+Peer = partial(Neighbour, connect_retry_s=1, short_error_wait=True)
+"""Another router, not a speaker. Routers call slowly, and FRR's first session with BIRD often ends by an error."""
 
 
 @pytest.fixture
@@ -35,7 +35,9 @@ def make(kind: type[Router], net: Network, host: str, directory: Path, config: R
 
 def with_ipv6(net: Network) -> None:
     for number, host in enumerate(net.hosts.values(), 1):
-        host.run("ip", "address", "add", f"2001:2::{number}/64", "dev", "eth0", "nodad")
+        # FRR ends a session of IPv6 where the interface has no link-local address, and the kernel's own comes late.
+        for address in (f"2001:2::{number}/64", f"fe80::{number}/64"):
+            host.run("ip", "address", "add", address, "dev", "eth0", "nodad")
 
 
 async def path(router: Router, prefix: str, peer: str) -> SeenPath | None:
@@ -59,7 +61,7 @@ async def test_two_routers_learn_each_others_networks(
         asn=64500,
         router_id="198.18.0.1",
         neighbours=(
-            Neighbour(
+            Peer(
                 address=network_,
                 asn=4200000001,
                 password=password,
@@ -72,7 +74,7 @@ async def test_two_routers_learn_each_others_networks(
     second = RouterConfig(
         asn=4200000001,
         router_id="198.18.0.2",
-        neighbours=(Called(address=here, asn=64500, password=password, bfd=bfd),),
+        neighbours=(Peer(address=here, asn=64500, password=password, bfd=bfd),),
         networks=networks,
     )
     with network(["a", "b"]) as net:
@@ -110,7 +112,7 @@ async def test_neighbours_of_one_as_that_are_not_on_one_network(other: type[Rout
             host = net.hosts[name]
             host.run("ip", "address", "add", own, "dev", "lo")
             host.run("ip", "route", "add", far, "via", next(a for n, a in net.addresses.items() if n != name))
-            neighbour = Called(address=far, asn=64500, multihop=True, local_address=own, bfd=bfd)
+            neighbour = Peer(address=far, asn=64500, multihop=True, local_address=own, bfd=bfd)
             configs.append(RouterConfig(asn=64500, router_id=own, neighbours=(neighbour,)))
         async with (
             make(Frr, net, "a", tmp_path, configs[0]) as a,
@@ -131,11 +133,9 @@ async def test_a_router_spreads_over_all_paths_but_those_that_leave(
     kind: type[Router], tmp_path: Path
 ) -> None:
     """Two announce one address; one of them asks for a graceful shutdown, dies and is helped, and is forgotten."""
-    neighbours = tuple(
-        Called(address=f"198.18.0.{number}", asn=64512, password="secret") for number in (2, 3)
-    )
+    neighbours = tuple(Peer(address=f"198.18.0.{number}", asn=64512, password="secret") for number in (2, 3))
     config = RouterConfig(asn=64500, router_id="198.18.0.1", neighbours=neighbours)
-    towards = (Called(address="198.18.0.1", asn=64500, password="secret", graceful_restart="on"),)
+    towards = (Peer(address="198.18.0.1", asn=64500, password="secret", graceful_restart="on"),)
     announcers = [
         RouterConfig(asn=64512, router_id=f"198.18.0.{number}", neighbours=towards, networks=(SERVICE,))
         for number in (2, 3)
@@ -184,12 +184,12 @@ async def test_a_router_spreads_over_all_paths_but_those_that_leave(
 async def test_routers_start_again_after_they_were_killed(kind: type[Router], tmp_path: Path) -> None:
     with network(["a", "b"]) as net:
         first = RouterConfig(
-            asn=64500, router_id="198.18.0.1", neighbours=(Called(address="198.18.0.2", asn=64512),)
+            asn=64500, router_id="198.18.0.1", neighbours=(Peer(address="198.18.0.2", asn=64512),)
         )
         second = RouterConfig(
             asn=64512,
             router_id="198.18.0.2",
-            neighbours=(Called(address="198.18.0.1", asn=64500),),
+            neighbours=(Peer(address="198.18.0.1", asn=64500),),
             networks=(SERVICE,),
         )
         async with make(kind, net, "a", tmp_path, first) as a, make(GoBgp, net, "b", tmp_path, second) as b:
