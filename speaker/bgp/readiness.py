@@ -30,25 +30,27 @@ class OwnSession(NamedTuple):
 
 
 class OtherSession(NamedTuple):
-    """An established session of another node's speaker. `peer` is the router's address and port, or the name of its BGPPeer."""
+    """An established session of another node's speaker, which has sent at least so many `routes`.
+
+    `peer` is the router's address and port, or the name of its BGPPeer.
+    """
 
     node: str
     peer: str
-    has_routes: bool
+    routes: int
 
     def is_with(self, peers: Iterable[Peer]) -> bool:
         """Whether its router is one of these."""
-        # The name of one of several sessions with a router ends in its source address.
-        router = self.peer.partition(" ")[0]
-        return any(router in (peer.name, place_of(peer)) for peer in peers)
+        return any(_router(self.peer) in (peer.name, place_of(peer)) for peer in peers)
 
 
 @dataclass(frozen=True, slots=True)
 class Expectation:
-    """What this speaker must have where others have it. `peers` select its node, `all_peers` are those of the configuration.
+    """What this speaker must have where others have it. `peers` name the routers of its node, for any node. `all_peers` are those
+    of the configuration.
 
     `config_error`: part of the configuration is refused. Running speakers keep the last good peers and advertisements, which a new
-    one never saw. Then it must have routes if any other speaker has, and know every router that gets some.
+    one never saw. Then it must know every router that gets routes, and send as many routes as any other speaker.
     """
 
     peers: tuple[Peer, ...]
@@ -68,12 +70,14 @@ class Expectation:
             or any(peer.selects(decider.node_object(name).metadata.labels) for peer in self.peers)
         ]
 
-    def misses(self, own: Iterable[OwnSession], other: OtherSession) -> bool:
+    def misses(self, own: Collection[OwnSession], other: OtherSession) -> bool:
         """Whether another speaker's session shows that this speaker's `own` are not enough."""
         if not self.config_error:
             return other.is_with(self.peers)
-        has_routes = any(each.stable and each.routes for each in own)
-        return other.has_routes and not (has_routes and other.is_with(self.all_peers))
+        if not other.is_with(self.all_peers):
+            return other.routes > 0
+        compared = [each for each in own if _router(each.peer) == _router(other.peer)] or own
+        return other.routes > max((each.routes for each in compared if each.stable), default=0)
 
     def lack(self, own: Collection[OwnSession], other: OtherSession | None) -> str:
         """What `/readyz` says after its first words. `other` is None until the other speakers have answered."""
@@ -81,11 +85,18 @@ class Expectation:
         because = self.config_error or few(causes) or "connecting"
         if other is None:
             return because
-        return f"{because}; the speaker on {other.node} has one with {other.peer}, so a rolling update stops here (--ready-without-bgp overrides)"
+        has = "sends more routes to" if self.config_error else "has one with"
+        return f"{because}; the speaker on {other.node} {has} {other.peer}, so a rolling update stops here (--ready-without-bgp overrides)"
 
 
 def expectation(decider: Decided, config_error: str | None) -> Expectation:
     """Of the speaker that `decider` decides for."""
     labels = decider.node_object(decider.node).metadata.labels
     peers = decider.config.peers if decider.config is not None else ()
-    return Expectation(tuple(peer for peer in peers if peer.selects(labels)), peers, config_error)
+    routers = {place_of(peer) for peer in peers if peer.selects(labels)}
+    return Expectation(tuple(peer for peer in peers if place_of(peer) in routers), peers, config_error)
+
+
+def _router(session: str) -> str:
+    """The name of a session without its VRF and source address."""
+    return session.partition(" ")[0].partition("@")[0]

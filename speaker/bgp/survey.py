@@ -29,20 +29,19 @@ class _Reported(Object, frozen=True):
 
 
 def sessions_in(node: str, metrics: Iterable[str]) -> list[OtherSession]:
-    """The established sessions in lines of a speaker's `/metrics`. MetalLB has the same names. Raises ValueError."""
+    """The established sessions in lines of a speaker's `/metrics`. MetalLB has the same names. Raises ValueError, OverflowError."""
     from prometheus_client.parser import text_string_to_metric_families
 
     text = "\n".join(line for line in metrics if line.startswith((_SESSION_UP, _PREFIXES)))
-    positive = {
-        (sample.name, sample.labels.get("peer", ""))
+    values = {
+        (sample.name, sample.labels.get("peer", "")): sample.value
         for family in text_string_to_metric_families(text)
         for sample in family.samples
-        if sample.value > 0
     }
     return [
-        OtherSession(node, peer, (_PREFIXES, peer) in positive)
-        for name, peer in sorted(positive)
-        if name == _SESSION_UP
+        OtherSession(node, peer, int(values.get((_PREFIXES, peer), 0)))
+        for (name, peer), value in sorted(values.items())
+        if name == _SESSION_UP and value > 0
     ]
 
 
@@ -96,7 +95,7 @@ class Survey:
                         if len(page) > _LONGEST_PAGE:
                             return
             answers[node] = sessions_in(node, page.decode(errors="replace").splitlines())
-        except (httpx2.HTTPError, httpx2.InvalidURL, TimeoutError, ValueError):
+        except (httpx2.HTTPError, httpx2.InvalidURL, TimeoutError, ValueError, OverflowError):
             return
 
     async def _reported(self, nodes: Sequence[str]) -> list[OtherSession]:
@@ -111,7 +110,7 @@ class Survey:
         except ClusterError:
             return []
         return [
-            OtherSession(each.status.node, peer, has_routes=True)
+            OtherSession(each.status.node, peer, routes=1)
             for each in page.items
             for peer in each.status.peers
         ]

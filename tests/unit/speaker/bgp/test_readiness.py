@@ -46,10 +46,19 @@ def test_only_peers_that_select_the_node_are_expected():
     expected = expectation(racked, None)
     assert not expected.met_by([])
     assert expected.nodes_to_ask(racked, []) == ["n2"]
-    assert expected.misses([], OtherSession("n2", ROUTER, has_routes=False))
-    assert expected.misses([], OtherSession("n2", PEER.name, has_routes=True))
-    assert expected.misses([], OtherSession("n2", f"{ROUTER} from 198.18.0.12", has_routes=True))
-    assert not expected.misses([], OtherSession("n2", "198.18.9.9:179", has_routes=True))
+    assert expected.misses([], OtherSession("n2", ROUTER, routes=0))
+    assert expected.misses([], OtherSession("n2", PEER.name, routes=1))
+    assert expected.misses([], OtherSession("n2", f"{ROUTER} from 198.18.0.12", routes=1))
+    assert not expected.misses([], OtherSession("n2", "198.18.9.9:179", routes=1))
+
+
+def test_another_peer_for_the_same_router_counts():
+    made = decider(
+        peer(RACK), peer("nodeSelectors: [{matchLabels: {rack: b}}], sourceAddress: 198.18.0.13", "other")
+    )
+    expected = expectation(made, None)
+    assert expected.nodes_to_ask(made, []) == ["n2", "n3"]
+    assert expected.misses([], OtherSession("n3", "other", routes=1))
 
 
 @pytest.mark.parametrize(("up_s", "met"), [(None, False), (STABLE_S / 2, False), (STABLE_S, True)])
@@ -61,10 +70,12 @@ def test_one_session_is_enough_once_it_has_lasted(up_s, met):
 @pytest.mark.parametrize(
     ("own_routes", "other", "missed"),
     [
-        (0, OtherSession("n3", ROUTER, has_routes=True), True),
-        (0, OtherSession("n3", ROUTER, has_routes=False), False),
-        (1, OtherSession("n3", ROUTER, has_routes=True), False),
-        (1, OtherSession("n3", "198.18.9.9:179", has_routes=True), True),
+        (0, OtherSession("n3", ROUTER, routes=1), True),
+        (0, OtherSession("n3", ROUTER, routes=0), False),
+        (1, OtherSession("n3", ROUTER, routes=1), False),
+        (1, OtherSession("n3", ROUTER, routes=2), True),
+        (1, OtherSession("n3", PEER.name, routes=1), False),
+        (1, OtherSession("n3", "198.18.9.9:179", routes=1), True),
     ],
 )
 def test_with_a_refused_object_what_others_still_announce_is_expected(own_routes, other, missed):
@@ -83,7 +94,7 @@ async def test_sessions_are_read_from_a_speakers_own_metrics(monkeypatch, state)
     registry = CollectorRegistry()
     registry.register(type("Collector", (), {"collect": lambda _: bgp_metrics({ROUTER: router})})())
     found = sessions_in("n2", generate_latest(registry).decode().splitlines())
-    assert found == ([OtherSession("n2", ROUTER, has_routes=False)] if state is State.ESTABLISHED else [])
+    assert found == ([OtherSession("n2", ROUTER, routes=0)] if state is State.ESTABLISHED else [])
 
 
 class Others:
@@ -124,7 +135,7 @@ async def test_a_speaker_waits_for_its_session_and_stays_ready_after_losing_it(s
         tasks.start_soon(check.run, others)
         assert check.why_not_ready() == f"no BGP session yet: {ROUTER}: connection refused"
         for _ in range(2):
-            await others.send.send([OtherSession("n2", ROUTER, has_routes=True)])
+            await others.send.send([OtherSession("n2", ROUTER, routes=1)])
         assert f"the speaker on n2 has one with {ROUTER}" in check.why_not_ready()
         assert others.asked[0] == {"n2": "198.18.0.12"}
         router.state = State.ESTABLISHED
@@ -136,7 +147,7 @@ async def test_a_router_that_is_down_for_everybody_blocks_nothing(started):
     check, _, others = started
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(check.run, others)
-        await others.send.send([OtherSession("n2", "198.18.9.9:179", has_routes=True)])
+        await others.send.send([OtherSession("n2", "198.18.9.9:179", routes=1)])
     assert check.why_not_ready() is None
 
 
@@ -152,7 +163,7 @@ async def test_a_node_without_an_address_is_looked_up_in_the_api():
         return SimpleNamespace(items=[SimpleNamespace(status=SimpleNamespace(node="n2", peers=("tor",)))])
 
     survey = Survey(SimpleNamespace(list_page=list_page), namespace="lb", port=1)
-    assert await survey.first({"n2": ""}, bool) == OtherSession("n2", "tor", has_routes=True)
+    assert await survey.first({"n2": ""}, bool) == OtherSession("n2", "tor", routes=1)
     assert (asked, survey.silent) == (["metallb.io/node in (n2)"], ["n2"])
 
 
