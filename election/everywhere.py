@@ -22,7 +22,8 @@ class Answer(NamedTuple):
 def announces(election: Election, service: ServiceView, address: Address) -> Callable[[str], Answer]:
     """Tells of a node whether it announces an address for the sake of this Service. Its own speaker need not be in the ring.
 
-    A node in maintenance, and one whose endpoints are ending, announces only where nobody better can.
+    A node in maintenance, and one whose endpoints are ending, announces only where nobody better can. A node without a
+    peer cannot.
     """
     return partial(_answer, election, service, address, rule_of([service], Order.CURRENT))
 
@@ -49,6 +50,8 @@ def _answer(election: Election, service: ServiceView, address: Address, rule: Ru
     if not own:
         return Answer(None)
     others = election.eligible if rule.nodes is None else election.eligible & rule.nodes
+    if node in service.routed:
+        others = others & service.routed
     if not any(makeshift(other) < own for other in others if other != node):
         return Answer(None, depends=True)
     reason = Reason.NO_READY_ENDPOINT if own >= ENDING else Reason.NODE_IN_MAINTENANCE

@@ -30,6 +30,7 @@ class ServiceView:
 
     `key` is `namespace/name`; `local` is externalTrafficPolicy Local; `weights` are the summed preference
     weights of nodes (0 where absent), used under Order.CURRENT only. `scope` is None where advertisements select every node.
+    `routed` are the nodes that have a BGP peer for its routes; it is empty for layer 2.
     """
 
     key: str
@@ -38,6 +39,7 @@ class ServiceView:
     endpoints: tuple[EndpointView, ...]
     weights: Mapping[str, int] = dataclasses.field(default_factory=dict)
     scope: Scope | None = None
+    routed: frozenset[str] = frozenset()
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -32,7 +32,7 @@ class Advertising:
         self._default_local_pref = default_local_pref
         self._selections: dict[_Key, _Selection] = {}
         self._labelled: LabelIndex | None = None
-        self._routed: dict[_Key, tuple[str, ...]] = {}
+        self._routed: dict[_Key, frozenset[str]] = {}
         self._pools: dict[tuple[str, tuple[Advertisement, ...]], Pool] = {}
 
     def nodes_changed(self) -> bool:
@@ -55,14 +55,14 @@ class Advertising:
 
     def routed(
         self, pool: Pool | None, service: Service | None, peers: Collection[Peer], version: int
-    ) -> tuple[str, ...]:
+    ) -> frozenset[str]:
         """The nodes that have a peer for the routes of a Service. `peers` are those of the configuration."""
         found = tuple(each for each in matching(pool, service) if isinstance(each, BgpAdvertisement))
         if (found, version) not in self._routed:
             pairs = [
                 (each, peer) for each in found for peer in peers if each.goes_to(peer) and peer.gets(version)
             ]
-            self._routed[found, version] = tuple(
+            self._routed[found, version] = frozenset(
                 name
                 for name, node in self._nodes.items()
                 if any(

@@ -281,8 +281,10 @@ class Decider(Decided):
         return list(self._before)
 
     def _settle_labels(self) -> None:
-        """Advertisements may select other nodes now. Of this node it also counts which of them do."""
+        """Advertisements and peers may select other nodes now. Of this node it also counts which of them do."""
         relabelled, self._relabelled = self._relabelled, set()
+        if self.config is not None and self.config.peers:
+            self._look_again(None, "nodeChanged")
         pools = self.config.pools if self.config is not None and self.node in relabelled else ()
         if self._advertising.nodes_changed() or any(
             each.node_selectors for pool in pools for each in pool.advertisements

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Collection, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from typing import Final, TypeAlias
@@ -43,6 +44,8 @@ class Decided:
         self.config: Config | None = None
         self.configured_by: ObjectReference | None = None
         """Where the configuration comes from, for Events on it."""
+        self.in_grace: Collection[Address] = ()
+        """Addresses that `config` announces only for their grace period."""
         self.election: Final = Election(order)
         self.services: Final[dict[str, Service]] = {}
         self.since: Final[dict[Address, float]] = {}
@@ -163,13 +166,11 @@ class Decided:
 
     def has_route(self, address: Address) -> bool:
         """Whether a node that announces the address by BGP has a peer that gets the route. The state of sessions does not count."""
-        peers = self.config.peers if self.config is not None else ()
-        for key in self._users.get(address, ()) if peers else ():
-            routed = self._advertising.routed(
-                self.pool_of(address), self.services.get(key), peers, address.version
-            )
-            answer = announces(self.election, self._narrowed(self._views[key], address, BGP), address)
-            if any(node in self.election.eligible and answer(node).refusal is None for node in routed):
+        for service in self._services_of(address):
+            answer = announces(self.election, service, address)
+            if any(
+                node in self.election.eligible and answer(node).refusal is None for node in service.routed
+            ):
                 return True
         return False
 
@@ -249,7 +250,15 @@ class Decided:
 
     def _services_of(self, address: Address) -> list[ServiceView]:
         """The Services of an address as BGP sees them."""
-        return [self._narrowed(self._views[key], address, BGP) for key in self.users(address)]
+        peers = self.config.peers if self.config is not None else ()
+        pool, version = self.pool_of(address), address.version
+        return [
+            dataclasses.replace(
+                self._narrowed(self._views[key], address, BGP),
+                routed=self._advertising.routed(pool, self.services.get(key), peers, version),
+            )
+            for key in self.users(address)
+        ]
 
     def _narrowed(self, view: ServiceView, address: Address, protocol: str) -> ServiceView:
         return self._advertising.narrowed(

@@ -132,6 +132,20 @@ def test_the_default_preference_is_for_advertisements_without_one(default, spec,
     assert [each.localpref for each in decider.advertised(VIP, "n2").bgp_advertisements] == [sent]
 
 
+def test_the_only_node_with_a_peer_keeps_its_routes_in_maintenance():
+    decider = decided(bgp())
+    decider.set_config(config(pool(), peer(RACK), bgp()))
+    decider.set_node(Node(ObjectMeta(name="n1", labels={"rack": "a", "vipring.io/maintenance": "true"})))
+    decider.take(1.0)
+    assert decider.table == {VIP}
+    decider.set_node(racked("n2", "a"))
+    decider.take(2.0)
+    assert (decider.table, decider.everywhere(VIP)["n1"]) == (set(), "nodeInMaintenance")
+    decider.set_node(racked("n2", "b"))
+    decider.take(3.0)
+    assert decider.table == {VIP}
+
+
 def test_routes_come_from_selected_nodes_without_a_conflict():
     assert decided(bgp(RACK)).everywhere(VIP) == {"n1": None, "n2": NONE, "n3": NONE}
     decider = decided(bgp(RACK), bgp(f"localPref: 5, {WEB}", "b"))
