@@ -8,6 +8,7 @@ from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final
 
 from cluster.address import Address, by_number
+from cluster.config.orphans import GRACE_S
 from cluster.families import missing_version, version_in
 from cluster.objects import LoadBalancerIngress, Service
 from cluster.text import shown
@@ -189,6 +190,8 @@ def _notes(
         without = why_nobody("noReadyEndpoint", len(decider.endpoints(key)))
         yield f"its address is announced for {_few(others)}, but it has itself {without}"
     addresses = decider.announced_for(key)
+    if leaving := [str(each) for each in addresses if each in decider.in_grace]:
+        yield f"{_few(leaving)} has lost its pool or an advertisement, and stays as it was only for a grace period of {GRACE_S:g} s"
     problems = {each: address_problem(decider, key, each) for each in addresses} if len(addresses) > 1 else {}
     for address, problem in problems.items():
         if problem is not None and not all(problems.values()):

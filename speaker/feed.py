@@ -238,7 +238,7 @@ class KubernetesFeed:
         self._refused = None
         self._state.makeshift = False
         with_grace = self._grace.set_config(config, time.monotonic(), listed=self._state.looked())
-        self._state.decider.set_config(with_grace)
+        self._announce_by(with_grace)
         self._state.config_stale, self._state.config_error = False, None
         log.info("configLoaded", **self._source(), pools=[pool.name for pool in config.pools])
         for remark in config.remarks:
@@ -248,9 +248,13 @@ class KubernetesFeed:
     def _follow_grace(self) -> None:
         waited = bool(self._grace.kept)
         if (config := self._grace.handle_timer(time.monotonic(), listed=self._state.looked())) is not None:
-            self._state.decider.set_config(config)
+            self._announce_by(config)
             if not waited:
                 self._log_waiting()
+
+    def _announce_by(self, config: Config) -> None:
+        self._state.decider.set_config(config)
+        self._state.decider.in_grace = self._grace.kept.keys()
 
     def _log_waiting(self) -> None:
         if self._grace.kept:

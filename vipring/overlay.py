@@ -24,7 +24,10 @@ def overlaid(present: Objects, changed: Objects, plan: Callable[[Objects], PlanR
     # What nobody announces already is not the overlay's fault.
     known, lines = set(before.unannounced or ()), after.unannounced or ()
     after.remarks += [line for line in lines if line in known]
-    after.unannounced = [line for line in lines if line not in known] or msgspec.UNSET
+    new = [line for line in lines if line not in known]
+    if after.bgp_refused:
+        after.remarks += [f"once the speakers restart, {line}" for line in new]
+    after.unannounced = new if new and not after.bgp_refused else msgspec.UNSET
     if (before.refused or before.bgp_refused) and not (after.refused or after.bgp_refused):
         after.remarks.append(
             "the present configuration is refused, and no object shows the last good one: what runs may differ from BEFORE"

@@ -130,7 +130,11 @@ def _reason(allocation: Allocation) -> str:
     if allocation.lost:
         lost = f"{lost}: {allocation.lost}" if lost else allocation.lost
     # The word for the loss is for programs where a sentence says the same.
-    reason = "" if allocation.ips and allocation.lost else allocation.reason
+    reason = (
+        ""
+        if allocation.lost and (allocation.ips or allocation.reason == allocation.lost)
+        else allocation.reason
+    )
     if reason == "invalidRequest":
         reason = "stays: the requested address is invalid"
     problem = _UNANNOUNCED.get(allocation.problem, allocation.problem) if allocation.problem else ""

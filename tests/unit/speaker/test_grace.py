@@ -87,6 +87,7 @@ def test_an_address_without_a_pool_is_announced_until_the_controller_takes_it(mo
     with capture_logs() as lines:
         assert speaker.apply(*objects) == speaker.after(10 * GRACE_S) == ON_LAYER2
     assert "waitingForPool" in [line["event"] for line in lines]
+    assert "grace period of 10 s" in speaker.decider.diagnose("default/web").notes[0]
     assert (speaker.state.config_stale, speaker.state.update_errors) == (False, 0)
     speaker.show(service("web"))
     assert speaker.after(0) == set()
