@@ -149,6 +149,8 @@ class Session:
         self._offers = _offers(config.families)
         self._refusals = 0
         """OPENs refused for their capabilities since the last session. Each moves the next of `_offers` to the front."""
+        self._offered_again = False
+        """The peer's OPEN named a family that it had refused, so the wanted ones got one more try before this session."""
         self._missing: Missing | None = None
         self._failures = 0
         self._established_at = 0.0
@@ -364,6 +366,15 @@ class Session:
             raise PeerError(Code.OPEN, 2, f"AS number {peer.asn}, and {config.peer_as} is configured")
         if config.internal and peer.router_id == self._router_id:
             raise PeerError(Code.OPEN, 3, f"the router ID {peer.router_id}, which is this node's own")
+        # Neither error is "Unsupported Capability": after that, a router may stop offering capabilities at all (RFC 5492).
+        usable = peer.families & config.families
+        if not usable:
+            raise PeerError(Code.OPEN, 0, "none of the address families whose routes it is to get")
+        if not usable <= self._offers[0] and not self._offered_again:
+            self._offers, self._offered_again, self._failures = _offers(config.families), True, 0
+            raise PeerError(
+                Code.CEASE, Cease.CONFIGURATION_CHANGED, "an address family that it had refused before"
+            )
         self.peer = peer
         self._hold_s = min(config.hold_time_s, peer.hold_time_s)
         self._renew(now)
@@ -375,7 +386,7 @@ class Session:
         assert peer is not None
         self._established_at = now
         self._restarted = False
-        self._refusals = 0
+        self._refusals, self._offered_again = 0, False
         self._verdict = ""
         self._renew(now)
         terms = Terms(

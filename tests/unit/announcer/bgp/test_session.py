@@ -347,6 +347,34 @@ def test_refused_families_are_varied_and_an_error_once_all_are_refused(wanted, o
     assert errors == [""] * (len(offers) - 1) + ["the peer said: OPEN refused: capability missing"] * 2
 
 
+@pytest.mark.parametrize("refusals", [1, 2, 3, 4, 5])
+def test_a_peer_that_is_corrected_after_many_refusals_gets_both_families(refusals):
+    pair = Pair()
+    session = pair.left.session
+    session.outgoing.want(
+        {ip_network("2001:2:0:200::1/128"): Route(), ip_network("198.19.200.1/32"): Route()}
+    )
+    session.start(pair.now)
+    for _ in range(refusals):
+        session.connected(pair.left.own, pair.left.own[Family.IPV4], pair.now)
+        session.receive(encode_notification(Notification(Code.OPEN, 7)), pair.now)
+        session.take_outputs()
+        pair.now = session.next_deadline()
+        session.handle_timer(pair.now)
+    pair.start().run(60)
+    assert (pair.states, len(session.outgoing.told)) == (UP, 2)
+
+
+def test_a_session_that_could_carry_no_route_does_not_come_up():
+    left, right = (
+        PeerConfig(my_as=64512, peer_as=64500, families=V4),
+        PeerConfig(my_as=64500, peer_as=64512, families=V6),
+    )
+    session = Pair(left, right).start().left.session
+    assert session.state is not State.ESTABLISHED
+    assert session.last_error == "the peer sent none of the address families whose routes it is to get"
+
+
 def test_a_new_next_hop_is_one_update_in_the_same_session():
     pair, prefix = Pair(), ip_network("2001:2:0:200::1/128")
     session = pair.left.session
