@@ -49,7 +49,7 @@ class Leasing:
     def __init__(self, options: ControllerOptions, on_trouble: Callable[[Trouble | Recovered], None]) -> None:
         pod = options.pod_name or socket.gethostname()
         self.candidate = Candidate(pod, secrets.token_hex(4), required=options.require_lease)
-        self._name = lease_name(options.lb_class)
+        self._name = self._of_class = lease_name(options.lb_class)
         self._namespace = options.namespace
         self._on_trouble = on_trouble
         self._writes: set[anyio.CancelScope] = set()
@@ -123,6 +123,9 @@ class Leasing:
             with anyio.move_on_after(ANSWER_S) as patience:
                 if isinstance(request, Read):
                     core.receive_read(await self._read(client), time.monotonic())
+                elif self._name != self._of_class and (record := await self._read_of_class(client)):
+                    # The Role allows that name now, and a controller that starts would take it.
+                    core.receive_read(record, time.monotonic())
                 else:
                     core.receive_claimed(await self._write(client, core.identity, request.version))
             if patience.cancelled_caught:
@@ -140,12 +143,20 @@ class Leasing:
 
     async def _read(self, client: ApiClient) -> Record:
         """The manifest's Role allows the Lease NAME alone, so a controller with a class falls back to that one."""
-        try:
-            return await self._get(client, self._name)
-        except ApiError as error:
-            if error.status != 403 or self._name == NAME:
-                raise
+        if self._of_class != NAME and (record := await self._read_of_class(client)):
+            return record
         record, self._name = await self._get(client, NAME), NAME
+        return record
+
+    async def _read_of_class(self, client: ApiClient) -> Record | None:
+        """The Lease of this controller's class, which counts from now on; None if the Role does not allow it."""
+        try:
+            record = await self._get(client, self._of_class)
+        except ApiError as error:
+            if error.status == 403:
+                return None
+            raise
+        self._name = self._of_class
         return record
 
     async def _get(self, client: ApiClient, name: str) -> Record:

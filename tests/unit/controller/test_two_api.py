@@ -17,6 +17,7 @@ from cluster.client import ApiClient
 from cluster.objects import LoadBalancerIngress, Service
 from cluster.status import StatusWriter
 from controller import lease
+from controller.leasing import lease_name
 from controller.main import Controller
 from controller.service import FROM_POOL
 from controller.status import ControllerStatus
@@ -158,10 +159,20 @@ async def test_the_released_roles_are_enough_unless_the_lease_is_required(bench)
         assert (await status(made)).api_errors == {}
 
 
-async def test_a_class_uses_the_lease_that_the_manifest_allows(bench):
+async def test_a_class_uses_the_lease_that_the_role_allows(bench, hurried):
     async with controller(bench, require_lease=True, lb_class="example.org/x") as made:
         await says(made, lambda said: said.at_work)
-        assert (await bench.admin.get(LEASE, dict))["spec"]["holderIdentity"]
+        holder = (await bench.admin.get(LEASE, dict))["spec"]["holderIdentity"]
+        name = lease_name("example.org/x")
+        await apply(bench, install.vipring().replace("[vipring-controller]", f"[vipring-controller, {name}]"))
+
+        async def moved() -> bool:
+            leases, _ = await bench.admin.list(
+                LEASE.rpartition("/")[0], dict, field_selector=f"metadata.name={name}"
+            )
+            return [each["spec"]["holderIdentity"] for each in leases] == [holder]
+
+        await until(moved)
 
 
 async def test_the_pool_of_the_namespace_is_used_and_left_when_it_is_deleted(bench, monkeypatch):
