@@ -7,7 +7,15 @@ from collections.abc import Collection, Iterable, Mapping
 from itertools import combinations
 
 from cluster.config.labelindex import LabelIndex
-from cluster.config.model import Advertisement, BgpAdvertisement, Layer2Advertisement, Peer, Pool, selected
+from cluster.config.model import (
+    Advertisement,
+    BgpAdvertisement,
+    Layer2Advertisement,
+    Peer,
+    Pool,
+    Selector,
+    selected,
+)
 from cluster.objects import Node, Service
 from election.model import Reason, Scope, ServiceView
 
@@ -32,12 +40,14 @@ class Advertising:
         self._default_local_pref = default_local_pref
         self._selections: dict[_Key, _Selection] = {}
         self._labelled: LabelIndex | None = None
+        self._matched: dict[tuple[Selector, ...], frozenset[str]] = {}
         self._routed: dict[_Key, frozenset[str]] = {}
         self._pools: dict[tuple[str, tuple[Advertisement, ...]], Pool] = {}
 
     def nodes_changed(self) -> bool:
         """A Node came, went or has other labels. Tells whether that concerns any Service."""
         self._routed.clear()
+        self._matched.clear()
         self._labelled = None
         before, self._selections = self._selections, {key: self._select(*key) for key in self._selections}
         return before != self._selections
@@ -59,16 +69,8 @@ class Advertising:
         """The nodes that have a peer for the routes of a Service. `peers` are those of the configuration."""
         found = tuple(each for each in matching(pool, service) if isinstance(each, BgpAdvertisement))
         if (found, version) not in self._routed:
-            pairs = [
-                (each, peer) for each in found for peer in peers if each.goes_to(peer) and peer.gets(version)
-            ]
-            self._routed[found, version] = frozenset(
-                name
-                for name, node in self._nodes.items()
-                if any(
-                    peer.selects(node.metadata.labels) and selected(each.node_selectors, node.metadata.labels)
-                    for each, peer in pairs
-                )
+            self._routed[found, version] = frozenset[str]().union(
+                *(self._routed_by(each, peers, version) for each in found)
             )
         return self._routed[found, version]
 
@@ -84,6 +86,23 @@ class Advertising:
             )
         return self._pools[pool.name, found]
 
+    def _routed_by(self, advertisement: BgpAdvertisement, peers: Iterable[Peer], version: int) -> set[str]:
+        routers = (peer for peer in peers if advertisement.goes_to(peer) and peer.gets(version))
+        nodes = set[str]().union(*map(self._selected, {peer.node_selectors for peer in routers}))
+        return nodes & self._selected(advertisement.node_selectors) if advertisement.node_selectors else nodes
+
+    def _selected(self, selectors: tuple[Selector, ...]) -> frozenset[str]:
+        """The nodes that one of the selectors matches."""
+        if selectors not in self._matched:
+            if self._labelled is None:
+                self._labelled = LabelIndex(
+                    (name, node.metadata.labels) for name, node in self._nodes.items()
+                )
+            self._matched[selectors] = frozenset(
+                name for one in selectors for name in self._labelled.matching(one)
+            )
+        return self._matched[selectors]
+
     def _with_default(self, advertisement: Advertisement) -> Advertisement:
         if isinstance(advertisement, BgpAdvertisement) and not advertisement.localpref:
             return dataclasses.replace(advertisement, localpref=self._default_local_pref)
@@ -98,10 +117,12 @@ class Advertising:
             return ()
         if not all(each.node_selectors for each in advertisements):
             return self._nodes
-        if self._labelled is None:
-            self._labelled = LabelIndex((name, node.metadata.labels) for name, node in self._nodes.items())
-        selectors = (one for each in advertisements for one in each.node_selectors)
-        return {name for one in selectors for name in self._labelled.matching(one) if name in self._nodes}
+        return {
+            name
+            for each in advertisements
+            for name in self._selected(each.node_selectors)
+            if name in self._nodes
+        }
 
     def _select(self, advertisements: tuple[Advertisement, ...], version: int) -> _Selection:
         admitted: set[str] = set()

@@ -54,11 +54,13 @@ class ServiceEvents:
 
         ownerless = set(decider.ownerless())
 
-        def unannounced(matter: tuple[str, Address]) -> bool:
+        def unannounced(matter: tuple[str, Address]) -> bool | None:
             service, address = matter
             in_use = address in pooled_addresses(decider, service)
             problem = address_problem(decider, service, address) if in_use else None
-            if problem is None or not decider.speaks_for_all(str(address)):
+            if problem is None:
+                return None
+            if not decider.speaks_for_all(str(address)):
                 return True
             why = why_nobody(problem, len(decider.endpoints(service)))
             message = f'nobody announces "{address}"{" any more" if address in ownerless else ""}: {why}'

@@ -30,9 +30,9 @@ class Standing(Generic[K]):
         self._told: dict[K, float] = {}
         self._done: set[K] = set()
 
-    def look(self, matters: Mapping[K, object], now: float, tell: Callable[[K], bool]) -> None:
+    def look(self, matters: Mapping[K, object], now: float, tell: Callable[[K], bool | None]) -> None:
         """All that stands now. `tell` is called for what is due, MOST_A_LOOK at once. The rest has its turn with the next look, and so it
-        has once `tell` says False."""
+        has once `tell` says False. None says that the matter has ended: it has to stand anew."""
         for gone in self._since.keys() - matters.keys():
             del self._since[gone]
             self._done.discard(gone)
@@ -45,8 +45,11 @@ class Standing(Generic[K]):
             for key, since in self._since.items()
             if key not in self._done and key not in self._told and now - since >= self._settled_s
         )
-        for key in islice(due, MOST_A_LOOK):
-            if not tell(key):
+        for key in list(islice(due, MOST_A_LOOK)):
+            if (told_now := tell(key)) is None:
+                del self._since[key]
+                continue
+            if not told_now:
                 # Whoever takes no more now would not take the others either.
                 break
             self._done.add(key)

@@ -59,3 +59,11 @@ def test_of_many_that_are_due_together_a_few_are_told_at_a_time() -> None:
     looks = [told(standing, SETTLED_S + number, *matters) for number in range(4)]
     assert list(map(len, looks)) == [MOST_A_LOOK, MOST_A_LOOK, 5, 0]
     assert [matter for look in looks for matter in look] == matters
+
+
+def test_a_matter_that_had_ended_when_it_was_due_is_told_when_it_stands_again() -> None:
+    standing: Standing[str] = Standing()
+    answers, asked = [None, True], []
+    for now in (0.0, SETTLED_S, SETTLED_S + 1, 2 * SETTLED_S + 1):
+        standing.look({"a": None}, now, lambda _, now=now: asked.append(now) or answers.pop(0))
+    assert asked == [SETTLED_S, 2 * SETTLED_S + 1]
