@@ -1,102 +1,118 @@
-"""Whether a speaker that has just started may become ready without a BGP session (docs/decisions/043-readiness-waits-for-bgp.md). Pure."""
+"""Whether a speaker that has just started may become ready (docs/decisions/043-readiness-waits-for-bgp.md). Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping
+from functools import cached_property
 from typing import Final, NamedTuple
 
 from cluster.config.model import Peer
 from cluster.text import few
 from speaker.bgp.router import place_of
 from speaker.decided import Decided
+from speaker.diagnosis import address_problem, pooled_addresses
 
 STABLE_S: Final = 1.0
 """A session counts after this long: a router that rejects the first routes ends it sooner."""
 
 
 class OwnSession(NamedTuple):
-    """A session of this speaker. `up_s` is how long it has been established, None while it is down; `routes` how many it has sent."""
+    """A session of this speaker. `up_s` is how long it has been established, None while it is down."""
 
     peer: str
     up_s: float | None
-    routes: int
     error: str
-
-    @property
-    def stable(self) -> bool:
-        """Whether it has been established long enough to count."""
-        return self.up_s is not None and self.up_s >= STABLE_S
 
 
 class OtherSession(NamedTuple):
-    """An established session of another node's speaker, which has sent at least so many `routes`.
+    """An established session of another node's speaker. `services` are keys of Services that this node announces by BGP.
 
     `peer` is the router's address and port, or the name of its BGPPeer.
     """
 
     node: str
     peer: str
-    routes: int
-
-    def is_with(self, peers: Iterable[Peer]) -> bool:
-        """Whether its router is one of these."""
-        return any(_router(self.peer) in (peer.name, place_of(peer)) for peer in peers)
+    services: frozenset[str] = frozenset()
 
 
-@dataclass(frozen=True, slots=True)
 class Expectation:
-    """What this speaker must have where others have it. `peers` name the routers of its node, for any node. `all_peers` are those
-    of the configuration.
+    """What the speaker of `decider`, with the sessions `own`, must have where others have it.
 
     `config_error`: part of the configuration is refused. Running speakers keep the last good peers and advertisements, which a new
-    one never saw. Then it must know every router that gets routes, and send as many routes as any other speaker.
+    one never saw. Then it must also know every router that they use, and have a route for every Service that they announce.
     """
 
-    peers: tuple[Peer, ...]
-    all_peers: tuple[Peer, ...]
-    config_error: str | None
+    def __init__(self, decider: Decided, own: Iterable[OwnSession], config_error: str | None) -> None:
+        self._decider = decider
+        self._own = list(own)
+        self._config_error = config_error
+        self._peers = decider.config.peers if decider.config is not None else ()
+        labels = self._labels(decider.node)
+        routers = {place_of(peer) for peer in self._peers if peer.selects(labels)}
+        has_session = any(each.up_s is not None and each.up_s >= STABLE_S for each in self._own)
+        self._lacking = [] if has_session else [peer for peer in self._peers if place_of(peer) in routers]
+        """The peers, of any node, for the routers of this node; none once it has a session."""
+        self._routed: dict[str, bool] = {}
 
-    def met_by(self, own: Iterable[OwnSession]) -> bool:
-        """Whether these sessions are enough, whatever other speakers have."""
-        return not self.config_error and (not self.peers or any(each.stable for each in own))
+    @property
+    def met(self) -> bool:
+        """Whether this speaker has enough, whatever other speakers have."""
+        return not self._lacking and not self._config_error
 
-    def nodes_to_ask(self, decider: Decided, running: Iterable[str]) -> list[str]:
-        """The other nodes that may have one of the expected sessions. `running` are those with a speaker Pod, in the ring or not."""
+    def nodes_to_ask(self, running: Iterable[str]) -> list[str]:
+        """The other nodes that may have more. `running` are those with a speaker Pod, in the ring or not."""
         return [
             name
-            for name in sorted({*decider.election.eligible, *running} - {decider.node})
-            if self.config_error
-            or any(peer.selects(decider.node_object(name).metadata.labels) for peer in self.peers)
+            for name in sorted({*self._decider.election.eligible, *running} - {self._decider.node})
+            if self._config_error or any(peer.selects(self._labels(name)) for peer in self._lacking)
         ]
 
-    def misses(self, own: Collection[OwnSession], other: OtherSession) -> bool:
-        """Whether another speaker's session shows that this speaker's `own` are not enough."""
-        if not self.config_error:
-            return other.is_with(self.peers)
-        if not other.is_with(self.all_peers):
-            return other.routes > 0
-        compared = [each for each in own if _router(each.peer) == _router(other.peer)] or own
-        return other.routes > max((each.routes for each in compared if each.stable), default=0)
+    def missed(self, other: OtherSession) -> str | None:
+        """What another node's speaker has that this one lacks, as a clause; None for nothing."""
+        unknown = self._config_error and other.services and not _is_with(other, self._peers)
+        if unknown or _is_with(other, self._lacking):
+            return f"the speaker on {other.node} has a session with {other.peer}"
+        if self._config_error and (lost := sorted(key for key in other.services if not self._has_route(key))):
+            return f"the speaker on {other.node} has a route for {few(lost)}"
+        if self._config_error and self._unadvertised:
+            # Under policy Local only this node's former speaker may have had the route.
+            return f"nobody announces {few(self._unadvertised)} by the valid objects"
+        return None
 
-    def lack(self, own: Collection[OwnSession], other: OtherSession | None) -> str:
-        """What `/readyz` says after its first words. `other` is None until the other speakers have answered."""
-        causes = [f"{each.peer}: {each.error}" for each in own if each.error]
-        because = self.config_error or few(causes) or "connecting"
-        if other is None:
+    def lack(self, missed: str | None) -> str:
+        """What `/readyz` says after its first words. `missed` is None until the other speakers have answered."""
+        causes = [f"{each.peer}: {each.error}" for each in self._own if each.error]
+        because = self._config_error or few(causes) or "connecting"
+        if missed is None:
             return because
-        has = "sends more routes to" if self.config_error else "has one with"
-        return f"{because}; the speaker on {other.node} {has} {other.peer}, so a rolling update stops here (--ready-without-bgp overrides)"
+        return f"{because}; {missed}, so a rolling update stops here (--ready-without-bgp overrides)"
+
+    @cached_property
+    def _unadvertised(self) -> list[str]:
+        decider = self._decider
+        return sorted(
+            key
+            for key in decider.services
+            if any(
+                address_problem(decider, key, address) in ("noMatchingAdvertisement", "noPeers")
+                for address in pooled_addresses(decider, key)
+            )
+        )
+
+    def _labels(self, node: str) -> Mapping[str, str]:
+        return self._decider.node_object(node).metadata.labels
+
+    def _has_route(self, key: str) -> bool:
+        """Whether some node would announce a Service by this speaker's configuration. One that is gone needs no route."""
+        if key not in self._routed:
+            decider = self._decider
+            self._routed[key] = key not in decider.services or any(
+                map(decider.has_route, decider.announced_for(key))
+            )
+        return self._routed[key]
 
 
-def expectation(decider: Decided, config_error: str | None) -> Expectation:
-    """Of the speaker that `decider` decides for."""
-    labels = decider.node_object(decider.node).metadata.labels
-    peers = decider.config.peers if decider.config is not None else ()
-    routers = {place_of(peer) for peer in peers if peer.selects(labels)}
-    return Expectation(tuple(peer for peer in peers if place_of(peer) in routers), peers, config_error)
-
-
-def _router(session: str) -> str:
-    """The name of a session without its VRF and source address."""
-    return session.partition(" ")[0].partition("@")[0]
+def _is_with(session: OtherSession, peers: Iterable[Peer]) -> bool:
+    # The name of one of several sessions with a router ends in its source address.
+    router = session.peer.partition(" ")[0]
+    return any(router in (peer.name, place_of(peer)) for peer in peers)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
-from functools import partial
 from typing import Final
 
 import anyio
@@ -12,7 +11,7 @@ import structlog
 
 from announcer.bgp.session import State
 from cluster.text import few
-from speaker.bgp.readiness import STABLE_S, Expectation, OtherSession, OwnSession, expectation
+from speaker.bgp.readiness import STABLE_S, Expectation, OwnSession
 from speaker.bgp.router import Router
 from speaker.bgp.survey import Survey
 from speaker.state import SpeakerState
@@ -31,7 +30,6 @@ def own_sessions(routers: Mapping[str, Router], now: float) -> list[OwnSession]:
         OwnSession(
             name,
             now - each.since if each.state is State.ESTABLISHED else None,
-            len(each.told),
             each.last_error,
         )
         for name, each in routers.items()
@@ -47,13 +45,20 @@ class StartupCheck:
         self._state = state
         self._routers = routers
         self._passed = skip
-        self._other: OtherSession | None = None
+        self._witness = ""
+        """The node whose speaker had more at the last survey."""
+        self._missed: str | None = None
 
     def why_not_ready(self) -> str | None:
         """None once the check has passed."""
         if self._passed or self._met():
             return None
-        return f"no BGP session yet: {self._expected().lack(self._own(), self._other)}"
+        lack = self._expected().lack(self._missed)
+        return (
+            f"BGP routes may be missing: {lack}"
+            if self._state.config_error
+            else f"no BGP session yet: {lack}"
+        )
 
     async def run(self, survey: Survey) -> None:
         """Returns when the check has passed."""
@@ -66,36 +71,31 @@ class StartupCheck:
             tasks.cancel_scope.cancel()
 
     def _met(self) -> bool:
-        if self._state.why_not_ready() is None and self._expected().met_by(self._own()):
+        if self._state.why_not_ready() is None and self._expected().met:
             self._passed = True
         return self._passed
 
     def _expected(self) -> Expectation:
-        return expectation(self._state.decider, self._state.config_error)
-
-    def _own(self) -> list[OwnSession]:
-        return own_sessions(self._routers(), time.monotonic())
+        own = own_sessions(self._routers(), time.monotonic())
+        return Expectation(self._state.decider, own, self._state.config_error)
 
     async def _ask_others(self, survey: Survey) -> None:
         await anyio.sleep(FIRST_SURVEY_S)
-        while (other := await self._find(survey)) is not None:
-            if self._other is None:
-                lack = self._expected().lack(self._own(), other)
-                log.warning("readinessWaitsForBgp", error=lack)
-            self._other = other
+        while await self._others_have_more(survey):  # noqa: ASYNC110 - they have to be asked
             await anyio.sleep(NEXT_SURVEY_S)
         if survey.silent:
             log.warning("otherSessionsUnknown", nodes=few(survey.silent), port=survey.port)
         self._passed = True
 
-    async def _find(self, survey: Survey) -> OtherSession | None:
-        """A session of another speaker that this one should have too. Who had one the last time is asked first."""
-        expected, decider = self._expected(), self._state.decider
-        pods = self._state.peers
-        nodes = expected.nodes_to_ask(decider, filter(None, map(pods.node_at, pods.running())))
-        last = [node for node in nodes if self._other is not None and node == self._other.node]
-        for asked in (last, nodes):
+    async def _others_have_more(self, survey: Survey) -> bool:
+        """The last witness is asked first. While it runs and does not answer, its last answer counts."""
+        expected, decider, pods = self._expected(), self._state.decider, self._state.peers
+        nodes = expected.nodes_to_ask(filter(None, map(pods.node_at, pods.running())))
+        for asked in ([node for node in nodes if node == self._witness], nodes):
             hosts = {node: decider.node_object(node).host_ip for node in asked}
-            if (found := await survey.first(hosts, partial(expected.misses, self._own()))) is not None:
-                return found
-        return None
+            if (found := await survey.first(hosts, expected.missed)) is not None:
+                if self._missed is None:
+                    log.warning("readinessWaitsForBgp", error=expected.lack(expected.missed(found)))
+                self._witness, self._missed = found.node, expected.missed(found)
+                return True
+        return self._witness in survey.silent

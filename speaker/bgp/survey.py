@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+import re
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 import anyio
@@ -19,8 +20,11 @@ from speaker.reports import node_label
 AT_ONCE: Final = 16
 """Speakers that are asked at the same time."""
 TIMEOUT_S: Final = 3.0
-_SESSION_UP: Final = "metallb_bgp_session_up"
-_PREFIXES: Final = "metallb_bgp_announced_prefixes_total"
+# Prometheus's parser would keep the event loop busy for too long with thousands of Services. Labels come in sorted order.
+_SESSION_UP: Final = re.compile(r'^metallb_bgp_session_up\{peer="([^"\n]+)"[^}\n]*\} 1', re.MULTILINE)
+_ANNOUNCED: Final = re.compile(
+    r'^metallb_speaker_announced\{[^}\n]*protocol="bgp",service="([^"\n]+)"\} 1', re.MULTILINE
+)
 _LONGEST_PAGE: Final = 16 * 2**20
 
 
@@ -28,21 +32,10 @@ class _Reported(Object, frozen=True):
     status: BgpStatus = BgpStatus()
 
 
-def sessions_in(node: str, metrics: Iterable[str]) -> list[OtherSession]:
-    """The established sessions in lines of a speaker's `/metrics`. MetalLB has the same names. Raises ValueError, OverflowError."""
-    from prometheus_client.parser import text_string_to_metric_families
-
-    text = "\n".join(line for line in metrics if line.startswith((_SESSION_UP, _PREFIXES)))
-    values = {
-        (sample.name, sample.labels.get("peer", "")): sample.value
-        for family in text_string_to_metric_families(text)
-        for sample in family.samples
-    }
-    return [
-        OtherSession(node, peer, int(values.get((_PREFIXES, peer), 0)))
-        for (name, peer), value in sorted(values.items())
-        if name == _SESSION_UP and value > 0
-    ]
+def sessions_in(node: str, metrics: str) -> list[OtherSession]:
+    """The established sessions in a speaker's `/metrics`. MetalLB has the same names."""
+    services = frozenset(_ANNOUNCED.findall(metrics))
+    return [OtherSession(node, peer, services) for peer in _SESSION_UP.findall(metrics)]
 
 
 class Survey:
@@ -55,7 +48,7 @@ class Survey:
         self.silent: list[str] = []
 
     async def first(
-        self, hosts: Mapping[str, str], wanted: Callable[[OtherSession], bool]
+        self, hosts: Mapping[str, str], wanted: Callable[[OtherSession], object]
     ) -> OtherSession | None:
         """A wanted session of one of these nodes. `hosts` has each node's address, empty if unknown."""
         self.silent = []
@@ -89,13 +82,13 @@ class Survey:
         try:
             with anyio.fail_after(TIMEOUT_S):
                 url = httpx2.URL(scheme="http", host=host, port=self.port, path="/metrics")
-                async with http.stream("GET", url) as response:
+                async with http.stream("GET", url, headers={"Accept-Encoding": "identity"}) as response:
                     async for chunk in response.raise_for_status().aiter_raw():
                         page += chunk
                         if len(page) > _LONGEST_PAGE:
                             return
-            answers[node] = sessions_in(node, page.decode(errors="replace").splitlines())
-        except (httpx2.HTTPError, httpx2.InvalidURL, TimeoutError, ValueError, OverflowError):
+            answers[node] = sessions_in(node, page.decode(errors="replace"))
+        except (httpx2.HTTPError, httpx2.InvalidURL, TimeoutError):
             return
 
     async def _reported(self, nodes: Sequence[str]) -> list[OtherSession]:
@@ -110,7 +103,11 @@ class Survey:
         except ClusterError:
             return []
         return [
-            OtherSession(each.status.node, peer, routes=1)
+            OtherSession(
+                each.status.node,
+                peer,
+                frozenset({f"{each.status.service_namespace}/{each.status.service_name}"}),
+            )
             for each in page.items
             for peer in each.status.peers
         ]

@@ -1,104 +1,119 @@
 """A new speaker without the BGP sessions of the others, and the Events on sessions that stay down."""
 
+from dataclasses import replace
 from types import SimpleNamespace
 
 import anyio
 import pytest
-from prometheus_client import CollectorRegistry, generate_latest
+from prometheus_client import generate_latest
 
 from announcer.bgp.session import State
+from cluster.config.resources.statuses import BgpStatus
 from cluster.objects import Node, NodeAddress, NodeStatus, ObjectMeta
 from election.order import Order
 from speaker.bgp import startup
 from speaker.bgp.events import DOWN_S, RECOVERED_S, SessionEvents
 from speaker.bgp.metrics import bgp_metrics
-from speaker.bgp.readiness import STABLE_S, OtherSession, OwnSession, expectation
+from speaker.bgp.readiness import STABLE_S, Expectation, OtherSession, OwnSession
 from speaker.bgp.router import Router, place_of
 from speaker.bgp.startup import StartupCheck
 from speaker.bgp.survey import Survey, sessions_in
-from speaker.decide import Decider
+from speaker.decide import Decider, Offer
+from speaker.metrics import registry
 from speaker.roster import Peers
 from tests.resources import RACK, bgp, config, peer, pool
-from tests.unit.speaker.builders import pod
+from tests.unit.speaker.builders import VIP, piece, pod, service
+from tests.unit.speaker.test_state import state as speaker_state
 
 RACKS = {"n1": "a", "n2": "a", "n3": "b"}
 (PEER,) = config(peer()).peers
-ROUTER = place_of(PEER)
+ROUTER, UNKNOWN = place_of(PEER), "198.18.9.9:179"
+RACK_B = "nodeSelectors: [{matchLabels: {rack: b}}]"
+WEB = frozenset({"default/web"})
 
 
 def decider(*objects):
     made = Decider(node="n1", order=Order.CURRENT)
-    made.set_config(config(pool(), bgp(), *objects))
+    made.set_config(config(pool(), *objects))
     for number, (name, rack) in enumerate(RACKS.items(), 11):
         status = NodeStatus(
             addresses=[NodeAddress("Hostname", name), NodeAddress("InternalIP", f"198.18.0.{number}")]
         )
         made.set_node(Node(ObjectMeta(name=name, labels={"rack": rack}), status=status))
     made.set_members(list(RACKS), "joined")
+    made.set_service(service("web", str(VIP), policy="Local"))
+    made.set_slice(piece("web", "n3"))
     made.take(0.0)
     return made
 
 
 def test_only_peers_that_select_the_node_are_expected():
-    assert expectation(decider(), None).met_by([])
-    assert expectation(decider(peer("nodeSelectors: [{matchLabels: {rack: b}}]")), None).met_by([])
-    racked = decider(peer(RACK))
-    expected = expectation(racked, None)
-    assert not expected.met_by([])
-    assert expected.nodes_to_ask(racked, []) == ["n2"]
-    assert expected.misses([], OtherSession("n2", ROUTER, routes=0))
-    assert expected.misses([], OtherSession("n2", PEER.name, routes=1))
-    assert expected.misses([], OtherSession("n2", f"{ROUTER} from 198.18.0.12", routes=1))
-    assert not expected.misses([], OtherSession("n2", "198.18.9.9:179", routes=1))
+    assert Expectation(decider(), [], None).met
+    assert Expectation(decider(peer(RACK_B)), [], None).met
+    expected = Expectation(decider(peer(RACK)), [], None)
+    assert not expected.met
+    assert expected.nodes_to_ask([]) == ["n2"]
+    for name in (ROUTER, PEER.name, f"{ROUTER} from 198.18.0.12"):
+        assert expected.missed(OtherSession("n2", name)) == f"the speaker on n2 has a session with {name}"
+    assert expected.missed(OtherSession("n2", UNKNOWN, WEB)) is None
 
 
 def test_another_peer_for_the_same_router_counts():
-    made = decider(
-        peer(RACK), peer("nodeSelectors: [{matchLabels: {rack: b}}], sourceAddress: 198.18.0.13", "other")
+    expected = Expectation(
+        decider(peer(RACK), peer(f"{RACK_B}, sourceAddress: 198.18.0.13", "other")), [], None
     )
-    expected = expectation(made, None)
-    assert expected.nodes_to_ask(made, []) == ["n2", "n3"]
-    assert expected.misses([], OtherSession("n3", "other", routes=1))
+    assert expected.nodes_to_ask([]) == ["n2", "n3"]
+    assert expected.missed(OtherSession("n3", "other"))
 
 
 @pytest.mark.parametrize(("up_s", "met"), [(None, False), (STABLE_S / 2, False), (STABLE_S, True)])
 def test_one_session_is_enough_once_it_has_lasted(up_s, met):
-    sessions = [OwnSession("other", None, 0, "refused"), OwnSession(ROUTER, up_s, 0, "")]
-    assert expectation(decider(peer()), None).met_by(sessions) is met
+    sessions = [OwnSession("other", None, "refused"), OwnSession(ROUTER, up_s, "")]
+    assert Expectation(decider(peer()), sessions, None).met is met
 
 
 @pytest.mark.parametrize(
-    ("own_routes", "other", "missed"),
+    ("valid", "other", "missed"),
     [
-        (0, OtherSession("n3", ROUTER, routes=1), True),
-        (0, OtherSession("n3", ROUTER, routes=0), False),
-        (1, OtherSession("n3", ROUTER, routes=1), False),
-        (1, OtherSession("n3", ROUTER, routes=2), True),
-        (1, OtherSession("n3", PEER.name, routes=1), False),
-        (1, OtherSession("n3", "198.18.9.9:179", routes=1), True),
+        ([peer(), bgp()], OtherSession("n3", ROUTER, WEB), None),
+        ([peer(RACK_B), bgp()], OtherSession("n3", ROUTER, WEB), None),
+        ([peer(), bgp()], OtherSession("n3", UNKNOWN), None),
+        (
+            [peer(), bgp()],
+            OtherSession("n3", UNKNOWN, WEB),
+            f"the speaker on n3 has a session with {UNKNOWN}",
+        ),
+        ([peer()], OtherSession("n3", ROUTER, WEB), "the speaker on n3 has a route for default/web"),
+        ([peer(), bgp()], OtherSession("n3", ROUTER, frozenset({"default/deleted"})), None),
+        ([peer()], OtherSession("n2", ROUTER), "nobody announces default/web by the valid objects"),
     ],
 )
-def test_with_a_refused_object_what_others_still_announce_is_expected(own_routes, other, missed):
-    made, own = decider(peer(RACK)), [OwnSession(ROUTER, 9.0, own_routes, "")]
-    expected = expectation(made, "BGPPeer tor: no such Secret")
-    assert not expected.met_by(own)
-    assert expected.nodes_to_ask(made, []) == ["n2", "n3"]
-    assert expected.misses(own, other) is missed
-    assert "no such Secret" in expected.lack(own, other)
+def test_beside_an_invalid_object_what_others_still_announce_is_expected(valid, other, missed):
+    """The Service has policy Local and its endpoint on n3, so this node has no route for it in any case."""
+    expected = Expectation(decider(*valid), [OwnSession(ROUTER, 9.0, "")], "BGPPeer tor: no such Secret")
+    assert not expected.met
+    assert expected.nodes_to_ask([]) == ["n2", "n3"]
+    assert expected.missed(other) == missed
+    assert "no such Secret" in expected.lack(missed)
 
 
-@pytest.mark.parametrize("state", [State.ESTABLISHED, State.ACTIVE])
-async def test_sessions_are_read_from_a_speakers_own_metrics(monkeypatch, state):
-    monkeypatch.setattr(Router, "state", state)
+@pytest.mark.parametrize("session", [State.ESTABLISHED, State.ACTIVE])
+async def test_sessions_are_read_from_a_speakers_own_metrics(monkeypatch, session):
+    monkeypatch.setattr(Router, "state", session)
     router = Router(PEER, "n2", rng=None, on_news=None)
-    registry = CollectorRegistry()
-    registry.register(type("Collector", (), {"collect": lambda _: bgp_metrics({ROUTER: router})})())
-    found = sessions_in("n2", generate_latest(registry).decode().splitlines())
-    assert found == ([OtherSession("n2", ROUTER, routes=0)] if state is State.ESTABLISHED else [])
+    offers = [Offer("default/web", VIP, "a", "bgp"), Offer("default/lan", VIP, "a", "layer2")]
+    announcer = SimpleNamespace(
+        announced=SimpleNamespace(shown=lambda: offers, addresses=list),
+        metrics=lambda: bgp_metrics({ROUTER: router}),
+    )
+    page = generate_latest(registry(replace(speaker_state(), announcers=[announcer]))).decode()
+    assert sessions_in("n2", page) == (
+        [OtherSession("n2", ROUTER, WEB)] if session is State.ESTABLISHED else []
+    )
 
 
 class Others:
-    """Stands for the survey: answers when the test says so."""
+    """Stands for the survey: answers when the test says so. None is no answer."""
 
     def __init__(self):
         self.silent, self.asked = [], []
@@ -108,7 +123,9 @@ class Others:
         if not hosts:
             return None
         self.asked.append(hosts)
-        return next(filter(wanted, await self.receive.receive()), None)
+        sessions = await self.receive.receive()
+        self.silent = list(hosts) if sessions is None else []
+        return next(filter(wanted, sessions or ()), None)
 
 
 @pytest.fixture
@@ -121,9 +138,7 @@ async def started(monkeypatch):
     made.set_members(["n1"], "memberDead")
     made.take(1.0)
     state = SimpleNamespace(decider=made, config_error=None, why_not_ready=lambda: None, peers=pods)
-    router = SimpleNamespace(
-        state=State.ACTIVE, since=float("-inf"), told={}, last_error="connection refused"
-    )
+    router = SimpleNamespace(state=State.ACTIVE, since=float("-inf"), last_error="connection refused")
     others = Others()
     with others.send, others.receive:
         yield StartupCheck(state, lambda: {ROUTER: router}, skip=False), router, others
@@ -134,9 +149,9 @@ async def test_a_speaker_waits_for_its_session_and_stays_ready_after_losing_it(s
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(check.run, others)
         assert check.why_not_ready() == f"no BGP session yet: {ROUTER}: connection refused"
-        for _ in range(2):
-            await others.send.send([OtherSession("n2", ROUTER, routes=1)])
-        assert f"the speaker on n2 has one with {ROUTER}" in check.why_not_ready()
+        for answer in ([OtherSession("n2", ROUTER)], None, None, None):
+            await others.send.send(answer)
+        assert f"the speaker on n2 has a session with {ROUTER}" in check.why_not_ready()
         assert others.asked[0] == {"n2": "198.18.0.12"}
         router.state = State.ESTABLISHED
     router.state = State.ACTIVE
@@ -147,7 +162,7 @@ async def test_a_router_that_is_down_for_everybody_blocks_nothing(started):
     check, _, others = started
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(check.run, others)
-        await others.send.send([OtherSession("n2", "198.18.9.9:179", routes=1)])
+        await others.send.send([OtherSession("n2", "198.18.9.9:179")])
     assert check.why_not_ready() is None
 
 
@@ -160,10 +175,10 @@ async def test_a_node_without_an_address_is_looked_up_in_the_api():
 
     async def list_page(path, item, label_selector):
         asked.append(label_selector)
-        return SimpleNamespace(items=[SimpleNamespace(status=SimpleNamespace(node="n2", peers=("tor",)))])
+        return SimpleNamespace(items=[SimpleNamespace(status=BgpStatus("n2", "web", "default", ("tor",)))])
 
     survey = Survey(SimpleNamespace(list_page=list_page), namespace="lb", port=1)
-    assert await survey.first({"n2": ""}, bool) == OtherSession("n2", "tor", routes=1)
+    assert await survey.first({"n2": ""}, bool) == OtherSession("n2", "tor", WEB)
     assert (asked, survey.silent) == (["metallb.io/node in (n2)"], ["n2"])
 
 
@@ -171,7 +186,7 @@ def events_of(*looks):
     posted = []
     events = SessionEvents(lambda *event: posted.append(event) or True)
     for now, up_s in looks:
-        events.look([OwnSession(ROUTER, up_s, 0, "connection refused")], now)
+        events.look([OwnSession(ROUTER, up_s, "connection refused")], now)
     return posted
 
 
