@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
 from typing import Final
@@ -89,20 +89,29 @@ def _range(text: str) -> list[Network]:
 
 def find_overlap(prefixes: Iterable[Prefix]) -> tuple[Prefix, Prefix] | None:
     """Two prefixes that share an address, the one defined first in front; None when there are none."""
+    return next(overlaps(prefixes), None)
+
+
+def overlaps(prefixes: Iterable[Prefix]) -> Iterator[tuple[Prefix, Prefix]]:
+    """Such pairs, in one pass. The pool of each second prefix is left out from then on, and the others do not overlap."""
     indexed = sorted(
         enumerate(prefixes),
         key=lambda item: (item[1].network.version, int(item[1].network[0]), item[1].network.prefixlen),
     )
     # CIDRs either nest or are apart, so the one with the highest end so far meets every overlap.
     reach: tuple[int, Prefix] | None = None
+    left_out: set[str] = set()
     for index, prefix in indexed:
-        if reach is not None:
+        if prefix.pool in left_out:
+            continue
+        if reach is not None and reach[1].pool not in left_out:
             other = reach[1].network
             if other.version == prefix.network.version and int(prefix.network[0]) <= int(other[-1]):
                 first, second = sorted(((index, prefix), reach), key=lambda item: item[0])
-                return first[1], second[1]
-        reach = (index, prefix)
-    return None
+                yield first[1], second[1]
+                left_out.add(second[1].pool)
+        if prefix.pool not in left_out:
+            reach = (index, prefix)
 
 
 def largest_blocks(entries: Iterable[Sequence[Network]]) -> list[list[Network]]:

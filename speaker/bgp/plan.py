@@ -15,9 +15,10 @@ from announcer.bgp.outgoing import Route
 from announcer.bgp.wire.prefixes import Address, Family, Prefix, family_of
 from cluster.address import by_number
 from cluster.config.labelindex import SelectorIndex
-from cluster.config.model import Config, Peer
+from cluster.config.model import Config, Peer, Pool
 from cluster.config.values import community_text
 from cluster.objects import Node
+from speaker.advertising import matching
 from speaker.bgp.router import key_of, session_config, sessions_of
 from speaker.bgp.routes import Routes
 from speaker.decide import Decider
@@ -154,6 +155,7 @@ class _Planner:
         self._named = {name for each in self._advertisements for name in each.peers}
         self._blocks: dict[str, list[_Block]] = {node: [] for node in decider.election.eligible}
         self._sent: dict[object, _Sent] = {}
+        self._pools: dict[object, dict[str, Pool | None]] = {}
         self.routed: set[Address] = set()
         selecting = SelectorIndex((each, each.node_selectors) for each in self._advertisements)
         kinds: dict[object, str] = {}
@@ -180,14 +182,22 @@ class _Planner:
                 if refusal is None:
                     announced.setdefault(node, []).append(number)
         blocks: dict[object, _Block] = {}
+        facts = [(each, self._alike_pools(each), decider.is_local(each)) for each in addresses]
         for node, numbers in announced.items():
             key = alike[node], *numbers
             if key not in blocks:
                 blocks[key] = _Block(Routes())
-                for address in map(addresses.__getitem__, numbers):
-                    pool, local = decider.advertised(address, node), decider.is_local(address)
-                    blocks[key].table.set_address(address, pool, local=local)
+                for address, pools, local in map(facts.__getitem__, numbers):
+                    if alike[node] not in pools:
+                        pools[alike[node]] = decider.advertised(address, node)
+                    blocks[key].table.set_address(address, pools[alike[node]], local=local)
             self._blocks[node].append(blocks[key])
+
+    def _alike_pools(self, address: Address) -> dict[str, Pool | None]:
+        """A cache of `Decider.advertised` by node, for all addresses with the same advertisements. Routes need no more of a pool."""
+        decider = self._decider
+        pool, services = decider.pool_of(address), map(decider.services.get, decider.users(address))
+        return self._pools.setdefault(tuple(each for one in services for each in matching(pool, one)), {})
 
     def sent(self, node: str, peer: Peer) -> _Sent:
         """What a node sends a peer."""

@@ -6,7 +6,6 @@ import dataclasses
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
-from itertools import combinations
 from types import MappingProxyType
 from typing import Final, NamedTuple, TypeVar
 
@@ -18,12 +17,11 @@ from cluster.config.model import (
     LargeCommunity,
     Peer,
     Pool,
-    Selector,
-    selected,
 )
-from cluster.config.prefixes import MAX_PREFIXES, find_overlap
+from cluster.config.prefixes import MAX_PREFIXES, overlaps
 from cluster.config.reading import Refusal
 from cluster.config.resources.advertisements import Attached, aliases_of, bgp_of, layer2_of, pool_labels
+from cluster.config.resources.conflicts import Conflicts, Nodes, preference_claim, session_claim
 from cluster.config.resources.kinds import (
     BFD_PROFILE,
     BGP_ADVERTISEMENT,
@@ -35,7 +33,7 @@ from cluster.config.resources.kinds import (
     Resource,
     Secret,
 )
-from cluster.config.resources.lastgood import LastGood, Routed, for_all_nodes, usable
+from cluster.config.resources.lastgood import LastGood, Routed, fits, usable
 from cluster.config.resources.peers import peer_of, profile_of
 from cluster.config.resources.pools import WrittenPool, pool_of
 from cluster.config.resources.remarks import remarks_on
@@ -100,7 +98,7 @@ def read_resources(
         more = f" (and {len(errors) - 1} more: see ConfigurationState controller)" if len(errors) > 1 else ""
         found = Refusal(errors[0].line + more, config, "resources", bgp_only)
     last_good = applied if bgp_only else last_good
-    return Verdict(found, errors, remarks, last_good, reader.needs_nodes, reader.advertisements)
+    return Verdict(found, errors, remarks, last_good, reader.nodes.needed, reader.advertisements)
 
 
 class _Reader:
@@ -113,11 +111,11 @@ class _Reader:
     ) -> None:
         self._resources = resources
         self._secrets = secrets
-        self._nodes = nodes
+        self.nodes = Nodes(nodes)
         self._last = last_good
         self.errors: list[Finding] = []
         self.remarks: list[Finding] = []
-        self.needs_nodes = False
+        self._in_conflict: set[tuple[Kind, str]] = set()
         self.advertisements: tuple[Attached[Advertisement], ...] = ()
 
     def config(self) -> tuple[Config, LastGood]:
@@ -144,7 +142,9 @@ class _Reader:
         self._unknown_pools(L2_ADVERTISEMENT, layer2, written)
         self._unknown_pools(BGP_ADVERTISEMENT, bgp, written)
         for name, each in bgp.items():
-            if unknown := sorted(each.advertisement.peers - self._resources.get(PEER, {}).keys()):
+            if unknown := sorted(
+                one for one in each.advertisement.peers if one not in self._resources.get(PEER, {})
+            ):
                 self.remarks.append(
                     Finding(BGP_ADVERTISEMENT, name, f"spec.peers: no BGPPeer is called {few(unknown)}")
                 )
@@ -176,10 +176,16 @@ class _Reader:
                 ]
         return found
 
+    def _conflict(self, kind: Kind, name: str, text: str) -> None:
+        """An object has one such error, however many others it contradicts."""
+        if (kind, name) not in self._in_conflict:
+            self._in_conflict.add((kind, name))
+            self.errors.append(Finding(kind, name, text))
+
     def _both(self, kind: Kind, younger: str, older: str, before: str, after: str) -> None:
         """The same error for two objects; each names the other between `before` and `after`."""
         for one, other in ((younger, older), (older, younger)):
-            self.errors.append(Finding(kind, one, f"{before} {kind.name} {shown(other)}{after}"))
+            self._conflict(kind, one, f"{before} {kind.name} {shown(other)}{after}")
 
     def _pools(self) -> dict[str, WrittenPool]:
         pools, count = {}, 0
@@ -189,15 +195,10 @@ class _Reader:
                 self.errors.append(Finding(POOL, name, text))
             else:
                 pools[name], count = each, count + len(each.pool.networks)
-        while overlap := find_overlap(prefix for each in pools.values() for prefix in each.prefixes()):
-            older, younger = overlap
-            for one, other in (
-                [(younger, older)] if older.pool == younger.pool else [(younger, older), overlap]
-            ):
+        for older, younger in overlaps([prefix for each in pools.values() for prefix in each.prefixes()]):
+            for one, other in ((younger, older), (older, younger)):
                 text = f"{one.network} overlaps with {other.network} of IPAddressPool {shown(other.pool)}"
-                self.errors.append(
-                    Finding(POOL, one.pool, f"{one.path}: {text}: an address must be listed once")
-                )
+                self._conflict(POOL, one.pool, f"{one.path}: {text}: an address must be listed once")
             del pools[younger.pool]
         return pools
 
@@ -235,15 +236,14 @@ class _Reader:
     def _peers(self) -> dict[str, Peer]:
         profiles = self._each(BFD_PROFILE, profile_of)
         written = self._each(PEER, lambda each: peer_of(each, profiles, self._secrets))
-        sessions: dict[object, list[Peer]] = {}
+        known = Conflicts(session_claim, self.nodes)
         for name, peer in written.items():
-            known = sessions.setdefault(_session(peer), [])
-            if same := [each for each in known if self._same_session(each, peer)]:
+            if (same := known.first(peer)) is not None:
                 cure = ": delete one, or select other nodes"
-                self._both(PEER, name, same[0].name, "spec: names the same router as", cure)
+                self._both(PEER, name, same, "spec: names the same router as", cure)
             else:
-                known.append(peer)
-        return usable(written, self._invalid(PEER), self._last.peers, self._same_session)
+                known.add(name, peer)
+        return usable(written, self._invalid(PEER), self._last.peers, Conflicts(session_claim, self.nodes))
 
     def _with_next_hops(self, peers: Mapping[str, Peer], hops: Mapping[str, str]) -> dict[str, Peer]:
         """Routers of one network share its next hops, whichever of them names them."""
@@ -261,56 +261,44 @@ class _Reader:
         """The BGPAdvertisements of each pool. One that is invalid for a pool still applies to the others."""
         written: dict[str, dict[str, BgpAdvertisement]] = {name: {} for name in pools}
         invalid: dict[str, set[str]] = {name: set() for name in pools}
+        unreadable: set[str] = set()
+        # Without blocks, a pool allows every aggregation length.
+        lenient = {name: each._replace(blocks=[]) for name, each in pools.items()}
+        labelled = pool_labels(pools)
         for name, resource in self._oldest_first(BGP_ADVERTISEMENT).items():
-            for pool in valid[name].pools if name in valid else pools:
-                try:
-                    found = valid.get(name) or bgp_of(resource, {pool: pools[pool]}, aliases)
-                except ConfigError:
-                    invalid[pool].add(name)
+            try:
+                found = valid.get(name) or bgp_of(resource, lenient, aliases, labelled)
+            except ConfigError:
+                unreadable.add(name)
+                continue
+            for pool in found.pools:
+                if name in valid or fits(found.advertisement, pools[pool]):
+                    written[pool][name] = found.advertisement
                 else:
-                    if pool in found.pools:
-                        written[pool][name] = found.advertisement
+                    invalid[pool].add(name)
         routed = {}
-        pairs: dict[tuple[str, str], None] = {}
         for name, each in pools.items():
-            conflict = partial(self._two_preferences, {network.version for network in each.pool.networks})
-            if len({one.localpref for one in written[name].values()}) > 1:
-                for (older, one), (younger, other) in combinations(written[name].items(), 2):
-                    if conflict(one, other):
-                        pairs[younger, older] = None
-                        invalid[name] |= {younger, older}
-            last = self._last.advertisements(each) if invalid[name] else {}
-            routed[name] = Routed(each.pool, usable(written[name], invalid[name], last, conflict))
-        cure = " for the same routes: must be equal, or be for other peers, nodes or aggregation lengths"
-        for younger, older in pairs:
-            self._both(BGP_ADVERTISEMENT, younger, older, "spec.localPref: differs from that of", cure)
+            claim = partial(preference_claim, {network.version for network in each.pool.networks})
+            wrong = invalid[name].union(self._two_preferences(written[name], Conflicts(claim, self.nodes)))
+            last = self._last.advertisements(each) if wrong or unreadable else {}
+            wrong.update(one for one in last if one in unreadable)
+            routed[name] = Routed(each.pool, usable(written[name], wrong, last, Conflicts(claim, self.nodes)))
         return routed
 
-    def _same_session(self, one: Peer, other: Peer) -> bool:
-        return _session(one) == _session(other) and self._meet(one.node_selectors, other.node_selectors)
-
     def _two_preferences(
-        self, versions: Iterable[int], one: BgpAdvertisement, other: BgpAdvertisement
-    ) -> bool:
-        """Whether two advertisements of a pool contradict each other. Speakers find those that depend on a Service's labels."""
-        return (
-            not (one.service_selectors or other.service_selectors)
-            and any(one.contradicts(other, version) for version in versions)
-            and self._meet(one.node_selectors, other.node_selectors)
-        )
-
-    def _meet(self, ones: Collection[Selector], others: Collection[Selector]) -> bool:
-        """Whether two lists are written for the same nodes, and there is such a Node. While none is known, there may be.
-
-        A single Node that matches two different selectors is its speaker's concern, so that a label cannot invalidate an object.
-        """
-        for_all = for_all_nodes(ones), for_all_nodes(others)
-        if all(for_all):
-            return True
-        if not any(for_all) and set(ones).isdisjoint(others):
-            return False
-        self.needs_nodes = True
-        return not self._nodes or any(selected(ones, each) and selected(others, each) for each in self._nodes)
+        self, written: Mapping[str, BgpAdvertisement], conflicts: Conflicts[BgpAdvertisement]
+    ) -> Iterable[str]:
+        """The advertisements of a pool that contradict another one. They get their error."""
+        if len({each.localpref for each in written.values()}) < 2:
+            return
+        for name, each in written.items():
+            conflicts.add(name, each)
+        cure = " for the same routes: must be equal, or be for other peers, nodes or aggregation lengths"
+        for name, each in reversed(list(written.items())):
+            if (other := conflicts.first(each)) is not None:
+                text = f"spec.localPref: differs from that of {BGP_ADVERTISEMENT.name} {shown(other)}{cure}"
+                self._conflict(BGP_ADVERTISEMENT, name, text)
+                yield name
 
     def _unknown_pools(
         self, kind: Kind, found: Mapping[str, Attached[Advertisement]], pools: Collection[str]
@@ -323,11 +311,6 @@ class _Reader:
                 )
             elif not chosen:
                 self.remarks.append(Finding(kind, name, "selects no IPAddressPool"))
-
-
-def _session(peer: Peer) -> object:
-    """What tells the sessions of one node apart."""
-    return peer.peer_address, peer.interface, peer.peer_port, peer.vrf, peer.source_address
 
 
 def _with_hops(hops: Mapping[str, str], name: str, text: str) -> dict[str, str]:
@@ -351,7 +334,9 @@ def _idle(pool: Pool, peers: Mapping[str, Peer]) -> Iterable[str]:
         yield "its addresses do not answer ping: no L2Advertisement selects it"
     if not pool.bgp_advertisements:
         return
-    told = [peer for peer in peers.values() if any(each.goes_to(peer) for each in pool.bgp_advertisements)]
+    told: Collection[Peer] = peers.values()
+    if all(each.peers for each in pool.bgp_advertisements):
+        told = [peers[name] for each in pool.bgp_advertisements for name in each.peers if name in peers]
     if not told:
         yield "no BGPPeer gets its routes"
         return
