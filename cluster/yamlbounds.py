@@ -22,7 +22,7 @@ MAX_ALIASED_CHARACTERS: Final = 4_000_000
 class BoundError(yaml.MarkedYAMLError):
     """The text is beyond a bound. `problem` says which, without a word of the text."""
 
-    def __init__(self, event: yaml.Event, problem: str) -> None:
+    def __init__(self, event: yaml.Event | yaml.Node, problem: str) -> None:
         line = event.start_mark.line if event.start_mark else 0
         super().__init__(problem=problem, problem_mark=yaml.Mark("", 0, line, 0, None, 0))
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+import sys
 from typing import ClassVar, Final
 
 import yaml
@@ -29,6 +30,12 @@ class _Values:
         try:
             return super().construct_object(node, deep)  # type: ignore[misc]  # that of the parser beside it
         except (ValueError, LookupError, AttributeError, TypeError):
+            if node.tag == "tag:yaml.org,2002:int" and len(node.value) > (
+                most := sys.int_info.default_max_str_digits
+            ):
+                raise BoundError(
+                    node, f"a number must have at most {most} digits: text needs quotes"
+                ) from None
             raise yaml.constructor.ConstructorError(
                 None, None, "the value does not fit its tag", node.start_mark
             ) from None

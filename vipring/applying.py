@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 Tree = Mapping[str, object]
@@ -22,7 +22,8 @@ def from_cluster(tree: Tree) -> bool:
 def applied(present: Tree, manifest: Tree) -> Tree:
     """The object `present` after `kubectl apply` of `manifest`.
 
-    Fields that the manifest does not name stay, unless it named them when it was applied last. The status always stays.
+    Fields that the manifest does not name stay, unless it named them when it was applied last, on the client's or the server's
+    side. The status always stays.
     """
     metadata = present.get("metadata")
     annotations = metadata.get("annotations") if isinstance(metadata, dict) else None
@@ -35,7 +36,50 @@ def applied(present: Tree, manifest: Tree) -> Tree:
     if isinstance(named, dict):
         # kubectl adds its own annotation, so that the others go one by one.
         wanted["metadata"] = {"annotations": {}, **named}
-    return _merged(present, wanted, before if isinstance(before, dict) else {})
+    return _merged(_released(present, manifest), wanted, before if isinstance(before, dict) else {})
+
+
+def _released(present: Tree, manifest: Tree) -> Tree:
+    """The object without the fields that server-side apply replaces or removes: those that only the manifest's manager owns.
+
+    That manager is taken to be the one that owns most fields of the manifest.
+    """
+    metadata = present.get("metadata")
+    entries = metadata.get("managedFields") if isinstance(metadata, dict) else None
+    managers = [
+        (fields, each.get("operation") == "Apply")
+        for each in (entries if isinstance(entries, list) else ())
+        if isinstance(each, dict)
+        and not each.get("subresource")
+        and isinstance(fields := each.get("fieldsV1"), dict)
+    ]
+    managers.sort(key=lambda each: (_owned(manifest, each[0]), each[1]))
+    own, server_side = managers.pop() if managers else ({}, False)
+    return _without(present, own, [fields for fields, _ in managers]) if server_side else present
+
+
+def _owned(tree: Tree, fields: Tree) -> int:
+    """How many values of a tree are among a manager's `fieldsV1`."""
+    return sum(
+        _owned(value, below) if isinstance(value, dict) and below else 1
+        for key, value in tree.items()
+        if isinstance(below := fields.get(f"f:{key}"), dict)
+    )
+
+
+def _without(tree: Tree, own: Tree, others: Sequence[Tree]) -> Tree:
+    """A tree without the fields that are in `own` and in none of `others`. A list goes as a whole."""
+    kept = dict(tree)
+    for key, value in tree.items():
+        if not isinstance(below := own.get(f"f:{key}"), dict):
+            continue
+        shared = [found for each in others if isinstance(found := each.get(f"f:{key}"), dict)]
+        rest = _without(value, below, shared) if isinstance(value, dict) and below else None
+        if not (rest or shared):
+            del kept[key]
+        elif rest is not None:
+            kept[key] = rest
+    return kept
 
 
 def _merged(present: Tree, wanted: Tree, before: Tree) -> Tree:

@@ -48,6 +48,10 @@ def after_change(present: Tree, tree: Tree) -> Tree:
     before, spec = present.get("spec"), tree.get("spec")
     if not isinstance(before, dict) or not isinstance(spec, dict):
         return tree
+    if "ipFamilyPolicy" in before:
+        # The API server keeps a policy that is removed.
+        spec = {"ipFamilyPolicy": before["ipFamilyPolicy"], **spec}
+        tree = {**tree, "spec": spec}
     policy, ips = spec.get("ipFamilyPolicy"), spec.get("clusterIPs")
     if (
         policy in (None, before.get("ipFamilyPolicy"))

@@ -25,6 +25,7 @@ from cluster.objects import (
     Service,
 )
 from cluster.text import quoted, shown
+from cluster.yamlbounds import MAX_DEPTH
 from cluster.yamlfiles import FileLoader
 from vipring.applying import applied, from_cluster
 from vipring.clusterips import after_change, lacks_cluster_ip, with_cluster_ips
@@ -166,7 +167,11 @@ def load(documents: Iterable[tuple[str, str]]) -> Objects:
         except yaml.YAMLError as error:
             line, problem = yaml_problem(error, text)
             objects.errors.append(f"{shown(where)}: {f'line {line}: ' if line else ''}{problem}")
-        except (ValueError, RecursionError):
+        except RecursionError:
+            objects.errors.append(
+                f"{shown(where)}: is nested too deeply: must have at most {MAX_DEPTH} levels"
+            )
+        except ValueError:
             objects.errors.append(f"{shown(where)}: is not YAML or JSON")
     if not found and not objects.errors:
         objects.errors.append("there is no object in the files")
@@ -325,15 +330,18 @@ def _as_stored(value: object, *, exact: bool = False) -> object:
     """
     if isinstance(value, dict):
         ours = "spec" in value and in_group(value)
-        return {
-            str(key) if isinstance(key, str) else json.dumps(key, default=str): _as_stored(
-                inner, exact=exact or (ours and key == "spec")
-            )
-            for key, inner in value.items()
-            if inner is not None
-        }
+        # A comprehension would take a second frame for each level, and MAX_DEPTH levels would not fit on the stack.
+        stored = {}
+        for key, inner in value.items():
+            if inner is not None:
+                name = str(key) if isinstance(key, str) else json.dumps(key, default=str)
+                stored[name] = _as_stored(inner, exact=exact or (ours and key == "spec"))
+        return stored
     if isinstance(value, list):
-        return [_as_stored(inner, exact=exact) for inner in value]
+        entries = []
+        for inner in value:
+            entries.append(_as_stored(inner, exact=exact))  # noqa: PERF401 - the same
+        return entries
     if exact and isinstance(value, _Ambiguous):
         value = value.value()
     if isinstance(value, float) and value.is_integer():

@@ -3,13 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterator, Mapping
+from functools import cache
+from typing import Final
 
 import msgspec
 
 from cluster.objects import LoadBalancerIngress, LoadBalancerStatus, ServiceStatus
-from speaker.bgp.plan import RoutePlan
+from speaker.bgp.plan import RoutePlan, reset_by
 from vipring.objectfiles import Objects
 from vipring.plan import Change, PlanResult
+
+_SETTINGS: Final = {
+    "my_asn": "own ASN",
+    "peer_asn": "peer ASN",
+    "dynamic_asn": "dynamic ASN",
+    "local_asn": "local ASN",
+    "hold_time_s": "hold time",
+    "router_id": "router ID",
+    "both_families": "address families",
+    "vrf": "VRF",
+    "bfd": "BFD",
+}
+"""Fields of `Peer` whose names do not speak for themselves."""
 
 
 def overlaid(present: Objects, changed: Objects, plan: Callable[[Objects], PlanResult]) -> PlanResult:
@@ -45,6 +60,10 @@ def _changes(before: PlanResult, after: PlanResult) -> Iterator[Change]:
         "owner",
         *({ip: [each.node] for ip, each in one.owners.items() if each.node} for one in (before, after)),
     )
+    for address, names in after.details.interfaces.items():
+        if (known := before.details.interfaces.get(address, names)) != names:
+            yield Change("interfaces", address, sorted(known) or ["all"], sorted(names) or ["all"])
+    yield from _resets(before, after)
     if after.bgp_refused:
         # Speakers that run keep the last good version of each invalid object.
         return
@@ -60,6 +79,18 @@ def _changes(before: PlanResult, after: PlanResult) -> Iterator[Change]:
         if old.get(key) != new.get(key):
             were, are = list(old.get(key, ())), list(new.get(key, ()))
             yield Change("attributes" if were == are else "route", key, were, are)
+
+
+def _resets(before: PlanResult, after: PlanResult) -> Iterator[Change]:
+    """The sessions that end and are opened again. No reason shows a value: it may be a password."""
+    causes = cache(reset_by)
+    nodes: dict[tuple[str, str], list[str]] = {}
+    for (node, name), peer in after.details.sessions.items():
+        if changed := causes(before.details.sessions.get((node, name), peer), peer):
+            settings = ", ".join(_SETTINGS.get(each, each.replace("_", " ")) for each in changed)
+            nodes.setdefault((name, settings), []).append(node)
+    for (name, settings), found in nodes.items():
+        yield Change("session", name, found, found, f"is reset by a change of {settings}")
 
 
 def _differing(

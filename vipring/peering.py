@@ -11,7 +11,8 @@ import typer
 from rich.console import Console
 
 from cluster.text import few
-from speaker.status import PeerStatus, SpeakerStatus
+from speaker.diagnosis import why_nobody
+from speaker.status import PeerStatus, ServiceDiagnosis, SpeakerStatus
 from vipring import findings, render
 from vipring.findings import ESTABLISHED as ESTABLISHED  # noqa: PLC0414 - released under this name
 from vipring.renderexplain import show_route as show_route  # noqa: PLC0414 - released under this name
@@ -46,7 +47,7 @@ def peers(
     """List the BGP sessions of all nodes: their state, since when, the last error, and how many routes the router was told.
 
     Exit 1 when a session is not established, or is missing because the configuration is refused or a speaker does not
-    answer. Also when addresses need BGP and no router gets any route.
+    answer. Also when addresses need BGP and no router gets their routes.
     """
     where = Where(url=url, kubeconfig=kubeconfig, namespace=namespace, node=node)
     try:
@@ -65,18 +66,24 @@ def peers(
 
 
 def _without_peer(where: Where, statuses: list[SpeakerStatus]) -> str | None:
-    """A Service that needs BGP and has no peer. The list of all addresses is large, so it is read only if no route is sent."""
-    if any(peer.routes for status in statuses for peer in status.peers):
-        return None
+    """A Service with an address that needs BGP and has no peer. One speaker is asked, about a few addresses of each family."""
     one = replace(where, node=max(statuses, key=lambda status: status.ready).node)
     try:
         status = fetch_status(one, tell=tell)
         owned = {vip.address for vip in status.vips}
-        needing = (each.services for each in status.routes if each.nodes and each.address not in owned)
-        for key in next(needing, ())[:1]:
-            diagnosis = fetch_status(one, service=key, tell=tell).service
-            if diagnosis is not None and diagnosis.problem == "noPeers":
+        # The first of each sort: a node also sends no route where it leaves the address to other nodes.
+        unsent = {
+            (":" in each.address, status.node in each.nodes): each
+            for each in reversed(status.routes)
+            if each.nodes and each.address not in owned and not any(route.next_hop for route in each.routes)
+        }
+        for key in dict.fromkeys(key for each in unsent.values() for key in each.services[:1]):
+            diagnosis = fetch_status(one, service=key, tell=tell).service or ServiceDiagnosis(key)
+            if diagnosis.problem == "noPeers":
                 return key
+            # Where its other address is announced, a note says it.
+            if any(why_nobody("noPeers", 0) in note for note in diagnosis.notes):
+                return f"one address of {key}"
     except SourceError as error:
         tell(f"{one.node}: {error}")
     return None

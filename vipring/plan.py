@@ -7,12 +7,13 @@ copy of any rule here.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
+from functools import cached_property
 
 import msgspec
 
 from cluster.config.configmap import DATA_KEY
-from cluster.config.model import Config
+from cluster.config.model import Config, Peer
 from cluster.config.reading import MISSING, no_pool
 from cluster.objects import LoadBalancerStatus, Node, ObjectMeta, Service, ServiceStatus
 from cluster.text import few, shown
@@ -21,6 +22,7 @@ from controller.outcome import Outcome
 from controller.reconcile import Reconciler, Step
 from controller.service import annotations_for, is_ours
 from election.order import Order
+from speaker.advertising import interfaces_of
 from speaker.bgp.plan import PeerPlan, RoutePlan
 from speaker.decide import Decider
 from speaker.dialect import Dialect, dialect_of, program_of, speaker_pods
@@ -95,16 +97,26 @@ class Change(msgspec.Struct):
     """One difference that an overlay makes.
 
     `what` is `address` (of a Service), `owner` (of an address), `route` (the nodes that announce it), `attributes` (of a route
-    whose nodes stay) or `source`.
+    whose nodes stay), `session` (the nodes that reset theirs with a peer, and the `reason`), `interfaces` (on which the owner
+    answers for an address) or `source`.
     """
 
     what: str
     of: str
     before: list[str]
     after: list[str]
+    reason: str | msgspec.UnsetType = msgspec.UNSET
 
 
-class PlanResult(msgspec.Struct):
+@dataclass(slots=True)
+class Details:
+    """What only an overlay compares: sessions by node and peer, and by address the interfaces of its owner, empty for all."""
+
+    sessions: dict[tuple[str, str], Peer] = field(default_factory=dict)
+    interfaces: dict[str, frozenset[str]] = field(default_factory=dict)
+
+
+class PlanResult(msgspec.Struct, dict=True):
     """Allocations by `namespace/name`, owners by address, and what is wrong, one line each.
 
     `remarks` are lines on what is right and yet good to know. `order` is the order of election that counts. `routes` are those
@@ -128,6 +140,11 @@ class PlanResult(msgspec.Struct):
     peers: dict[str, PeerPlan] | msgspec.UnsetType = msgspec.UNSET
     unannounced: list[str] | msgspec.UnsetType = msgspec.UNSET
     bgp_refused: bool | msgspec.UnsetType = msgspec.UNSET
+
+    @cached_property
+    def details(self) -> Details:
+        """No field, since it holds passwords and must stay out of JSON."""
+        return Details()
 
 
 def plan(
@@ -205,7 +222,7 @@ def plan(
         key: _allocation(objects.services[key], of_service.get(key, ()), decider, lb_class, problem)
         for key, problem in found.problems.items()
     }
-    return PlanResult(
+    result = PlanResult(
         allocations,
         _owners(decider),
         [shown(error, LINE) for error in errors],
@@ -219,6 +236,13 @@ def plan(
         unannounced=[shown(line, LINE) for line in found.unannounced] or msgspec.UNSET,
         bgp_refused=(core.refusal is not None and core.refusal.bgp_only) or msgspec.UNSET,
     )
+    result.details.sessions = found.bgp.sessions
+    result.details.interfaces = {
+        str(address): interfaces_of(decider.advertised(address, owner))
+        for address in decider.addresses()
+        if (owner := decider.owner(address)) is not None
+    }
+    return result
 
 
 def _has_config_key(objects: Objects) -> bool:

@@ -60,7 +60,7 @@ def _by_peer(changes: Sequence[Change]) -> Iterator[Change]:
 def _changes(console: Console, changes: Sequence[Change], result: PlanResult) -> None:
     rows = table("CHANGE", "OF", "BEFORE", "AFTER", "REASON")
     for each in changes:
-        why = _reason(result.allocations[each.of]) if each.of in result.allocations else "-"
+        why = _reason(result.allocations[each.of]) if each.of in result.allocations else each.reason or "-"
         add_row(rows, each.what, each.of, some(each.before, ",") or "-", some(each.after, ",") or "-", why)
     if changes:
         print_table(console, rows)

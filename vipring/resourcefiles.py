@@ -10,8 +10,10 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from cluster.config.resources.checks import check_nulls, unknown_field
 from cluster.config.resources.kinds import CONFIGURING, GROUP, KINDS, PEER, Kind, Resource, Secret
 from cluster.config.values import is_label_name, is_label_value, is_subdomain
+from cluster.errors import ConfigError
 from cluster.objects import Namespace
 from cluster.text import quoted
 
@@ -66,11 +68,19 @@ class ResourceFiles:
         # Most Secrets belong to other programs, and some are encrypted in their files.
         with suppress(msgspec.ValidationError):
             if kind == "Secret":
-                secret = msgspec.convert(_unwrapped(tree), Secret)
+                secret = _secret(tree)
                 self.secrets[secret.metadata.key] = secret
             else:
                 namespace = msgspec.convert(tree, Namespace)
                 self.namespaces[namespace.metadata.name] = namespace
+
+
+def _secret(tree: object) -> Secret:
+    """A Secret. One whose data cannot be read has none, which is an error of the BGPPeers that name it."""
+    try:
+        return msgspec.convert(_unwrapped(tree), Secret)
+    except msgspec.ValidationError:
+        return msgspec.convert({**msgspec.convert(tree, dict), "data": None, "stringData": None}, Secret)
 
 
 def _unwrapped(secret: object) -> object:
@@ -101,7 +111,7 @@ def in_group(tree: Tree) -> bool:
 
 
 def misnamed(kind: str, tree: Tree) -> str | None:
-    """Why the API server would refuse an object of `metallb.io` before it looks at `spec`."""
+    """Why the API server would refuse an object of `metallb.io` before it looks at the values of `spec`."""
     if kind == "AddressPool":
         return "MetalLB gave this kind up in 0.14, and vipring does not read it: write an IPAddressPool and an advertisement"
     if kind not in KINDS:
@@ -112,14 +122,18 @@ def misnamed(kind: str, tree: Tree) -> str | None:
     if strays := [
         str(key) for key in tree if key not in ("apiVersion", "kind", "metadata", "spec", "status")
     ]:
-        return f"unknown field {quoted(strays[0], only_ascii=True)}: settings must be indented below spec"
+        return f"{unknown_field(strays[0], KINDS[kind].spec)}: settings must be indented below spec"
     metadata = tree.get("metadata")
     meta = metadata if isinstance(metadata, dict) else {}
     if strays := [str(key) for key in meta if key not in _METADATA]:
-        return f"metadata: unknown field {quoted(strays[0], only_ascii=True)}: spec must begin in the same column as metadata"
+        return f"metadata: {unknown_field(strays[0], KINDS[kind].spec)}: spec must begin in the same column as metadata"
     name = meta.get("name")
     if name and isinstance(name, str) and not is_subdomain(name):
         return "metadata.name: must be at most 253 of a to z, digits, - and ., with a letter or digit at each end"
+    try:
+        check_nulls(tree.get("spec"), KINDS[kind].spec)
+    except ConfigError as error:
+        return str(error)
     return _wrong_label(meta)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Container, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
 from itertools import groupby
 from typing import NamedTuple
 
@@ -19,7 +19,7 @@ from cluster.config.model import Config, Peer, Pool
 from cluster.config.values import community_text
 from cluster.objects import Node
 from speaker.advertising import matching
-from speaker.bgp.router import key_of, session_config, sessions_of
+from speaker.bgp.router import _ends_bfd, _of_session, key_of, session_config, sessions_of
 from speaker.bgp.routes import Routes
 from speaker.decide import Decider
 from speaker.diagnosis import parse
@@ -56,6 +56,8 @@ class BgpPlan(NamedTuple):
     peers: dict[str, PeerPlan]
     routed: set[Address]
     """The addresses to which some peer gets a route."""
+    sessions: dict[tuple[str, str], Peer]
+    """By node and peer, as in `routes`."""
 
 
 def planned_routes(decider: Decider) -> dict[str, dict[str, tuple[RoutePlan, ...]]]:
@@ -67,15 +69,17 @@ def planned_bgp(decider: Decider, down: Container[tuple[str, str]] = ()) -> BgpP
     """All routes. Sessions in `down` carry none: each is a node and a name of `sessions_of`."""
     config = decider.config
     if config is None or not config.peers:
-        return BgpPlan({}, {}, set())
+        return BgpPlan({}, {}, set(), {})
     planner, names = _Planner(decider, config), _names(config.peers)
     peers = SelectorIndex((each, each.node_selectors) for each in config.peers if each.node_selectors)
     routes: dict[str, dict[str, tuple[RoutePlan, ...]]] = {}
     summaries: dict[str, _Summary] = {}
+    sessions: dict[tuple[str, str], Peer] = {}
     for node in sorted(decider.election.eligible):
         routes[node] = {}
         for session, peer in sessions_of(peers.selecting(decider.node_object(node).metadata.labels)).items():
             name = names[key_of(peer)] + session.removeprefix(key_of(peer))
+            sessions[node, name] = peer
             summary = summaries.setdefault(name, _Summary())
             if (node, session) in down:
                 routes[node][name] = ()
@@ -86,7 +90,14 @@ def planned_bgp(decider: Decider, down: Container[tuple[str, str]] = ()) -> BgpP
                 summary.add(node, sent, internal=_is_internal(peer))
     used = {name.partition(" ")[0] for name in summaries}
     summaries |= {name: _Summary() for name in names.values() if name not in used}
-    return BgpPlan(routes, {name: each.plan() for name, each in summaries.items()}, planner.routed)
+    return BgpPlan(routes, {name: each.plan() for name, each in summaries.items()}, planner.routed, sessions)
+
+
+def reset_by(old: Peer, new: Peer) -> list[str]:
+    """The fields of `Peer` whose change makes a speaker end the session and open another, as in `Router.takes`."""
+    one, other = _of_session(old), _of_session(new)
+    changed = [each.name for each in fields(Peer) if getattr(one, each.name) != getattr(other, each.name)]
+    return [*changed, "bfd"] if _ends_bfd(old, new) else changed
 
 
 def _names(peers: Collection[Peer]) -> dict[str, str]:

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Hashable, Iterable
-from typing import TypeVar
+from difflib import get_close_matches
+from functools import cache
+from typing import Final, TypeVar, get_args
 
 import msgspec
+from msgspec import inspect
 
 from cluster.config.model import LabelRequirement, Selector
 from cluster.config.resources.fields import VALUES, Expression, LabelSelector
 from cluster.config.resources.kinds import Resource
+from cluster.config.resources.specs import PeerSpec
 from cluster.config.values import is_label_name, is_label_value
 from cluster.errors import ConfigError
 from cluster.fielderrors import in_words
@@ -17,6 +22,9 @@ from cluster.text import quoted
 
 T = TypeVar("T")
 H = TypeVar("H", bound=Hashable)
+_UNKNOWN: Final = re.compile(r"Object contains unknown field `(.*?)`(?: - at `\$([^`]*)`)?", re.DOTALL)
+_AROUND_PEER: Final = ("apiVersion", "kind", "metadata", "spec", "name", "namespace", "labels", "annotations")
+_PEER_FIELDS: Final = [each.lower() for each in (*PeerSpec.__struct_encode_fields__, *_AROUND_PEER)]
 
 
 def spec_of(resource: Resource, model: type[T]) -> T:
@@ -24,7 +32,53 @@ def spec_of(resource: Resource, model: type[T]) -> T:
     try:
         return msgspec.convert(resource.spec, model)
     except msgspec.ValidationError as error:
+        if found := _UNKNOWN.fullmatch(str(error)):
+            raise _unknown(found[1], f"spec{found[2] or ''}", model) from None
         raise ConfigError(in_words(str(error), "spec")) from None
+
+
+def check_nulls(spec: object, model: object) -> None:
+    """Refuse an unknown field without a value. `{password:x}` is one, and client-side apply would drop it without a word."""
+
+    def walk(value: object, known: inspect.Type, path: str) -> None:
+        match known, value:
+            case inspect.Metadata(type=inner), _:
+                walk(value, inner, path)
+            case inspect.UnionType(types=choices), _:
+                for each in choices:
+                    walk(value, each, path)
+            case inspect.CollectionType(item_type=inner), list(entries):
+                for number, entry in enumerate(entries):
+                    walk(entry, inner, f"{path}[{number}]")
+            case inspect.StructType(fields=fields), dict(written):
+                types = {each.encode_name: each.type for each in fields}
+                for key, entry in written.items():
+                    if key in types:
+                        walk(entry, types[key], f"{path}.{key}")
+                    elif entry is None:
+                        raise _unknown(str(key), path, model)
+            case _:
+                pass
+
+    walk(spec, _described(model), "spec")
+
+
+_described: Final = cache(inspect.type_info)
+
+
+def unknown_field(name: str, model: object) -> str:
+    """The words for an unknown field of an object with this `spec`. A BGPPeer's is shown only if it resembles a known one."""
+    word = name[:100].lower()
+    slip = (
+        word.isalpha() and not word.startswith("password") and get_close_matches(word, _PEER_FIELDS, 1, 0.8)
+    )
+    if PeerSpec not in (model, *get_args(model)) or slip or word in _PEER_FIELDS:
+        return f"unknown field {quoted(name, only_ascii=True)}"
+    return "unknown field, not shown as it may hold a password (is a blank after a colon missing, or quotes?)"
+
+
+def _unknown(name: str, path: str, model: object) -> ConfigError:
+    return ConfigError(f"{path}: {unknown_field(name, model)}: docs/resources-fields.md lists all fields")
 
 
 def unique(entries: Iterable[H], path: str) -> tuple[H, ...]:

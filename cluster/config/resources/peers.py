@@ -156,7 +156,7 @@ def written_password(spec: specs.PeerSpec, secrets: Mapping[str, Secret]) -> str
     password = (stored | (secret.string_data or {})).get("password")
     if password is None or "\ufffd" in password or not _fits(password):
         raise ConfigError(
-            f"{path}: {named} must have the key password, with text of at most {MAX_KEY_BYTES} bytes"
+            f"{path}: {named} must have the key password, with text of at most {MAX_KEY_BYTES} bytes; all of data must be base64"
         )
     return password
 

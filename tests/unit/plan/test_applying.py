@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from vipring.applying import applied
 from vipring.objectfiles import load
 
@@ -62,3 +64,34 @@ def test_of_two_manifests_and_of_two_states_of_the_cluster_the_last_one_counts()
 def test_a_last_applied_text_that_is_none_is_passed_over():
     live = {"metadata": {"annotations": {"kubectl.kubernetes.io/last-applied-configuration": "{"}}, "a": 1}
     assert applied(live, {"b": 2})["a"] == 1
+
+
+def manager(operation, spec, **more):
+    return {"operation": operation, "fieldsV1": {"f:spec": spec}, **more}
+
+
+SPEC = {"a": 1, "list": [1], "map": {"x": 1}, "default": 32}
+OWNS_ALL = {"f:a": {}, "f:list": {}, "f:map": {".": {}, "f:x": {}}}
+
+
+@pytest.mark.parametrize(
+    ("managers", "left"),
+    [
+        ([manager("Apply", OWNS_ALL)], "a default"),
+        ([manager("Apply", OWNS_ALL), manager("Update", {"f:a": {}, "f:list": {}})], "a list default"),
+        ([manager("Apply", {"f:a": {}, "f:map": {}}), manager("Apply", {"f:list": {}})], "a list default"),
+        ([manager("Update", {"f:a": {}}), manager("Apply", {"f:list": {}})], "a list map default"),
+        ([manager("Apply", OWNS_ALL, subresource="status")], "a list map default"),
+        ([None, {"operation": "Apply", "fieldsV1": 1}], "a list map default"),
+    ],
+)
+def test_server_side_apply_removes_what_only_its_manager_owned(managers, left):
+    live = {"metadata": {"managedFields": managers}, "spec": SPEC}
+    assert applied(live, {"spec": {"a": 2}})["spec"] == {key: SPEC[key] for key in left.split()} | {"a": 2}
+
+
+def test_a_removed_family_policy_stays():
+    managers = [manager("Apply", {"f:type": {}, "f:ipFamilyPolicy": {}})]
+    live = {**LIVE, "metadata": {**LIVE["metadata"], "managedFields": managers}}
+    live["spec"] = {**LIVE["spec"], "ipFamilyPolicy": "PreferDualStack"}
+    assert service(live, MANIFEST).spec.ip_family_policy == "PreferDualStack"

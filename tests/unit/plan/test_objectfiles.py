@@ -260,3 +260,17 @@ def test_what_stands_before_a_mistake_counts():
     objects = read("kind: Node\nmetadata: {name: n1}\n---\na: b: c\n")
     assert list(objects.nodes) == ["n1"]
     assert len(objects.errors) == 1
+
+
+@pytest.mark.parametrize("text", ["a: " + "9" * 5000, '{"a": ' + "9" * 5000 + "}"], ids=["YAML", "JSON"])
+def test_a_number_that_is_too_long_is_called_so(text):
+    assert load([("x", text)]).errors == [
+        "x: line 1: a number must have at most 4300 digits: text needs quotes"
+    ]
+
+
+@pytest.mark.parametrize("pair", [("[", "]"), ("{a: ", "}")])
+def test_the_stated_depth_can_be_read(pair):
+    deep = pair[0] * 499 + "1" + pair[1] * 499
+    objects = load([("x", f"kind: Node\nmetadata: {{name: n1}}\nother: {deep}")])
+    assert (objects.errors, list(objects.nodes)) == ([], ["n1"])

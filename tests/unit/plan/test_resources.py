@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 from chaos import install
 from cluster.config.configmap import config_of
 from cluster.objects import ConfigMap
-from tests.resources import RACK, RIGHT, bgp, config, config_map, l2, peer, pool
+from tests.resources import RACK, RIGHT, bgp, config, config_map, l2, peer, pool, secret
 from vipring.cli import app
 
 CLUSTER = [
@@ -138,6 +138,7 @@ def test_convert_quotes_what_kubectl_would_not_read_as_text(run, text):
 
 
 VIP, ROUTE = "198.18.1.0", "198.18.1.0/32 to 198.18.0.1"
+RESET = "session", "198.18.0.1", ["na", "nb"], ["na", "nb"]
 
 
 @pytest.mark.parametrize(
@@ -157,6 +158,14 @@ VIP, ROUTE = "198.18.1.0", "198.18.1.0/32 to 198.18.0.1"
             ],
         ),
         (pool(name="b"), 1, []),
+        (l2(f"{RACK}, interfaces: [eth9]"), 0, [("interfaces", VIP, ["all"], ["eth9"])]),
+        (peer("keepaliveTime: 30s, connectTime: 5s"), 0, []),
+        (peer("password: S3cret"), 0, [(*RESET, "is reset by a change of password")]),
+        (
+            peer("holdTime: 9s", base="myASN: 64512, peerASN: 1, peerAddress: 198.18.0.1"),
+            0,
+            [(*RESET, "is reset by a change of peer ASN, hold time")],
+        ),
     ],
 )
 def test_an_overlay_says_what_would_change(run, overlay, code, changes):
@@ -167,6 +176,31 @@ def test_an_overlay_says_what_would_change(run, overlay, code, changes):
     assert run("plan", present, [overlay], code).startswith(
         "CHANGE" if changes else "this configuration would be refused" if code else "no address"
     )
+
+
+@pytest.mark.parametrize("command", ["plan", "plan --json"])
+@pytest.mark.parametrize(
+    ("objects", "words"),
+    [
+        ([peer("password: S3cret")], "is reset by a change of password"),
+        ([peer("'password:S3cret': 1")], "spec: unknown field, not shown"),
+        ([peer("password:S3cret")], "spec: unknown field, not shown"),
+        ([peer("password: ab,S3cret")], "spec: unknown field, not shown"),
+        ([peer("passwordSecret: {name:S3cret}")], "spec.passwordSecret: unknown field, not shown"),
+        ([{**peer(), "password:S3cret": 1}], "unknown field, not shown"),
+        ([peer("holdtime: 9s")], "holdtime"),
+        ([bgp("nodeSelectors: [{matchLabel: null}]")], "spec.nodeSelectors[0]: unknown field"),
+        ([peer("passwordSecret: {name: s}"), secret(password="S3cret!")], "base64"),
+    ],
+)
+def test_a_slip_near_a_password_is_reported_without_it(run, command, objects, words):
+    said = str(run(command, [*CLUSTER, pool(), bgp(), peer()], objects, code="reset" not in words))
+    assert words in said
+    assert "S3cret" not in said
+
+
+def test_null_in_a_known_field_is_its_default(run):
+    assert run("plan --json", [*CLUSTER, pool(), bgp("communities: null"), peer("password: null")])["peers"]
 
 
 WHOLE = """

@@ -5,6 +5,7 @@ import json
 import pytest
 from typer.testing import CliRunner
 
+from speaker.diagnosis import why_nobody
 from tests.unit.vipring.fakeapi import FakePod, fake_api
 from tests.unit.vipring.test_announcing import RECORDED
 from vipring.cli import app
@@ -176,6 +177,12 @@ def test_an_address_in_the_nodes_subnet_needs_layer_2(tmp_path, network, more, n
         ([speaker("n1"), FakePod("n2", 503, phase="Pending")], 1, "the sessions of n2 are unknown"),
         ([without_peers("n1"), FakePod("n2", 503)], 0, "the sessions of n2 are unknown"),
         ([without_peers("n1", **diagnosis(problem="noPeers"))], 1, "nobody announces default/nginx"),
+        ([speaker("n1", routed=False, **diagnosis(problem="noPeers"))], 1, "nobody announces default/nginx"),
+        (
+            [speaker("n1", routed=False, **diagnosis(notes=[why_nobody("noPeers", 0)]))],
+            1,
+            "nobody announces one address of default/nginx",
+        ),
         ([FakePod("n1", status("n1", peer(untold=1)))], 1, "cannot be sent to 10.0.0.1:179"),
         ([FakePod("n1", status("n1", peer(untold=1, routes=1)))], 0, "cannot be sent to 10.0.0.1:179"),
     ],
