@@ -20,7 +20,7 @@ from announcer.bgp.neighbour import Neighbour
 from announcer.bgp.outgoing import Route
 from announcer.bgp.ownaddresses import Interfaces, Own, is_link_local_v6, link_of
 from announcer.bgp.session import Changed, Close, Connect, Oddity, Send, Session, Told
-from announcer.bgp.wire.notification import Notification
+from announcer.bgp.wire.notification import Cease, Notification, cease
 from announcer.bgp.wire.prefixes import Address, Prefix
 
 LAST_WORDS_S: Final = 5.0
@@ -99,7 +99,16 @@ class Peering:
         self.perform()
 
     def stop(self, why: Notification | None) -> None:
-        """End for good: with a notification, or without one where the peer is to keep the routes."""
+        """End for good: with a notification, or without one where the peer is to keep the routes.
+
+        It must not keep those of a source address that has just left the node.
+        """
+        with suppress(OSError):
+            if self._link is not None and self._own is not None:
+                missing = self._own.follow(interfaces.read())
+                if missing is not None and missing.source:
+                    self._link.keep_source()
+                    why = why or cease(Cease.CONFIGURATION_CHANGED)
         self.session.stop(why, self._loop.time())
         self._neighbour.close()
         interfaces.unsubscribe(self._addresses_changed)

@@ -62,6 +62,16 @@ async def test_a_renumbered_node_takes_its_routes_to_the_new_address(kind, ipv6,
         assert on.speaker.events(on.key(kind, ipv6=ipv6))[1] == ("sessionDown", lost)
 
 
+async def test_a_speaker_that_ends_just_after_its_address_went_leaves_no_dead_next_hop(tmp_path):
+    async with stage(["frr"], tmp_path) as on:
+        await on.add("frr", router=ANY_NODE)
+        on.start(on.peer("frr"))
+        await becomes(lambda: on.in_kernel("frr"), {V4, V6})
+        ip(on, "add 198.18.0.9/25", "delete 198.18.0.1/24")
+        on.speaker.end()
+        await forwards(on, "frr", V4)
+
+
 async def test_an_ipv6_session_gives_up_a_router_id_that_has_left_the_node(tmp_path):
     async with stage(["frr"], tmp_path) as on:
         router = await on.add("frr", ipv6=True)
