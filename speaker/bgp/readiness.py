@@ -89,15 +89,13 @@ class Expectation:
 
     @cached_property
     def _unadvertised(self) -> list[str]:
-        decider = self._decider
-        return sorted(
-            key
+        """The Services that have addresses, and no advertisement or peer for any of them."""
+        decider, causes = self._decider, {"noMatchingAdvertisement", "noPeers"}
+        problems = {
+            key: {address_problem(decider, key, address) for address in pooled_addresses(decider, key)}
             for key in decider.services
-            if any(
-                address_problem(decider, key, address) in ("noMatchingAdvertisement", "noPeers")
-                for address in pooled_addresses(decider, key)
-            )
-        )
+        }
+        return sorted(key for key, found in problems.items() if found and found <= causes)
 
     def _labels(self, node: str) -> Mapping[str, str]:
         return self._decider.node_object(node).metadata.labels
