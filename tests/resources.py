@@ -312,7 +312,7 @@ WRONG = (
         "ebgpMultiHop must be left out where peerASN is myASN",
     ),
     by_rule(peer(f"password: hunter2, {SECRET}"), "spec", "must not have both password and passwordSecret"),
-    by_controller(peer(SECRET), field="spec.passwordSecret", words="there is no Secret"),
+    by_controller(peer(SECRET), field="spec.passwordSecret", words="or vipring may not list Secrets"),
     by_controller(
         secret("Opaque", password="aHVudGVyMg=="),
         peer(SECRET),

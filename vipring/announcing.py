@@ -63,6 +63,15 @@ def routing(route: RouteStatus, heard: Mapping[str, SpeakerStatus]) -> Routing:
     return Routing(tuple(announcing), failing, tuple(unknown), peers)
 
 
+def metallb_nodes(status: SpeakerStatus) -> list[str]:
+    """The nodes that run MetalLB's speaker, as during a migration: live members of the ring that name no version."""
+    return [
+        each.name
+        for each in status.ring.members
+        if each.state == "alive" and not (each.version or each.is_self)
+    ]
+
+
 def announcement(vip: VipStatus, own: SpeakerStatus | None) -> Announcement:
     """What is known of the address `vip`; `own` is the status of its owner's speaker, None where it was not heard."""
     if vip.owner is None:

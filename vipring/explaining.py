@@ -11,7 +11,7 @@ import typer
 from speaker.status import RouteStatus, ServiceDiagnosis, SpeakerStatus, VipStatus
 from vipring import findings, renderexplain
 from vipring.allocating import ASKED_FOR
-from vipring.announcing import Announcement, Routing, announcement, routing
+from vipring.announcing import Announcement, Routing, announcement, metallb_nodes, routing
 from vipring.source import SourceError, Where, fetch_hindrance, fetch_status, survey
 from vipring.tables import say
 from vipring.terminal import (
@@ -89,7 +89,7 @@ def explain(
 
     def show() -> None:
         for route, teller in samples:
-            renderexplain.show_route(console, route, teller, bgp[route.address])
+            renderexplain.show_route(console, route, teller, bgp[route.address], metallb_nodes(status))
         renderexplain.explain(console, key, status, vips, layer2)
 
     shown = [route for route, _ in samples]
@@ -111,12 +111,13 @@ def _announcers(
     if where.url is not None:
         return heard
     routing_nodes = {node for route in routes for node in route.nodes}
-    if others := routing_nodes - heard.keys():
+    done = {status.node, *metallb_nodes(status)}
+    if others := routing_nodes - done:
         try:
             heard |= survey(replace(where, node=None), service=key, nodes=others, tell=tell).heard
         except SourceError as error:
             tell(f"the other nodes cannot be asked: {error}")
-    for owner in sorted({vip.owner for vip in vips if vip.owner is not None} - heard.keys() - routing_nodes):
+    for owner in sorted({vip.owner for vip in vips if vip.owner is not None} - done - routing_nodes):
         try:
             heard[owner] = fetch_status(replace(where, node=owner), service=key, tell=tell)
         except SourceError as error:

@@ -12,7 +12,7 @@ from cluster.config.reading import no_pool
 from cluster.text import few
 from speaker.diagnosis import parse, why_nobody
 from speaker.status import ConfigStatus, ServiceDiagnosis, SpeakerStatus
-from vipring.announcing import Announcement, Routing
+from vipring.announcing import Announcement, Routing, metallb_nodes
 from vipring.subnets import subnets_of, without_layer2
 
 ESTABLISHED: Final = "established"
@@ -58,6 +58,8 @@ def of_peers(
     for line in _refusals(statuses):
         found.add(line, error=incomplete)
     found.errors.extend(sessions_down(statuses))
+    if foreign := dict.fromkeys(node for each in statuses for node in metallb_nodes(each)):
+        found.remarks.append(f"MetalLB's speaker runs on {few(foreign)}: its sessions are not shown")
     if unanswered:
         found.add(f"the sessions of {few(unanswered)} are unknown: no speaker answers", error=bool(sessions))
     if refusing := dict.fromkeys(peer.peer for _, peer in sessions if peer.untold):
@@ -104,7 +106,7 @@ def of_service(
             dead = all_asked and not status.ring.enabled and address not in answered
             _by_layer2(found, address, owner, presumed_dead=dead)
         for address, known in bgp.items():
-            _by_bgp(found, address, known, heard, alone=address not in layer2)
+            _by_bgp(found, address, known, heard, metallb_nodes(status), alone=address not in layer2)
         found.errors.extend(_unserved(diagnosis, status, [*layer2, *bgp]))
     subnets = subnets_of(heard.values())
     for routed in filter(None, (parse(text) for text in bgp if text not in layer2)):
@@ -133,10 +135,23 @@ def _by_layer2(found: Findings, address: str, known: Announcement, *, presumed_d
 
 
 def _by_bgp(
-    found: Findings, address: str, known: Routing, heard: Mapping[str, SpeakerStatus], *, alone: bool
+    found: Findings,
+    address: str,
+    known: Routing,
+    heard: Mapping[str, SpeakerStatus],
+    foreign: Collection[str],
+    *,
+    alone: bool,
 ) -> None:
-    """One node is enough for clients. `alone`: layer 2 does not announce the address too."""
-    if known.announcing:
+    """One node is enough for clients. `alone`: layer 2 does not announce the address too.
+
+    `foreign` nodes run MetalLB's speaker, which cannot be asked. They count as announcing.
+    """
+    if unasked := [node for node in known.unknown if node in foreign]:
+        found.remarks.append(
+            f"{address}: MetalLB's speaker on {few(unasked)} should announce it, and cannot be asked"
+        )
+    if known.announcing or unasked:
         if broken := [node for node in known.failing if heard[node].peers]:
             found.remarks.append(f"{address}: no router has its route from {few(broken)}")
         if without := [peer for peer, nodes in known.peers.items() if not nodes and not known.unknown]:

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 from typing import Final
 
 from rich.console import Console
 
 from speaker.status import ClaimStatus, RouteStatus, SpeakerStatus, VipStatus
-from vipring.announcing import Announcement, Routing
+from vipring.announcing import Announcement, Routing, metallb_nodes
 from vipring.rendermembers import outsiders
 from vipring.tables import add_row, clock, print_table, say, table
 
+_METALLB: Final = "MetalLB's speaker, which cannot be asked"
 _UNKNOWN: Final = "unknown: its speaker was not asked, or did not answer"
 _REASONS = {
     "notOwner": "another node ranks before it",
@@ -46,10 +47,21 @@ def explain(
     outsiders(console, status, datetime.now(UTC))
 
 
-def show_route(console: Console, route: RouteStatus, node: str, known: Routing | None = None) -> None:
-    """One address that is announced by BGP: by which nodes, what `node` sends its peers, and why other nodes send nothing."""
+def show_route(
+    console: Console,
+    route: RouteStatus,
+    node: str,
+    known: Routing | None = None,
+    foreign: Collection[str] = (),
+) -> None:
+    """One address that is announced by BGP: by which nodes, what `node` sends its peers, and why other nodes send nothing.
+
+    `foreign` nodes run MetalLB's speaker.
+    """
     count = f"{len(route.nodes)} nodes" if len(route.nodes) != 1 else "1 node"
-    names = f"{count}: {', '.join(route.nodes)}" if route.nodes else "no node"
+    unknown = known.unknown if known is not None else ()
+    nobody = "no node that was heard" if unknown else "no node"
+    names = f"{count}: {', '.join(route.nodes)}" if route.nodes else nobody
     say(console, f"{route.address}  by BGP from {names}", "bold")
     rows = table("  PEER", "PREFIX", "NEXT HOP", "WHY NOT")
     for told in route.routes:
@@ -57,13 +69,16 @@ def show_route(console: Console, route: RouteStatus, node: str, known: Routing |
     if route.routes:
         say(console, f"  {node} tells its peers:")
         print_table(console, rows)
-    others = {**known.failing, **dict.fromkeys(known.unknown, _UNKNOWN)} if known is not None else {}
+    unheard = {name: f"unknown: it runs {_METALLB}" if name in foreign else _UNKNOWN for name in unknown}
+    others = {**known.failing, **unheard} if known is not None else {}
     excluded(console, dict(sorted({**others, **route.excluded}.items())))
 
 
 def _vip(console: Console, vip: VipStatus, status: SpeakerStatus, known: Announcement) -> None:
     say(console, f"{vip.address}  owner {vip.owner or 'nobody'}", "bold")
-    if vip.owner is not None:
+    if known.announcing is None and vip.owner in metallb_nodes(status):
+        say(console, f"  the owner runs {_METALLB}")
+    elif vip.owner is not None:
         say(console, f"  {_announcement(known)}")
     claim = vip.claim
     if vip.owner != status.node and claim is not None and (claim.state != "announcing" or vip.announcing):

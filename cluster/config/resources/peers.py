@@ -150,7 +150,8 @@ def written_password(spec: specs.PeerSpec, secrets: Mapping[str, Secret]) -> str
     path, named, secret = "spec.passwordSecret", f"Secret {quoted(name)}", secrets.get(name)
     if secret is None or secret.type != BASIC_AUTH:
         raise ConfigError(
-            f"{path}: there is no {named} of type {BASIC_AUTH}: create it in the BGPPeer's namespace"
+            f"{path}: there is no {named} of type {BASIC_AUTH}, or vipring may not list Secrets: "
+            "create it in the BGPPeer's namespace, or check the Role"
         )
     stored = {key: value.decode(errors="replace") for key, value in (secret.data or {}).items()}
     password = (stored | (secret.string_data or {})).get("password")

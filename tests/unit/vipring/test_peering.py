@@ -215,3 +215,22 @@ def test_members_names_what_the_table_cannot_show(tmp_path, more, code, words):
     said, document = ask(tmp_path, speaker("n1", **more), command=("members",))
     assert words in said.stdout
     assert (said.exit_code, document["enabled"]) == (code, more.get("ring") != NO_RING)
+
+
+@pytest.mark.parametrize(
+    ("command", "up", "more", "words"),
+    [
+        (("peers",), True, {}, "note: MetalLB's speaker runs on n2"),
+        (EXPLAIN, False, {}, "no router has its route from n1"),
+        (EXPLAIN, False, {}, "unknown: it runs MetalLB's speaker"),
+        (EXPLAIN, True, {**layer2("n2"), "routes": []}, "the owner runs MetalLB's speaker"),
+    ],
+)
+def test_a_node_that_still_runs_metallb_is_named_and_is_no_outage(tmp_path, command, up, more, words):
+    members = [
+        each | ({"version": ""} if each["name"] == "n2" else {}) for each in RECORDED["ring"]["members"]
+    ]
+    pod = speaker("n1", up=up, ring={"encrypted": True, "members": members}, **more)
+    said, _ = ask(tmp_path, pod, command=command)
+    assert words in said.stdout
+    assert (said.exit_code, said.stderr) == (0, "")
