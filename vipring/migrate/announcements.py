@@ -6,13 +6,15 @@ After each node, all of the plan must be announced, except for what was already 
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from functools import cached_property, lru_cache
 from ipaddress import ip_network
 from typing import Final, NamedTuple
 
-from prometheus_client.parser import text_string_to_metric_families
 from typing_extensions import override
 
 from cluster.text import few, shown
@@ -25,6 +27,9 @@ from vipring.plan import PlanResult
 SESSION: Final = "session"
 ANNOUNCED_METRIC: Final = "metallb_speaker_announced"
 SESSION_METRIC: Final = "metallb_bgp_session_up"
+_SAMPLE: Final = re.compile(rf"^({ANNOUNCED_METRIC}|{SESSION_METRIC})\{{(.*)\}} (\S+)", re.MULTILINE)
+"""The parser of prometheus_client is too slow for a line for each node and Service."""
+_LABEL: Final = re.compile(r'(\w+)="([^"]*)"')
 
 
 class Announcement(NamedTuple):
@@ -36,11 +41,15 @@ class Announcement(NamedTuple):
 
 
 class Report(NamedTuple):
-    """What is known of one speaker. For the kinds in `complete`, what is not listed is known to be missing."""
+    """What is known of one speaker. For the kinds in `complete`, what is not listed is known to be missing.
+
+    `sessions` says whether any session with a router is up. Where only some are, `partial` has their number.
+    """
 
     announced: frozenset[Announcement] = frozenset()
     sessions: Mapping[str, bool] = {}
     complete: frozenset[str] = frozenset()
+    partial: Mapping[str, int] = {}
 
 
 class StatusTerms(NamedTuple):
@@ -71,12 +80,13 @@ class Item(NamedTuple):
         return f"nobody announces {self.name} on layer 2, where {self.node} should"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Baseline:
     """What must be there after each node.
 
     `lacking` was missing at the start. It is expected only of nodes that an earlier run of this move has replaced.
-    `excused` are the sessions that may be down. `services` names a Service for each address.
+    `excused` may be missing. `services` names a Service for each address.
+    Where only some of a node's sessions with a router were up, `partial` has their number.
     """
 
     expected: frozenset[Item] = frozenset()
@@ -84,26 +94,42 @@ class Baseline:
     excused: frozenset[Item] = frozenset()
     skipped_peers: frozenset[str] = frozenset()
     services: Mapping[str, str] = field(default_factory=dict)
+    partial: Mapping[Item, int] = field(default_factory=dict)
 
-    def excuses(self, node: str, router: str) -> bool:
-        """Whether this session may be down."""
-        return router in self.skipped_peers or Item(SESSION, node, router) in self.excused
+    @cached_property
+    def _by_node(self) -> dict[str, list[Item]]:
+        found: dict[str, list[Item]] = {}
+        for item in self.expected:
+            found.setdefault(item.node, []).append(item)
+        return found
+
+    @cached_property
+    def layer2(self) -> list[Item]:
+        """The addresses that are expected on layer 2."""
+        return [item for item in self.expected if item.kind == LAYER2]
+
+    def excuses(self, node: str, router: str, up: int = 0) -> bool:
+        """Whether a session with this router may be down while `up` others with it are established."""
+        item = Item(SESSION, node, router)
+        return router in self.skipped_peers or item in self.excused or 0 < self.partial.get(item, 0) <= up
 
     def of_node(self, node: str) -> list[Item]:
         """What is expected of one node."""
-        return sorted(item for item in self.expected if item.node == node)
+        return sorted(self._by_node.get(node, ()))
 
     def unmet(self, reports: Mapping[str, Report], replaced: Collection[str]) -> list[Item]:
         """What keeps the move from going on, sessions first. An address on layer 2 can suffer on any node."""
-        due = (
+        due = {item for node in replaced for item in self._by_node.get(node, ())}
+        due.update(item for item in self.layer2 if item not in self.lacking)
+        fewer = {
             item
-            for item in self.expected
-            if item.node in replaced or (item.kind == LAYER2 and item not in self.lacking)
-        )
-        return sorted(missing(due, reports), key=lambda item: (item.kind != SESSION, item))
+            for item, up in _partial(reports).items()
+            if item in due and not self.excuses(item.node, item.name, up)
+        }
+        return sorted(fewer.union(missing(due, reports)), key=lambda item: (item.kind != SESSION, item))
 
     def following(self, planned: PlanResult) -> Baseline:
-        """The same after Services and their Pods have come, gone or moved."""
+        """The same after Services and their Pods have come, gone or moved. It only shrinks: call it on the original."""
         if planned.refused:
             return self
         now = set(_planned(planned))
@@ -140,7 +166,10 @@ def baseline_of(
     skipped_peers: Collection[str] = (),
     skipped_addresses: Collection[str] = (),
 ) -> Baseline:
-    """What a move must keep. `replaced` are the nodes that an earlier run of it has replaced: nothing excuses them."""
+    """What a move must keep. `replaced` are the nodes that an earlier run of it has replaced.
+
+    Nothing excuses them. They may also have silenced an address on layer 2 of any other node.
+    """
     wanted = {
         item
         for item in _planned(planned)
@@ -149,10 +178,22 @@ def baseline_of(
             item.name not in skipped_peers if item.kind == SESSION else _prefix(item) not in skipped_addresses
         )
     }
-    lacking = frozenset(missing(wanted, reports))
-    excused = frozenset(item for item in lacking if item.node not in replaced)
+    lacking = frozenset(
+        item
+        for item in missing(wanted, reports)
+        if item.kind != LAYER2 or not replaced or item.node in replaced
+    )
+    # A node that announces nothing is not in the plan, but it has sessions.
+    down = (
+        Item(SESSION, node, router)
+        for node, report in reports.items()
+        for router, up in report.sessions.items()
+        if not up and node not in skipped_nodes and router not in skipped_peers
+    )
+    excused = frozenset(item for item in lacking.union(down) if item.node not in replaced)
+    partial = {item: up for item, up in _partial(reports).items() if item.node not in replaced}
     services = {address: key for key, each in planned.allocations.items() for address in each.ips}
-    baseline = Baseline(frozenset(), lacking, excused, frozenset(skipped_peers), services)
+    baseline = Baseline(frozenset(), lacking, excused, frozenset(skipped_peers), services, partial)
     # A route that goes only to routers without a session is not announced.
     sent = {item for item, router in _routes(planned) if not baseline.excuses(item.node, router)}
     expected = frozenset(item for item in wanted - excused if item.kind != BGP or item in sent)
@@ -248,26 +289,42 @@ def routers_down(baseline: Baseline, reports: Mapping[str, Report]) -> tuple[lis
         if item.kind == SESSION:
             nodes.setdefault(item.name, []).append(item.node)
     reached = {router for report in reports.values() for router, up in report.sessions.items() if up}
+    unreached = {item.name for item in baseline.lacking & baseline.excused} - reached
     return (
         [
             f"no node has a BGP session with {each} today. {_skip_peer(each)}"
             for each in nodes
-            if each not in reached
+            if each in unreached
         ],
         [
             f"the BGP session with {each} is down today on {few(nodes[each])}, so the move does not wait for it there"
             for each in nodes
-            if each in reached
+            if each not in unreached
         ],
     )
 
 
+def excused_notes(baseline: Baseline) -> Iterator[str]:
+    """Notes on what else the move does not wait for, beside those of `routers_down`."""
+    for kind, how in ((LAYER2, "on layer 2"), (BGP, "by BGP")):
+        if items := [item for item in baseline.excused if item.kind == kind]:
+            names, nodes = sorted({each.name for each in items}), sorted({each.node for each in items})
+            yield f"not announced {how} today, so the move does not wait for it: {few(names)} on {few(nodes)}"
+    for router in sorted({item.name for item in baseline.partial} - baseline.skipped_peers):
+        nodes = sorted(item.node for item in baseline.partial if item.name == router)
+        yield (
+            f"some BGP sessions with {router} are down today on {few(nodes)}, "
+            "so the move waits there only for as many as are up"
+        )
+
+
 def sessions_down(status: SpeakerStatus, node: str, baseline: Baseline) -> str:
     """The sessions that a speaker of vipring lacks, each with its last error; else empty."""
+    up = Counter(router_of(peer.peer) for peer in status.peers if peer.state == "established")
     down = [
         peer
         for peer in status.peers
-        if peer.state != "established" and not baseline.excuses(node, router_of(peer.peer))
+        if peer.state != "established" and not baseline.excuses(node, to := router_of(peer.peer), up[to])
     ]
     if not down:
         return ""
@@ -279,20 +336,22 @@ def from_metrics(text: str, *, ours: bool) -> Report | None:
     """What a speaker's metrics say; None where they are not a speaker's. In FRR mode another page has the sessions."""
     if "metallb_" not in text:
         return None
-    lines = [line for line in text.splitlines() if line.startswith((ANNOUNCED_METRIC, SESSION_METRIC))]
-    announced, sessions = set(), dict[str, bool]()
+    announced, states = set(), dict[str, list[bool]]()
     try:
-        samples = [each for one in text_string_to_metric_families("\n".join(lines)) for each in one.samples]
-        for each in samples:
-            if each.name == SESSION_METRIC:
-                router = router_of(each.labels["peer"])
-                sessions[router] = sessions.get(router, True) and bool(each.value)
-            elif each.value:
-                address = _normal(each.labels["ip"])
-                announced.add(Announcement(each.labels["protocol"], each.labels["service"], (address,)))
+        for name, inside, value in _SAMPLE.findall(text):
+            labels = dict(_LABEL.findall(inside))
+            if name == SESSION_METRIC:
+                states.setdefault(router_of(labels["peer"]), []).append(bool(float(value)))
+            elif float(value):
+                announced.add(Announcement(labels["protocol"], labels["service"], (_normal(labels["ip"]),)))
     except (ValueError, KeyError):
         return None
-    return Report(frozenset(announced), sessions, frozenset({LAYER2, BGP, *[SESSION] * ours}))
+    return Report(
+        frozenset(announced),
+        {router: any(ups) for router, ups in states.items()},
+        frozenset({LAYER2, BGP, *[SESSION] * ours}),
+        {router: sum(ups) for router, ups in states.items() if any(ups) and not all(ups)},
+    )
 
 
 def from_statuses(
@@ -325,8 +384,8 @@ def routed(planned: PlanResult) -> dict[str, set[str]]:
 
 
 def router_of(place: str) -> str:
-    """The address or interface in `HOST:PORT`, `[HOST]:PORT` or `HOST:PORT@VRF`."""
-    host = place.partition("@")[0]
+    """The address or interface in `HOST:PORT`, `[HOST]:PORT` or `HOST:PORT@VRF`. ` from SOURCE` may follow."""
+    host = place.partition(" ")[0].partition("@")[0]
     return _normal((host.rpartition(":")[0] or host).strip("[]"))
 
 
@@ -335,6 +394,15 @@ def router_named(name: str) -> str:
     return _normal(name) if parse(name) else router_of(name)
 
 
+def _partial(reports: Mapping[str, Report]) -> dict[Item, int]:
+    return {
+        Item(SESSION, node, router): up
+        for node, each in reports.items()
+        for router, up in each.partial.items()
+    }
+
+
+@lru_cache(maxsize=1 << 16)
 def _normal(host: str) -> str:
     return str(parse(host.partition("%")[0]) or host)
 
@@ -372,9 +440,15 @@ class _Addresses:
     """Tells in logarithmic time whether a prefix holds one of some addresses."""
 
     def __init__(self, texts: Iterable[str]) -> None:
-        self._sorted = sorted((each.version, int(each)) for each in map(parse, texts) if each)
+        self._texts = set(texts)
+
+    @cached_property
+    def _sorted(self) -> list[tuple[int, int]]:
+        return sorted((each.version, int(each)) for each in map(parse, self._texts) if each)
 
     def any_in(self, prefix: str) -> bool:
+        if prefix.partition("/")[0] in self._texts:
+            return True
         network = ip_network(prefix)
         at = bisect_left(self._sorted, (network.version, int(network[0])))
         return at < len(self._sorted) and self._sorted[at] <= (network.version, int(network[-1]))

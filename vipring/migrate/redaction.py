@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from itertools import pairwise
 from typing import Final
 
@@ -15,10 +15,16 @@ _WORD: Final = r"(?:(?<![a-z])(?:api)?key|secret|passw(?:or)?d|(?<![a-z])pass|to
 _NAME: Final = re.compile(rf"{_WORD}$", re.IGNORECASE)
 """Names of variables and flags whose value is secret. Those that end in `path` or `name` only refer to one."""
 _NAMES_A_SECRET: Final = ("--webhook-secret",)
+_FLAG: Final = re.compile(r"(-[\w.-]+)=(.*)", re.DOTALL)
 _IN_TEXT: Final = re.compile(
-    rf"(?:(?<!-webhook-){_WORD}=|-secret-key\s+|(?:^|\s)password\s+|://[^/\s:@]*:(?=[^/\s@]+@))[\"']?([^\s\"']+)",
+    rf"((?<!-webhook-)(?:secret.)?{_WORD}(?==)|-secret-key(?=\s)|(?:^|\s)password(?=\s)|://[^/\s:@]*(?=:[^/\s@]+@))"
+    r"""(?:[=:]|\s+)(?:"([^"\n]+)"|'([^'\n]+)'|["']?([^\s"']+))""",
     re.IGNORECASE,
 )
+_MAY_BE_FILE: Final = re.compile(r"(?<!secret.)(?<!api)(?<!api.)key$|credentials?$", re.IGNORECASE)
+_PATH: Final = re.compile(r"/[a-z._-]{3,}/[\w./-]+")
+"""Narrow, since a key in base64 can begin with a slash."""
+_VARIABLE: Final = re.compile(r"\$\(([\w.-]+)\)")
 
 
 def secrets_in(tree: Tree) -> set[str]:
@@ -40,19 +46,45 @@ def redacted(text: str, secrets: Collection[str]) -> str:
 
 def _walk(value: object) -> Iterator[str]:
     if isinstance(value, str):
-        yield from _IN_TEXT.findall(value)
+        if (flag := _FLAG.fullmatch(value)) and _is_secret_flag(flag[1]):
+            yield _unless_path(flag[1], flag[2])
+        else:
+            yield from (_unless_path(name, "".join(forms)) for name, *forms in _IN_TEXT.findall(value))
     elif isinstance(value, list):
-        for flag, word in pairwise(map(str, value)):
-            if flag.startswith("-") and _NAME.search(flag) and flag not in _NAMES_A_SECRET:
-                yield word
+        yield from (
+            _unless_path(name, word) for name, word in pairwise(map(str, value)) if _is_secret_flag(name)
+        )
         for each in value:
             yield from _walk(each)
     elif isinstance(value, dict):
-        if _NAME.search(str(value.get("name"))):
-            yield str(value.get("value") or "")
+        if _NAME.search(name := str(value.get("name"))):
+            yield _unless_path(name, str(value.get("value") or ""))
         yield str(value.get("password") or "")
         for key, inner in value.items():
-            yield from _walk(_decoded(inner) if key == LAST_APPLIED else inner)
+            found = _walk(_decoded(inner) if key == LAST_APPLIED else inner)
+            yield from _resolved(found, value.get("env")) if key in ("command", "args", "env") else found
+
+
+def _is_secret_flag(word: str) -> bool:
+    return (
+        word.startswith("-") and "=" not in word and bool(_NAME.search(word)) and word not in _NAMES_A_SECRET
+    )
+
+
+def _unless_path(name: str, value: str) -> str:
+    return "" if _MAY_BE_FILE.search(name) and _PATH.fullmatch(value) else value
+
+
+def _resolved(secrets: Iterable[str], env: object) -> Iterator[str]:
+    """In a container `$(NAME)` is no secret, but the value of that variable is one."""
+    variables = [each for each in env if isinstance(each, dict)] if isinstance(env, list) else []
+    values = {str(each.get("name")): str(each.get("value") or "") for each in variables}
+    left = list(secrets)
+    while left:
+        secret = left.pop()
+        left += [values.pop(name, "") for name in _VARIABLE.findall(secret)]
+        if _VARIABLE.sub("", secret):
+            yield secret
 
 
 def _decoded(text: str) -> object:

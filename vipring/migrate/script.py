@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -15,18 +16,30 @@ from vipring.migrate.objects import Ref, Tree, ref_of
 from vipring.migrate.redaction import secrets_in
 from vipring.migrate.steps import Action, Clear, Delete, End, Observed, Patch, Pods, Put, Ready
 
+_MISSING: Final = rf"""
+  function label(name) {{
+    match($0, "[{{,]" name "=\"[^\" ]*"); return substr($0, RSTART + length(name) + 3, RLENGTH - length(name) - 3)
+  }}
+  /^metallb_k8s_client_config_loaded_bool 1/ {{ seen["configuration", "loaded"] = 1 }}
+  /^{ANNOUNCED_METRIC}[{{]/ && $NF == 1 {{ seen[label("protocol"), label("ip")] = 1 }}
+  /^{SESSION_METRIC}[{{]/ {{
+    router = label("peer"); sub(/:[0-9]+$/, "", router); gsub(/\[|\]|%.*/, "", router)
+    if ($NF == 1) seen["{SESSION}", router]++; else down["{SESSION}", router] = 1
+  }}
+  $1 == "enough" {{ if (seen["{SESSION}", $2] >= $3) down["{SESSION}", $2] = 0 }}
+  $1 == "expect" {{ for (i = 3; i <= NF; i++) if (!seen[$2, $i] || down[$2, $i]) missing = $2 " " $i }}
+  END {{ print missing; exit (missing != "") }}
+"""
+"""For awk. It reads a page of metrics, then the lines of `_expected`, and fails with one thing that is missing."""
 _CHECK: Final = """\
 (
+  expected={expected} || exit 1
   for try in $(seq {tries}); do
     pod=$({pod}) && page=$({raw}metrics) || page=
-    missing=
-    for line in {lines}; do
-      printf '%s\\n' "$page" | grep -q "^$line" || missing=$line
-    done
-    [ -n "$missing" ] || exit 0
+    missing=$(printf '%s\\n' "$page" "$expected" | awk {program}) && exit 0
     sleep 1
   done
-  echo "stopped: the metrics of the speaker on {node} lack $missing. The way back: vipring migrate --back" >&2
+  echo "stopped: the metrics of the speaker on {node} lack: $missing. The way back: vipring migrate --back" >&2
   {raw}status | tr -d '\\n' | grep -o '"peer": *"[^"]*", *"my_asn[^}}]*' >&2
   exit 1
 )"""
@@ -77,12 +90,22 @@ class Script:
             node=node,
             pod=self._pods("get", pods, "-o", "jsonpath={.items[*].metadata.name}"),
             raw=f'{self._line("get", "--raw")} "{proxy}"',
-            lines=shlex.join(["metallb_k8s_client_config_loaded_bool 1", *filter(None, map(_metric, items))]),
+            expected=self._text(_expected(items, self.baseline)),
+            program=shlex.quote(_MISSING),
         )
         # A speaker stays unready while all of its routers are down.
         excused = self.baseline.skipped_peers or any(each.node == node for each in self.baseline.excused)
         sessions = any(each.kind == SESSION for each in items)
         return check if excused and not sessions else f"{check}\n{ready}"
+
+    def _text(self, text: str) -> str:
+        """A word of the shell that has this text. Nodes with the same text share a file."""
+        if self.directory is None:
+            return shlex.quote(text)
+        path = next((path for path, there in self.files.items() if there == text), None)
+        path = path or self.directory / f"{len(self.files) + 1:02}-expected.txt"
+        self.files[path] = text
+        return f"$(cat {shlex.quote(str(path))})"
 
     def _put(self, tree: Tree, verb: str) -> str:
         if self.directory is None:
@@ -112,14 +135,17 @@ class Script:
         )
 
 
-def _metric(item: Item) -> str:
-    """A pattern for the line that shows an item. Empty for an aggregate, which no line names."""
-    if item.kind == SESSION:
-        return f'{SESSION_METRIC}{{peer="[[]*{item.name}[]:%].*}} 1'
-    address, _, length = item.name.partition("/")
-    if item.kind == BGP and length != ("128" if ":" in address else "32"):
-        return ""
-    return f'{ANNOUNCED_METRIC}{{ip="{address}".*protocol="{item.kind}"'
+def _expected(items: Iterable[Item], baseline: Baseline) -> str:
+    """What a node's metrics must show. They name no aggregate, so those are left out."""
+    lines, names = [], {"configuration": ["loaded"]}
+    for item in items:
+        name, _, length = item.name.partition("/")
+        if item in baseline.partial:
+            lines.append(f"enough {name} {baseline.partial[item]}")
+        if item.kind != BGP or length == ("128" if ":" in name else "32"):
+            names.setdefault(item.kind, []).append(name)
+    lines += [f"expect {kind} {' '.join(each)}" for kind, each in names.items()]
+    return "\n".join(lines) + "\n"
 
 
 def _until(command: str, word: str) -> str:

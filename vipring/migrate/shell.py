@@ -15,10 +15,11 @@ from cluster.client import ApiClient
 from cluster.config.resources.kinds import CONFIGURING, PEER
 from cluster.errors import ApiError, UnreachableError
 from cluster.text import few, shown
+from speaker.decide import LAYER2
 from speaker.status import SpeakerStatus
 from vipring.live import cluster_document
 from vipring.migrate import announcements, checks, planner, routers
-from vipring.migrate.announcements import SESSION, Baseline
+from vipring.migrate.announcements import SESSION, Baseline, Item
 from vipring.migrate.errors import MigrateError
 from vipring.migrate.metallb import CRDS
 from vipring.migrate.objects import (
@@ -90,6 +91,7 @@ class Cluster:
         self._survey = Survey(client, namespace)
         self._baseline = Baseline()
         self._said: set[str] = set()
+        self._plan_changed = False
 
     async def look(
         self,
@@ -145,6 +147,8 @@ class Cluster:
                     *announcements.unplanned(planned, reports, peers, skipped_addresses),
                 ]
                 move.notes += notes
+        if any(isinstance(action, Ready) for action in move.actions):
+            move.notes += announcements.excused_notes(baseline)
         move.refusals += await self._lacking(right for action in move.actions for right in rights(action))
         if not move.refusals:
             move.refusals += await self._rehearse(move)
@@ -157,6 +161,8 @@ class Cluster:
             move.baseline,
         )
         before = await self._survey.addresses()
+        turns = [each.pods.node for each in move.actions if isinstance(each, Ready) and each.pods.node]
+        nodes, verified = list(dict.fromkeys(turns)), 0
         for number, step in enumerate(move.steps, 1):
             self._tell(f"{number}/{len(move.steps)} {step.title}")
             try:
@@ -173,36 +179,52 @@ class Cluster:
                 and waits[-1].pods.node
                 and not any(each.only_waits for each in move.steps[number : number + 1])
             ):
-                await self._verify(move, waits[-1])
+                reached = nodes.index(waits[-1].pods.node) + 1
+                # The first node and the previous one show a session that fails only after a while.
+                recent = {nodes[0], *nodes[max(verified - 1, 0) : reached]}
+                await self._verify(move, waits[-1], recent if reached < len(nodes) else None)
+                verified = reached
             done.append(step.title)
 
-    async def _verify(self, move: Move, wanted: Ready) -> None:
-        """Wait until the sessions and addresses of the baseline are there."""
-        planned_at = anyio.current_time()
+    async def _verify(self, move: Move, wanted: Ready, nodes: Collection[str] | None) -> None:
+        """Wait until all addresses on layer 2 are there, and the sessions and routes of these nodes, or of all."""
+        # What a Service lacked during the last check, it may have again.
+        baseline = move.baseline
+        replan_at = anyio.current_time() + (0 if self._plan_changed else _REPLAN_S)
 
         async def attempt() -> str:
-            nonlocal planned_at
+            nonlocal baseline, replan_at
             if pending := await self._ready(wanted):
                 return pending
             pods = await self._trees(move.speakers)
             replaced = set(map(node_of, await self._trees(Pods(self._namespace, wanted.pods.labels))))
-            reports = await self._survey.reports(pods, replaced)
-            unmet = self._baseline.unmet(reports, replaced)
-            if unmet and anyio.current_time() > planned_at + _REPLAN_S:
-                self._baseline = self._baseline.following(await self._plan(pods))
-                unmet, planned_at = self._baseline.unmet(reports, replaced), anyio.current_time()
+            checked = replaced if nodes is None else replaced.intersection(nodes)
+            unmet = await self._unmet(baseline, pods, checked)
+            if unmet and anyio.current_time() >= replan_at:
+                baseline = move.baseline.following(await self._plan(pods))
+                unmet = await self._unmet(baseline, pods, checked)
+                self._plan_changed = baseline.expected != move.baseline.expected
+                replan_at = anyio.current_time() + _REPLAN_S
             if not unmet:
                 return ""
             if unmet[0].kind == SESSION and wanted.port:
                 other = Ready(replace(wanted.pods, node=unmet[0].node), port=wanted.port)
                 if pending := await self._ready(other):
                     return pending
-            return self._baseline.explained(unmet[0]) + f" ({len(unmet) - 1} more are missing)" * (
-                len(unmet) > 1
-            )
+            return baseline.explained(unmet[0]) + f" ({len(unmet) - 1} more are missing)" * (len(unmet) > 1)
 
         sessions = any(item.kind == SESSION for item in self._baseline.of_node(wanted.pods.node))
         await self._until(attempt, _STEADY_S if sessions else 0, _SURVEY_S)
+
+    async def _unmet(self, baseline: Baseline, pods: Collection[Tree], checked: set[str]) -> list[Item]:
+        """Asks the `checked` nodes and the owners on layer 2. The others are asked only for an address that these lack."""
+        asked = checked | {item.node for item in baseline.layer2}
+        reports = await self._survey.reports([pod for pod in pods if node_of(pod) in asked], checked)
+        unmet = baseline.unmet(reports, checked)
+        if any(item.kind == LAYER2 for item in unmet):
+            reports |= await self._survey.reports([pod for pod in pods if node_of(pod) not in asked], ())
+            return baseline.unmet(reports, checked)
+        return unmet
 
     async def _plan(self, pods: Collection[Tree], actions: Iterable[Action] = ()) -> PlanResult:
         """What vipring does after these actions, with a working speaker in the place of each Pod whose node is up."""

@@ -1,6 +1,7 @@
 """What a move expects of the speakers, by the real plan."""
 
 import json
+from types import SimpleNamespace
 
 import pytest
 
@@ -174,6 +175,7 @@ def test_pods_may_move_or_end_meanwhile(later, stops):
         ("[2001:2::1]:179", "2001:2::1"),
         ("2001:2:0::1:179", "2001:2::1"),
         ("eth1:179", "eth1"),
+        ("[2001:2::1]:179 from 2001:2::5", "2001:2::1"),
     ],
 )
 def test_a_session_that_is_down_is_named_with_its_last_error(place, router):
@@ -184,4 +186,53 @@ def test_a_session_that_is_down_is_named_with_its_last_error(place, router):
     assert line.startswith(f"n1 has no BGP session with {place} (Unsupported Capability)")
     assert not announcements.sessions_down(
         Status, "n1", announcements.Baseline(skipped_peers=frozenset({router}))
+    )
+
+
+def test_a_second_run_excuses_no_address_on_layer_2():
+    result, silent = planned(LAYER2), dict.fromkeys(NODES, speaker())
+    owner = result.owners[VIP].node
+    other = next(node for node in NODES if node != owner)
+    first = baseline_of(result, silent)
+    (note,) = announcements.excused_notes(first)
+    assert note.endswith(f"{VIP} on {owner}")
+    assert not unmet(first, silent, *NODES)
+    assert unmet(baseline_of(result, silent, replaced=[other]), silent, other)
+    skipping = baseline_of(result, silent, replaced=[other], skipped_addresses=[f"{VIP}/32"])
+    assert not unmet(skipping, silent, *NODES)
+
+
+def sessions(places, *ups):
+    lines = [f'metallb_bgp_session_up{{peer="{place}"}} {up}' for place, up in zip(places, ups, strict=True)]
+    return "\n".join(["metallb_k8s_client_config_loaded_bool 1.0", *lines])
+
+
+def status_of(places, *ups):
+    states = ["established" if up else "active" for up in ups]
+    return SimpleNamespace(
+        peers=[PeerStatus(place, 1, 2, state, "") for place, state in zip(places, states, strict=True)]
+    )
+
+
+@pytest.mark.parametrize("second", [":179@red", ":1179", ":179 from 198.18.0.12"])
+@pytest.mark.parametrize(
+    ("before", "after", "stops"),
+    [((1, 0), (1, 0), False), ((1, 0), (0, 0), True), ((1, 1), (1, 0), True), ((0, 0), (0, 0), False)],
+)
+def test_a_dead_session_does_not_excuse_another_with_the_same_router(second, before, after, stops):
+    places = f"{ROUTER}:179", ROUTER + second
+    baseline = baseline_of(planned(PEER), {"n1": from_metrics(sessions(places, *before), ours=False)})
+    assert bool(unmet(baseline, {"n1": from_metrics(sessions(places, *after), ours=True)}, "n1")) == stops
+    assert bool(announcements.sessions_down(status_of(places, *after), "n1", baseline)) == stops
+    assert bool(list(announcements.excused_notes(baseline))) == (before == (1, 0))
+
+
+def test_a_session_that_was_down_is_excused_on_a_node_outside_the_plan():
+    result, reports = planned(BGP, PEER), WORKING | {"excluded": speaker(up=False)}
+    status, baseline = status_of([f"{ROUTER}:179"], 0), baseline_of(result, reports)
+    assert not announcements.sessions_down(status, "excluded", baseline)
+    refusals, (note,) = announcements.routers_down(baseline, reports)
+    assert (refusals, "down today on excluded" in note) == ([], True)
+    assert announcements.sessions_down(
+        status, "excluded", baseline_of(result, reports, replaced=["excluded"])
     )

@@ -78,3 +78,22 @@ def test_messages_of_the_api_server_lose_what_they_quote():
         redacted('denied: {"password":"a\\"b"} has a"b', secrets)
         == 'denied: {"password":"(hidden)"} has (hidden)'
     )
+
+
+@pytest.mark.parametrize(
+    ("args", "env", "secrets"),
+    [
+        (["--ml-secret-key=$(K)"], {}, set()),
+        (["--ml-secret-key", "$(K)"], {"K": "$(L)", "L": "ab", "M": "cd"}, {"ab"}),
+        (["--ml-secret-key=ab$(K)"], {"K": "cd"}, {"ab$(K)", "cd"}),
+        (["--tls-private-key=/etc/x", "--tls-key", "/etc/y"], {"TLS_KEY": "/etc/z"}, set()),
+        (["run --tls-private-key=/etc/x"], {}, set()),
+        (["--ml-secret-key=/abc/d", "run --ml-secret-key=/abc/e"], {}, {"/abc/d", "/abc/e"}),
+        (["--key=/9j/4A+b"], {"PASSWORD": "/abc/d"}, {"/9j/4A+b", "/abc/d"}),
+        (["--ml-secret-key=ab cd"], {}, {"ab cd"}),
+        (["-c", "run --ml-secret-key='ab cd' --port=1"], {}, {"ab cd"}),
+    ],
+)
+def test_a_key_is_the_whole_value_and_neither_a_reference_nor_a_path(args, env, secrets):
+    container = {"args": args, "env": [{"name": name, "value": value} for name, value in env.items()]}
+    assert secrets_in(thing("Pod", "lb", "speaker", spec={"containers": [container]})) == secrets

@@ -1,0 +1,69 @@
+"""The check of a dry run, in a real shell. Only kubectl is a stand-in."""
+
+import subprocess
+
+import pytest
+
+from vipring.migrate.announcements import SESSION, Baseline, Item
+from vipring.migrate.script import Script
+from vipring.migrate.steps import Pods, Ready
+
+ADDRESSES = [f"198.19.{number // 250}.{number % 250 + 1}" for number in range(1000)]
+TWICE = Item(SESSION, "n1", "198.18.0.1")
+ITEMS = {
+    *(Item("bgp", node, f"{each}/32") for node in ("n1", "n2", "n3") for each in ADDRESSES),
+    Item("bgp", "n1", "198.19.200.0/24"),
+    Item("layer2", "n1", "2001:2::7"),
+    *(Item(SESSION, "n1", each) for each in (TWICE.name, "2001:2::1", "fe80::1", "eth1")),
+}
+BASELINE = Baseline(frozenset(ITEMS), partial={TWICE: 1})
+PAGE = [
+    "metallb_k8s_client_config_loaded_bool 1.0",
+    'metallb_bgp_session_up{peer="198.18.0.1:179"} 1.0',
+    'metallb_bgp_session_up{peer="[2001:2::1]:179 from 2001:2::5"} 1.0',
+    'metallb_bgp_session_up{peer="[2001:2::1]:179 from 2001:2::6"} 1.0',
+    'metallb_speaker_announced{ip="2001:2::7",node="n1",protocol="layer2",service="a/b"} 1.0',
+    *(
+        f'metallb_speaker_announced{{ip="{each}",node="n1",protocol="bgp",service="a/b"}} 1.0'
+        for each in ADDRESSES
+    ),
+    'metallb_bgp_session_up{peer="198.18.0.1:179",vrf="red"} 0.0',
+    'metallb_bgp_session_up{peer="[fe80::1%eth0]:179"} 1.0',
+    'metallb_bgp_session_up{peer="eth1:179"} 1.0',
+]
+STAND_INS = 'sleep() { :; }; kubectl() { case "$*" in *metrics) cat page;; *) echo True;; esac; }\n'
+
+
+def check(script, node):
+    return script.command(Ready(Pods("lb", "a=b", node), port=7472))
+
+
+@pytest.mark.parametrize("with_files", [False, True])
+@pytest.mark.parametrize(
+    ("zero", "missing"),
+    [
+        (None, ""),
+        (0, "configuration loaded"),
+        (1, "session 198.18.0.1"),
+        (2, "session 2001:2::1"),
+        (4, "layer2 2001:2::7"),
+        (5, "bgp 198.19.0.1"),
+    ],
+)
+def test_the_check_names_what_the_metrics_lack(zero, missing, with_files, tmp_path):
+    script = Script(directory=tmp_path if with_files else None, baseline=BASELINE, timeout_s=1)
+    commands = STAND_INS + check(script, "n1")
+    page = "\n".join(line[:-3] + "0.0" if number == zero else line for number, line in enumerate(PAGE))
+    for path, text in (script.files | {tmp_path / "page": page}).items():
+        path.write_text(text)
+    done = subprocess.run(
+        ["sh", "-e"], input=commands, cwd=tmp_path, capture_output=True, text=True, check=False
+    )
+    assert done.returncode == bool(missing), done.stderr
+    assert f"lack: {missing}. " in done.stderr if missing else not done.stderr
+
+
+def test_with_files_the_commands_hold_no_address_and_nodes_share_a_list(tmp_path):
+    script = Script(directory=tmp_path, baseline=BASELINE)
+    assert "198.19." not in check(script, "n2") + check(script, "n3")
+    assert len(script.files) == 1
