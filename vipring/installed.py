@@ -13,6 +13,7 @@ from cluster.text import shown
 from speaker.dialect import speaker_of, speaker_pods
 
 _PARTS: Final = ("controller", "speaker")
+_COMPONENT: Final = ("component", "app.kubernetes.io/component")
 _OVER: Final = frozenset({"Succeeded", "Failed"})
 
 
@@ -71,6 +72,15 @@ def installed(pods: Iterable[Pod]) -> Installed:
         _flag(flags, "--lb-class") or "",
         int(preference) if re.fullmatch("[0-9]{1,10}", preference) else 0,
         for_resources,
+    )
+
+
+def has_controller(pods: Iterable[Pod]) -> bool:
+    """Whether a controller's pod runs: vipring's, or by its label MetalLB's."""
+    return any(
+        "controller" in (*dict(_ours(pod)), *map(pod.metadata.labels.get, _COMPONENT))
+        for pod in pods
+        if pod.status.phase == "Running"
     )
 
 

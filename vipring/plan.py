@@ -28,7 +28,7 @@ from speaker.decide import Decider
 from speaker.dialect import Dialect, dialect_of, program_of, speaker_pods
 from speaker.views import EXCLUDE_LABEL
 from vipring.alive import Speakers, live_speakers
-from vipring.installed import installed
+from vipring.installed import has_controller, installed
 from vipring.objectfiles import Objects
 from vipring.planannounced import Observed, announced
 from vipring.planconfig import (
@@ -222,6 +222,8 @@ def plan(
         key: _allocation(objects.services[key], of_service.get(key, ()), decider, lb_class, problem)
         for key, problem in found.problems.items()
     }
+    if running.namespace is not None and not has_controller(objects.pods.values()):
+        remarks += _waiting_for_controller(objects, allocations)
     result = PlanResult(
         allocations,
         _owners(decider),
@@ -243,6 +245,18 @@ def plan(
         if (owner := decider.owner(address)) is not None
     }
     return result
+
+
+def _waiting_for_controller(objects: Objects, allocations: Mapping[str, Allocation]) -> list[str]:
+    """A line on the Services of a cluster without a controller that only the plan gives an address."""
+    waiting = [
+        key
+        for key, each in allocations.items()
+        if each.ips
+        and (service := objects.services[key]).metadata.uid
+        and not service.status.load_balancer.ingress
+    ]
+    return [f"no controller runs: there is no address for {few(waiting)} until one does"] if waiting else []
 
 
 def _has_config_key(objects: Objects) -> bool:

@@ -136,7 +136,7 @@ _WHY_ASKED: Final = {
     "fenced": "this node stood still, and another may have it by now",
     "holderSilent": "the member that held it does not answer for it any more",
     "linkNotProven": "nobody at all answers on its segment; is the link of this node cut?",
-    "linkDown": "the link to the segment of this address is down on this node",
+    "linkDown": "the link to the segment of this address is down on this node, or is not among the `interfaces` of its L2Advertisement",
 }
 _WHY_HELD: Final = {
     "holderAnswers": "answers for it and has not let go",

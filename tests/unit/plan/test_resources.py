@@ -121,6 +121,24 @@ def test_an_overlay_that_mends_says_that_the_present_is_unknown(run):
     assert "the present configuration is refused" in found["remarks"][-1]
 
 
+@pytest.mark.parametrize(("phase", "noted"), [("Running", False), ("Pending", True), (None, True)])
+def test_an_address_that_no_controller_can_give_has_a_note(run, phase, noted):
+    pods = [
+        {
+            "kind": "Pod",
+            "metadata": {"name": part, "namespace": "metallb-system"},
+            "spec": {"containers": [{"name": part, "args": [part]}]},
+            "status": {"phase": state},
+        }
+        for part, state in (("speaker", "Running"), ("controller", phase))
+        if state
+    ]
+    web = install.echo_service("web")
+    web["metadata"]["uid"] = "1"
+    said = run("plan --members na", [web, install.echo_slice("web", ["na"]), pool(), l2(), *pods])
+    assert ("note: no controller runs: there is no address for default/web" in said) == noted
+
+
 def test_the_class_is_that_of_metallbs_speakers_before_a_move(run):
     container = {"name": "speaker", "image": "metallb/speaker:v0.14.9", "args": ["--lb-class=inner"]}
     metadata = {"name": "s", "namespace": "metallb-system", "labels": {"component": "speaker"}}

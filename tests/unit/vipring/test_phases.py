@@ -53,7 +53,8 @@ PHASES = (
     Phase(
         State.ASKING,
         Reason.LINK_DOWN,
-        f"{ASKING}: the link to the segment of this address is down on this node, since",
+        f"{ASKING}: the link to the segment of this address is down on this node, "
+        "or is not among the `interfaces` of its L2Advertisement, since",
     ),
     Phase(
         State.HELD,
