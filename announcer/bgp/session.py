@@ -103,8 +103,8 @@ class PeerConfig:
 
     `keepalive_s` None is a third of the hold time. `restart_s`: the peer is asked to keep the routes for so long while this
     side restarts (RFC 4724), None for not at all. `signed`: the connection has a password.
-    `peer_as` None is any AS but `my_as`. `longest_pause_s`: the pauses between attempts grow up to this. `families` are offered
-    first: a peer that refuses them is offered others.
+    `peer_as` None is any AS but `my_as`. `longest_pause_s`: the pauses between attempts grow up to this. `families` are those
+    of its routes. All families are offered first: a peer that refuses them is offered one of these.
     """
 
     my_as: int
@@ -150,7 +150,7 @@ class Session:
         self._refusals = 0
         """OPENs refused for their capabilities since the last session. Each moves the next of `_offers` to the front."""
         self._offered_again = False
-        """The peer's OPEN named a family that it had refused, so the wanted ones got one more try before this session."""
+        """Since the last session, the peer's OPEN named a wanted family that was left out, and the next attempt offered it."""
         self._missing: Missing | None = None
         self._failures = 0
         self._established_at = 0.0
@@ -332,14 +332,15 @@ class Session:
             if (said.code, said.subcode) == (Code.CEASE, Cease.COLLISION):
                 reason = self._lasting(reason)
             elif (said.code, said.subcode) == _UNSUPPORTED_CAPABILITY and self._offer_next():
-                reason = ""
+                self._verdict, reason = reason, ""
             else:
                 self._verdict = reason
             self._end(reason, now, tell=None)
             return True
         if self.state is State.OPEN_SENT and kind is Kind.OPEN:
             self._opened(decode_open(body), now)
-        elif self.state is State.OPEN_CONFIRM and kind is Kind.KEEPALIVE:
+            return self.peer is None
+        if self.state is State.OPEN_CONFIRM and kind is Kind.KEEPALIVE:
             self._established(now)
         elif self.state is State.ESTABLISHED and kind is not Kind.OPEN:
             self._heard(kind, body, now)
@@ -366,15 +367,15 @@ class Session:
             raise PeerError(Code.OPEN, 2, f"AS number {peer.asn}, and {config.peer_as} is configured")
         if config.internal and peer.router_id == self._router_id:
             raise PeerError(Code.OPEN, 3, f"the router ID {peer.router_id}, which is this node's own")
-        # Neither error is "Unsupported Capability": after that, a router may stop offering capabilities at all (RFC 5492).
-        usable = peer.families & config.families
+        # Neither NOTIFICATION is "Unsupported Capability": after that, a router may stop offering capabilities (RFC 5492).
+        usable, offered = peer.families & config.families, self._offers[0]
         if not usable:
             raise PeerError(Code.OPEN, 0, "none of the address families whose routes it is to get")
-        if not usable <= self._offers[0] and not self._offered_again:
-            self._offers, self._offered_again, self._failures = _offers(config.families), True, 0
-            raise PeerError(
-                Code.CEASE, Cease.CONFIGURATION_CHANGED, "an address family that it had refused before"
-            )
+        if not usable & offered or (usable - offered and not self._offered_again):
+            self._offers.sort(key=lambda each: each != usable)
+            self._offered_again = True
+            self._end("", now, tell=cease(Cease.CONFIGURATION_CHANGED))
+            return
         self.peer = peer
         self._hold_s = min(config.hold_time_s, peer.hold_time_s)
         self._renew(now)
@@ -474,8 +475,8 @@ class Session:
 
 
 def _offers(wanted: frozenset[Family]) -> list[frozenset[Family]]:
-    """The sets of families that carry some of the wanted routes, the wanted one first."""
-    every = (wanted, frozenset(Family), *(frozenset({family}) for family in sorted(wanted)))
+    """The sets of families that carry some of the wanted routes, all families first."""
+    every = (frozenset(Family), *(frozenset({family}) for family in sorted(wanted)))
     return list(dict.fromkeys(every))
 
 

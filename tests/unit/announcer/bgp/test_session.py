@@ -332,7 +332,7 @@ def test_a_broken_attribute_is_named_and_the_session_goes_on():
 V4, V6, BOTH = frozenset({Family.IPV4}), frozenset({Family.IPV6}), frozenset(Family)
 
 
-@pytest.mark.parametrize(("wanted", "offers"), [(V4, [V4, BOTH]), (V6, [V6, BOTH]), (BOTH, [BOTH, V4, V6])])
+@pytest.mark.parametrize(("wanted", "offers"), [(V4, [BOTH, V4]), (V6, [BOTH, V6]), (BOTH, [BOTH, V4, V6])])
 def test_refused_families_are_varied_and_an_error_once_all_are_refused(wanted, offers):
     side, errors = Side(1, PeerConfig(my_as=64512, peer_as=64500, families=wanted)), []
     session, now = side.session, START
@@ -343,7 +343,7 @@ def test_refused_families_are_varied_and_an_error_once_all_are_refused(wanted, o
         errors.append(session.last_error)
         session.handle_timer(now := session.next_deadline())
     side.pump()
-    assert [decode_open(body).families for _, body in side.messages()] == [*offers, wanted]
+    assert [decode_open(body).families for _, body in side.messages()] == [*offers, BOTH]
     assert errors == [""] * (len(offers) - 1) + ["the peer said: OPEN refused: capability missing"] * 2
 
 
@@ -366,11 +366,13 @@ def test_a_peer_that_is_corrected_after_many_refusals_gets_both_families(refusal
 
 
 def test_a_session_that_could_carry_no_route_does_not_come_up():
-    left, right = (
-        PeerConfig(my_as=64512, peer_as=64500, families=V4),
-        PeerConfig(my_as=64500, peer_as=64512, families=V6),
+    side = Side(1, PeerConfig(my_as=64512, peer_as=64500, families=V4))
+    session, own = side.session, side.own[Family.IPV4]
+    session.start(START)
+    session.connected(side.own, own, START)
+    session.receive(
+        Open(asn=64500, hold_time_s=90, router_id=own + 1, families=V6).encode() + KEEPALIVE, START
     )
-    session = Pair(left, right).start().left.session
     assert session.state is not State.ESTABLISHED
     assert session.last_error == "the peer sent none of the address families whose routes it is to get"
 

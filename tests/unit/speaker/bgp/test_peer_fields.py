@@ -37,9 +37,9 @@ def test_a_dynamic_as_is_our_own_or_any_other(dynamic, asn, error):
     assert (pair.left.session.last_error, pair.states == UP) == (error, not error)
 
 
-def test_a_session_of_one_family_offers_no_other():
+def test_a_session_with_routes_of_one_family_offers_both():
     offered = Pair(session_config(replace(PEER, both_families=False))).start().right.session.peer
-    assert offered.families == offered.graceful_restart.kept == {Family.IPV4}
+    assert offered.families == offered.graceful_restart.kept == set(Family)
 
 
 @pytest.mark.parametrize(("given", "longest"), [(None, 15), (1, 1), (120, 120)])
