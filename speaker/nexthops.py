@@ -62,7 +62,7 @@ class NextHops:
             free = [address for address in each.addresses if address not in self._election.homes]
             self._slots[each] = slots(behind, free)
             if not self._slots[each]:
-                lacking = "free address" if len(behind) >= FEWEST_NODES else "second node"
+                lacking = "free address" if len(behind) >= FEWEST_NODES else "second Node with an InternalIP"
                 self.why_not = (
                     f"next hops in {each.network} are not used: there is no {lacking} in that network"
                 )

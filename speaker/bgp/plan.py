@@ -19,7 +19,7 @@ from cluster.config.model import Config, Peer, Pool
 from cluster.config.values import community_text
 from cluster.objects import Node
 from speaker.advertising import matching
-from speaker.bgp.router import _ends_bfd, _of_session, key_of, session_config, sessions_of
+from speaker.bgp.router import ends_bfd, key_of, session_config, session_settings, sessions_of
 from speaker.bgp.routes import Routes
 from speaker.decide import Decider
 from speaker.diagnosis import parse
@@ -95,9 +95,9 @@ def planned_bgp(decider: Decider, down: Container[tuple[str, str]] = ()) -> BgpP
 
 def reset_by(old: Peer, new: Peer) -> list[str]:
     """The fields of `Peer` whose change makes a speaker end the session and open another, as in `Router.takes`."""
-    one, other = _of_session(old), _of_session(new)
+    one, other = session_settings(old), session_settings(new)
     changed = [each.name for each in fields(Peer) if getattr(one, each.name) != getattr(other, each.name)]
-    return [*changed, "bfd"] if _ends_bfd(old, new) else changed
+    return [*changed, "bfd"] if ends_bfd(old, new) else changed
 
 
 def _names(peers: Collection[Peer]) -> dict[str, str]:

@@ -12,16 +12,21 @@ from speaker.bgp.router import place_of
 from speaker.decided import Decided
 from speaker.diagnosis import address_problem, pooled_addresses
 
+VERSIONS: Final = (4, 6)
 STABLE_S: Final = 1.0
 """A session counts after this long: a router that rejects the first routes ends it sooner."""
 
 
 class OwnSession(NamedTuple):
-    """A session of this speaker. `up_s` is how long it has been established, None while it is down."""
+    """A session of this speaker. `up_s` is how long it has been established, None while it is down.
+
+    `versions` are the IP versions of the routes that its router gets.
+    """
 
     peer: str
     up_s: float | None
     error: str
+    versions: tuple[int, ...] = VERSIONS
 
 
 class OtherSession(NamedTuple):
@@ -48,10 +53,13 @@ class Expectation:
         self._config_error = config_error
         self._peers = decider.config.peers if decider.config is not None else ()
         labels = self._labels(decider.node)
-        routers = {place_of(peer) for peer in self._peers if peer.selects(labels)}
-        has_session = any(each.up_s is not None and each.up_s >= STABLE_S for each in self._own)
-        self._lacking = [] if has_session else [peer for peer in self._peers if place_of(peer) in routers]
-        """The peers, of any node, for the routers of this node; none once it has a session."""
+        stable = (each for each in self._own if each.up_s is not None and each.up_s >= STABLE_S)
+        missing = set(VERSIONS).difference(*(each.versions for each in stable))
+        routers = {
+            place_of(peer) for peer in self._peers if peer.selects(labels) and any(map(peer.gets, missing))
+        }
+        self._lacking = [peer for peer in self._peers if place_of(peer) in routers]
+        """The peers, of any node, for those routers of this node that get a family for which it has no session."""
         self._routed: dict[str, bool] = {}
 
     @property

@@ -103,7 +103,7 @@ class Router:
 
     def takes(self, config: Peer) -> bool:
         """Apply another configuration if the session can go on with it. False where it needs a new session."""
-        if _of_session(config) != _of_session(self.config) or _ends_bfd(self.config, config):
+        if session_settings(config) != session_settings(self.config) or ends_bfd(self.config, config):
             return False
         timers = session_config(config)
         if timers != session_config(self.config):
@@ -238,7 +238,7 @@ class Router:
         self._on_news(news)
 
 
-def _of_session(config: Peer) -> Peer:
+def session_settings(config: Peer) -> Peer:
     """The configuration without the fields that can change while the session stays up."""
     return dataclasses.replace(
         config,
@@ -252,6 +252,6 @@ def _of_session(config: Peer) -> Peer:
     )
 
 
-def _ends_bfd(old: Peer, new: Peer) -> bool:
+def ends_bfd(old: Peer, new: Peer) -> bool:
     """Whether the BFD session ends. FRR and BIRD take that for a failure while the BGP session is up."""
     return old.bfd is not None and (new.bfd is None or new.multihop != old.multihop)

@@ -11,7 +11,7 @@ import structlog
 
 from announcer.bgp.session import State
 from cluster.text import few
-from speaker.bgp.readiness import STABLE_S, Expectation, OwnSession
+from speaker.bgp.readiness import STABLE_S, VERSIONS, Expectation, OwnSession
 from speaker.bgp.router import Router
 from speaker.bgp.survey import Survey
 from speaker.state import SpeakerState
@@ -31,6 +31,7 @@ def own_sessions(routers: Mapping[str, Router], now: float) -> list[OwnSession]:
             name,
             now - each.since if each.state is State.ESTABLISHED else None,
             each.last_error,
+            tuple(filter(each.config.gets, VERSIONS)),
         )
         for name, each in routers.items()
     ]

@@ -66,6 +66,15 @@ def test_another_peer_for_the_same_router_counts():
     assert expected.missed(OtherSession("n3", "other"))
 
 
+def test_a_session_for_ipv6_does_not_stand_in_for_one_for_ipv4():
+    made = decider(peer(), peer(name="six", base="myASN: 64512, peerASN: 64500, peerAddress: '2001:2::1'"))
+    four, six = OwnSession(ROUTER, 9.0, "", (4,)), OwnSession("[2001:2::1]:179", 9.0, "", (6,))
+    assert Expectation(made, [four, six], None).met
+    expected = Expectation(made, [six], None)
+    assert not expected.met
+    assert [bool(expected.missed(OtherSession("n2", each.peer))) for each in (four, six)] == [True, False]
+
+
 @pytest.mark.parametrize(("up_s", "met"), [(None, False), (STABLE_S / 2, False), (STABLE_S, True)])
 def test_one_session_is_enough_once_it_has_lasted(up_s, met):
     sessions = [OwnSession("other", None, "refused"), OwnSession(ROUTER, up_s, "")]
@@ -138,7 +147,9 @@ async def started(monkeypatch):
     made.set_members(["n1"], "memberDead")
     made.take(1.0)
     state = SimpleNamespace(decider=made, config_error=None, why_not_ready=lambda: None, peers=pods)
-    router = SimpleNamespace(state=State.ACTIVE, since=float("-inf"), last_error="connection refused")
+    router = SimpleNamespace(
+        config=PEER, state=State.ACTIVE, since=float("-inf"), last_error="connection refused"
+    )
     others = Others()
     with others.send, others.receive:
         yield StartupCheck(state, lambda: {ROUTER: router}, skip=False), router, others
