@@ -187,7 +187,8 @@ async def main():
     args = parser.parse_args()
     env = os.environ
     speaker = Speaker(env["METALLB_NODE_NAME"], tuple(int(part) for part in args.version.split(".")[:2]))
-    recent = speaker.version >= (0, 14)
+    # With the manifest of the ConfigMap generation, it behaves like that generation in all but the election.
+    recent = "METALLB_ML_SECRET_KEY_PATH" in env
     if recent:
         secret = Path(env["METALLB_ML_SECRET_KEY_PATH"], "secretkey").read_bytes()  # noqa: ASYNC240
     else:
