@@ -166,7 +166,7 @@ def plan(
     Nodes too, the ring counts as off. With members and no Node among the objects, every member counts as a healthy Node.
     `order` is the speakers' `--order`; without it the speaker pods decide, as they do in a speaker. `ignore_exclude_label` is
     the speakers' `--ignore-exclude-lb` where no pod of vipring tells it. The next four are the flags `--config`, `--namespace`,
-    `--lb-class` and `--default-local-pref`; pods tell them too. `observe` asks running speakers, and is called only for BGP.
+    `--lb-class` and `--default-local-pref`; pods tell them too. `observe` asks running speakers, and is called only for BGP and `interfaces`.
     `has_crds`: the cluster has the metallb.io CRDs, so a missing configuration is a missing IPAddressPool.
     """
     running = installed(objects.pods.values())

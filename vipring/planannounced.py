@@ -9,7 +9,9 @@ from typing import Final, NamedTuple
 
 from cluster.address import Address, Network
 from cluster.config.lookup import Lookup
+from cluster.config.model import Layer2Advertisement
 from cluster.text import few, shown
+from speaker.advertising import interfaces_of
 from speaker.bgp.plan import BgpPlan, planned_bgp
 from speaker.decide import BGP, LAYER2, Decider
 from speaker.diagnosis import Diagnosis, address_problem, parse, pooled_addresses, why_nobody
@@ -20,6 +22,8 @@ from vipring.subnets import USUAL_LENGTH, subnets_of, without_layer2
 
 NO_SESSION: Final = "noSession"
 """The problem of an address whose routes would all go over sessions that are down."""
+NO_INTERFACE: Final = "noInterface"
+"""The problem of an address whose owner has none of the interfaces that its L2Advertisements name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,12 +33,18 @@ class Observed:
     down: Collection[tuple[str, str]] = frozenset()
     subnets: list[Network] = field(default_factory=list)
     remarks: tuple[str, ...] = ()
+    interfaces: Mapping[str, Collection[str]] = field(default_factory=dict)
+    """By node, those on which its speaker can answer ARP or NDP."""
 
 
 def observed(statuses: Collection[SpeakerStatus], unanswered: Collection[str], *, sessions: bool) -> Observed:
     """What these statuses add to a plan. `unanswered` are nodes. `sessions`: their present state counts."""
+    interfaces = {
+        each.node: {*each.responder.interfaces, *(each.ndp.interfaces if each.ndp else ())}
+        for each in statuses
+    }
     if not sessions:
-        return Observed(subnets=subnets_of(statuses))
+        return Observed(subnets=subnets_of(statuses), interfaces=interfaces)
     down = {(each.node, peer.peer) for each in statuses for peer in each.peers if peer.state != ESTABLISHED}
     remarks = []
     if down:
@@ -44,7 +54,7 @@ def observed(statuses: Collection[SpeakerStatus], unanswered: Collection[str], *
         )
     if unanswered:
         remarks.append(f"no speaker answers on {few(unanswered)}: BGP sessions there count as established")
-    return Observed(down, subnets_of(statuses), tuple(remarks))
+    return Observed(down, subnets_of(statuses), tuple(remarks), interfaces)
 
 
 class Announced(NamedTuple):
@@ -69,11 +79,16 @@ def announced(
 ) -> Announced:
     """What follows from the speakers' decisions. `only_controller`: vipring is installed without speakers."""
     pools = decider.config.pools if decider.config is not None else ()
-    seen = observe() if any(pool.bgp_advertisements for pool in pools) else Observed()
+    confined = any(
+        isinstance(each, Layer2Advertisement) and each.interfaces
+        for pool in pools
+        for each in pool.advertisements
+    )
+    seen = observe() if confined or any(pool.bgp_advertisements for pool in pools) else Observed()
     bgp = planned_bgp(decider, seen.down)
     keys = sorted(key for key, each in objects.services.items() if each.spec.type == "LoadBalancer")
     diagnoses = {key: decider.diagnose(key) for key in keys}
-    by_address = {key: _problems(decider, key, bgp.routed) for key in keys}
+    by_address = {key: _problems(decider, key, bgp.routed, seen) for key in keys}
     problems = {
         key: diagnoses[key].problem or (next(iter(found.values()), None) if all(found.values()) else None)
         for key, found in by_address.items()
@@ -112,12 +127,20 @@ def _speakers_remarks(
     return list(found)
 
 
-def _problems(decider: Decider, key: str, routed: Container[Address]) -> dict[Address, str | None]:
+def _problems(
+    decider: Decider, key: str, routed: Container[Address], seen: Observed
+) -> dict[Address, str | None]:
     """For each address of a Service why nobody announces it, or None. `routed` are those to which a peer gets a route."""
     found = {}
     for address in pooled_addresses(decider, key):
-        unsent = decider.owner(address) is None and address not in routed
-        found[address] = address_problem(decider, key, address) or (NO_SESSION if unsent else None)
+        problem, owner = address_problem(decider, key, address), decider.owner(address)
+        if problem is None and address not in routed:
+            if owner is None:
+                problem = NO_SESSION
+            elif owner in seen.interfaces:
+                named = interfaces_of(decider.advertised(address, owner))
+                problem = NO_INTERFACE if named and named.isdisjoint(seen.interfaces[owner]) else None
+        found[address] = problem
     return found
 
 
@@ -148,6 +171,8 @@ def _unannounced(
             why = why_nobody(problem, len(decider.endpoints(key)))
             if problem == NO_SESSION:
                 why = "all BGP sessions that would carry its route are down"
+            elif problem == NO_INTERFACE:
+                why = f"its owner {decider.owner(address)} has none of the L2Advertisement's interfaces up"
             yield f"{shown(key)}: nobody announces {address}: {why}"
 
 

@@ -14,6 +14,7 @@ from vipring.tables import FEW, add_row, conclude, print_table, say, some, table
 _UNANNOUNCED: Final = {
     "noPeers": "not announced: no BGP peer gets its route",
     "noSession": "not announced: its BGP sessions are down",
+    "noInterface": "not announced: its owner has none of the interfaces",
     "noReadyEndpoint": "not announced: no ready endpoint",
     "noCandidate": "not announced: no node is a candidate",
     "noMatchingAdvertisement": "not announced: no advertisement selects it",

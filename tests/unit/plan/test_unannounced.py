@@ -14,6 +14,9 @@ from tests.unit.vipring.fakeapi import FakePod, fake_api
 from tests.unit.vipring.test_peering import peer as session
 from tests.unit.vipring.test_peering import status
 from vipring.cli import app
+from vipring.objectfiles import load
+from vipring.plan import plan
+from vipring.planannounced import Observed
 
 NODES = [
     {
@@ -195,3 +198,11 @@ def test_an_empty_cluster_with_the_crds_lacks_a_pool(tmp_path, monkeypatch, answ
     with fake_api(tmp_path, objects={POOL.path("metallb-system"): answer}) as api:
         said = CliRunner().invoke(app, ["plan", "--live", "--kubeconfig", api.kubeconfig])
     assert said.stdout.splitlines()[-1].startswith(f"error: {words}")
+
+
+@pytest.mark.parametrize(("interfaces", "problem"), [("[eth9]", "noInterface"), ("[eth0, eth9]", None)])
+def test_the_owner_needs_one_of_the_advertised_interfaces(interfaces, problem):
+    objects = load([("a.yaml", yaml.safe_dump_all([*CLUSTER, pool(), l2(f"interfaces: {interfaces}")]))])
+    result = plan(objects, observe=lambda: Observed(interfaces={"n1": {"eth0"}, "n2": {"eth0"}}))
+    assert (result.allocations["default/web"].problem or None) == problem
+    assert bool(result.unannounced) is bool(problem)
