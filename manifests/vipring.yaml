@@ -271,12 +271,13 @@ spec:
           periodSeconds: 10
           timeoutSeconds: 2
           failureThreshold: 3
+        # Every second: an update replaces all unready Pods at once, also those that already announce.
         readinessProbe:
           httpGet: {path: /readyz, port: monitoring}
           initialDelaySeconds: 1
-          periodSeconds: 5
+          periodSeconds: 1
           timeoutSeconds: 2
-          failureThreshold: 3
+          failureThreshold: 15
         # No CPU limit: a throttled speaker answers ARP late and is taken for dead.
         resources:
           requests: {cpu: 50m, memory: 100Mi}

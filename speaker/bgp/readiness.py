@@ -13,7 +13,7 @@ from speaker.decided import Decided
 from speaker.diagnosis import address_problem, pooled_addresses
 
 VERSIONS: Final = (4, 6)
-STABLE_S: Final = 1.0
+STABLE_S: Final = 0.25
 """A session counts after this long: a router that rejects the first routes ends it sooner."""
 
 

@@ -11,7 +11,7 @@ import structlog
 
 from announcer.bgp.session import State
 from cluster.text import few
-from speaker.bgp.readiness import STABLE_S, VERSIONS, Expectation, OwnSession
+from speaker.bgp.readiness import VERSIONS, Expectation, OwnSession
 from speaker.bgp.router import Router
 from speaker.bgp.survey import Survey
 from speaker.state import SpeakerState
@@ -19,8 +19,8 @@ from speaker.state import SpeakerState
 log = structlog.get_logger()
 
 POLL_S: Final = 0.1
-FIRST_SURVEY_S: Final = 2 * STABLE_S
-"""Sessions usually count by then, so that nobody has to be asked."""
+USUAL_S: Final = 2.0
+"""A session usually counts by then. Waiting longer is worth a log line."""
 NEXT_SURVEY_S: Final = 10.0
 
 
@@ -63,7 +63,8 @@ class StartupCheck:
 
     async def run(self, survey: Survey) -> None:
         """Returns when the check has passed."""
-        while not self._passed and self._state.why_not_ready() is not None:  # noqa: ASYNC110 - it has many causes
+        state = self._state
+        while not self._passed and (state.why_not_ready() is not None or state.decider.pending):  # noqa: ASYNC110 - it has many causes
             await anyio.sleep(POLL_S)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._ask_others, survey)
@@ -81,9 +82,13 @@ class StartupCheck:
         return Expectation(self._state.decider, own, self._state.config_error)
 
     async def _ask_others(self, survey: Survey) -> None:
-        await anyio.sleep(FIRST_SURVEY_S)
-        while await self._others_have_more(survey):  # noqa: ASYNC110 - they have to be asked
-            await anyio.sleep(NEXT_SURVEY_S)
+        """They are asked at once, so that a first install is ready as early as without BGP. Silent ones are asked twice."""
+        rounds = 0
+        while await self._others_have_more(survey) or (survey.silent and not rounds):
+            rounds += 1
+            if rounds == 2:
+                log.warning("readinessWaitsForBgp", error=self._expected().lack(self._missed))
+            await anyio.sleep(USUAL_S if rounds == 1 else NEXT_SURVEY_S)
         if survey.silent:
             log.warning("otherSessionsUnknown", nodes=few(survey.silent), port=survey.port)
         self._passed = True
@@ -95,8 +100,6 @@ class StartupCheck:
         for asked in ([node for node in nodes if node == self._witness], nodes):
             hosts = {node: decider.node_object(node).host_ip for node in asked}
             if (found := await survey.first(hosts, expected.missed)) is not None:
-                if self._missed is None:
-                    log.warning("readinessWaitsForBgp", error=expected.lack(expected.missed(found)))
                 self._witness, self._missed = found.node, expected.missed(found)
                 return True
         return self._witness in survey.silent

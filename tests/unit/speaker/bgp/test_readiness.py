@@ -139,7 +139,7 @@ class Others:
 
 @pytest.fixture
 async def started(monkeypatch):
-    for name in ("FIRST_SURVEY_S", "NEXT_SURVEY_S", "POLL_S"):
+    for name in ("USUAL_S", "NEXT_SURVEY_S", "POLL_S"):
         monkeypatch.setattr(startup, name, 0)
     pods = Peers(own_address="198.18.0.11")
     pods.set_pod(pod("speaker-2", "n2", "198.18.0.12"))
