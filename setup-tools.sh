@@ -8,7 +8,8 @@ set -euo pipefail
 lab="ip:iproute2 nft:nftables nginx:nginx-light curl:curl openssl:openssl unshare:util-linux"
 case "${1:-}" in
 test) wanted="$lab ping:iputils-ping iptables-legacy:iptables tcpdump:tcpdump kubectl:kubernetes-client serf:serf vtysh:frr bird:bird2 gobgpd:gobgpd"
-  wanted="$wanted /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream buildah:buildah newuidmap:uidmap skopeo:skopeo" ;;
+  wanted="$wanted /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream buildah:buildah newuidmap:uidmap skopeo:skopeo"
+  wanted="$wanted chromium:chromium chromedriver:chromium-driver promtool:prometheus" ;;
 image) wanted="buildah:buildah newuidmap:uidmap" ;;
 venv) wanted="" ;;
 base) wanted="mmdebstrap:mmdebstrap" ;;
@@ -31,7 +32,7 @@ if [ "$(id -u)" -eq 0 ] && command -v apt-get >/dev/null; then
   echo "installing: $packages"
   apt-get update -qq || true
   # One by one, so that a name that this release lacks does not keep the others away.
-  # nginx and the routers are used as programs, never as services of this machine.
+  # nginx, Prometheus and the routers are used as programs, never as services of this machine.
   for package in $packages; do
     DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends "$package" >/dev/null || true
   done
