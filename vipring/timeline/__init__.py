@@ -1,0 +1,1 @@
+"""The command `timeline`: the speakers' journals, merged into the history of each address."""

@@ -1,0 +1,111 @@
+"""The document of `vipring timeline --json`. Times are seconds since 1970 by the clock of the machine that asked."""
+
+from __future__ import annotations
+
+import msgspec
+
+
+class Phase(msgspec.Struct, frozen=True):
+    """One step of a move. `name` is lastHeard, suspected, declaredDead, left, elected, announced or withdrawn."""
+
+    name: str
+    at: float
+
+
+class Move(msgspec.Struct, frozen=True, kw_only=True):
+    """A node began to announce an address, or the last one stopped.
+
+    `at` is the first announcement, and `uncertainty_s` how far that may be off. `previous` is None if the address is
+    new or its past is unknown. `owner` is None if no node took it over. Both are the same if a node resumed.
+    `cause` is a value of `speaker.journal.causes.Cause`. `ownerless_s` is the time before `at` in which no node
+    answered: 0 for a handover, None if unknown. Moves with the same `group` have one cause, such as one death.
+    """
+
+    at: float
+    address: str
+    services: tuple[str, ...]
+    previous: str | None = msgspec.field(name="from")
+    owner: str | None = msgspec.field(name="to")
+    cause: str
+    phases: tuple[Phase, ...] = ()
+    ownerless_s: float | None = None
+    uncertainty_s: float = 0.0
+    group: int = 0
+
+
+class Period(msgspec.Struct, frozen=True):
+    """A time in which an address had the same `owners`: none in an outage, two in a partition, None if unknown."""
+
+    start: float
+    end: float
+    owners: tuple[str, ...] | None
+
+
+class AddressHistory(msgspec.Struct, frozen=True):
+    """The periods of one address, in order. There is none while no Service has the address."""
+
+    address: str
+    services: tuple[str, ...]
+    periods: tuple[Period, ...]
+
+
+class MemberEvent(msgspec.Struct, frozen=True, kw_only=True):
+    """A change of a ring member, at the time when the first speaker saw it.
+
+    `event` is started, joined, suspect, alive, dead, left or stalled. `seen_by` counts the speakers that reported it.
+    """
+
+    at: float
+    node: str
+    event: str
+    seen_by: int = 1
+    detail: str = ""
+
+
+class SessionEvent(msgspec.Struct, frozen=True, kw_only=True):
+    """A change of a BGP session. `event` is up, down or failed, and `detail` the reason."""
+
+    at: float
+    node: str
+    peer: str
+    event: str
+    detail: str = ""
+
+
+class Gap(msgspec.Struct, frozen=True, kw_only=True):
+    """A period for which the journal of `node` is missing. None stands for all nodes: nobody witnessed the period.
+
+    `reason` is notRunning, dropped (the journal was full), noAnswer or noJournal (an older speaker).
+    """
+
+    start: float
+    end: float
+    node: str | None
+    reason: str
+
+
+class Witness(msgspec.Struct, frozen=True, kw_only=True):
+    """One speaker as a source. `problem` says why its journal is missing or outdated.
+
+    `clock_offset_s` is its wall clock minus that of the machine that asked. The timeline does not depend on it.
+    `uncertainty_s` is half the shortest round trip: the speaker's times may be off by that much.
+    """
+
+    node: str
+    started: float | None = None
+    clock_offset_s: float | None = None
+    uncertainty_s: float | None = None
+    problem: str = ""
+
+
+class Timeline(msgspec.Struct, frozen=True, kw_only=True):
+    """What happened from `since` to `until`. Events are in order of time, and addresses in numerical order."""
+
+    since: float
+    until: float
+    moves: tuple[Move, ...] = ()
+    addresses: tuple[AddressHistory, ...] = ()
+    members: tuple[MemberEvent, ...] = ()
+    sessions: tuple[SessionEvent, ...] = ()
+    unwitnessed: tuple[Gap, ...] = ()
+    speakers: tuple[Witness, ...] = ()
