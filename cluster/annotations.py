@@ -1,11 +1,13 @@
-"""The annotations of a Service that say where its address is to come from, and where it came from."""
+"""The annotations of Services and pools: where an address comes from, and how it is served."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from ipaddress import ip_address
 from typing import Final
 
 from cluster.address import Address
+from cluster.errors import ConfigError
 from cluster.objects import Service
 
 ADDRESS_ANNOTATIONS: Final = ("metallb.io/loadBalancerIPs", "metallb.universe.tf/loadBalancerIPs")
@@ -14,6 +16,18 @@ FROM_POOL: Final = "metallb.io/ip-allocated-from-pool"
 """The annotation of a Service that has its address from an IPAddressPool."""
 RESERVED: Final = "vipring.io/reserved-ips"
 """Written by the controller: the addresses of a Service whose status another controller overwrites."""
+SPREAD: Final = "vipring.io/spread"
+"""On a Service or a pool: new connections are spread over the nodes (docs/spread.md)."""
+
+
+def flag(annotations: Mapping[str, str], key: str) -> bool | None:
+    """An annotation that is "true" or "false" in any letter case; None if it is absent. Raises ConfigError."""
+    if key not in annotations:
+        return None
+    value = annotations[key].strip().lower()
+    if value not in ("true", "false"):
+        raise ConfigError(f'metadata.annotations.{key}: must be "true" or "false"')
+    return value == "true"
 
 
 def reserved_addresses(service: Service) -> tuple[Address, ...]:

@@ -77,6 +77,7 @@ class ServiceSpec(Object, frozen=True):
     ports: list[ServicePort] = []
     ip_families: list[str] = []
     ip_family_policy: str | None = None
+    session_affinity: str = "None"
 
 
 class LoadBalancerIngress(Object, frozen=True):

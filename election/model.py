@@ -16,12 +16,14 @@ Network: TypeAlias = IPv4Network | IPv6Network
 class EndpointView:
     """One endpoint of a Service: the node it runs on (None if unknown) and its conditions.
 
-    `ready`: takes traffic. `serving`: still answers although it may be terminating.
+    `ready`: takes traffic. `serving`: still answers although it may be terminating. `count`: the number of such
+    endpoints on the node, for a spread Service under policy Local; else 1.
     """
 
     node: str | None
     ready: bool
     serving: bool
+    count: int = 1
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -30,7 +32,8 @@ class ServiceView:
 
     `key` is `namespace/name`; `local` is externalTrafficPolicy Local; `weights` are the summed preference
     weights of nodes (0 where absent), used under Order.CURRENT only. `scope` is None where advertisements select every node.
-    `routed` are the nodes that have a BGP peer for its routes; it is empty for layer 2.
+    `routed` are the nodes that have a BGP peer for its routes; it is empty for layer 2. `spread`: the Service or its
+    pool asks for spreading. `affinity`: it is spread, and has sessionAffinity ClientIP.
     """
 
     key: str
@@ -40,6 +43,8 @@ class ServiceView:
     weights: Mapping[str, int] = dataclasses.field(default_factory=dict)
     scope: Scope | None = None
     routed: frozenset[str] = frozenset()
+    spread: bool = False
+    affinity: bool = False
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -13,12 +13,14 @@ from types import MappingProxyType
 from typing import Final
 
 from cluster.address import Network
+from cluster.annotations import SPREAD
 from cluster.config.bfd import profiles_of
 from cluster.config.model import BgpAdvertisement, Config, Pool, PoolProtocol, advertised_by
 from cluster.config.nexthops import ANNOTATION, given, next_hops_of
 from cluster.config.peers import peer_of
 from cluster.config.ping import ANNOTATION as PING
 from cluster.config.ping import pinged
+from cluster.config.poolnames import named_pools
 from cluster.config.prefixes import (
     MAX_PREFIXES,
     Prefix,
@@ -56,10 +58,13 @@ def config_of(config_map: ConfigMap) -> Config:
         config.peers, next_hops_of(config_map.metadata.annotations.get(ANNOTATION, "")), remarks
     )
     peers = tuple(dataclasses.replace(peer, next_hops=next_hops.get(peer)) for peer in config.peers)
-    pools, more = pinged(
-        config.pools, config_map.metadata.annotations.get(PING, ""), config_map.metadata.name or "config"
+    annotations, name = config_map.metadata.annotations, config_map.metadata.name or "config"
+    pools, more = pinged(config.pools, annotations.get(PING, ""), name)
+    spread, _, unknown = named_pools(
+        [pool.name for pool in pools], annotations.get(SPREAD, ""), f"annotation {SPREAD} of ConfigMap {name}"
     )
-    return dataclasses.replace(config, pools=pools, peers=peers, remarks=(*remarks, *more))
+    pools = tuple(dataclasses.replace(pool, spread=True) if pool.name in spread else pool for pool in pools)
+    return dataclasses.replace(config, pools=pools, peers=peers, remarks=(*remarks, *more, *unknown))
 
 
 def parse_config(text: str) -> Config:

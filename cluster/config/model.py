@@ -103,6 +103,7 @@ class Pool:
 
     `priority` is 32 bits, signed: a pool of a lower one is preferred, and 0 comes last (MetalLB's
     `serviceAllocation.priority`). `ping`: the owner of an address on layer 2 answers echo requests to it.
+    `spread`: its Services are spread, unless they say otherwise.
 
     `advertisements` say everything about the announcing; a pool without any is allocated from, and not announced. For programs
     that know one protocol a pool, `protocol` is layer2 if one of them is, else bgp or empty, and `bgp_advertisements` are those
@@ -119,6 +120,7 @@ class Pool:
     advertisements: tuple[Advertisement, ...] = ()
     ping: bool = False
     reservation: Reservation | None = None
+    spread: bool = False
     _first: tuple[Bound, ...] = field(init=False, repr=False, compare=False)
     _last: tuple[Bound, ...] = field(init=False, repr=False, compare=False)
     _protocols: frozenset[str] = field(init=False, repr=False, compare=False)

@@ -422,7 +422,7 @@ class Decider(DecisionState):
             self._users,
             self.services,
         )
-        view = service_view(service, tuple(self._slices.get(key, {}).values()), addresses)
+        view = service_view(service, tuple(self._slices.get(key, {}).values()), addresses, self.pool_of)
         if view is None:
             return None
         announced = tuple(address for address in view.addresses if self._announced_by(address, view.key))

@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Callable, Iterable
+from contextlib import suppress
 from ipaddress import ip_address
+from typing import TypeAlias
 
 from msgspec.structs import replace
 
-from cluster.objects import EndpointSlice, Node, Service
+from cluster.annotations import SPREAD, flag
+from cluster.config.model import Pool
+from cluster.errors import ConfigError
+from cluster.objects import Endpoint, EndpointSlice, Node, Service
 from election.model import Address, EndpointView, NodeView, ServiceView
 
 EXCLUDE_LABEL = "node.kubernetes.io/exclude-from-external-load-balancers"
@@ -18,6 +24,9 @@ MAINTENANCE_LABEL = "vipring.io/maintenance"
 
 SHUTTING_DOWN = "node is shutting down"
 """What a kubelet says in its condition Ready then."""
+
+_Kind: TypeAlias = tuple[str, bool, bool]
+"""An endpoint's node, and whether it is ready and serving."""
 
 
 def seen_by_class(service: Service, lb_class: str) -> Service:
@@ -31,11 +40,15 @@ def seen_by_class(service: Service, lb_class: str) -> Service:
 
 
 def service_view(
-    service: Service, slices: Iterable[EndpointSlice], addresses: tuple[Address, ...] | None = None
+    service: Service,
+    slices: Iterable[EndpointSlice],
+    addresses: tuple[Address, ...] | None = None,
+    pool_of: Callable[[Address], Pool | None] = lambda _: None,
 ) -> ServiceView | None:
     """What the election needs of a Service; None unless it is a LoadBalancer with a valid address.
 
-    `addresses` are those that it has, None for those that its status shows.
+    `addresses` are those that it has, None for those that its status shows. `pool_of` finds their pools, which may ask
+    for spreading.
 
     `slices` are the EndpointSlices of this Service. Endpoints that do not differ for the election
     are folded into one, so that two equal views mean that nothing has to be decided again. A Service with
@@ -48,21 +61,52 @@ def service_view(
         addresses = addresses_of(service)
     if not addresses:
         return None
-    seen = {
-        (
-            endpoint.node_name or "",
-            endpoint.conditions.ready is not False,
-            endpoint.conditions.serving is True,
-        )
-        for piece in slices
-        for endpoint in piece.endpoints or ()
-    }
+    local = spec.external_traffic_policy == "Local"
+    spread = wants_spreading(service, map(pool_of, addresses))
+    if spread and local:
+        seen = _counted(slices)
+    else:
+        seen = {_kind(endpoint): 1 for piece in slices for endpoint in piece.endpoints or ()}
     return ServiceView(
         key=service.metadata.key,
         addresses=addresses,
-        local=spec.external_traffic_policy == "Local",
-        endpoints=tuple(EndpointView(node or None, ready, serving) for node, ready, serving in sorted(seen)),
+        local=local,
+        endpoints=tuple(
+            EndpointView(node or None, ready, serving, count)
+            for (node, ready, serving), count in sorted(seen.items())
+        ),
+        spread=spread,
+        affinity=spread and spec.session_affinity == "ClientIP",
     )
+
+
+def wants_spreading(service: Service, pools: Iterable[Pool | None]) -> bool:
+    """What the Service's annotation says. Without a valid one, whether a pool of its addresses is spread."""
+    with suppress(ConfigError):
+        if (own := flag(service.metadata.annotations, SPREAD)) is not None:
+            return own
+    return any(pool is not None and pool.spread for pool in pools)
+
+
+def _kind(endpoint: Endpoint) -> _Kind:
+    return (
+        endpoint.node_name or "",
+        endpoint.conditions.ready is not False,
+        endpoint.conditions.serving is True,
+    )
+
+
+def _counted(slices: Iterable[EndpointSlice]) -> dict[_Kind, int]:
+    """The number of endpoints of each kind. A Pod counts once, although it may be in several slices and of both families."""
+    distinct = {
+        (_kind(endpoint), piece.address_type, tuple(endpoint.addresses))
+        for piece in slices
+        for endpoint in piece.endpoints or ()
+    }
+    found: dict[_Kind, int] = {}
+    for (kind, _), count in Counter(each[:2] for each in distinct).items():
+        found[kind] = max(count, found.get(kind, 0))
+    return found
 
 
 def node_view(node: Node, *, ignore_exclude_label: bool = False) -> NodeView:

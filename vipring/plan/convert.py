@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.annotations import SPREAD
 from cluster.config import nexthops, ping
 from cluster.config.model import BfdProfile, BgpAdvertisement, Config, Peer, Pool, Selector
 from cluster.config.resources import kinds, specs
@@ -135,7 +136,8 @@ class _Writer:
             pool.avoid_buggy_ips,
             specs.ServiceAllocation(pool.priority) if pool.priority else None,
         )
-        self.add(kinds.POOL, spec, name, {ping.ANNOTATION: "true"} if pool.ping else None)
+        flags = {key: "true" for key, on in ((ping.ANNOTATION, pool.ping), (SPREAD, pool.spread)) if on}
+        self.add(kinds.POOL, spec, name, flags or None)
         for each in pool.advertisements:
             if isinstance(each, BgpAdvertisement):
                 self.add(kinds.BGP_ADVERTISEMENT, self._routed(name, each))

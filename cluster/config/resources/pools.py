@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from cluster.address import Network
+from cluster.annotations import SPREAD, flag
 from cluster.config.model import Pool, Reservation
 from cluster.config.ping import ANNOTATION as PING
 from cluster.config.prefixes import MAX_PREFIXES, Prefix, largest_blocks, parse_prefixes
@@ -45,9 +46,6 @@ def pool_of(resource: Resource) -> WrittenPool:
             ) from None
         if (count := count + len(entries[-1])) > MAX_PREFIXES:
             raise ConfigError(f"spec.addresses: all pools together must make at most {MAX_PREFIXES} CIDRs")
-    ping = resource.metadata.annotations.get(PING, "false").strip().lower()
-    if ping not in ("true", "false"):
-        raise ConfigError(f'metadata.annotations.{PING}: must be "true" or "false"')
     allocation = spec.service_allocation
     pool = Pool(
         resource.metadata.name,
@@ -56,7 +54,8 @@ def pool_of(resource: Resource) -> WrittenPool:
         avoid_buggy_ips=spec.avoid_buggy_ips,
         priority=allocation.priority if allocation is not None else 0,
         reservation=_reservation(allocation) if allocation is not None else None,
-        ping=ping == "true",
+        ping=bool(flag(resource.metadata.annotations, PING)),
+        spread=bool(flag(resource.metadata.annotations, SPREAD)),
     )
     return WrittenPool(pool, resource.metadata.labels, entries, largest_blocks(entries))
 

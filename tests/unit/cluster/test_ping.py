@@ -70,3 +70,11 @@ def test_thousands_of_wrong_names_make_one_short_line():
     (remark,) = read(",".join(f"pool-{number}" for number in range(10_000)))[1]
     assert "and 9997 more" in remark
     assert len(remark) < 400
+
+
+def test_the_annotation_for_spreading_names_pools_in_the_same_way():
+    meta = ObjectMeta(name="config", annotations={"vipring.io/spread": "ROUTED, true"})
+    config = config_of(ConfigMap(metadata=meta, data={"config": POOLS}))
+    assert [pool.name for pool in config.pools if pool.spread] == ["routed"]
+    (remark,) = config.remarks
+    assert remark.startswith('annotation vipring.io/spread of ConfigMap config: no pool is called "true"')

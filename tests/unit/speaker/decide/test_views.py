@@ -7,6 +7,7 @@ from ipaddress import ip_address
 import msgspec
 import pytest
 
+from cluster.config.model import Pool
 from cluster.objects import EndpointSlice, Node, NodeCondition, NodeStatus, ObjectMeta, Service
 from election.model import EndpointView
 from speaker.decide.views import EXCLUDE_LABEL, MAINTENANCE_LABEL, node_view, service_view
@@ -140,3 +141,35 @@ def test_a_node_that_shuts_down_is_in_maintenance() -> None:
         ready = NodeCondition("Ready", "False", f"[container runtime is down, {message}]")
         shutting = Node(metadata=ObjectMeta(name="n1"), status=NodeStatus(conditions=[ready]))
         assert node_view(shutting).maintenance is expected
+
+
+def asking(value: str | None, **spec: object) -> Service:
+    meta = ObjectMeta("web", "default", annotations={} if value is None else {"vipring.io/spread": value})
+    return msgspec.structs.replace(service([{"ip": "198.18.1.0"}], **spec), metadata=meta)
+
+
+@pytest.mark.parametrize(
+    ("value", "pool", "spread"),
+    [
+        (None, False, False),
+        (None, True, True),
+        (" True", False, True),
+        ("FALSE", True, False),
+        ("yes", False, False),
+        ("no", True, True),
+    ],
+)
+def test_a_valid_spread_annotation_overrides_the_pool(value: str | None, pool: bool, spread: bool) -> None:
+    view = service_view(asking(value, sessionAffinity="ClientIP"), [], None, lambda _: Pool("a", spread=pool))
+    assert (view.spread, view.affinity) == (spread, spread)
+
+
+def test_a_spread_service_under_local_counts_each_pod_once() -> None:
+    def pods(*addresses: str) -> EndpointSlice:
+        return piece(*({"nodeName": "n1", "addresses": [each]} for each in addresses))
+
+    six = msgspec.structs.replace(pods("2001:2::1", "2001:2::2"), address_type="IPv6")
+    slices = [pods("198.19.0.1", "198.19.0.2"), pods("198.19.0.2", "198.19.0.3"), six]
+    for value, policy, count in (("true", "Local", 3), ("true", "Cluster", 1), (None, "Local", 1)):
+        view = service_view(asking(value, externalTrafficPolicy=policy), slices)
+        assert view.endpoints == (EndpointView("n1", True, False, count),)
