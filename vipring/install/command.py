@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import secrets
 from typing import Annotated, Final
 
 import anyio
@@ -16,8 +15,10 @@ from cluster.kubeconfig import kubeconfig_paths
 from cluster.text import quoted
 from cluster.yamlfiles import FileDumper
 from speaker.ring.compatibility import speaker_of
-from vipring.install.objects import RING_KEY_NAME, Tree, adapted, containers, ring_secret
+from vipring.install.objects import RING_KEY_NAME, adapted, containers, create_only_secret
 from vipring.manifests import NAMESPACE, documents, path
+from vipring.migrate.objects import Tree
+from vipring.migrate.ringsecret import random_key
 from vipring.migrate.workloads import REVISION
 from vipring.query.client import SourceError, Where
 from vipring.query.installation import locate
@@ -30,7 +31,6 @@ EXAMPLES: Final = examples(
     "vipring manifests --offline --no-secret > vipring.yaml    # for Git",
 )
 _FILES: Final = ("namespace.yaml", "crds.yaml", "vipring.yaml")
-_KEY_BYTES: Final = 128
 
 
 def manifests(
@@ -81,7 +81,7 @@ def manifests(
             f"speakers exist, so Secret {home}/{RING_KEY_NAME} is left out: if it is missing, see docs/install.md"
         )
     elif not no_secret:
-        trees.insert(0, ring_secret(home, secrets.token_urlsafe(_KEY_BYTES)))
+        trees.insert(0, create_only_secret(home, random_key()))
     if as_json:
         print_json({"apiVersion": "v1", "kind": "List", "items": [first, *trees]})
     else:

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import base64
 from collections.abc import Iterable
 from copy import deepcopy
-from typing import Any, Final
+from typing import Final
 
 from vipring.manifests import NAMESPACE
-
-Tree = dict[str, Any]
+from vipring.migrate.objects import Tree
+from vipring.migrate.ringsecret import ring_secret
 
 RING_KEY_NAME: Final = "memberlist"
 _CREATE_ONLY: Final = "1"
@@ -36,11 +35,6 @@ def containers(tree: Tree) -> list[Tree]:
     return list(tree.get("spec", {}).get("template", {}).get("spec", {}).get("containers", ()))
 
 
-def ring_secret(namespace: str, key: str) -> Tree:
+def create_only_secret(namespace: str, key: str) -> Tree:
     """The ring's Secret, in a form that kubectl can create but applies over an existing one only with --force."""
-    return {
-        "apiVersion": "v1",
-        "kind": "Secret",
-        "metadata": {"name": RING_KEY_NAME, "namespace": namespace, "resourceVersion": _CREATE_ONLY},
-        "data": {"secretkey": base64.b64encode(key.encode()).decode()},
-    }
+    return ring_secret(key, name=RING_KEY_NAME, namespace=namespace, resourceVersion=_CREATE_ONLY)

@@ -27,6 +27,7 @@ from vipring.migrate.metallb import (
     webhooks,
 )
 from vipring.migrate.objects import CRD, WEBHOOKS, Ref, Store, Tree, at, covers, has_patch, of_kind
+from vipring.migrate.ringsecret import ring_secret
 from vipring.migrate.steps import Action, Create, Delete, Gone, HandOver, Move, Patch, Pods, Step
 from vipring.migrate.workloads import Workload, is_ready, node_of
 
@@ -91,7 +92,7 @@ class Chart(msgspec.Struct):
 
 
 def prepare(cluster: Store, chart: Chart, key: str, skipped: Collection[str] = ()) -> Move:
-    """The hook's refusals and steps. `key` is for the ring's secret, in base64, if there is none.
+    """The hook's refusals and steps. `key` is for the ring's secret, if there is none.
 
     `speakers` is set where MetalLB's speakers are about to be replaced, so the caller has to check what they announce.
     An upgrade from vipring's chart is never refused for its configuration: it may be what repairs it.
@@ -113,8 +114,7 @@ def prepare(cluster: Store, chart: Chart, key: str, skipped: Collection[str] = (
             move.steps.append(Step(title, actions))
 
     if chart.secret and chart.secret not in cluster:
-        metadata = {"name": chart.secret.name, "namespace": chart.namespace}
-        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": {SECRET_FILE: key}}
+        secret = ring_secret(key, name=chart.secret.name, namespace=chart.namespace)
         step(f"Create the ring's {chart.secret}", [Create(secret)])
     elif chart.secret and not at(cluster[chart.secret], "data").get(SECRET_FILE):
         move.refusals.append(f"{chart.secret} has no key {SECRET_FILE}: copy the ring's secret to that key")

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import base64
 import os
-import secrets
 from typing import Final
 
 import msgspec
@@ -12,6 +10,7 @@ import typer
 
 from vipring.migrate.command import SkippedAddresses, SkippedNodes, SkippedPeers, findings, prefix_of
 from vipring.migrate.errors import MigrateError
+from vipring.migrate.ringsecret import random_key
 from vipring.terminal import fail, tell
 
 _CHART: Final = "VIPRING_CHART"
@@ -46,8 +45,7 @@ def helm_hook(
         nonlocal way_out
         async with ApiClient.from_env() as client:
             cluster = Cluster(client, chart.namespace, _TIMEOUT_S, tell)
-            key = base64.b64encode(base64.b64encode(secrets.token_bytes(128))).decode()
-            move = await cluster.look_before(chart, key, skips)
+            move = await cluster.look_before(chart, random_key(), skips)
             for line in findings(move):
                 typer.echo(line, err=True)
             if move.refusals:

@@ -56,7 +56,7 @@ def test_a_second_run_has_nothing_to_do(paper):
 
 def test_the_secret_is_created_only_where_there_is_none():
     paper = released()
-    (action,) = prepare({}, chart_for(paper), "a2V5").actions
+    (action,) = prepare({}, chart_for(paper), "key").actions
     assert action == Create(thing("Secret", "lb", SECRET.name, data={"secretkey": "a2V5"}))
     paper.objects[SECRET]["data"] = {"other": "a2V5"}
     assert "has no key secretkey" in refusal(paper)

@@ -1,0 +1,18 @@
+"""A new Secret for the ring, as the chart's hook and `vipring manifests` make it."""
+
+import base64
+import secrets
+
+from speaker.options import SECRET_FILE
+from vipring.migrate.objects import Tree
+
+
+def random_key() -> str:
+    """A key like the one of the manual's `openssl rand -base64 128`."""
+    return base64.b64encode(secrets.token_bytes(128)).decode()
+
+
+def ring_secret(key: str, **metadata: str) -> Tree:
+    """The Secret with this key."""
+    data = {SECRET_FILE: base64.b64encode(key.encode()).decode()}
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data}
