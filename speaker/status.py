@@ -43,11 +43,19 @@ class OutsiderStatus(msgspec.Struct, frozen=True):
     since: str = ""
 
 
+class DoubtStatus(msgspec.Struct, frozen=True):
+    """A member that this speaker watches, and that has missed its heartbeats since `since`."""
+
+    node: str
+    since: str
+
+
 class RingStatus(msgspec.Struct, frozen=True):
     """The ring. `enabled` is false where the flags of the ring are not all given.
 
     `outsiders` are the speakers that cannot be reached or hold another secret; `order` is that of the election (--order), and
-    `order_reason` who asks for it.
+    `order_reason` who asks for it. `alive` counts the members that are alive. `missing` are the nodes that have a speaker's
+    Pod and are no live members.
     """
 
     encrypted: bool
@@ -56,6 +64,9 @@ class RingStatus(msgspec.Struct, frozen=True):
     outsiders: tuple[OutsiderStatus, ...] = ()
     order: str = ""
     order_reason: str = ""
+    alive: int = 0
+    missing: tuple[str, ...] = ()
+    doubts: tuple[DoubtStatus, ...] = ()
 
 
 class ClaimStatus(msgspec.Struct, frozen=True):
@@ -112,6 +123,23 @@ class RouteStatus(msgspec.Struct, frozen=True):
     announcing: bool
     excluded: dict[str, str] = {}
     routes: tuple[PeerRoute, ...] = ()
+
+
+class AddressStatus(msgspec.Struct, frozen=True, omit_defaults=True):
+    """One address in the view `table`. `elected`: one node announces it on layer 2, namely `owner`, since `since`.
+
+    `routed`: it is advertised by BGP. `node_count` nodes should announce it so, and `nodes` are the first few of them.
+    """
+
+    address: str
+    services: tuple[str, ...] = ()
+    pool: str = ""
+    elected: bool = False
+    owner: str | None = None
+    since: str = ""
+    routed: bool = False
+    nodes: tuple[str, ...] = ()
+    node_count: int = 0
 
 
 class PeerStatus(msgspec.Struct, frozen=True):
@@ -230,7 +258,9 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
     """The whole document. `maintenance`: the node's label `vipring.io/maintenance` counts, so it announces only what no other can.
 
     `vips` are the addresses for which one node is elected, `routes` those that every node announces that can. `responder` answers
-    ARP and `ndp` NDP, which a speaker of the first release did not.
+    ARP and `ndp` NDP, which a speaker of the first release did not. `not_ready` is the text of /readyz, and `now` the speaker's
+    clock. `view` is empty for the full document, else one of `speaker.statusviews`; only `table` fills `addresses`, and
+    `unserved` with the Services that have a problem.
     """
 
     node: str
@@ -248,6 +278,11 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
     routes: tuple[RouteStatus, ...] = ()
     ndp: ResponderStatus | None = None
     relay: RelayStatus | None = None
+    not_ready: str = ""
+    now: str = ""
+    view: str = ""
+    addresses: tuple[AddressStatus, ...] = ()
+    unserved: tuple[ServiceDiagnosis, ...] = ()
 
 
 def route_status(address: Address, decider: DecisionState, wires: Sequence[WireStatus]) -> RouteStatus | None:

@@ -230,14 +230,17 @@ async def _hindrance(where: Where, service: str) -> str:
     return where.advice(hindrance_among(service, where.namespace, pods, answers, controller_name(beside)))
 
 
+def proxied(where: Where, pod: str, port: int | None, path: str = STATUS) -> str:
+    """The API server's path that leads to `path` of a Pod. `port` is the one that the Pod names, if any."""
+    return f"/api/v1/namespaces/{where.namespace}/pods/{pod}:{port or where.port}/proxy{path}"
+
+
 async def _get(client: ApiClient, where: Where, pod: RunningPod, model: type[T], **params: str) -> T:
     """The /status of a pod, by the API server's proxy. Raises ClusterError, and TimeoutError after `ask_s`."""
     import anyio
 
-    port = pod.http_port or where.port
-    path = f"/api/v1/namespaces/{where.namespace}/pods/{pod.metadata.name}:{port}/proxy{STATUS}"
     with anyio.fail_after(where.ask_s):
-        return await client.get(path, model, **params)
+        return await client.get(proxied(where, pod.metadata.name, pod.http_port), model, **params)
 
 
 def _candidates(where: Where, pods: list[RunningPod]) -> list[RunningPod]:

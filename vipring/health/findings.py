@@ -1,0 +1,46 @@
+"""The one function from a snapshot to its findings. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Final, TypeAlias
+
+from msgspec.structs import replace
+
+from vipring.health.catalog import CATALOG, SEVERITIES, Finding
+from vipring.health.snapshot import Snapshot
+
+Check: TypeAlias = Callable[[Snapshot], Iterable[Finding]]
+"""A pure function that yields one finding for each cause. It yields nothing where the snapshot lacks its data."""
+
+CHECKS: Final[tuple[Check, ...]] = ()
+
+_PLACE: Final = {kind: place for place, kind in enumerate(CATALOG)}
+
+
+def findings(snapshot: Snapshot) -> list[Finding]:
+    """What is wrong, the worst first, and a cause before its consequences.
+
+    A finding that another one explains is left out. The cause takes over its Services, and its severity if that is worse.
+    """
+    kept: list[Finding] = []
+    for found in sorted(
+        (each for check in CHECKS for each in check(snapshot)), key=lambda each: _PLACE[each.id]
+    ):
+        place = next((place for place, cause in enumerate(kept) if _explains(cause, found)), None)
+        if place is None:
+            kept.append(found)
+        else:
+            cause = kept[place]
+            kept[place] = replace(
+                cause,
+                severity=min(cause.severity, found.severity, key=SEVERITIES.index),
+                services=tuple(sorted({*cause.services, *found.services})),
+            )
+    return sorted(kept, key=lambda each: SEVERITIES.index(each.severity))
+
+
+def _explains(cause: Finding, other: Finding) -> bool:
+    if other.id not in CATALOG[cause.id].explains:
+        return False
+    return not cause.nodes or not set(cause.nodes).isdisjoint(other.nodes)

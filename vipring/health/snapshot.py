@@ -1,0 +1,150 @@
+"""What one look at a cluster has seen. Plain data that round-trips through JSON, so it is a bug report and a test fixture too.
+
+Times are RFC 3339. Every field has a default, so that a snapshot of an earlier version can be read.
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+import msgspec
+
+from controller.status import ControllerStatus
+from speaker.status import SpeakerStatus
+from vipring.manifests import NAMESPACE
+
+
+class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What Kubernetes says of a speaker's or controller's Pod.
+
+    `changed` is when it was created, or last became ready or unready. `waiting` is why its container does not run, such
+    as ImagePullBackOff. `metallb`: it runs MetalLB's speaker, which has no /status.
+    """
+
+    name: str = ""
+    node: str = ""
+    address: str = ""
+    phase: str = ""
+    ready: bool = False
+    terminating: bool = False
+    created: str = ""
+    changed: str = ""
+    restarts: int = 0
+    waiting: str = ""
+    image: str = ""
+    metallb: bool = False
+    port: int | None = None
+
+
+class Speaker(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """One speaker, with its brief /status, or with the `silence` that says why there is none.
+
+    `late`: it has not answered the last question yet, and `status` is its answer to an earlier one. `refused`: the user
+    may not ask it. `pod` is null for a speaker that was asked by its URL.
+    """
+
+    node: str = ""
+    pod: PodFacts | None = None
+    status: SpeakerStatus | None = None
+    silence: str = ""
+    late: bool = False
+    refused: bool = False
+
+
+class Controller(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """One controller, with its /status, or with the `silence` that says why there is none. `refused` as for a speaker."""
+
+    pod: PodFacts = PodFacts()
+    status: ControllerStatus | None = None
+    silence: str = ""
+    refused: bool = False
+
+
+class NodeFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A Node. `ready` is True, False or Unknown; `cordoned` is its spec.unschedulable."""
+
+    name: str = ""
+    address: str = ""
+    ready: str = ""
+    cordoned: bool = False
+
+
+class PortFacts(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A port of a Service."""
+
+    port: int = 0
+    protocol: str = "TCP"
+    node_port: int = 0
+
+
+class ServiceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A Service of type LoadBalancer. `key` is namespace/name; `local` stands for externalTrafficPolicy Local."""
+
+    key: str = ""
+    created: str = ""
+    addresses: tuple[str, ...] = ()
+    ports: tuple[PortFacts, ...] = ()
+    local: bool = False
+    lb_class: str | None = None
+    selector: dict[str, str] = {}
+
+
+class DaemonSetFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The speakers' DaemonSet: how many Pods it wants, has, and has in its newest version."""
+
+    name: str = ""
+    desired: int = 0
+    scheduled: int = 0
+    updated: int = 0
+
+
+class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The speakers' and controllers' statuses, and the Kubernetes objects.
+
+    `taken` is by the clock of the user's machine. `source` is the API server, or with `by_url` the one speaker that was
+    asked; Kubernetes' objects and the controllers are then unknown. `failure` says why the source could not be asked.
+    `table` is one speaker's view of all members, addresses and unserved Services. `unread` says for a kind of object
+    why it could not be listed.
+    """
+
+    taken: str = ""
+    source: str = ""
+    namespace: str = NAMESPACE
+    by_url: bool = False
+    failure: str = ""
+    speakers: tuple[Speaker, ...] = ()
+    table: SpeakerStatus | None = None
+    controllers: tuple[Controller, ...] = ()
+    nodes: tuple[NodeFacts, ...] = ()
+    services: tuple[ServiceFacts, ...] = ()
+    daemon_sets: tuple[DaemonSetFacts, ...] = ()
+    unread: dict[str, str] = {}
+
+    def heard(self) -> dict[str, SpeakerStatus]:
+        """The statuses by node. An earlier answer of a late speaker counts only while no other speaker misses it."""
+        fresh = [each.status for each in self.speakers if each.status is not None and not each.late]
+        missed = {member.name for each in fresh for member in each.ring.members if member.state != "alive"}
+        return {
+            each.node: each.status
+            for each in self.speakers
+            if each.status is not None and not (each.late and each.node in missed)
+        }
+
+    def leader(self) -> ControllerStatus | None:
+        """The status of the controller that is at work, if it has answered."""
+        return next((each.status for each in self.controllers if each.status and each.status.at_work), None)
+
+    def age_s(self, since: str) -> float:
+        """Seconds from a time of Kubernetes to the snapshot; infinite where it is unknown."""
+        return seconds_between(since, self.taken)
+
+
+def seconds_between(earlier: str, later: str) -> float:
+    """Seconds from one RFC 3339 time to another; infinite if either is none."""
+    try:
+        first, second = (datetime.fromisoformat(each) for each in (earlier, later))
+    except ValueError:
+        return float("inf")
+    return (
+        second.replace(tzinfo=second.tzinfo or UTC) - first.replace(tzinfo=first.tzinfo or UTC)
+    ).total_seconds()
