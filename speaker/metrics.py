@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from heapq import nsmallest
 from itertools import accumulate
+from typing import Final
 
 from prometheus_client import CollectorRegistry, PlatformCollector, ProcessCollector
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
@@ -14,6 +16,9 @@ from typing_extensions import override
 from gossip.counters import BOUNDS_S, Counters, Histogram
 from gossip.member import MemberState
 from speaker.state import SpeakerState
+
+MAX_UNANNOUNCED: Final = 100
+"""The most Services' addresses that `vipring_service_unannounced` names. One fault can affect thousands."""
 
 
 def _together(metrics: Iterable[Metric]) -> Iterable[Metric]:
@@ -36,13 +41,18 @@ def _together(metrics: Iterable[Metric]) -> Iterable[Metric]:
 class SpeakerCollector(Collector):
     """Turns the state into samples; nothing is counted twice and nothing is kept here."""
 
-    def __init__(self, state: SpeakerState) -> None:
+    def __init__(self, state: SpeakerState, ready: Callable[[], str | None] | None = None) -> None:
         self._state = state
+        self._why_not_ready = ready or state.why_not_ready
 
     @override
     def collect(self) -> Iterator[Metric]:
         """All samples."""
+        ready = GaugeMetricFamily("vipring_speaker_ready", "1 while /readyz answers ok.", labels=["node"])
+        ready.add_metric([self._state.node], int(self._why_not_ready() is None))
+        yield ready
         yield from self._announcements()
+        yield from self._unannounced()
         yield from _together(metric for announcer in self._state.announcers for metric in announcer.metrics())
         yield from self._kubernetes()
         yield from self._ring()
@@ -73,6 +83,25 @@ class SpeakerCollector(Collector):
             value=int(self._state.decider.in_maintenance()),
         )
 
+    def _unannounced(self) -> Iterator[Metric]:
+        """All speakers see the same, so only one exports it. The Event `notAnnounced` has the same source."""
+        decider = self._state.decider
+        named = GaugeMetricFamily(
+            "vipring_service_unannounced",
+            "Addresses of Services that no node announces. One speaker reports them.",
+            labels=["service", "ip", "reason"],
+        )
+        if self._state.unannounced and decider.speaks_for_all("unannounced"):
+            # The order keeps the selection stable. Services without Pods may be intended, and must not hide others.
+            found = (
+                (problem == "noReadyEndpoint", service, ip.version, ip, problem)
+                for (service, ip), problem in self._state.unannounced.items()
+                if problem is not None
+            )
+            for _, service, _, ip, problem in nsmallest(MAX_UNANNOUNCED, found):
+                named.add_metric([service, str(ip), problem], 1)
+        yield named
+
     def _kubernetes(self) -> Iterator[Metric]:
         state = self._state
         yield CounterMetricFamily(
@@ -101,6 +130,9 @@ class SpeakerCollector(Collector):
 
     def _ring(self) -> Iterator[Metric]:
         state = self._state
+        yield GaugeMetricFamily(
+            "vipring_ring_enabled", "1 if this speaker takes part in the ring.", value=int(state.ring_enabled)
+        )
         members = GaugeMetricFamily(
             "vipring_members", "Members of the ring as seen from here.", labels=["state"]
         )
@@ -195,10 +227,10 @@ def _histogram(name: str, text: str, durations: Histogram) -> HistogramMetricFam
     )
 
 
-def registry(state: SpeakerState) -> CollectorRegistry:
-    """A registry with the speaker's, the process's and the interpreter's metrics."""
+def registry(state: SpeakerState, ready: Callable[[], str | None] | None = None) -> CollectorRegistry:
+    """A registry with the speaker's, the process's and the interpreter's metrics. `ready` is what /readyz calls."""
     made = CollectorRegistry()
-    made.register(SpeakerCollector(state))
+    made.register(SpeakerCollector(state, ready))
     ProcessCollector(registry=made)
     PlatformCollector(registry=made)
     return made

@@ -70,7 +70,8 @@ class ServiceEvents:
         def maintenance(sentence: str) -> bool:
             return self.record_on_node("Normal", "maintenance", sentence)
 
-        self._unannounced.tick(self._scan.tick(decider, ownerless, now), now, unannounced)
+        state.unannounced = self._scan.tick(decider, ownerless, now)
+        self._unannounced.tick(state.unannounced, now, unannounced)
         self._over_nodes.tick(dict.fromkeys(decider.pools_over_nodes().values()), now, over_nodes)
         inside = decider.in_maintenance()
         if self._inside and not inside:

@@ -13,6 +13,7 @@ from gossip.counters import Counters as RingCounters
 from gossip.member import MemberView
 from gossip.meta import Meta
 from speaker.announcer import Advertiser, Announcer, Listener, NodeWatcher, Prober, ReadinessCheck
+from speaker.decide.changes import ServiceAddress
 from speaker.decide.decider import Decider
 from speaker.decide.views import service_view
 from speaker.options import DEFAULT_RING_PORT
@@ -85,6 +86,8 @@ class SpeakerState:
     updates: int = 0
     update_errors: int = 0
     owner_changes: int = 0
+    unannounced: Mapping[ServiceAddress, str | None] = field(default_factory=dict)
+    """What no node announced at the last scan, and why."""
     membership_events: Counter[str] = field(default_factory=Counter)
     last_events: dict[str, LastEvent] = field(default_factory=dict)
     refutations: int = 0

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Final
+from typing import Final, NamedTuple
 
 from cluster.address import Address
 from speaker.decide.changes import ServiceAddress
@@ -15,36 +15,46 @@ POD_START_S: Final = 50.0
 """An address that was never announced waits this much longer for a ready endpoint: Pods take time to start."""
 
 
+class _Found(NamedTuple):
+    counts_from: float
+    problem: str
+
+
 class Unannounced:
     """Goes through all Services after each change, a few at a time. A speaker at rest does nothing."""
 
     def __init__(self) -> None:
         self._batches = -1
         self._to_do: list[str] = []
-        self._counts_from: dict[str, dict[Address, float]] = {}
+        self._found: dict[str, dict[Address, _Found]] = {}
 
     def tick(
         self, decider: DecisionState, ownerless: Collection[Address], now: float
-    ) -> dict[ServiceAddress, None]:
-        """Services and addresses. Those in `ownerless` were announced before, and count at once. `now` is monotonic seconds."""
+    ) -> dict[ServiceAddress, str | None]:
+        """Services and addresses, each with its `address_problem`, or None until the scan has come to it.
+
+        Those in `ownerless` were announced before, and count at once. `now` is monotonic seconds.
+        """
         if not self._to_do and self._batches != decider.batches:
             self._batches = decider.batches
             ours = (key for key, each in decider.services.items() if each.status.load_balancer.ingress)
-            self._to_do = list({*ours, *self._counts_from})
+            self._to_do = list({*ours, *self._found})
         for _ in range(min(SERVICES_PER_TICK, len(self._to_do))):
             self._check(decider, self._to_do.pop(), now)
-        lost = (ServiceAddress(key, address) for address in ownerless for key in decider.users(address))
-        found = (
-            ServiceAddress(key, address)
-            for key, addresses in self._counts_from.items()
-            for address, start in addresses.items()
-            if start <= now
-        )
-        return dict.fromkeys((*lost, *found))
+        found: dict[ServiceAddress, str | None] = {
+            ServiceAddress(key, address): None for address in ownerless for key in decider.users(address)
+        }
+        for key, addresses in self._found.items():
+            for address, (start, problem) in addresses.items():
+                if start <= now or address in ownerless:
+                    found[ServiceAddress(key, address)] = problem
+        return found
 
     def _check(self, decider: DecisionState, key: str, now: float) -> None:
-        before = self._counts_from.pop(key, {})
+        before = self._found.pop(key, {})
         for address in pooled_addresses(decider, key):
             if (problem := address_problem(decider, key, address)) is not None:
                 start = now + POD_START_S if problem == "noReadyEndpoint" else now
-                self._counts_from.setdefault(key, {})[address] = min(start, before.get(address, start))
+                if address in before:
+                    start = min(start, before[address].counts_from)
+                self._found.setdefault(key, {})[address] = _Found(start, problem)

@@ -419,6 +419,10 @@ class Claims:
         view, mac = self._views.get(address), self._contested.get(address)
         return replace(view, mac=mac) if view is not None and mac is not None else view
 
+    def in_conflict(self) -> list[Address]:
+        """The addresses for which another machine answers now, whether or not this node announces them."""
+        return _in_order(ip for ip in {*self._conflicts, *self._contested} if ip in self._owned)
+
     def silent(self, address: Address) -> bool:
         """Whether there is a claim for an address here that does not allow to answer for it."""
         view = self._views.get(address)

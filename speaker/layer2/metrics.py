@@ -31,6 +31,16 @@ def _claims(claims: Claims, facts: ResponderFacts, decider: DecisionView) -> Ite
         "Answers for addresses of this node by something that is no speaker, as often as they were told.",
         value=claims.foreign_answers,
     )
+    conflicts = GaugeMetricFamily(
+        "vipring_address_conflict",
+        "Addresses of this node for which another machine answers now.",
+        labels=["ip", "service"],
+    )
+    for address in claims.in_conflict():
+        # A protected next hop has no Service.
+        for service in decider.users(address) or ("",):
+            conflicts.add_metric([str(address), service], 1)
+    yield conflicts
     yield GaugeMetricFamily(
         "vipring_links_not_proven",
         "Interfaces on which nobody is heard though somebody must be there, for IPv4 and IPv6 each.",

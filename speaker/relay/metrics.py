@@ -17,6 +17,11 @@ def relay_metrics(status: RelayStatus, counters: Counters) -> Iterator[Metric]:
     yield GaugeMetricFamily(
         "vipring_relay_active", "1 while the relay works on this node.", value=int(status.state == "active")
     )
+    yield GaugeMetricFamily(
+        "vipring_relay_unavailable",
+        "1 while the relay is wanted on this node and cannot work.",
+        value=int(status.state == "unavailable"),
+    )
     for name, text, value in (
         ("packets", "TCP packets of other nodes' connections that were relayed.", counters.relayed),
         ("second_choices", "SYNs that were relayed to avoid an endpoint.", counters.second_choices),

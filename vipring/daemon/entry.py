@@ -122,7 +122,7 @@ def _speaker(
     async def main(listeners: Sequence[socket.socket]) -> None:
         made = Speaker(options, responder, ndp=ndp, relay=relay)
         pages = Pages(
-            registry=with_build_info(registry(made.state)),
+            registry=with_build_info(registry(made.state, made.ready)),
             ready=made.ready,
             healthy=made.healthy,
             status=made.status,

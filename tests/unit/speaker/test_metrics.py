@@ -1,0 +1,113 @@
+"""The gauges for alerts say what /status, /readyz and the Events say, in few series."""
+
+from dataclasses import replace
+
+from announcer.layer2.claims.states import Reason, State
+from announcer.layer2.conflicts import Contest, Who
+from announcer.layer2.messages import ClaimChanged, ForeignAnswer
+from announcer.relay.messages import Counters
+from election.order import Order
+from speaker.decide.decider import Decider
+from speaker.decide.unannounced import POD_START_S
+from speaker.metrics import MAX_UNANNOUNCED, registry
+from speaker.relay.metrics import relay_metrics
+from speaker.serviceevents import ServiceEvents
+from speaker.status import RelayStatus
+from tests.unit.speaker.builders import CONFIG, VIP, node, piece, service
+from tests.unit.speaker.test_state import layer2, samples, state
+
+MAC = bytes.fromhex("0200000000aa")
+NODES = ("n1", "n2", "n3")
+
+
+def series(of, name):
+    return [dict(labels) for (metric, labels), value in samples(of).items() if metric == name and value]
+
+
+def speaker(name):
+    decider = Decider(node=name, order=Order.CURRENT)
+    for each in NODES:
+        decider.set_node(node(each))
+    decider.set_config(CONFIG)
+    decider.set_members(NODES, "joined")
+    return replace(state(), node=name, decider=decider, announcers=()), ServiceEvents(name, decider.services)
+
+
+def settle(made, events, now):
+    while made.decider.pending:
+        made.decider.take(now)
+    for _ in range(10):
+        events.tick(made, now)
+
+
+def test_ready_is_what_readyz_says():
+    answers = ["leaving"]
+    made = registry(state(), lambda: answers[-1])
+    assert made.get_sample_value("vipring_speaker_ready", {"node": "n1"}) == 0
+    answers.append(None)
+    assert made.get_sample_value("vipring_speaker_ready", {"node": "n1"}) == 1
+
+
+def test_ring_enabled_is_what_status_says():
+    for enabled in (True, False):
+        made = replace(state(), ring_enabled=enabled)
+        assert samples(made)["vipring_ring_enabled", ()] == made.ring_status().enabled == enabled
+
+
+def test_a_relay_that_is_switched_off_is_not_unavailable():
+    def unavailable(word):
+        metrics = relay_metrics(RelayStatus("auto", word), Counters())
+        return next(each.samples[0].value for each in metrics if each.name == "vipring_relay_unavailable")
+
+    assert [unavailable(word) for word in ("off", "starting", "active", "unavailable")] == [0, 0, 0, 1]
+
+
+def test_a_conflict_has_a_series_while_it_lasts():
+    made = state()
+    claims, named = layer2(made).claims, [{"ip": str(VIP), "service": "default/web"}]
+    claims.changed(ClaimChanged(VIP, State.CONFLICTED, Reason.STRANGER_ANSWERS, b"", MAC), 1.0)
+    assert series(made, "vipring_address_conflict") == named
+    # A gap during each new probe would restart the alert's timer.
+    claims.changed(ClaimChanged(VIP, State.ASKING, Reason.WANTED, b"", b""), 2.0)
+    assert series(made, "vipring_address_conflict") == named
+    claims.changed(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b"", b""), 3.0)
+    claims.foreign(ForeignAnswer(VIP, MAC, b"", Who.PLAIN))
+    assert series(made, "vipring_address_conflict") == []
+    claims.foreign(ForeignAnswer(VIP, MAC, b"", Who.HOST, Contest.DEFENDED))
+    assert series(made, "vipring_address_conflict") == named
+    claims.foreign(ForeignAnswer(VIP, MAC, b"", Who.HOST, Contest.OVER))
+    assert series(made, "vipring_address_conflict") == []
+
+
+def test_one_speaker_names_an_unannounced_service_and_none_a_healthy_one():
+    speakers = [speaker(name) for name in NODES]
+
+    def after(now, *changes):
+        for made, events in speakers:
+            for change in changes:
+                change(made.decider)
+            settle(made, events, now)
+        return [each for made, _ in speakers for each in series(made, "vipring_service_unannounced")]
+
+    def ready(decider):
+        decider.set_slice(piece("web", "n1"))
+
+    assert after(0.0, lambda decider: decider.set_service(service("web", str(VIP))), ready) == []
+    assert after(1.0, lambda decider: decider.set_slice(piece("web", "n1", ready=False))) == [
+        {"service": "default/web", "ip": str(VIP), "reason": "noReadyEndpoint"}
+    ]
+    assert after(2.0, ready) == []
+
+
+def test_services_without_pods_are_limited_and_hide_no_other_cause():
+    made, events = speaker("n1")
+    made.decider.set_members(["n1"], "memberDead")
+    for number in range(2, 2 * MAX_UNANNOUNCED):
+        made.decider.set_service(service(f"idle-{number}", f"198.18.1.{number}"))
+    made.decider.set_service(service("web", str(VIP), policy="Local"))
+    made.decider.set_slice(piece("web", "n2"))
+    settle(made, events, 0.0)
+    settle(made, events, POD_START_S)
+    found = series(made, "vipring_service_unannounced")
+    assert len(found) == MAX_UNANNOUNCED
+    assert {"service": "default/web", "ip": str(VIP), "reason": "noCandidate"} in found
