@@ -53,6 +53,10 @@ class Meta:
     """The prefixes whose addresses the member cannot announce, since it has lost their segments; None where it does not know that
     one can say so. Who reads `eligible` alone knows of IPv4 only, and takes it for a member without any address: that is False where one
     of these is lost (docs/decisions/027-lost-segments.md)."""
+    relays: tuple[int, ...] | None = None
+    """The IP versions in which the member relays on the segments of its next hops; None where it does not say."""
+    unproven: tuple[int, ...] = ()
+    """Hashes of the names of members to which it cannot relay all the same (speaker/decide/relayreports.py)."""
 
     def encode(self) -> bytes:
         """The bytes for the ring.
@@ -76,6 +80,10 @@ class Meta:
         fields |= {key: True for key, said in label.items() if said}
         if self.lost is not None:
             fields["l"] = [prefix.network_address.packed + bytes([prefix.prefixlen]) for prefix in self.lost]
+        if self.relays is not None:
+            fields["r"] = self.relays
+        if self.unproven:
+            fields["ru"] = self.unproven
         body: bytes = msgpack.packb(fields, use_bin_type=False)
         if len(_MAGIC) + len(body) > META_MAX_SIZE:
             raise UsageError(f"meta: {len(_MAGIC) + len(body)} bytes; {META_MAX_SIZE} are allowed")
@@ -118,7 +126,13 @@ class Meta:
             always_ignores_label=body.get(b"xa") is True,
             label_inherited=body.get(b"xi") is True,
             lost=_prefixes(body.get(b"l")),
+            relays=_numbers(body.get(b"r")),
+            unproven=_numbers(body.get(b"ru")) or (),
         )
+
+
+def _numbers(said: object) -> tuple[int, ...] | None:
+    return tuple(one for one in said if isinstance(one, int)) if isinstance(said, list) else None
 
 
 def _prefixes(said: object) -> tuple[Network, ...] | None:

@@ -48,13 +48,20 @@ class LinksChanged:
 
 
 @dataclass(frozen=True, slots=True)
+class NeighboursProven:
+    """The packed addresses of all neighbours to which this node can hand connections now."""
+
+    addresses: frozenset[bytes]
+
+
+@dataclass(frozen=True, slots=True)
 class Failed:
     """The announcer cannot continue, so the speaker must exit."""
 
     reason: str
 
 
-Output = Notice | Line | AddressClaimed | MemberProbed | LinksChanged | Failed
+Output = Notice | Line | AddressClaimed | MemberProbed | LinksChanged | NeighboursProven | Failed
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

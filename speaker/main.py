@@ -45,6 +45,7 @@ from speaker.announcer import (
     LinksChanged,
     Loop,
     MemberProbed,
+    NeighboursProven,
     Output,
 )
 from speaker.bgp.announcer import Bgp
@@ -367,6 +368,8 @@ class Speaker:
                         self._ring.wire_evidence(output.name, output.answer, proven=output.link_proven)
                 case LinksChanged():
                     self._update_eligibility()
+                case NeighboursProven():
+                    self._ring_events.set_proven(output.addresses, time.monotonic())
                 case Failed():
                     if self._failure is None:
                         self._failure = output.reason

@@ -17,6 +17,7 @@ from gossip.errors import RejectReason
 from gossip.member import MemberView
 from gossip.meta import Meta
 from gossip.outputs import EventsLost, MemberDoubtful, MembershipEvent, MemberSuspect, PeerRejected, Refuted
+from speaker.decide.relayreports import NO_RELAY, RelayReport, RelayReporter
 from speaker.logevents import Line, MemberEvent, event_name, member_line, rejected_line, unreachable_line
 from speaker.options import SpeakerOptions
 from speaker.ring.compatibility import INHERITED, SpeakerGroup, compatibility_mode
@@ -51,6 +52,8 @@ class RingEventHandler:
         self._stale = True
         self._warned: set[str] = set()
         self._secrets = PeerComplaints(interval_s=SECRET_AGAIN_S)
+        self._reporter = RelayReporter(state.node)
+        self._reports: dict[str, RelayReport | None] = {state.node: NO_RELAY}
 
     def joined(self) -> None:
         """Start acting on the ring's members. Called again whenever this speaker's eligibility changes."""
@@ -141,11 +144,29 @@ class RingEventHandler:
             self._write(rejected_line(event, node, key_size=self._options.ring.key_size, left_out=left_out))
 
     def tick(self, now: float) -> None:
-        """Log the unreachable speakers when that is due."""
+        """Keep the report on the relay current, and log the unreachable speakers when that is due."""
+        self._report_relay(now)
         peers, reach = self._state.peers, self._state.reach
         due = self.ring is not None and not self.leaving and reach.is_due(now)
         if due and (found := reach.report(peers.running(), now)) is not None:
             self._write(unreachable_line(found, lambda at: peers.node_at(at) or at))
+
+    # Reports on the relay
+
+    def set_proven(self, addresses: frozenset[bytes], now: float) -> None:
+        """This node relays to the neighbours with these packed addresses."""
+        self._reporter.proven = addresses
+        self._report_relay(now)
+
+    def _report_relay(self, now: float) -> None:
+        if self.ring is None or self.leaving:
+            return
+        node, decider = self._state.node, self._state.decider
+        report = self._reporter.report(decider.hop_segments(), self._reports, now)
+        if report != self._reports[node]:
+            self._reports[node] = report
+            self.ring.set_relay(report)
+            decider.set_relay_reports(self._reports)
 
     # The compatibility mode
 
@@ -160,12 +181,18 @@ class RingEventHandler:
         self._stale = False
         for watcher in self._state.node_watchers():
             watcher.set_speakers({pod.spec.node_name for pod in self._state.peers.pods()})
+        node = self._state.node
+        metas = _metas(self.ring.members(), node) if self.ring is not None else None
+        self._reports = {name: _report(meta) for name, meta in (metas or {}).items()} | {
+            node: self._reports[node]
+        }
+        self._state.decider.set_relay_reports(self._reports)
         before = self._state.dialect
         found = self._state.dialect = compatibility_mode(
             self._state.peers.pods(),
             flag=self._flag,
             ignores_label=self._options.ignore_exclude_lb,
-            members=_metas(self.ring.members(), self._state.node) if self.ring is not None else None,
+            members=metas,
             before=before.order,
             always_ignores=self._options.always_ignore_exclude_lb,
             inherited=before.label_inherited,
@@ -198,6 +225,12 @@ class RingEventHandler:
                 self._warned.add(speakers.what)
                 text = str(speakers)
                 self._write(Line("warning", event, {"reason": text, "msg": f"{text}: {meaning} (--order)"}))
+
+
+def _report(meta: Meta | None) -> RelayReport | None:
+    if meta is None or meta.relays is None:
+        return None
+    return RelayReport(frozenset(meta.relays), frozenset(meta.unproven))
 
 
 def _metas(members: Mapping[str, MemberView], own: str) -> dict[str, Meta | None]:

@@ -207,15 +207,17 @@ class _Planner:
                 if refusal is None:
                     announced.setdefault(node, []).append(number)
         blocks: dict[object, _Block] = {}
-        facts = [(each, self._alike_pools(each), decider.is_local(each)) for each in addresses]
+        facts = [(each, self._alike_pools(each), decider.why_local(each)) for each in addresses]
         for node, numbers in announced.items():
-            key = alike[node], *numbers
+            local = {number for number in numbers if facts[number][2](node)}
+            key = alike[node], frozenset(local), *numbers
             if key not in blocks:
                 blocks[key] = _Block(Routes())
-                for address, pools, local in map(facts.__getitem__, numbers):
+                for number in numbers:
+                    address, pools, _ = facts[number]
                     if alike[node] not in pools:
                         pools[alike[node]] = decider.advertised(address, node)
-                    blocks[key].table.set_address(address, pools[alike[node]], local=local)
+                    blocks[key].table.set_address(address, pools[alike[node]], local=number in local)
             self._blocks[node].append(blocks[key])
 
     def _alike_pools(self, address: Address) -> dict[str, Pool | None]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Collection, Iterable, Mapping
-from itertools import islice
+from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from cluster.address import Address, Network, by_number
@@ -21,6 +21,7 @@ from speaker.decide.changes import Decisions, Offer, OwnerChange
 from speaker.decide.diagnosis import Diagnosis, diagnose, unadvertised, why_withdrawn
 from speaker.decide.protocols import ANNOUNCED, ANYCAST, LAYER2
 from speaker.decide.queries import DecisionState, Lost
+from speaker.decide.relayreports import RelayReports
 from speaker.decide.views import node_view, seen_by_class, service_view
 from speaker.decide.warmup import EndpointWarmup
 
@@ -81,6 +82,12 @@ class Decider(DecisionState):
         self._owned_once: set[Address] = set()
         self._members_due: Lost | None = None
         self._member_causes: dict[str, str] = {}
+        self._reports: RelayReports = {}
+        self._reports_due = False
+        self._relayed: dict[int, dict[str, list[Address]]] = {4: {}, 6: {}}
+        """The routed addresses of the spread Services under policy Local, by IP version and Service."""
+        self._reached: dict[int, bool] = {}
+        """By IP version, whether the holders of this node's next hops relay to it."""
 
     # Input from Kubernetes
 
@@ -217,6 +224,11 @@ class Decider(DecisionState):
         self._member_causes.update(dict.fromkeys(changed, cause))
         self._members_due = due
 
+    def set_relay_reports(self, reports: RelayReports) -> None:
+        """Set what each member, this one included, says about its relay."""
+        self._reports_due |= reports != self._reports and bool(self._next_hops.addresses)
+        self._reports = dict(reports)
+
     # Results
 
     @property
@@ -225,6 +237,7 @@ class Decider(DecisionState):
         return (
             bool(self._dirty or self._before or self._relabelled)
             or self._next_hops_due
+            or self._reports_due
             or self._members != self._members_due
         )
 
@@ -304,7 +317,27 @@ class Decider(DecisionState):
         self._settle_members()
         for key in list(islice(self._dirty, SERVICES_A_BATCH)):
             self._resolve(key, self._dirty.pop(key))
+        self._settle_relays()
         return list(self._before)
+
+    def _settle_relays(self) -> None:
+        """Rank the holders of next hops by their relays, and touch the routes that gain or lose their floating next hop."""
+        self._reports_due = False
+        needed = [version for version, services in self._relayed.items() if services]
+        self._moved(self._next_hops.set_reports(self._reports, needed), "nextHopsChanged")
+        reached = {each: not self._next_hops.why_not_relayed(self.node, each) for each in needed}
+        for version in needed:
+            if reached[version] != self._reached.get(version):
+                for address in chain.from_iterable(self._relayed[version].values()):
+                    self._touch(address, self._causes.get(address, "nextHopsChanged"))
+        self._reached = reached
+
+    def _note_relayed(self, key: str, view: ServiceView | None) -> None:
+        for services in self._relayed.values():
+            services.pop(key, None)
+        for address in view.addresses if view is not None and view.spread and view.local else ():
+            if self._announced_by(address, key) & ANYCAST:
+                self._relayed[address.version].setdefault(key, []).append(address)
 
     def _settle_labels(self) -> None:
         """Apply changed node labels to the selectors. For this node it also matters which advertisements select it."""
@@ -365,6 +398,7 @@ class Decider(DecisionState):
     def _resolve(self, key: str, cause: str) -> None:
         old = self._views.get(key)
         view = self._view(key)
+        self._note_relayed(key, view)
         if view is None:
             self._last.forget(key)
             self._warmup.forget(key)

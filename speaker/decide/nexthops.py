@@ -1,6 +1,7 @@
 """Protected BGP next hops: which one each node advertises, and which node answers for it. Pure.
 
-A next hop is elected and claimed like a layer 2 address. The nodes of its slot rank first.
+A next hop is elected and claimed like a layer 2 address. The nodes of its slot rank first. While a spread Service
+under policy Local needs the holder to relay, nodes without a relay rank last.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from cluster.objects import Node
 from election.election import Election
 from election.model import EndpointView, ServiceView
 from election.slots import slots
+from speaker.decide.relayreports import HopSegment, RelayReports, relays
 
 FEWEST_NODES: Final = 2
 UNKNOWN: Final = (
@@ -32,6 +34,10 @@ class NextHops:
         self._election = election
         self._slots: dict[Given, Mapping[str, Address]] = {}
         self._addresses: frozenset[Address] = frozenset()
+        self._segments: dict[Given, HopSegment] = {}
+        self._reports: RelayReports = {}
+        self._lacking: dict[int, frozenset[str]] = {}
+        """By IP version, the members that rank last."""
         self.why_not = ""
         """Why there is no next hop for some peer that is to have one, in a sentence; empty where all have."""
 
@@ -46,6 +52,42 @@ class NextHops:
             return None
         return self._slots.get(peer.next_hops, {}).get(node)
 
+    def segments(self, node: str) -> list[HopSegment]:
+        """The segments on which the node may hold a next hop."""
+        return [self._segments[each] for each, found in self._slots.items() if node in found]
+
+    def why_not_relayed(self, node: str, version: int) -> str:
+        """Why packets for the node's next hops might not reach it, in words; empty if they do. It may have no next hop."""
+        for found in self._slots.values():
+            if (hop := found.get(node)) is None or hop.version != version:
+                continue
+            holder = self._election.owner(hop)
+            if not relays(self._reports, node, version):
+                return "its relay has no proven neighbour"
+            if holder is None:
+                return f"no node holds {hop}"
+            report = self._reports.get(holder)
+            if holder != node and (report is None or not report.reaches(node, version)):
+                return f"{holder} holds {hop}, and cannot relay to it"
+        return ""
+
+    def set_reports(self, reports: RelayReports, needed: Collection[int]) -> set[Address]:
+        """These are the members' reports, and the IP versions that need a relay. Returns the next hops with another holder.
+
+        The death of a member that relays changes no rank, so it costs nothing here.
+        """
+        self._reports = reports
+        # All speakers must rank alike.
+        lacking = {
+            version: names
+            for version in (needed if None not in reports.values() else ())
+            if (names := frozenset(name for name in reports if not relays(reports, name, version)))
+        }
+        if lacking == self._lacking:
+            return set()
+        self._lacking = lacking
+        return self._elect()
+
     def settle(self, peers: Iterable[Peer], nodes: Collection[Node], *, known: bool) -> set[Address]:
         """These are the peers and the Nodes that may announce. `known`: every speaker in the ring elects for next hops as this one
         does. Returns those whose holder is another one, or that came or went."""
@@ -54,13 +96,14 @@ class NextHops:
             if peer.next_hops is not None:
                 given.setdefault(peer.next_hops, []).append(peer)
         self.why_not = "" if known or not given else UNKNOWN
-        self._slots = {}
+        self._slots, self._segments = {}, {}
         if not known:
             given = {}
         for each, selecting in given.items():
             behind = sorted(_behind(each, selecting, nodes))
             free = [address for address in each.addresses if address not in self._election.homes]
             self._slots[each] = slots(behind, free)
+            self._segments[each] = self._segment(each)
             if not self._slots[each]:
                 lacking = "free address" if len(behind) >= FEWEST_NODES else "second Node with an InternalIP"
                 self.why_not = (
@@ -71,10 +114,24 @@ class NextHops:
         moved = set(before ^ self._addresses)
         for gone in before - self._addresses:
             moved |= self._election.remove_service(_USER + str(gone))
+        return moved | self._elect()
+
+    def _elect(self) -> set[Address]:
+        moved: set[Address] = set()
         for found in self._slots.values():
             for hop in set(found.values()):
-                moved |= self._election.set_service(_view(hop, found))
+                moved |= self._election.set_service(_view(hop, found, self._lacking.get(hop.version, ())))
         return moved
+
+    def _segment(self, given: Given) -> HopSegment:
+        nodes = {
+            address.packed: name
+            for address, names in self._election.homes.items()
+            if address in given.network
+            for name in sorted(names)
+            if name in self._slots[given]
+        }
+        return HopSegment(given.network.version, nodes)
 
 
 def _behind(given: Given, peers: Iterable[Peer], nodes: Iterable[Node]) -> set[str]:
@@ -94,12 +151,14 @@ def _in(given: Given, text: str) -> bool:
         return False
 
 
-def _view(hop: Address, slots_: Mapping[str, Address]) -> ServiceView:
+def _view(hop: Address, slots_: Mapping[str, Address], last: Iterable[str]) -> ServiceView:
     """A next hop as the election sees it: a Service with policy Local and an endpoint on each node of the segment."""
+    weights = {node: 1 for node, own in slots_.items() if own == hop}
+    weights |= {node: weights.get(node, 0) - 2 for node in last if node in slots_}
     return ServiceView(
         key=_USER + str(hop),
         addresses=(hop,),
         local=True,
         endpoints=tuple(EndpointView(node, ready=True, serving=True) for node in sorted(slots_)),
-        weights={node: 1 for node, own in slots_.items() if own == hop},
+        weights=weights,
     )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from typing import Final, TypeAlias
 
@@ -24,6 +24,7 @@ from speaker.decide.lastaddresses import LastAddresses
 from speaker.decide.nexthops import NextHops
 from speaker.decide.nodeaddresses import pools_over_nodes
 from speaker.decide.protocols import ANYCAST, BGP
+from speaker.decide.relayreports import HopSegment
 from speaker.decide.views import addresses_of
 
 Lost: TypeAlias = Mapping[str, frozenset[Network]]
@@ -214,9 +215,41 @@ class DecisionState:
         """The next hops that this node must answer for."""
         return [hop for hop in self._next_hops.addresses if self._owners.get(hop) == self.node]
 
-    def is_local(self, address: Address) -> bool:
-        """Whether a Service of the address accepts traffic only on some nodes, by policy Local or by node selectors."""
-        return any(view.local or view.scope is not None for view in self._services_of(address))
+    def hop_segments(self) -> list[HopSegment]:
+        """The segments on which this node may hold a next hop."""
+        return self._next_hops.segments(self.node)
+
+    def is_local(self, address: Address, node: str | None = None) -> bool:
+        """Whether a node's routes to the address need its own address as next hop. `node` defaults to this one."""
+        return bool(self.why_local(address)(node or self.node))
+
+    def why_local(self, address: Address) -> Callable[[str], str]:
+        """Tells why a node's routes to the address cannot have a floating next hop; empty if they can.
+
+        Under policy Local the holder may have no endpoint. It must then relay, so the node must be one that it relays to.
+        """
+        views = self._services_of(address)
+        local = [view for view in views if view.local]
+        ports = (
+            port for view in local if view.key in self.services for port in self.services[view.key].spec.ports
+        )
+        why = ""
+        if any(view.scope is not None for view in views):
+            why = "its advertisements select only some nodes"
+        elif local and not all(view.spread and view.local for view in views):
+            why = "not all Services of the address are spread and have the policy Local"
+        elif any(port.protocol not in ("TCP", "UDP") for port in ports):
+            why = "the relay carries only TCP and UDP"
+        if why or not local:
+            return lambda _: why
+        ready = set.intersection(*({each.node for each in view.endpoints if each.ready} for view in local))
+
+        def answer(node: str) -> str:
+            if node not in ready or self.election.in_maintenance(node):
+                return "it has no ready endpoint, or is in maintenance"
+            return self._next_hops.why_not_relayed(node, address.version)
+
+        return answer
 
     def node_object(self, name: str) -> Node:
         """The Node of that name, or an empty one if it is unknown."""

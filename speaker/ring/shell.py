@@ -20,6 +20,7 @@ from gossip.member import MemberView
 from gossip.meta import Meta
 from gossip.outputs import MemberDoubtful, MemberJoined, MembershipEvent
 from gossip.shell import Ring
+from speaker.decide.relayreports import NO_RELAY, RelayReport
 from speaker.options import RingOptions
 from speaker.ring.config import swim_config
 from speaker.ring.eligibility import Eligibility
@@ -68,6 +69,7 @@ def meta(
     lost: Collection[Network] = (),
     always_ignores_label: bool = False,
     label_inherited: bool = False,
+    relay: RelayReport = NO_RELAY,
 ) -> bytes:
     """What this speaker says of itself in the ring; `instance` tells one start of it from the next. With more lost prefixes than there
     is room for it may own no addresses. Who reads `eligible` alone announces no IPv6 address, and need not hear of lost ones."""
@@ -83,6 +85,8 @@ def meta(
         always_ignores_label=always_ignores_label,
         label_inherited=label_inherited,
         lost=tuple(sorted(lost, key=str)) if eligible else (),
+        relays=tuple(sorted(relay.versions)),
+        unproven=tuple(sorted(relay.unproven)),
     )
     try:
         return made.encode()
@@ -146,6 +150,7 @@ class RingKeeper:
         self._ignores_label = ignores_label
         self._always_ignores_label = always_ignores_label
         self._label_inherited = False
+        self._relay = NO_RELAY
         self.ring: Ring | None = None
 
     @property
@@ -187,6 +192,12 @@ class RingKeeper:
         self._label_inherited = inherited
         if self.ring is not None:
             self.ring.set_meta(self._meta())
+
+    def set_relay(self, report: RelayReport) -> None:
+        """Tell the ring about this node's relay, at once: all speakers elect the holders of next hops by it."""
+        self._relay = report
+        if self.ring is not None:
+            self.ring.set_meta(self._meta(), urgent=True)
 
     def _say_able(self, *, urgent: bool = False) -> None:
         if self.ring is not None:
@@ -306,6 +317,7 @@ class RingKeeper:
             always_ignores_label=self._always_ignores_label,
             label_inherited=self._label_inherited,
             lost=self._eligibility.lost,
+            relay=self._relay,
         )
 
     async def _become_eligible(self, ring: Ring, tasks: TaskGroup, looked: anyio.Event) -> None:

@@ -25,6 +25,7 @@ from election.order import Order
 from speaker.bgp.plan import NodeSession, PeerPlan, RoutePlan
 from speaker.decide.advertisements import interfaces_of
 from speaker.decide.decider import Decider
+from speaker.decide.relayreports import RelayReport
 from speaker.decide.views import EXCLUDE_LABEL
 from speaker.ring.compatibility import CompatibilityMode, compatibility_mode, program_of, speaker_pods
 from vipring.plan.configmap import (
@@ -411,6 +412,8 @@ def _decide(
     for node in objects.nodes.values() or unseen:
         decider.set_node(node)
     decider.set_members(live, "plan")
+    # Files do not tell whether a relay works.
+    decider.set_relay_reports(dict.fromkeys(live or (), RelayReport(frozenset({4, 6}))))
     for piece in objects.service_slices():
         decider.set_slice(piece)
     for key, service in sorted(objects.services.items()):

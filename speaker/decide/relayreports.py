@@ -1,0 +1,78 @@
+"""What each speaker tells the ring about its relay, so that all agree on who can hold a next hop. Pure.
+
+A holder without an endpoint loses every packet that it cannot relay. Only the holder knows which neighbours it has proven.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterable, Mapping
+from collections.abc import Set as AbstractSet
+from typing import Final, NamedTuple, TypeAlias
+
+UNPROVEN_S: Final = 0.5
+"""How long a neighbour that says it relays may stay unproven before it is reported. Its first proof is still under way."""
+MOST_UNPROVEN: Final = 16
+"""A speaker that fails to prove more neighbours reports no relay at all."""
+
+
+class RelayReport(NamedTuple):
+    """`versions`: the IP versions in which the node relays on its next hops' segments.
+
+    `unproven`: the `name_hash` of each neighbour that says the same, but to which this node cannot relay.
+    """
+
+    versions: frozenset[int] = frozenset()
+    unproven: frozenset[int] = frozenset()
+
+    def reaches(self, node: str, version: int) -> bool:
+        """Whether the reporting node relays to another one."""
+        return version in self.versions and name_hash(node) not in self.unproven
+
+
+NO_RELAY: Final = RelayReport()
+
+RelayReports: TypeAlias = Mapping[str, RelayReport | None]
+"""By member of the ring. None stands for a speaker that does not know such reports."""
+
+
+class HopSegment(NamedTuple):
+    """A network with next hops, and the node of each packed address in it."""
+
+    version: int
+    nodes: Mapping[bytes, str]
+
+
+def name_hash(node: str) -> int:
+    """Stands for a node's name in the ring's metadata. A collision only costs a route its floating next hop."""
+    return zlib.crc32(node.encode())
+
+
+def relays(reports: RelayReports, node: str, version: int) -> bool:
+    """Whether a node says that it relays this IP version."""
+    return (report := reports.get(node)) is not None and version in report.versions
+
+
+class RelayReporter:
+    """Makes this node's report. `proven` are the packed addresses of the neighbours to which it relays."""
+
+    def __init__(self, node: str) -> None:
+        self.proven: AbstractSet[bytes] = frozenset()
+        self._node = node
+        self._unproven_since: dict[str, float] = {}
+
+    def report(self, segments: Iterable[HopSegment], reports: RelayReports, now: float) -> RelayReport:
+        """The report for this node's segments, given those of the others. `now` is monotonic seconds."""
+        works: dict[int, bool] = {}
+        unproven: set[str] = set()
+        for version, nodes in segments:
+            reached = {name for address, name in nodes.items() if address in self.proven}
+            works[version] = works.get(version, True) and bool(reached)
+            if reached:
+                others = set(nodes.values()) - reached - {self._node}
+                unproven.update(name for name in others if relays(reports, name, version))
+        self._unproven_since = {name: self._unproven_since.get(name, now) for name in unproven}
+        lasting = [name for name, since in self._unproven_since.items() if now - since >= UNPROVEN_S]
+        if len(lasting) > MOST_UNPROVEN:
+            return NO_RELAY
+        return RelayReport(frozenset(filter(works.get, works)), frozenset(map(name_hash, lasting)))
