@@ -62,12 +62,12 @@ async def drilled_lab(nodes: int = 3) -> AsyncIterator[tuple[Lab, str]]:
             return all(one.decided for one in relays)
 
         await until("the relay does not find its neighbours", relays_decided, 30)
-        async with _reachable_api(lab):
+        async with reachable_api(lab):
             yield lab, vip
 
 
 @asynccontextmanager
-async def _reachable_api(lab: Lab) -> AsyncIterator[None]:
+async def reachable_api(lab: Lab) -> AsyncIterator[None]:
     api, path = urlsplit(lab.api.server), str(lab.run_dir / "api.sock")
 
     async def accepted(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
