@@ -222,11 +222,17 @@ class RelayNeighbourStatus(msgspec.Struct, frozen=True):
 
 
 class RelayAddressStatus(msgspec.Struct, frozen=True):
-    """One address. `groups` has its relay group on each interface, `avoided` the node of each avoided endpoint."""
+    """One address. `groups` has its relay group on each interface, `avoided` the node of each avoided endpoint.
+
+    `shares` has, for each interface on which this node spreads the address, each node's fraction of new connections.
+    `not_spread` says why the relay does not spread a Service that asks for it.
+    """
 
     address: str
     groups: dict[str, tuple[str, ...]] = {}
     avoided: dict[str, str] = {}
+    shares: dict[str, dict[str, float]] = {}
+    not_spread: str = ""
 
 
 class RelayStatus(msgspec.Struct, frozen=True):

@@ -17,6 +17,7 @@ from election.election import Election
 from election.model import NodeView, Ranking, Reason, ServiceView
 from election.order import Order, digest
 from election.relay import GroupRule, group_rule
+from election.spread import Spread, spread_of
 from speaker.decide.advertisements import AdvertisementIndex, interfaces_of, matching
 from speaker.decide.anycast import AnycastAddresses
 from speaker.decide.changes import Offer
@@ -266,6 +267,18 @@ class DecisionState:
         elected = self.election.views(address)
         routed = self._services_of(address) if self.goes_everywhere(address) else []
         return group_rule(elected, routed, self.election.order) if elected or routed else None
+
+    def spread(self, address: Address) -> Spread | None:
+        """How the address is spread. None if no Service asks for it, or if the address is a Node's own."""
+        asked = any(self._views[key].spread for key in self._users.get(address, ()))
+        if not asked or address in self.election.homes:
+            return None
+        routed = self._services_of(address) if self.goes_everywhere(address) else []
+        return spread_of(self.election.views(address), routed)
+
+    def maintenance_nodes(self) -> frozenset[str]:
+        """The nodes in maintenance, if the ring's compatibility mode allows that."""
+        return frozenset(filter(self.election.in_maintenance, self._nodes))
 
     def cluster_views(self, address: Address) -> list[ServiceView]:
         """The address's Services with policy Cluster: kube-proxy may pick their endpoints on other nodes."""

@@ -1,0 +1,194 @@
+"""Spreading: which node gets a new connection, and where later packets look for it. Pure.
+
+A hash of the client selects one of BUCKETS buckets. Each node has a fixed random draw for each bucket, and the lowest
+weighted draw wins (weighted rendezvous hashing). So a change of one node moves only buckets from it or to it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import struct
+from collections import Counter
+from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from math import log1p
+from typing import Final, NamedTuple
+
+from election.model import ServiceView
+from election.relay import LARGE, next_hop
+
+BUCKETS: Final = 4096
+PARTS: Final = 32
+"""The buckets are computed in so many parts, so that a caller can pause in between."""
+
+_DRAWS: Final = struct.Struct(f">{BUCKETS // PARTS}I")
+
+
+class Pods(NamedTuple):
+    """The endpoints on one node: how many are ready, how many answer (ready or terminating), and how many there are."""
+
+    node: str
+    ready: int
+    serving: int
+    listed: int
+
+
+class SpreadRule(NamedTuple):
+    """What an address's buckets depend on, besides the state of the nodes. Addresses with equal rules share one map.
+
+    `allowed` are the nodes that advertisements select (None: all). `pods` is None under policy Cluster.
+    """
+
+    allowed: frozenset[str] | None = None
+    pods: tuple[Pods, ...] | None = None
+
+    def among(self, nodes: AbstractSet[str]) -> list[Pods]:
+        """Those of these nodes that can have connections, ordered by name. Under Cluster each counts as one Pod."""
+        if self.allowed is not None:
+            nodes = nodes & self.allowed
+        if self.pods is None:
+            return [Pods(node, 1, 1, 1) for node in sorted(nodes)]
+        return [each for each in self.pods if each.node in nodes]
+
+    def serves(self, node: str) -> bool:
+        """Whether the node's kube-proxy accepts a new connection."""
+        return self.pods is None or any(each.node == node and each.serving for each in self.pods)
+
+
+class Spread(NamedTuple):
+    """How an address is spread. Only the ports of `services` are. `by_client`: the hash leaves out the client's port."""
+
+    rule: SpreadRule
+    services: frozenset[str]
+    by_client: bool
+
+
+class Bucket(NamedTuple):
+    """The node that gets a bucket's new connections, and the nodes that later packets visit, in order."""
+
+    target: str
+    group: tuple[str, ...]
+
+
+def spread_of(elected: Sequence[ServiceView], routed: Sequence[ServiceView]) -> Spread | None:
+    """How an address is spread, from its Services as layer 2 and BGP see them. None if none of them asks for it.
+
+    An address has one map, so a node counts only if it can serve all its spread Services. A Service under Local is
+    left out if it has no such node in common with those before it.
+    """
+    asking = [(each, each.scope.nodes if each.scope else None) for each in elected if each.spread]
+    asking += [(each, each.routed) for each in routed if each.spread]
+    if not asking:
+        return None
+    pods: tuple[Pods, ...] | None = None
+    taken: list[tuple[ServiceView, frozenset[str] | None]] = []
+    if len(asking) > 1:
+        asking.sort(key=lambda each: not any(one.ready or one.serving for one in each[0].endpoints))
+    for service, nodes in asking:
+        if service.local:
+            common = _pods(service) if pods is None else _common(pods, _pods(service))
+            if taken and not any(each.serving for each in common):
+                continue
+            pods = common
+        taken.append((service, nodes))
+    limited = [nodes for _, nodes in taken if nodes is not None]
+    allowed = None
+    if len(limited) == len(taken):
+        # No copy of a single set: thousands of addresses share it.
+        allowed = limited[0] if len(limited) == 1 else frozenset[str]().union(*limited)
+    keys = frozenset(service.key for service, _ in taken)
+    return Spread(SpreadRule(allowed, pods), keys, any(service.affinity for service, _ in taken))
+
+
+def _pods(service: ServiceView) -> tuple[Pods, ...]:
+    ready, serving, listed = Counter[str](), Counter[str](), Counter[str]()
+    for each in service.endpoints:
+        if each.node is not None:
+            ready[each.node] += each.count * each.ready
+            serving[each.node] += each.count * (each.ready or each.serving)
+            listed[each.node] += each.count
+    return tuple(Pods(node, ready[node], serving[node], listed[node]) for node in sorted(listed))
+
+
+def _common(first: Iterable[Pods], second: Iterable[Pods]) -> tuple[Pods, ...]:
+    """New connections need an endpoint of both Services. Open ones may be on a node of either."""
+    one, other = ({each.node: each for each in pods} for pods in (first, second))
+    return tuple(
+        Pods(node, min(a.ready, b.ready), min(a.serving, b.serving), max(a.listed, b.listed))
+        for node in sorted(one.keys() | other.keys())
+        for a, b in [(one.get(node, Pods(node, 0, 0, 0)), other.get(node, Pods(node, 0, 0, 0)))]
+    )
+
+
+def weights(
+    rule: SpreadRule, nodes: AbstractSet[str], eligible: Container[str], maintenance: Container[str]
+) -> dict[str, int]:
+    """The weight of each node that gets new connections, among the `nodes` that the relay reaches.
+
+    As in the election, a node in maintenance or with only terminating endpoints counts if no better one exists. The last
+    resort is a node that is not eligible, such as one whose speaker restarts.
+    """
+    ranks = {
+        each: (each.node not in eligible, not each.ready, each.node in maintenance)
+        for each in rule.among(nodes)
+        if each.serving
+    }
+    best = min(ranks.values(), default=None)
+    return {each.node: each.ready or each.serving for each, rank in ranks.items() if rank == best}
+
+
+def holders(rule: SpreadRule, nodes: AbstractSet[str]) -> dict[str, int]:
+    """The weight of each node that can have connections. It ignores the ring, maintenance and readiness."""
+    return {each.node: each.listed for each in rule.among(nodes)}
+
+
+def shares(weights: Mapping[str, int]) -> dict[str, float]:
+    """The fraction of new connections that each node can expect."""
+    total = sum(weights.values())
+    return {node: weight / total for node, weight in weights.items()}
+
+
+def buckets(weights: Mapping[str, int], holders: Mapping[str, int], part: int) -> list[Bucket]:
+    """The buckets of one of the PARTS. `weights` is not empty, and has only nodes of `holders`.
+
+    A group has the LARGE holders that would win the bucket first. Weights choose its members, but never their order.
+    So nodes that see different weights or members still relay in one direction.
+    """
+    names, counted = sorted(holders), sorted(weights)
+    draws = {
+        name: _DRAWS.unpack(hashlib.shake_128(f"{name}#{part}".encode()).digest(_DRAWS.size))
+        for name in names
+    }
+    targets = [counted[row.index(min(row))] for row in _scores(draws, counted, weights)]
+    places = range(len(names))
+    members: Iterable[Iterable[int]] = [places] * len(targets)
+    if len(names) > LARGE:
+        members = (sorted(places, key=row.__getitem__)[:LARGE] for row in _scores(draws, names, holders))
+    return [
+        Bucket(target, tuple([names[place] for place in sorted(chosen, key=row.__getitem__)]))
+        for target, chosen, row in zip(targets, members, zip(*draws.values(), strict=True), strict=True)
+    ]
+
+
+def _scores(
+    draws: Mapping[str, Sequence[int]], names: Sequence[str], weights: Mapping[str, int]
+) -> Iterable[tuple[float, ...]]:
+    """For each bucket, the scores of these nodes. They are exponentially distributed, with the weight as the rate."""
+    if len(set(weights.values())) == 1:
+        return zip(*[draws[name] for name in names], strict=True)  # the same order, without logarithms
+    columns = (
+        [log1p(draw / -(2**32)) / rate for draw in draws[name]] for name in names for rate in [-weights[name]]
+    )
+    return zip(*columns, strict=True)
+
+
+def hops(bucket: Bucket, node: str) -> tuple[str | None, str | None, str | None]:
+    """Where `node` sends a packet that it does not know. None: nowhere.
+
+    The first hop leads to the target. The second leads from there to the start of the group, where a former target
+    most likely is. All later hops go round the group.
+    """
+    target, group = bucket
+    if node != target:
+        return target, None, next_hop(group, node) if node in group else target
+    return None, group[0] if group[0] != node else None, next_hop(group, node)
