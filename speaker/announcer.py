@@ -7,7 +7,7 @@ Every announcer inherits from `Announcer`, and from each optional part that it n
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -206,6 +206,14 @@ class LinkMonitor(ABC):
     @abstractmethod
     def links(self) -> Links:
         """The current state of the links."""
+
+
+class Spreader(ABC):
+    """Hands new connections to other nodes."""
+
+    @abstractmethod
+    def shares(self, address: Address) -> tuple[Mapping[str, Mapping[str, float]], str]:
+        """`shares` and `not_spread` of the address's `RelayAddressStatus`. /status asks this for thousands of addresses."""
 
 
 class ProcessOwner(ABC):
