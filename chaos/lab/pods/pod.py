@@ -85,6 +85,7 @@ class PodWorker:
         self._stop = anyio.Event()
         self._done = anyio.Event()
         self._grace_s = float(pod.spec.termination_grace_period_seconds)
+        self._grace = anyio.CancelScope()
         self._gone = False
         self._news = anyio.Event()
         self._written: dict[str, object] | None = None
@@ -125,7 +126,7 @@ class PodWorker:
     def gone(self) -> None:
         """The API has the Pod no more: end it without grace."""
         self._gone = True
-        self._grace_s = 0.0
+        self._grace.cancel()
         self._stop.set()
 
     def running(self, container: str) -> ContainerRun | None:
@@ -166,7 +167,7 @@ class PodWorker:
                 side.cancel_scope.cancel()
             for run in self._runs.values():
                 run.signal(signal.SIGTERM)
-            with anyio.move_on_after(self._grace_s):
+            with self._grace, anyio.move_on_after(self._grace_s):
                 await self._done.wait()
             for run in self._runs.values():
                 run.signal(signal.SIGKILL)
