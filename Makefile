@@ -10,7 +10,7 @@ VENV   := .venv
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.stamp
 
-.PHONY: help setup tools test-tools image-tools image push wheel check-tag demo lab check check-tests test test-all test-interop kube-programs kube-tools test-kube test-relay test-bgp test-claims bench bench-failover fuzz lint lock
+.PHONY: help setup tools test-tools image-tools image push wheel check-tag demo lab check check-tests test test-all test-interop kube-programs kube-tools test-kube test-relay test-spread test-bgp test-claims bench bench-failover fuzz lint lock
 
 help:  ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -93,6 +93,7 @@ test-all:  ## every test: test, test-claims, test-interop and test-kube, with th
 	VIPRING_WHOLE_BGP=1 $(MAKE) test-interop SLOW=all
 	$(MAKE) test-kube SLOW=all
 	$(MAKE) test-relay
+	$(MAKE) test-spread
 
 test-interop: setup  ## our members in rings with real ones: hashicorp/memberlist (Go 1.25 or later builds it) and serf
 	$(call stages,$(filter-out check heavy,$(STAGES)),-m interop)
@@ -110,6 +111,9 @@ test-kube: setup kube-programs kube-tools  ## tests on a real Kubernetes
 
 test-relay: setup kube-programs  ## failed requests and broken connections with real kube-proxy, and docs/figures/relay.md (90 minutes; ARGS=--help)
 	$(BIN)/python -m bench.services $(ARGS)
+
+test-spread: setup kube-programs  ## shares, broken connections and throughput of spread Services, and docs/figures/spread.md (15 minutes; ARGS=--help)
+	$(BIN)/python -m bench.spread $(ARGS)
 
 test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination, of which test-interop plays the essence
 	VIPRING_WHOLE_BGP=1 $(BIN)/python -m pytest -m interop tests/interop/bgp $(ARGS)

@@ -26,15 +26,20 @@ from chaos.relay.site import Variant
 def command(variant: Variant, cases: Iterable[str]) -> list[str]:
     """The arguments of Python that play these cases, without the option that names its file."""
     options = [f"--relay={variant.relay}", f"--announce={variant.announce}", f"--family={variant.family}"]
-    return ["-m", "chaos.relay", *options, f"--proxy-mode={variant.proxy_mode}", *cases]
+    options += [
+        f"--proxy-mode={variant.proxy_mode}",
+        f"--nodes={variant.nodes}",
+        *["--spread"] * variant.spread,
+    ]
+    return ["-m", "chaos.relay", *options, *cases]
 
 
-def play(name: str, cases: Iterable[str]) -> list[Result]:
-    """The results of these cases of a series in a new lab, up to a failure of the lab."""
+def play(name: str, variant: Variant, cases: Iterable[str]) -> list[Result]:
+    """The results of these cases in a new lab, up to a failure of the lab. Its progress is printed after `name`."""
     with tempfile.TemporaryDirectory(prefix="vipring-services-") as directory:
         lines = Path(directory) / "results.jsonl"
         lines.touch()
-        words = [sys.executable, *command(series.SERIES[name].variant, cases), f"--json={lines}"]
+        words = [sys.executable, *command(variant, cases), f"--json={lines}"]
         with subprocess.Popen(
             words, cwd=facts.ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         ) as lab:
@@ -43,13 +48,19 @@ def play(name: str, cases: Iterable[str]) -> list[Result]:
         return msgspec.json.Decoder(Result).decode_lines(lines.read_bytes())
 
 
+def fresh_facts() -> series.Facts:
+    """What is about to be measured, without results."""
+    kubernetes = subprocess.check_output([program("kube-proxy"), "--version"], text=True).split()[-1]
+    return series.Facts(facts.commit(), kubernetes, ())
+
+
 def measure(name: str, *, fresh: series.Facts, earlier: Mapping[str, series.Facts]) -> None:
     """Play the cases of a series that have no good result in `earlier`, and write its facts."""
     variant, cases = series.SERIES[name]
     before = earlier.get(name, fresh)
     good = {result.case: result for result in before.results if not series.broken(variant, result)}
     if wanted := [case for case in cases if case not in good]:
-        good |= {result.case: result for result in play(name, wanted)}
+        good |= {result.case: result for result in play(name, variant, wanted)}
         replaced = [line for result in before.results for line in series.broken(variant, result)]
         commits = dict.fromkeys([*before.commit.split(), fresh.commit])
         results = tuple(good[case] for case in cases if case in good)
@@ -75,9 +86,7 @@ def main(argv: list[str] | None = None) -> int:
     args = parser.parse_args(argv)
     if unknown := [name for name in args.names if name not in series.SERIES]:
         parser.error(f"{unknown[0]}: allowed are {', '.join(series.SERIES)}")
-    kubernetes = subprocess.check_output([program("kube-proxy"), "--version"], text=True).split()[-1]
-    fresh = series.Facts(facts.commit(), kubernetes, ())
-    one = partial(measure, fresh=fresh, earlier=series.measured() if args.again else {})
+    one = partial(measure, fresh=fresh_facts(), earlier=series.measured() if args.again else {})
     with ThreadPoolExecutor(max_workers=args.labs) as labs:
         list(labs.map(one, args.names or series.SERIES))
     page.write()

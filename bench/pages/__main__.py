@@ -2,12 +2,12 @@
 
 import sys
 
-from bench.pages import cost, failover, ring, services
+from bench.pages import cost, failover, ring, services, spread
 
 
 def main() -> int:
     """Write all pages."""
-    for page in (cost, failover, ring, services):
+    for page in (cost, failover, ring, services, spread):
         page.write()
     return 0
 

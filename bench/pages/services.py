@@ -89,13 +89,21 @@ def moves(found: Found) -> list[str]:
     return table(head, rows)
 
 
-def measured(found: Found) -> list[str]:
-    """Both tables, where they come from, and what was not kept."""
+def origin(found: Found) -> str:
+    """What was measured, and how busy the machine was."""
     loads = [result.load for facts in found.values() for result in facts.results] or [0.0]
     commits = ", ".join(
         sorted({short(commit) for facts in found.values() for commit in facts.commit.split()})
     )
     versions = ", ".join(sorted({facts.kubernetes for facts in found.values()}))
+    return (
+        f"Commit {commits}. Kubernetes {versions}. The load average was {statistics.median(loads):.0f} at the median, "
+        f"and {max(loads):.0f} at most."
+    )
+
+
+def measured(found: Found) -> list[str]:
+    """Both tables, where they come from, and what was not kept."""
     broken = [f"* {line}" for line in series.complaints(found)]
     replaced = [f"* {name}, {line}" for name, facts in found.items() for line in facts.replaced]
     return [
@@ -108,8 +116,7 @@ def measured(found: Found) -> list[str]:
         *moves(found),
         "",
         "In every run, `loadBalancerSourceRanges` and a FORWARD drop must refuse all their clients. "
-        f"Commit {commits}. Kubernetes {versions}. The load average was {statistics.median(loads):.0f} at the median, "
-        f"and {max(loads):.0f} at most.",
+        + origin(found),
         *(
             ["", "These runs were played again, and are not in the tables:", "", *replaced]
             if replaced

@@ -1,7 +1,7 @@
 """The server in the Pods that traffic.py talks to. It uses the standard library only.
 
-Port 7, TCP: each line is answered with `NODE PEER`, the Pod's node and the source address that the Pod sees.
-Port 7, UDP: each datagram is answered with `NODE`.
+Port 7: each line by TCP and each datagram is answered with `POD PEER`, the Pod's name and the source address that it sees.
+The answer is padded to the size of the question.
 Port 9, TCP: sends zeros without end and discards what it receives.
 
 It has no handler for SIGTERM. As PID 1 of a container it therefore serves until its grace period ends.
@@ -17,15 +17,19 @@ from typing import Final
 
 LINE_PORT: Final = 7
 BULK_PORT: Final = 9
-_NODE: Final = os.environ.get("NODE_NAME", "")
+_POD: Final = os.environ.get("POD_NAME", "")
 _BLOCK: Final = bytes(1 << 18)
 
 
+def _answer(question: bytes, peer: str) -> bytes:
+    return f"{_POD} {peer.removeprefix('::ffff:')}".ljust(len(question) - 1).encode() + b"\n"
+
+
 async def _answer_lines(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    peer = (writer.get_extra_info("peername") or [""])[0].removeprefix("::ffff:")
+    peer = (writer.get_extra_info("peername") or [""])[0]
     with contextlib.closing(writer), contextlib.suppress(OSError):
-        while await reader.readline():
-            writer.write(f"{_NODE} {peer}\n".encode())
+        while line := await reader.readline():
+            writer.write(_answer(line, peer))
 
 
 async def _discard(reader: asyncio.StreamReader) -> None:
@@ -47,7 +51,8 @@ async def _stream(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
 def _answer_datagrams(sock: socket.socket) -> None:
     with contextlib.suppress(OSError):
         while True:
-            sock.sendto(_NODE.encode(), sock.recvfrom(2048)[1])
+            question, peer = sock.recvfrom(1 << 16)
+            sock.sendto(_answer(question, peer[0]), peer)
 
 
 def _bound(kind: socket.SocketKind, port: int) -> socket.socket:

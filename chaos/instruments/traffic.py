@@ -6,6 +6,7 @@ It runs as a script in the client's network namespace, with the standard library
 
 * `requests` opens 50 connections a second and exchanges one line on each. It takes the source ports in turn.
 * `connections` keeps 100 connections open. Every second one sends four lines a second, the others only at the end.
+* `arrivals` opens five such connections a second, and keeps them all. One that cannot be opened is not recorded.
 * `flows` starts 20 UDP flows a second, each with 100 datagrams in a second.
 * `download` and `upload` move data on one connection. After SIGTERM they move 1 GB more.
 
@@ -14,9 +15,9 @@ With `--http` the server is a web server, and an exchange is a HEAD request.
 FILE gets one JSON array a line. Times are seconds of the monotonic clock, and `error` is empty on success:
 
     ["ready", at]                                                 the connections are open
-    ["request", number, started, port, node, error]
-    ["connection", port, busy, node, peer, longest_wait_s, error] peer: the source address that the Pod sees
-    ["flow", started, nodes, answers]
+    ["request", number, started, port, pod, error]
+    ["connection", port, busy, pod, peer, longest_wait_s, error]  peer: the source address that the Pod sees
+    ["flow", started, pods, answers]
     ["transfer", bytes, longest_wait_s, error]
     ["end", at]
 """
@@ -40,6 +41,7 @@ REQUESTS_PER_S: Final = 50
 REQUEST_TIMEOUT_S: Final = 1.0
 """No longer than the first retransmission of a SYN takes: a lost SYN is a failed request."""
 CONNECTIONS: Final = 100
+ARRIVALS_PER_S: Final = 5
 HANG_S: Final = 10.0
 """An open connection that gets no answer for so long is broken."""
 FLOWS_PER_S: Final = 20
@@ -105,6 +107,10 @@ class Client:
             self.record("ready", time.monotonic())
             await self._stopped.wait()
 
+    async def arrivals(self) -> None:
+        """Open connections that begin at all stages of a change."""
+        await self._repeat(self._arrival, ARRIVALS_PER_S)
+
     async def download(self) -> None:
         """Receive on one connection."""
         await self._transfer(self._receive_block)
@@ -140,27 +146,31 @@ class Client:
         return answer.decode().split()
 
     async def _request(self) -> None:
-        number, started, node, error = next(self._numbers), time.monotonic(), "", ""
+        number, started, pod, error = next(self._numbers), time.monotonic(), "", ""
         with self._socket() as sock:
             try:
                 async with asyncio.timeout(REQUEST_TIMEOUT_S):
                     await self._loop.sock_connect(sock, self._target)
-                    node, _ = await self._exchange(sock)
+                    pod, _ = await self._exchange(sock)
             except OSError as failure:
                 error = (
                     "slow"
                     if isinstance(failure, TimeoutError) and _all_acknowledged(sock)
                     else _reason(failure)
                 )
-            self.record("request", number, started, sock.getsockname()[1], node, error)
+            self.record("request", number, started, sock.getsockname()[1], pod, error)
+
+    async def _arrival(self) -> None:
+        with contextlib.suppress(OSError):
+            await self._connection(asyncio.Event(), busy=next(self._numbers) % 2 == 0)
 
     async def _connection(self, opened: asyncio.Event, *, busy: bool) -> None:
-        node, peer, longest, error = "", "", 0.0, ""
+        pod, peer, longest, error = "", "", 0.0, ""
         with self._socket() as sock:
             try:
                 async with asyncio.timeout(self._open_within_s):
                     await self._loop.sock_connect(sock, self._target)
-                    node, peer = await self._exchange(sock)
+                    pod, peer = await self._exchange(sock)
                 opened.set()
                 while not self._stopped.is_set():
                     await (asyncio.sleep(_BUSY_INTERVAL_S) if busy else self._stopped.wait())
@@ -172,7 +182,7 @@ class Client:
                 if not opened.is_set():
                     raise
                 error = _reason(failure)
-            self.record("connection", sock.getsockname()[1], busy, node, peer, longest, error)
+            self.record("connection", sock.getsockname()[1], busy, pod, peer, longest, error)
 
     async def _flow(self) -> None:
         started = time.monotonic()
@@ -189,7 +199,7 @@ class Client:
                 await asyncio.sleep(1 / DATAGRAMS)
                 with contextlib.suppress(OSError):
                     while True:
-                        answers.append(sock.recv(64).decode())
+                        answers.append(sock.recv(256).decode().split()[0])
         self.record("flow", started, sorted(set(answers)), len(answers))
 
     async def _receive_block(self, sock: socket.socket) -> int:
@@ -222,7 +232,7 @@ class Client:
 
 
 class HttpClient(Client):
-    """For a web server, some of whose Pods may be dead. It learns neither node nor peer."""
+    """For a web server, some of whose Pods may be dead. It learns neither Pod nor peer."""
 
     _open_within_s = 0.25
 
@@ -252,7 +262,9 @@ async def _run(args: argparse.Namespace, out: TextIO) -> None:
 def main() -> None:
     """Run one mode until SIGTERM."""
     parser = argparse.ArgumentParser(prog="traffic", description="Use a Service as its clients do.")
-    parser.add_argument("mode", choices=["requests", "connections", "flows", "download", "upload"])
+    parser.add_argument(
+        "mode", choices=["requests", "connections", "arrivals", "flows", "download", "upload"]
+    )
     parser.add_argument("address")
     parser.add_argument("port", type=int)
     parser.add_argument("--ports", type=int, nargs=2, required=True, help="source ports: first, last + 1")

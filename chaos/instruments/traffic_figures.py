@@ -18,31 +18,31 @@ class Ready(msgspec.Struct, frozen=True, tag="ready", array_like=True):
 
 
 class Request(msgspec.Struct, frozen=True, order=True, tag="request", array_like=True):
-    """One new connection with one exchange. `node` has the Pod that answered."""
+    """One new connection with one exchange. `pod` has answered."""
 
     number: int
     started: float
     port: int
-    node: str
+    pod: str
     error: str
 
 
 class Connection(msgspec.Struct, frozen=True, tag="connection", array_like=True):
-    """One connection that was kept open. `node` has its Pod, and `peer` is the source address that the Pod sees."""
+    """One connection that was kept open. `peer` is the source address that its Pod sees."""
 
     port: int
     busy: bool
-    node: str
+    pod: str
     peer: str
     longest_wait_s: float
     error: str
 
 
 class Flow(msgspec.Struct, frozen=True, tag="flow", array_like=True):
-    """One UDP flow: the nodes whose Pods answered, and the number of answers."""
+    """One UDP flow: the Pods that answered, and the number of answers."""
 
     started: float
-    nodes: tuple[str, ...]
+    pods: tuple[str, ...]
     answers: int
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 from pathlib import Path
+from typing import Final
 
 import anyio
 import msgspec
@@ -12,10 +13,12 @@ import msgspec
 from chaos.errors import ChaosError
 from chaos.family import Family
 from chaos.lab.errors import LabError
-from chaos.relay.cases import CASES
+from chaos.relay import cases, spread
 from chaos.relay.play import describe, play
-from chaos.relay.site import Variant, running_site
+from chaos.relay.site import SPREAD, Variant, running_site
 from cluster.errors import ClusterError
+
+_CASES: Final = cases.CASES | spread.CASES
 
 
 async def _run(args: argparse.Namespace) -> None:
@@ -25,13 +28,17 @@ async def _run(args: argparse.Namespace) -> None:
         family=args.family,
         proxy_mode=args.proxy_mode,
         nodes=args.nodes,
+        spread=args.spread,
     )
     async with running_site(variant) as site:
         print(f"{variant}: the owner is {site.owner}, the logs are in {site.lab.run_dir}", flush=True)
-        for name in (args.cases or list(CASES)) * args.runs:
-            result = await play(site, CASES[name])
+        for name in (
+            args.cases or (spread.cases_for(variant) if args.spread else list(cases.CASES))
+        ) * args.runs:
+            result = await play(site, _CASES[name])
             print(f"{name} ({result.seconds:.0f} s, load {result.load:.1f})")
-            print("".join(f"  {describe(one)}\n" for one in result.figures), end="", flush=True)
+            lines = (*map(describe, result.figures), *result.surveys)
+            print("".join(f"  {line}\n" for line in lines), end="", flush=True)
             if args.json:
                 with args.json.open("ab") as out:
                     out.write(msgspec.json.encode(result) + b"\n")
@@ -42,19 +49,25 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         prog="python -m chaos.relay",
         description="Count failed requests and broken connections, through Kubernetes' own kube-proxy.",
-        epilog="cases:\n" + "".join(f"  {case.name:23}{case.summary}\n" for case in CASES.values()),
+        epilog="cases:\n" + "".join(f"  {case.name:26}{case.summary}\n" for case in _CASES.values()),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("cases", nargs="*", metavar="CASE", help="default: all")
+    parser.add_argument(
+        "cases",
+        nargs="*",
+        metavar="CASE",
+        help="default: all of the relay, or with --spread all of spreading",
+    )
     parser.add_argument("--relay", choices=["auto", "off"], default="auto")
     parser.add_argument("--announce", choices=["layer2", "bgp", "next-hops"], default="layer2")
     parser.add_argument("--family", type=Family, choices=[Family.IPV4, Family.IPV6], default=Family.IPV4)
     parser.add_argument("--proxy-mode", choices=["nftables", "iptables"], default="nftables")
     parser.add_argument("--nodes", type=int, choices=range(3, 10), default=4, metavar="N")
+    parser.add_argument("--spread", action="store_true", help=f"give the Services the annotation {SPREAD}")
     parser.add_argument("--runs", type=int, default=1)
     parser.add_argument("--json", type=Path, metavar="FILE", help="append a line for each run")
     args = parser.parse_args()
-    if unknown := [name for name in args.cases if name not in CASES]:
+    if unknown := [name for name in args.cases if name not in _CASES]:
         parser.error(f"unknown case {unknown[0]}; --help lists the cases")
     try:
         anyio.run(_run, args)

@@ -17,6 +17,7 @@ from chaos.lab.network.switch import SWITCH
 from chaos.lab.plan import NodePlan
 from chaos.relay.flood import flood
 from chaos.relay.site import CLOSED, CLUSTER, LOCAL, PORT_BLOCK, WITHIN_S, Site
+from chaos.relay.surveys import Measure
 from chaos.scenarios.acts import ringport
 from chaos.scenarios.acts.pods import SPEAKERS, renew_speaker, renew_speakers, speakers_rolled
 from chaos.stage import until
@@ -57,20 +58,26 @@ class Case:
     """The case ends after so long without a failure. 75 requests miss one dead Pod of four less than once in 10^9 runs."""
     keeps_connections: bool = True
     """False where the relay cannot work. Connections may then be reset, but must not hang."""
+    most_doomed: float = 1.0
+    """The largest part of the open connections that may depend on a node that loses power."""
     shuts_out: bool = False
     """After the fault, every request and every connection must fail."""
     never: Mapping[str, Callable[[Site], Awaitable[int]]] = field(default_factory=dict)
     """Counts that must not grow, by name."""
+    surveys: Sequence[Measure] = ()
+    """What is measured after the clients have ended."""
 
 
 # -- a node dies --------------------------------------------------------------------------------------------
 
 
-async def _owner_dies(site: Site) -> float:
+async def owner_dies(site: Site) -> float:
+    """Cut the owner's power."""
     return await site.power_off(site.owner)
 
 
-async def _other_dies(site: Site) -> float:
+async def other_dies(site: Site) -> float:
+    """Cut the power of a node that is not the owner."""
     return await site.power_off(site.other)
 
 
@@ -89,7 +96,7 @@ async def _reconnected_afterwards(site: Site) -> AsyncIterator[None]:
 
 
 async def _relaying_node_dies(site: Site) -> float:
-    await _maintenance(site)
+    await maintain_owner(site)
     view = await site.stage.status(site.other)
     heir = view.owner(site.addresses[CLUSTER])
     return await site.power_off(next(node for node in site.up if node not in {site.owner, heir}))
@@ -115,7 +122,8 @@ async def _kill(site: Site) -> float:
     return killed
 
 
-async def _rolling_update(site: Site) -> None:
+async def roll_speakers(site: Site) -> None:
+    """Replace all speakers in turn."""
     restart = {"spec": {"template": {"metadata": {"annotations": {"restarted": str(time.monotonic())}}}}}
     await site.lab.api.patch(SPEAKERS, restart, msgspec.Raw)
     await speakers_rolled(site.stage)
@@ -127,7 +135,8 @@ async def _restart_all(site: Site) -> None:
     await site.settled()
 
 
-async def _maintenance(site: Site) -> None:
+async def maintain_owner(site: Site) -> None:
+    """Put the owner into maintenance."""
     await site.maintain(site.owner)
     await site.settled()
 
@@ -160,7 +169,8 @@ async def _owner_unknown(site: Site) -> AsyncIterator[None]:
 
 
 async def _pod_terminates(site: Site) -> None:
-    await site.remove_pod(site.owner, grace_s=600)
+    (pod,) = site.pods_on(site.owner)
+    await site.remove_pod(pod, grace_s=600)
     await site.settled()
 
 
@@ -307,7 +317,7 @@ _PING_CUT: Final = Case(
     never={"packets kept from a live Pod": _avoided_packets},
 )
 _ALL: Final = (
-    Case(name="maintenance", summary="the owner goes into maintenance", act=_maintenance),
+    Case(name="maintenance", summary="the owner goes into maintenance", act=maintain_owner),
     Case(
         name="maintenance-ends",
         summary="the owner's maintenance ends",
@@ -317,21 +327,21 @@ _ALL: Final = (
     Case(
         name="bulk",
         summary="a download and an upload of 1 GB each go through a maintenance",
-        act=_maintenance,
+        act=maintain_owner,
         clients=(("download", CLUSTER), ("upload", CLUSTER)),
     ),
     Case(name="pod-terminates", summary="the owner's Pod terminates and still serves", act=_pod_terminates),
     Case(name="restart", summary="the owner's speaker is restarted", act=_restart),
     Case(name="kill", summary="the owner's speaker is killed", act=_kill),
-    Case(name="rolling-update", summary="all speakers are replaced in turn", act=_rolling_update),
+    Case(name="rolling-update", summary="all speakers are replaced in turn", act=roll_speakers),
     Case(name="restart-all", summary="all speakers are restarted at once", act=_restart_all),
     Case(
         name="other-dies",
         summary="a node that is not the owner loses power",
-        act=_other_dies,
+        act=other_dies,
         clients=_CLUSTER_ONLY,
     ),
-    Case(name="owner-dies", summary="the owner loses power", act=_owner_dies, clients=_CLUSTER_ONLY),
+    Case(name="owner-dies", summary="the owner loses power", act=owner_dies, clients=_CLUSTER_ONLY),
     Case(
         name="node-returns", summary="the owner gets its power back", setting=_owner_off, act=_back_to_normal
     ),
@@ -358,7 +368,7 @@ _ALL: Final = (
     Case(
         name="other-dies-same-ports",
         summary="another node loses power, and the client uses its ports again every 2 s",
-        act=_other_dies,
+        act=other_dies,
         clients=(("requests", CLUSTER),),
         source_ports=100,
         clean_s=4.0,
@@ -366,7 +376,7 @@ _ALL: Final = (
     Case(
         name="other-dies-udp",
         summary="another node loses power while new UDP flows start",
-        act=_other_dies,
+        act=other_dies,
         clients=(("requests", CLUSTER), ("flows", CLUSTER)),
     ),
     Case(
@@ -427,7 +437,7 @@ _ALL: Final = (
         name="filtered-maintenance",
         summary="a maintenance behind a switch that filters source addresses",
         setting=_sources_filtered,
-        act=_maintenance,
+        act=maintain_owner,
         keeps_connections=False,
     ),
     Case(

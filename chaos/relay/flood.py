@@ -14,7 +14,6 @@ from chaos.errors import ChaosError
 from chaos.instruments import ackflood, backend
 from chaos.lab.errors import LabError
 from chaos.lab.network.switch import SWITCH
-from chaos.lab.plan import CLIENT, FAR_CLIENT
 from chaos.relay.site import CLUSTER, PORT_SHIFT, WITHIN_S, Site, Variant, running_site
 from chaos.scenarios.acts.pods import speakers_rolled
 from chaos.stage import until
@@ -30,11 +29,12 @@ class Cost(NamedTuple):
 
 async def flood(site: Site) -> Cost:
     """Send one flood. Raises ChaosError."""
-    client = CLIENT if site.stage.way is None else FAR_CLIENT
     # No other client uses the port at this time, so no ACK can meet a real connection.
     target = site.addresses[CLUSTER], str(PORT_SHIFT + backend.BULK_PORT)
     before = await _sent_by_nodes(site)
-    code, output = await site.lab.run(client.name, [sys.executable, "-I", "-S", ackflood.__file__, *target])
+    code, output = await site.lab.run(
+        site.client.name, [sys.executable, "-I", "-S", ackflood.__file__, *target]
+    )
     if code != 0:
         raise ChaosError(f"the flood failed: {output.strip()}")
     return Cost((await _sent_by_nodes(site) - before) / len(ackflood.PORTS), float(output))

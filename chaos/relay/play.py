@@ -16,6 +16,7 @@ from chaos.instruments import running, traffic
 from chaos.instruments.traffic_figures import TrafficRecord
 from chaos.relay.cases import Case
 from chaos.relay.site import CLOSED, WITHIN_S, Site
+from chaos.relay.surveys import Survey
 from chaos.stage import until
 
 _BFD_BOUND_S: Final = 1.2
@@ -33,7 +34,7 @@ class Figures(msgspec.Struct, frozen=True, omit_defaults=True):
     last_failure_s: float = 0.0
     """From the fault to the start of the last request or flow that failed."""
     doomed: int = 0
-    """Connections through a node that lost power, or to its Pod."""
+    """Connections through a node that lost power, to its Pod, or to a Pod that has exited."""
     needless: int = 0
     """Broken connections that were not doomed. Flows with more than one backend."""
     longest_wait_s: float = 0.0
@@ -50,6 +51,7 @@ class Result(msgspec.Struct, frozen=True):
     figures: tuple[Figures, ...]
     forbidden: dict[str, int] = {}
     """By how much the counts of `Case.never` grew."""
+    surveys: tuple[Survey, ...] = ()
 
 
 async def play(site: Site, case: Case) -> Result:
@@ -82,8 +84,9 @@ async def play(site: Site, case: Case) -> Result:
         if case.shuts_out:
             figures = tuple(map(_as_closed, figures))
         grown = {name: await count(site) - before[name] for name, count in case.never.items()}
-    seconds = time.monotonic() - began
-    return Result(case.name, str(site.variant), os.getloadavg()[0], seconds, bool(dead), figures, grown)
+        surveys = tuple([await survey(site) for survey in case.surveys])
+    seconds, load = time.monotonic() - began, os.getloadavg()[0]
+    return Result(case.name, str(site.variant), load, seconds, bool(dead), figures, grown, surveys)
 
 
 async def _ready(clients: Collection[running.Traffic]) -> None:
@@ -113,11 +116,12 @@ def _count(
                 errors=Counter(one.error for one in failed),
                 last_failure_s=max((one.started - fault for one in failed), default=0.0),
             )
-        case "connections":
+        case "connections" | "arrivals":
             spared = [
                 one
                 for one in record.connections
-                if one.node not in dead and site.carrier(one.peer, one.node) not in dead
+                if one.pod not in site.exited
+                and not {site.node_of(one.pod), site.carrier(one.peer, one.pod)}.intersection(dead)
             ]
             return Figures(
                 *key,
@@ -140,7 +144,7 @@ def _count(
                 total=len(flows),
                 failed=len(lost),
                 last_failure_s=max((one.started - fault for one in lost), default=0.0),
-                needless=sum(len(one.nodes) > 1 for one in flows if one.started >= rehashed),
+                needless=sum(len(one.pods) > 1 for one in flows if one.started >= rehashed),
             )
         case _:
             (transfer,) = record.transfers
@@ -175,12 +179,12 @@ def broken_promises(case: Case, result: Result, *, recovery_s: float) -> list[st
                 one.last_failure_s <= recovery_s if result.power_lost else not one.failed
             )
         elif case.keeps_connections:
-            kept = not one.needless
+            kept = not one.needless and one.doomed <= case.most_doomed * one.total
         else:
             kept = not any(error.startswith("timeout") for error in one.errors)
         if not kept or not one.total:
             found.append(describe(one))
-    return found
+    return found + [str(survey) for survey in result.surveys if not survey.kept]
 
 
 def describe(figures: Figures) -> str:
@@ -189,7 +193,7 @@ def describe(figures: Figures) -> str:
     if figures.last_failure_s and figures.service != CLOSED:
         parts.append(f"the last after {figures.last_failure_s:.2f} s")
     if figures.doomed and figures.service != CLOSED:
-        parts.append(f"{figures.doomed} depended on the dead node")
+        parts.append(f"{figures.doomed} depended on a node or Pod that is gone")
     if figures.mode == "flows":
         parts.append(f"{figures.needless} changed their backend")
     if figures.longest_wait_s:

@@ -1,4 +1,4 @@
-"""A lab with real Kubernetes, vipring, a Pod on every node and Services in front of them. Many cases share one."""
+"""A lab with real Kubernetes, vipring, Pods on the nodes and Services in front of them. Many cases share one."""
 
 from __future__ import annotations
 
@@ -6,11 +6,13 @@ import contextlib
 import itertools
 import re
 import sys
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections import Counter
+from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Final, Literal
 
+import msgspec
 from typing_extensions import override
 
 from chaos import install, planned_owners, released
@@ -18,7 +20,7 @@ from chaos.errors import ChaosError
 from chaos.family import Family
 from chaos.instruments import backend, running
 from chaos.lab.lab import Lab
-from chaos.lab.plan import ROUTED_POOL, ROUTED_POOL6
+from chaos.lab.plan import CLIENT, FAR_CLIENT, ROUTED_POOL, ROUTED_POOL6, HostPlan
 from chaos.lab.settings import LabSettings, Program
 from chaos.routed import Routing, Way
 from chaos.scenarios.acts.pods import speakers_rolled
@@ -32,8 +34,10 @@ CLOSED: Final = "closed"
 """The Services. Two are named after their traffic policy. The source ranges of the third exclude the client."""
 SERVICES: Final = (CLUSTER, LOCAL, CLOSED)
 WITHIN_S: Final = 120.0
+SPREAD: Final = "vipring.io/spread"
 _IMAGE: Final = "vipring/backend"
 _PODS: Final = "/api/v1/namespaces/default/pods"
+_SERVICES: Final = "/api/v1/namespaces/default/services"
 PORT_BLOCK: Final = 5000
 PORT_SHIFT: Final = 8000
 """A Service's port is so much higher than its Pods'."""
@@ -48,10 +52,13 @@ class Variant:
     family: Family = Family.IPV4
     proxy_mode: Literal["nftables", "iptables"] = "nftables"
     nodes: int = 4
+    spread: bool = False
+    """The Services have the annotation, unless a case removes it."""
 
     @override
     def __str__(self) -> str:
-        return f"{self.announce}-{self.family}-{self.proxy_mode}-{self.relay}"
+        more = f"-{self.nodes}-nodes" * (self.nodes != 4) + "-spread" * self.spread
+        return f"{self.announce}-{self.family}-{self.proxy_mode}-{self.relay}{more}"
 
     @property
     def manifest(self) -> str:
@@ -70,7 +77,13 @@ class Site:
         self.owner = stage.nodes[-1]
         self.off: set[str] = set()
         self.in_maintenance: set[str] = set()
-        self._without_pod = set(stage.nodes)
+        self.spread = variant.spread
+        """Whether the Services have the annotation now."""
+        self.pods: dict[str, str] = {}
+        """The node of each Pod that is not being deleted."""
+        self.exited: set[str] = set()
+        """The Pods that were deleted without a grace period."""
+        self._pod_nodes: dict[str, str] = {}
         # A failed SYN leaves a conntrack entry, so a port is used again as late as possible.
         self._port_blocks = itertools.cycle(range(2000, 60000, PORT_BLOCK))
         self._records = itertools.count()
@@ -85,14 +98,27 @@ class Site:
         """A node that is not the owner."""
         return next(node for node in self.stage.nodes if node != self.owner)
 
-    def carrier(self, peer: str, pod_node: str) -> str:
+    @property
+    def client(self) -> HostPlan:
+        """The host from which the Services are used."""
+        return CLIENT if self.stage.way is None else FAR_CLIENT
+
+    def node_of(self, pod: str) -> str:
+        """The node of a Pod, also of one that is gone."""
+        return self._pod_nodes[pod]
+
+    def carrier(self, peer: str, pod: str) -> str:
         """The node that has a connection in its conntrack, by the source address that the Pod sees."""
         masqueraded = (n.name for n in self.lab.plan.nodes if ip_address(peer) in (n.address, n.address6))
-        return next(masqueraded, pod_node)
+        return next(masqueraded, self.node_of(pod))
+
+    def first_port(self) -> int:
+        """The first of PORT_BLOCK source ports for one client."""
+        return next(self._port_blocks)
 
     async def start_client(self, mode: str, service: str, ports: int) -> running.Traffic:
         """Start one mode of chaos/instruments/traffic.py, with so many source ports."""
-        first = next(self._port_blocks)
+        first = self.first_port()
         return await running.start_traffic(
             self.lab.client_exec if self.stage.way is None else self.lab.far_client_exec,
             self.lab.run_dir / f"traffic-{next(self._records)}-{mode}-{service}.jsonl",
@@ -118,15 +144,54 @@ class Site:
         self.in_maintenance.add(node)
         await label(self.stage, node, "true")
 
-    async def remove_pod(self, node: str, *, grace_s: int = 0) -> None:
-        """Delete a node's Pod. It serves until its grace period ends."""
-        self._without_pod.add(node)
-        await self.lab.api.delete(f"{_PODS}/backend-{node}", gracePeriodSeconds=str(grace_s))
+    async def add_pods(self, nodes: Iterable[str]) -> None:
+        """Create a Pod on each of these nodes, as often as it is named."""
+        new = {f"backend-{node}-{number}": node for number, node in enumerate(nodes, len(self._pod_nodes))}
+        self.pods |= new
+        self._pod_nodes |= new
+        await self.lab.apply([_pod(name, node) for name, node in new.items()])
 
-    async def arrange(self, *, off: Collection[str] = (), in_maintenance: Collection[str] = ()) -> None:
-        """Bring the cluster into this state and wait until it is at rest. Nodes that are off have no Pod."""
-        for node in set(off) - self._without_pod:
-            await self.remove_pod(node)
+    async def remove_pod(self, name: str, *, grace_s: int = 0) -> None:
+        """Delete a Pod. It serves until its grace period ends."""
+        self.pods.pop(name, None)
+        if not grace_s:
+            self.exited.add(name)
+        await self.lab.api.delete(f"{_PODS}/{name}", gracePeriodSeconds=str(grace_s))
+
+    def pods_on(self, node: str) -> list[str]:
+        """A node's Pods that are not being deleted, the oldest first."""
+        return [name for name, its in self.pods.items() if its == node]
+
+    async def patch_services(self, patch: Mapping[str, object]) -> None:
+        """Merge this into every Service."""
+        for name in SERVICES:
+            await self.lab.api.patch(f"{_SERVICES}/{name}", patch, msgspec.Raw)
+
+    async def annotate(self, *, spread: bool) -> None:
+        """Add or remove the annotation."""
+        self.spread = spread
+        await self.patch_services({"metadata": {"annotations": {SPREAD: "true" if spread else None}}})
+
+    async def arrange(
+        self,
+        *,
+        off: Collection[str] = (),
+        in_maintenance: Collection[str] = (),
+        pods: Mapping[str, int] | None = None,
+        spread: bool = True,
+    ) -> None:
+        """Bring the cluster into this state and wait until it is at rest.
+
+        `pods` has the number for each node, by default one. Nodes that are off have none. The Services are spread only if the
+        variant says so too.
+        """
+        wanted = Counter(
+            {node: 1 if pods is None else pods[node] for node in self.stage.nodes if node not in off}
+        )
+        for node in self.stage.nodes:
+            for name in self.pods_on(node)[wanted[node] :]:
+                await self.remove_pod(name)
+        await self.annotate(spread=spread and self.variant.spread)
         for node in set(off) - self.off:
             await self.power_off(node)
         for node in self.off - set(off):
@@ -136,11 +201,9 @@ class Site:
             await label(self.stage, node, "true" if node in in_maintenance else None)
         self.in_maintenance = set(in_maintenance)
         await self.stage.ring_is(self.up, WITHIN_S)
-        terminating = {pod.metadata.name for pod in await self.stage.pods("")} ^ await self._pod_names()
-        for name in terminating:
-            await self.lab.api.delete(f"{_PODS}/{name}", gracePeriodSeconds="0")
-        await self.lab.apply([_pod(node) for node in self._without_pod - self.off])
-        self._without_pod &= self.off
+        for name in await self._pod_names() - self.pods.keys():
+            await self.remove_pod(name)
+        await self.add_pods((wanted - Counter(self.pods.values())).elements())
         await self.settled()
         await self.neighbours_are("proven")
 
@@ -177,12 +240,14 @@ class Site:
             raise ChaosError(f"{error}: {problem}") from None
 
     async def _unrest(self) -> str:
-        with_pod = [node for node in self.up if node not in self._without_pod]
+        with_pod = sorted(self.pods.values())
         if (ready := sorted(await self.stage.ready_nodes(LOCAL))) != with_pod:
             return f"the ready endpoints are on {ready}"
         serving = [node for node in self.up if node not in self.in_maintenance]
         views = await self.stage.statuses(self.up)
-        for service, nodes in ((CLUSTER, set(serving)), (LOCAL, set(serving) & set(with_pod))):
+        # A node without an endpoint holds a next hop of a spread Service too.
+        local = serving if self.spread and self.variant.announce == "next-hops" else with_pod
+        for service, nodes in ((CLUSTER, set(serving)), (LOCAL, set(serving) & set(local))):
             address = self.addresses[service]
             announcing = {
                 node
@@ -197,12 +262,17 @@ class Site:
                 return f"{address} is announced by {sorted(announcing)}"
         return ""
 
+    async def holders(self) -> set[str | None]:
+        """The nodes that hold a protected next hop."""
+        view = await self.stage.status(self.up[0])
+        return {view.owner(hop) for hop in (self.stage.way.next_hops if self.stage.way else ())}
+
     async def _route_unrest(self, way: Way, service: str, nodes: Collection[str]) -> str:
         address = self.addresses[service]
         routes = await way.program.kernel_routes()
         hops = routes.get(f"{address}/{ip_address(address).max_prefixlen}", frozenset())
         if way.next_hops and hops and hops <= set(way.next_hops):
-            holders = {(await self.stage.status(self.up[0])).owner(hop) for hop in hops}
+            holders = await self.holders()
             expected = holders <= set(nodes) and (self.owner in holders or self.owner not in nodes)
             return "" if expected else f"the next hops of {address} are held by {holders}"
         return "" if hops == {way.peer(node) for node in nodes} else f"{address} is routed to {sorted(hops)}"
@@ -239,9 +309,9 @@ async def running_site(variant: Variant) -> AsyncIterator[Site]:
             await lab.apply(install.pool_config(*family.wide_pool))
             found = await planned_owners.services_of_one(lab.nodes, len(SERVICES), family)
             addresses = {name: address for name, (address,) in zip(SERVICES, found.values(), strict=True)}
-        await lab.apply([_service(name, address, family) for name, address in addresses.items()])
+        await lab.apply([_service(name, address, variant) for name, address in addresses.items()])
         site = Site(Stage(lab, way, family), variant, addresses)
-        await site.lab.apply([_pod(node) for node in lab.nodes])
+        await site.add_pods(lab.nodes)
         await speakers_rolled(site.stage)
         await site.stage.ring_is(lab.nodes, WITHIN_S)
         if owned := [addresses[CLUSTER]] if way is None else way.next_hops:
@@ -258,22 +328,23 @@ async def _owner(stage: Stage, addresses: Sequence[str]) -> str:
     return str(await stage.lab.wait(agreed, WITHIN_S, f"an owner of {addresses[0]}"))
 
 
-def _pod(node: str) -> dict[str, object]:
+def _pod(name: str, node: str) -> dict[str, object]:
     container = {
         "name": "backend",
         "image": _IMAGE,
-        "env": [{"name": "NODE_NAME", "value": node}],
+        "env": [{"name": "POD_NAME", "value": name}],
         "readinessProbe": {"tcpSocket": {"port": backend.LINE_PORT}, "periodSeconds": 1, "timeoutSeconds": 5},
     }
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {"name": f"backend-{node}", "namespace": "default", "labels": {"app": "backend"}},
+        "metadata": {"name": name, "namespace": "default", "labels": {"app": "backend"}},
         "spec": {"nodeName": node, "containers": [container]},
     }
 
 
-def _service(name: str, address: str, family: Family) -> dict[str, object]:
+def _service(name: str, address: str, variant: Variant) -> dict[str, object]:
+    family = variant.family
     ports = (
         ("lines", backend.LINE_PORT, "TCP"),
         ("datagrams", backend.LINE_PORT, "UDP"),
@@ -298,6 +369,10 @@ def _service(name: str, address: str, family: Family) -> dict[str, object]:
     return {
         "apiVersion": "v1",
         "kind": "Service",
-        "metadata": {"name": name, "namespace": "default"},
+        "metadata": {
+            "name": name,
+            "namespace": "default",
+            "annotations": {SPREAD: "true"} if variant.spread else {},
+        },
         "spec": spec,
     }

@@ -94,7 +94,9 @@ def test_a_series_is_played_in_its_variant():
 def test_a_run_that_is_played_again_stays_on_the_page(tmp_path, monkeypatch):
     variant, asked = PAIRWISE[0], []
     monkeypatch.setattr(series, "DIRECTORY", tmp_path)
-    monkeypatch.setattr(services, "play", lambda _, cases: asked.extend(cases) or [usual(variant, "restart")])
+    monkeypatch.setattr(
+        services, "play", lambda _, __, cases: asked.extend(cases) or [usual(variant, "restart")]
+    )
     fresh = Facts("fedcba987654", "v1.35.4", ())
     services.measure(str(variant), fresh=fresh, earlier=found(variant, "restart", failed=1))
     assert asked == ["restart"]

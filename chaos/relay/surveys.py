@@ -1,0 +1,282 @@
+"""Measurements of a site at rest: who gets new connections, the rate of downloads, and the cost of a packet."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import statistics
+import sys
+import time
+from collections import Counter
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from ipaddress import IPv4Network, IPv6Network
+from typing import Final, NamedTuple
+
+import msgspec
+from typing_extensions import override
+
+from chaos.errors import ChaosError
+from chaos.family import Family
+from chaos.instruments import backend, census, downloads
+from chaos.lab.network import awkward
+from chaos.lab.network.switch import SWITCH
+from chaos.lab.plan import CLIENT
+from chaos.relay.site import CLUSTER, LOCAL, PORT_SHIFT, Site
+
+LINK_MBIT_S: Final = 50
+SMALL_MTU: Final = 1300
+_DOWNLOADS: Final = 64
+_CLIENTS: Final = 32
+_CLIENT_NETWORKS: Final[Mapping[Family, IPv4Network | IPv6Network]] = {
+    Family.IPV4: IPv4Network("198.19.16.0/20"),
+    Family.IPV6: IPv6Network("2001:2:0:4::/116"),
+}
+_client_numbers: Final = itertools.cycle(range(1, 4095))
+_CATCH_UP_S: Final = 5.0
+"""kube-proxy is up to a second behind the API, and more on a busy machine."""
+
+
+class Shares(msgspec.Struct, frozen=True, tag="shares"):
+    """Who got the connections of a census: Pods under Local, and nodes under Cluster."""
+
+    what: str
+    service: str
+    failed: int
+    counts: dict[str, int]
+    expected: dict[str, float]
+    tolerance: float
+    masqueraded: int
+    """Connections whose Pod did not see the client's address."""
+
+    @property
+    def deviation(self) -> float:
+        """The largest difference between a count and what is expected, as a fraction of the latter."""
+        return max(abs(self.counts.get(name, 0) / share - 1) for name, share in self.expected.items())
+
+    @property
+    def kept(self) -> bool:
+        """Whether everybody got its share, and nobody else anything."""
+        even = self.deviation <= self.tolerance and self.counts.keys() <= self.expected.keys()
+        return even and not self.failed and not (self.service == LOCAL and self.masqueraded)
+
+    @override
+    def __str__(self) -> str:
+        counts = ", ".join(
+            f"{name} {self.counts.get(name, 0)}" for name in sorted(self.expected | self.counts)
+        )
+        return (
+            f"{self.what} to {self.service}: {counts}; {self.deviation:.0%} from a share at most, "
+            f"{self.failed} failed, {self.masqueraded} masqueraded"
+        )
+
+
+class Affinity(msgspec.Struct, frozen=True, tag="affinity"):
+    """Where the connections of many clients went, with `sessionAffinity: ClientIP`."""
+
+    service: str
+    failed: int
+    clients: int
+    split: int
+    """Clients that reached more than one Pod."""
+    nodes: int
+    """How many nodes carried connections."""
+
+    @property
+    def kept(self) -> bool:
+        """Whether each client stayed with one Pod, and the clients were spread all the same."""
+        return not self.failed and not self.split and self.nodes > 1
+
+    @override
+    def __str__(self) -> str:
+        return (
+            f"affinity to {self.service}: {self.split} of {self.clients} clients reached several Pods, "
+            f"{self.nodes} nodes carried them, {self.failed} failed"
+        )
+
+
+class Throughput(msgspec.Struct, frozen=True, tag="throughput"):
+    """The payload of many downloads through one address, while each node's link is limited."""
+
+    service: str
+    spread: bool
+    link_mbit_s: int
+    mbit_s: float
+
+    @property
+    def links(self) -> float:
+        """The rate as a multiple of one link's."""
+        return self.mbit_s / self.link_mbit_s
+
+    @property
+    def kept(self) -> bool:
+        """Without the annotation one link must be the limit. Under Cluster most bytes cross two links, so nothing is promised."""
+        return (self.service == CLUSTER or self.links >= 3) if self.spread else self.links < 1.1
+
+    @override
+    def __str__(self) -> str:
+        which = "with" if self.spread else "without"
+        return f"downloads from {self.service} {which} the annotation: {self.mbit_s:.0f} Mbit/s, {self.links:.2f} links"
+
+
+class PacketCost(msgspec.Struct, frozen=True, tag="cost"):
+    """The CPU time of all kernels for one packet from the client to a Pod under Local, in µs."""
+
+    spread: bool
+    own_us: float
+    """The Pod is on the owner."""
+    handed_on_us: float | None
+    """The Pod is on another node. The difference is the owner's work, and one more crossing of the switch."""
+
+    @property
+    def kept(self) -> bool:
+        """Whether packets were handed on exactly if the Service is spread."""
+        return self.spread == (self.handed_on_us is not None)
+
+    @override
+    def __str__(self) -> str:
+        other = "" if self.handed_on_us is None else f", {self.handed_on_us:.1f} µs to another Pod"
+        return f"a packet {'with' if self.spread else 'without'} the annotation: {self.own_us:.1f} µs to the owner's Pod{other}"
+
+
+Survey = Shares | Affinity | Throughput | PacketCost
+Measure = Callable[[Site], Awaitable[Survey]]
+
+
+class _Answer(NamedTuple):
+    source: str
+    pod: str
+    peer: str
+    send_s: float
+
+
+async def _client(site: Site, script: str, service: str, port: int, count: int, *options: str) -> str:
+    first = site.first_port()
+    words = site.addresses[service], str(PORT_SHIFT + port), "--ports", str(first), str(first + count)
+    code, output = await site.lab.run(
+        site.client.name, [sys.executable, "-I", "-S", script, *words, *options]
+    )
+    if code != 0:
+        raise ChaosError(f"the client failed: {output.strip()}")
+    return output
+
+
+async def _census(site: Site, service: str, count: int, *options: str) -> tuple[list[_Answer], int]:
+    """The answers, and the number of connections without one."""
+    output = await _client(site, census.__file__, service, backend.LINE_PORT, count, *options)
+    rows = msgspec.json.decode(output, type=list[_Answer])
+    return [row for row in rows if row.pod], sum(not row.pod for row in rows)
+
+
+def _receivers(site: Site, service: str, *, spread: bool) -> list[str]:
+    """The Pods or nodes that should get equal shares."""
+    nodes = [node for node in site.up if node not in site.in_maintenance] if spread else [site.owner]
+    return nodes if service == CLUSTER else [pod for node in nodes for pod in site.pods_on(node)]
+
+
+async def shares(
+    site: Site,
+    service: str,
+    *,
+    what: str = "connections",
+    count: int = 1000,
+    tolerance: float = 0.5,
+    options: Sequence[str] = (),
+    spread: bool = True,
+) -> Shares:
+    """Take a census, and compare it with what spreading gives, or with what the owner alone does."""
+    answers, failed = await _census(site, service, count, *options)
+    counts = Counter(one.pod if service == LOCAL else site.carrier(one.peer, one.pod) for one in answers)
+    receivers = _receivers(site, service, spread=spread)
+    expected = dict.fromkeys(receivers, count / len(receivers))
+    return Shares(
+        what, service, failed, counts, expected, tolerance, sum(one.peer != one.source for one in answers)
+    )
+
+
+async def caught_up(site: Site) -> None:
+    """Wait until new connections reach those who should get them. If they never do, the case's figures will show it."""
+    deadline = time.monotonic() + _CATCH_UP_S
+    if not site.spread and site.stage.way is not None:
+        return
+    for service in (LOCAL, CLUSTER):
+        while time.monotonic() < deadline:
+            found = await shares(site, service, count=150, spread=site.spread)
+            if found.counts.keys() == found.expected.keys() and not found.failed:
+                break
+
+
+async def _more_clients(site: Site) -> list[str]:
+    """The census's option for source addresses whose replies pass a router with a small MTU.
+
+    They were not used lately, because a Pod remembers each address's path MTU, and kube-proxy its Pod.
+    """
+    network = _CLIENT_NETWORKS[site.variant.family]
+    via = CLIENT.address6 if site.variant.family is Family.IPV6 else CLIENT.address
+    await awkward.run(site.lab, SWITCH, f"ip route replace {network} via {via} mtu lock {SMALL_MTU}".split())
+    await awkward.run(site.lab, CLIENT.name, f"ip route replace local {network} dev lo".split())
+    return ["--sources", *(str(network[next(_client_numbers)]) for _ in range(_CLIENTS))]
+
+
+async def _too_big(site: Site) -> int:
+    """How many ICMP errors the router has sent."""
+    names = "IcmpOutDestUnreachs", "Icmp6OutPktTooBigs"
+    _, listed = await site.lab.run(SWITCH, ["nstat", "--ignore", "--noupdate", "--zeros", *names])
+    return sum(int(line.split()[1]) for line in listed.splitlines() if line.startswith(names))
+
+
+async def small_mtu(site: Site) -> Shares:
+    """Answers that arrive only if the router's ICMP errors reach the right Pod. For layer 2. Raises ChaosError if it sends none."""
+    options, before = ["--size=4000", *await _more_clients(site)], await _too_big(site)
+    found = await shares(site, LOCAL, what=f"answers over an MTU of {SMALL_MTU}", options=options)
+    if await _too_big(site) == before:
+        raise ChaosError("no answer was too big for the router")
+    return found
+
+
+async def affinity(site: Site, service: str) -> Affinity:
+    """Ten connections from each of many clients. For layer 2."""
+    answers, failed = await _census(site, service, 10 * _CLIENTS, *await _more_clients(site))
+    reached = Counter(source for source, _ in {(one.source, one.pod) for one in answers})
+    nodes = {site.carrier(one.peer, one.pod) for one in answers}
+    return Affinity(service, failed, len(reached), sum(pods > 1 for pods in reached.values()), len(nodes))
+
+
+async def affinity_applies(site: Site) -> None:
+    """Wait until clients stay with their Pods. If they never do, the case's figures will show it."""
+    deadline = time.monotonic() + _CATCH_UP_S
+    while time.monotonic() < deadline:
+        if not any([(await affinity(site, service)).split for service in (LOCAL, CLUSTER)]):
+            return
+
+
+@contextlib.asynccontextmanager
+async def _limited_links(site: Site) -> AsyncIterator[None]:
+    """Each node's link has the same rate in both directions, and carries packets no larger than a wire does."""
+    ends = [end for node in site.lab.plan.nodes for end in ((node.name, "eth0"), (SWITCH, node.data_port))]
+    limit = f"root tbf rate {LINK_MBIT_S}mbit burst 32k latency 50ms"
+    for host, link in ends:
+        await awkward.run(site.lab, host, f"ip link set {link} gso_max_segs 1".split())
+        await awkward.run(site.lab, host, f"tc qdisc add dev {link} {limit}".split())
+    yield
+    for host, link in ends:
+        await awkward.run(site.lab, host, f"tc qdisc delete dev {link} root".split())
+        await awkward.run(site.lab, host, f"ip link set {link} gso_max_segs 65535".split())
+
+
+async def throughput(site: Site, service: str) -> Throughput:
+    """Many downloads at once, over limited links."""
+    async with _limited_links(site):
+        rate = await _client(site, downloads.__file__, service, backend.BULK_PORT, _DOWNLOADS)
+    return Throughput(service, site.spread, LINK_MBIT_S, float(rate))
+
+
+async def packet_cost(site: Site) -> PacketCost:
+    """Time single packets of open connections. Raises ChaosError if one fails, or none reaches the owner's Pod."""
+    answers, failed = await _census(site, LOCAL, 200, "--exchanges=25")
+    own = [1e6 * one.send_s for one in answers if site.node_of(one.pod) == site.owner]
+    others = [1e6 * one.send_s for one in answers if site.node_of(one.pod) != site.owner]
+    if failed or not own:
+        raise ChaosError(
+            f"no packets to time: {failed} connections failed, {len(own)} reached the owner's Pod"
+        )
+    return PacketCost(site.spread, statistics.median(own), statistics.median(others) if others else None)

@@ -1,0 +1,83 @@
+"""The measurement of spread Services: each way to miss a promise is named, and the tables say what was counted."""
+
+import pytest
+
+from bench import services, spread, spread_series
+from bench.pages import spread as page
+from bench.series import Facts
+from chaos.relay.play import Figures, Result
+from chaos.relay.site import Variant
+from chaos.relay.surveys import Affinity, PacketCost, Shares, Throughput
+
+SPREAD = Variant(spread=True)
+
+
+def census(counts, *, failed=0, masqueraded=0):
+    return Shares("connections", "local", failed, counts, {"a": 500.0, "b": 500.0}, 0.2, masqueraded)
+
+
+def surveyed(*surveys):
+    return Result("spread-shares", str(SPREAD), 1.0, 10.0, False, (), surveys=surveys)
+
+
+def death(*, last_s=0.5, doomed=25, needless=0):
+    figures = (
+        Figures("requests", "local", 100, 25, last_failure_s=last_s),
+        Figures("connections", "local", 100, doomed + needless, doomed=doomed, needless=needless),
+    )
+    return Result("spread-owner-dies", str(SPREAD), 1.0, 10.0, True, figures)
+
+
+@pytest.mark.parametrize(
+    ("result", "words"),
+    [
+        (surveyed(census({"a": 601, "b": 399})), "20% from a share"),
+        (surveyed(census({"a": 500, "b": 499, "in maintenance": 1})), "in maintenance 1"),
+        (surveyed(census({"a": 500, "b": 499}, failed=1)), "1 failed"),
+        (surveyed(census({"a": 500, "b": 500}, masqueraded=1)), "1 masqueraded"),
+        (surveyed(Affinity("local", 0, 32, 1, 4)), "1 of 32 clients"),
+        (surveyed(Affinity("local", 0, 32, 0, 1)), "1 nodes"),
+        (surveyed(Throughput("local", True, 50, 149.0)), "2.98 links"),
+        (surveyed(Throughput("local", False, 50, 100.0)), "without the annotation"),
+        (surveyed(PacketCost(True, 20.0, None)), "a packet with"),
+        (death(last_s=0.71), "after 0.71 s"),
+        (death(needless=1), "26 of 100 failed"),
+        (death(doomed=100), "100 of 100 failed"),
+    ],
+)
+def test_a_broken_promise_is_named(result, words):
+    (line,) = spread_series.broken(SPREAD, result)
+    assert words in line
+    assert not spread_series.broken(Variant(), result)
+
+
+@pytest.mark.parametrize("result", [surveyed(census({"a": 590, "b": 410})), death()])
+def test_only_the_baseline_must_not_pass(result):
+    assert not spread_series.broken(SPREAD, result)
+    assert spread_series.broken(Variant(), result) == [
+        f"{result.case}: the case passes without the annotation"
+    ]
+
+
+def test_the_tables_show_the_worst_census_and_every_time():
+    runs = [surveyed(census({"a": 510, "b": 490})), surveyed(census({"a": 450, "b": 550}))]
+    assert page.shares(runs)["1000 connections, Local"] == "450 to 550 (10%)"
+    assert page.deaths([death(), death(last_s=0.9, needless=2)]) == {
+        "the owner loses power, Local": "0.50 s, 0.90 s; 52 of 200; 2 of 150"
+    }
+    assert (
+        page.links([surveyed(PacketCost(True, 20.0, 26.5))])["the owner's cost of handing it on"] == "6.5 µs"
+    )
+
+
+def test_a_failed_run_stays_on_the_page_when_more_are_added(tmp_path, monkeypatch):
+    monkeypatch.setattr(spread_series, "DIRECTORY", tmp_path)
+    monkeypatch.setattr(services, "play", lambda *_: [death()])
+    earlier = {str(SPREAD): Facts("0123456789ab", "v1.35.4", (death(last_s=0.9),))}
+    spread.measure(str(SPREAD), runs=1, fresh=Facts("fedcba987654", "v1.35.4", ()), earlier=earlier)
+    text = "\n".join(page.measured(spread_series.measured()))
+    assert "0.90 s, 0.50 s" in text
+    assert (
+        f"* {SPREAD}, spread-owner-dies: requests to local: 25 of 100 failed, the last after 0.90 s" in text
+    )
+    assert f"* {SPREAD}: not played: spread-shares" in text
