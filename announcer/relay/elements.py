@@ -1,13 +1,37 @@
 """Turns the speaker's entries into the elements of the sets in announcer/relay/rules.py, in the kernel's layout."""
 
+import struct
 import sys
 from collections.abc import Callable, Collection
 from typing import Final, NamedTuple
 
-from announcer.relay.messages import Avoided, Dropped, Entry, NextHop, ServiceAddress
+from announcer.relay.messages import (
+    HOP_BITS,
+    Avoided,
+    Dropped,
+    Entry,
+    Neighbour,
+    NextHop,
+    OtherPort,
+    ServiceAddress,
+    SpreadAddress,
+)
 from announcer.relay.probes import version_of
+from announcer.relay.spreadrules import map_chain
 
 _SETS: Final = ("next_hops", "large_groups", "avoided", "dropped")
+SPREADING_SETS: Final = (
+    "spread",
+    "by_client",
+    "without_endpoint",
+    "lingering",
+    "other_ports",
+    "map_of",
+    "neighbours",
+)
+"""These exist only while the table spreads."""
+JUMPS: Final = "map_of"
+"""The map whose values are the names of chains."""
 _ADDRESSES: Final = "addresses"
 _SEGMENTS: Final = "segments"
 
@@ -26,7 +50,7 @@ class Entries:
 
     def __init__(self) -> None:
         self._committed: dict[str, dict[bytes, bytes]] = {
-            name: {} for name in (*_SETS, _ADDRESSES, _SEGMENTS)
+            name: {} for name in (*_SETS, *SPREADING_SETS, _ADDRESSES, _SEGMENTS)
         }
         self._staged: dict[str, dict[bytes, bytes | None]] = {name: {} for name in self._committed}
 
@@ -34,6 +58,11 @@ class Entries:
     def addresses(self) -> Collection[bytes]:
         """The Services' addresses."""
         return self._committed[_ADDRESSES]
+
+    @property
+    def spreading(self) -> bool:
+        """Whether any address is spread."""
+        return bool(self._committed["spread"])
 
     def stage(self, entry: Entry) -> None:
         """Add, replace or remove one entry at the next commit."""
@@ -48,6 +77,19 @@ class Entries:
             staged["large_groups"][key] = value if entry.large else None
         elif isinstance(entry, ServiceAddress):
             staged[_ADDRESSES][entry.address] = value
+        elif isinstance(entry, SpreadAddress):
+            key = _index(entry.interface) + entry.address
+            staged["spread"][key] = value
+            staged[JUMPS][key] = map_chain(entry.number).encode() if entry.present and entry.number else None
+            for flag in ("by_client", "without_endpoint", "lingering"):
+                staged[flag][key] = value if getattr(entry, flag) else None
+        elif isinstance(entry, OtherPort):
+            staged["other_ports"][entry.address + struct.pack("!B3xH2x", entry.protocol, entry.port)] = value
+        elif isinstance(entry, Neighbour):
+            for place in range(3):
+                staged["neighbours"][_index(entry.number << HOP_BITS * place)] = (
+                    entry.via if entry.present else None
+                )
         else:
             staged[_SEGMENTS][_index(entry.interface) + entry.address] = value
 
@@ -65,13 +107,15 @@ class Entries:
                 (key, value) for key, value in staged.items() if value is not None and key not in committed
             ]
             committed.update(add)
-            if name in _SETS and (delete or add):
+            if name not in (_ADDRESSES, _SEGMENTS) and (delete or add):
                 changes.append(Change(name, False, delete, add))
         return changes
 
     def whole(self) -> list[Change]:
         """What turns unknown elements into the committed ones, except in `segments`."""
-        return [Change(name, True, [], list(self._committed[name].items())) for name in _SETS]
+        return [
+            Change(name, True, [], list(self._committed[name].items())) for name in (*_SETS, *SPREADING_SETS)
+        ]
 
     def segments(self, mac_of: Callable[[int], bytes | None]) -> Change:
         """All of the map `segments`. `mac_of` takes an interface's index, and gives None if the interface is gone."""
@@ -90,6 +134,8 @@ def version_of_entry(entry: Entry) -> int | None:
         first, second = entry.address, entry.endpoint
     elif isinstance(entry, Avoided):
         first = second = entry.endpoint
+    elif isinstance(entry, Neighbour):
+        first = second = entry.via
     else:
         first, second = entry.address, entry.via if isinstance(entry, NextHop) else entry.address
     return version_of(first) if len(first) == len(second) else None

@@ -5,12 +5,18 @@ Entries take effect together at the next Commit. An entry with `present=False` r
 """
 
 from enum import StrEnum
-from typing import Annotated, NamedTuple, TypeAlias
+from typing import Annotated, Final, NamedTuple, TypeAlias
 
 Packed: TypeAlias = Annotated[bytes, (4, 16)]
 """An IPv4 or IPv6 address. All addresses of one entry have the same IP version."""
 InterfaceIndex: TypeAlias = Annotated[int, range(1, 2**31)]
 Version: TypeAlias = Annotated[int, (4, 6)]
+
+BUCKETS: Final = 4096
+MAX_MAPS: Final = 64
+"""The most BucketMaps of one IP version."""
+HOP_BITS: Final = 10
+"""The size of a Neighbour's number."""
 
 
 class Segment(NamedTuple):
@@ -56,6 +62,51 @@ class Dropped(NamedTuple):
     present: bool = True
 
 
+class SpreadAddress(NamedTuple):
+    """Connections to `address` that arrive on `interface` are spread by a BucketMap. Key: interface, address."""
+
+    interface: InterfaceIndex
+    address: Packed
+    number: Annotated[int, range(MAX_MAPS + 1)] = 0
+    """That of the map. With 0 there is none, and only `without_endpoint` has an effect."""
+    by_client: bool = False
+    """The hash leaves out the client's port."""
+    without_endpoint: bool = False
+    """This node's kube-proxy would drop a new connection, so it is always passed on."""
+    lingering: bool = False
+    """New connections are no longer spread, but open ones are still searched."""
+    present: bool = True
+
+
+class OtherPort(NamedTuple):
+    """New connections to this port of a SpreadAddress are not spread. Key: all fields."""
+
+    address: Packed
+    protocol: Annotated[int, range(256)]
+    port: Annotated[int, range(2**16)]
+    present: bool = True
+
+
+class BucketMap(NamedTuple):
+    """This node's hops for each bucket. Key: version, number."""
+
+    version: Version
+    number: Annotated[int, range(1, MAX_MAPS + 1)]
+    hops: Annotated[bytes, (0, 4 * BUCKETS)] = b""
+    """32 bits for each bucket, in the host's order: the numbers of three Neighbours, or 0. Empty in a removal.
+
+    From the lowest bits on they are the hop to the target, the first hop from there, and the hop round the group.
+    """
+
+
+class Neighbour(NamedTuple):
+    """A proven neighbour as BucketMaps name it. Key: IP version, number."""
+
+    number: Annotated[int, range(1, 2**HOP_BITS)]
+    via: Packed
+    present: bool = True
+
+
 class Commit(NamedTuple):
     """Apply the entries since the last Commit in one transaction. The answer is Applied.
 
@@ -96,8 +147,10 @@ class CountConnections(NamedTuple):
     serial: int = 0
 
 
-Entry: TypeAlias = Segment | ServiceAddress | NextHop | Avoided | Dropped
-Command: TypeAlias = Entry | Commit | Remove | DeleteFlows | ReadCounters | CountConnections
+Entry: TypeAlias = (
+    Segment | ServiceAddress | NextHop | Avoided | Dropped | SpreadAddress | OtherPort | Neighbour
+)
+Command: TypeAlias = Entry | BucketMap | Commit | Remove | DeleteFlows | ReadCounters | CountConnections
 
 
 class Reason(StrEnum):
@@ -117,6 +170,8 @@ class Available(NamedTuple):
     version: Version
     proxy_mode: str
     """Which rules of kube-proxy were found: nftables, iptables-nft or iptables-legacy."""
+    cannot_spread: str = ""
+    """The error, if the kernel has refused the rules of spreading. Sent again when this changes."""
 
 
 class Unavailable(NamedTuple):
@@ -158,6 +213,8 @@ class Counters(NamedTuple):
     """Packets whose connection no node of the relay group had."""
     dropped: int = 0
     """First packets that were dropped because of a Dropped entry."""
+    spread: int = 0
+    """Packets that were handed to the target of their bucket, or passed on for lack of an endpoint."""
 
 
 class Connections(NamedTuple):

@@ -5,13 +5,13 @@ libnftables compiles the rules. Everything else goes by netlink, because the lib
 
 import ctypes
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
 from announcer.errors import AnnouncerError
 from announcer.netlink import attribute, attributes
-from announcer.relay.elements import Change
+from announcer.relay.elements import JUMPS, Change
 from announcer.relay.netlink import CREATE, NESTED, Netfilter, Request, name
 from announcer.relay.rules import TABLE
 
@@ -28,6 +28,7 @@ _OWN_TABLE: Final = name(1, TABLE)
 _ELEMENTS_A_MESSAGE: Final = 1_000
 """Their attribute has a length of 16 bits."""
 _PACKET_HOST: Final = b"\0"
+_JUMP: Final = (-3).to_bytes(4, signed=True)
 _NO_LIBRARY: Final = 2
 
 
@@ -69,7 +70,7 @@ def _call_library(script: str) -> int:
     return int(library.nft_run_cmd_from_buffer(context, script.encode()) != 0)
 
 
-def write(kernel: Netfilter, version: int, changes: Sequence[Change], timeouts: Mapping[str, float]) -> None:
+def write(kernel: Netfilter, version: int, changes: Iterable[Change], timeouts: Mapping[str, float]) -> None:
     """Change elements in one transaction. Renew the one element of each set in `timeouts`, for so many seconds."""
     requests: list[Request] = []
     for change in changes:
@@ -78,7 +79,9 @@ def write(kernel: Netfilter, version: int, changes: Sequence[Change], timeouts: 
         requests += _about(
             _DELETE_ELEMENTS, version, change.name, _encoded([(key, b"") for key in change.delete])
         )
-        requests += _about(_ADD_ELEMENTS, version, change.name, _encoded(change.add))
+        requests += _about(
+            _ADD_ELEMENTS, version, change.name, _encoded(change.add, jumps=change.name == JUMPS)
+        )
     for set_name, seconds in timeouts.items():
         # Older kernels do not renew the timeout of an element that is added again.
         requests.append(Request(_DELETE_ELEMENTS, version, _OWN_TABLE + name(2, set_name)))
@@ -88,13 +91,15 @@ def write(kernel: Netfilter, version: int, changes: Sequence[Change], timeouts: 
     kernel.transaction(requests)
 
 
-def _encoded(elements: Sequence[tuple[bytes, bytes]]) -> list[bytes]:
+def _encoded(elements: Sequence[tuple[bytes, bytes]], *, jumps: bool = False) -> list[bytes]:
     """All keys of a set have one length, a multiple of 4, and so have all values. So their headers are built once."""
     if not elements:
         return []
+    if jumps:
+        elements = [(key, attribute(1, _JUMP) + name(2, chain.decode())) for key, chain in elements]
     key, value = elements[0]
     key_part = attribute(1 | NESTED, attribute(1, key))
-    value_part = attribute(2 | NESTED, attribute(1, value)) if value else b""
+    value_part = attribute(2 | NESTED, attribute(2 | NESTED if jumps else 1, value)) if value else b""
     before_key, before_value = attribute(1 | NESTED, key_part + value_part)[:12], value_part[:8]
     return [before_key + key + before_value + value for key, value in elements]
 

@@ -1,36 +1,38 @@
 """The text of the relay's nftables tables. It is constant: addresses reach the kernel only as elements of its sets."""
 
-from typing import Final, NamedTuple
+from typing import Final
 
-from announcer.relay import probes
+from announcer.relay import probes, spreadrules
 from announcer.relay.ttl import SECOND_CHANCE_LARGE, SECOND_CHANCE_SMALL, SECOND_CHOICE, Band
+from announcer.relay.words import FROM_SEGMENT, WORDS, Words
 
 TABLE: Final = "vipring_relay"
 
 
-class _Words(NamedTuple):
-    ip: str
-    address: str
-    ttl: str
-    icmp: str
-    errors: str
+def script(
+    version: int,
+    *,
+    tcp_loose: bool,
+    keep_elements: bool,
+    spreading: bool = False,
+    was_spreading: bool = False,
+) -> str:
+    """One transaction that writes the table of an IP version. `tcp_loose` is the sysctl nf_conntrack_tcp_loose.
+
+    `was_spreading`: the table has the sets and chains of spreading now.
+    """
+    words = WORDS[version]
+    name = f"{words.ip} {TABLE}"
+    unknown = _unknown(words, tcp_loose=tcp_loose)
+    start = f"add table {name}\n{'flush' if keep_elements else 'delete'} table {name}\n"
+    if keep_elements and was_spreading and not spreading:
+        start += spreadrules.removal(name)
+    body = _sets(words) + (spreadrules.text(words, unknown) if spreading else "")
+    body += _relay(words, unknown, spreading=spreading) + _proof(words, version)
+    return f"{start}table {name} {{{body}}}\n"
 
 
-_WORDS: Final = {
-    4: _Words("ip", "ipv4_addr", "ip ttl", "icmp", "destination-unreachable"),
-    6: _Words("ip6", "ipv6_addr", "ip6 hoplimit", "icmpv6", "{ destination-unreachable, packet-too-big }"),
-}
-
-
-def script(version: int, *, tcp_loose: bool, keep_elements: bool) -> str:
-    """One transaction that writes the table of an IP version. `tcp_loose` is the sysctl nf_conntrack_tcp_loose."""
-    words = _WORDS[version]
-    table = f"table {words.ip} {TABLE}"
-    body = _sets(words) + _relay(words, tcp_loose=tcp_loose) + _proof(words, version)
-    return f"add {table}\n{'flush' if keep_elements else 'delete'} {table}\n{table} {{{body}}}\n"
-
-
-def _sets(words: _Words) -> str:
+def _sets(words: Words) -> str:
     """announcer/relay/elements.py fills them."""
     address = words.address
     return f"""
@@ -48,17 +50,25 @@ def _sets(words: _Words) -> str:
     """
 
 
-# The MAC is compared because br_netfilter gives every bridged frame the type `host`.
-_FROM_SEGMENT: Final = "iif . ether daddr @segments"
+def _unknown(words: Words, *, tcp_loose: bool) -> list[str]:
+    """The matches for a later packet of a connection that this node does not have."""
+    # With tcp_loose, an invalid ACK belongs to a connection of this node. Another node would answer it with a reset.
+    return [
+        f"tcp flags & syn == 0 ct state {'new' if tcp_loose else 'invalid'}",
+        "tcp flags & (fin | rst) != 0 ct state invalid",
+        f"{words.icmp} type {words.errors} ct state invalid",
+    ]
 
 
-def _relay(words: _Words, *, tcp_loose: bool) -> str:
+def _relay(words: Words, unknown: list[str], *, spreading: bool) -> str:
     """kube-proxy's DNAT has the priority -100. Conntrack has -200, and confirms an entry after all chains."""
     ip, ttl = words.ip, words.ttl
     key, original = f"iif . {ip} daddr", f"ct original {ip} daddr"
     send = f"dup to {key} map @next_hops drop"
-    # With tcp_loose, an invalid ACK belongs to a connection of this node. Another node would answer it with a reset.
-    no_connection = "new" if tcp_loose else "invalid"
+    unconfirmed = "\n".join(f"{match} goto second_chance" for match in unknown)
+    undo_dnat = f"meta l4proto tcp {ip} daddr set {original} tcp dport set ct original proto-dst"
+    if spreading:
+        undo_dnat += f"\n{spreadrules.second_choice(words)}\n"
 
     def second_chance(band: Band) -> str:
         return f"""
@@ -70,12 +80,11 @@ def _relay(words: _Words, *, tcp_loose: bool) -> str:
     chain before_dnat {{
         type filter hook prerouting priority -150;
         ct status confirmed accept
-        {key} @next_hops meta pkttype @live {_FROM_SEGMENT} goto unconfirmed
+        {spreadrules.entry(words) if spreading else ""}
+        {key} @next_hops meta pkttype @live {FROM_SEGMENT} goto unconfirmed
     }}
     chain unconfirmed {{
-        tcp flags & syn == 0 ct state {no_connection} goto second_chance
-        tcp flags & (fin | rst) != 0 ct state invalid goto second_chance
-        {words.icmp} type {words.errors} ct state invalid goto second_chance
+        {unconfirmed}
     }}
     chain second_chance {{
         {key} @large_groups goto second_chance_large{second_chance(SECOND_CHANCE_SMALL)}
@@ -86,13 +95,12 @@ def _relay(words: _Words, *, tcp_loose: bool) -> str:
         type filter hook prerouting priority -90;
         ct status confirmed accept
         {ip} daddr @avoided tcp flags & syn != 0 ct status dnat {ttl} > {SECOND_CHOICE.floor} \
-            iif . {original} @next_hops meta pkttype @live {_FROM_SEGMENT} goto second_choice
+            iif . {original} @next_hops meta pkttype @live {FROM_SEGMENT} goto second_choice
         {original} . {ip} daddr @dropped meta pkttype @live goto dead_endpoint
     }}
     chain second_choice {{
         {ttl} > {SECOND_CHOICE.top} {ttl} set {SECOND_CHOICE.top}
-        meta l4proto tcp {ip} daddr set {original} tcp dport set ct original proto-dst \
-            counter name second_choices {send}
+        {undo_dnat} counter name second_choices {send}
     }}
     chain dead_endpoint {{
         tcp flags & syn != 0 counter name dropped drop
@@ -101,7 +109,7 @@ def _relay(words: _Words, *, tcp_loose: bool) -> str:
     """
 
 
-def _proof(words: _Words, version: int) -> str:
+def _proof(words: Words, version: int) -> str:
     """A proof leaves like a relayed packet, addressed to its sender. The neighbour's forward chain answers it."""
     ip, ttl, icmp = words.ip, words.ttl, words.icmp
     foreign = probes.FOREIGN[version]

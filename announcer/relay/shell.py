@@ -17,6 +17,7 @@ from announcer.relay import conntrack
 from announcer.relay.elements import version_of_entry
 from announcer.relay.messages import (
     Applied,
+    BucketMap,
     Command,
     Commit,
     CountConnections,
@@ -101,6 +102,8 @@ class _Shell:
                 if monotonic() >= self._count_at:
                     self._count_at = math.inf
                     self._jobs.append(self._count(serial))
+            case BucketMap():
+                self._tables[command.version].maps.stage(command)
             case _:
                 if (version := version_of_entry(command)) is not None:
                     self._tables[version].entries.stage(command)

@@ -7,10 +7,12 @@ import struct
 from collections import Counter
 from collections.abc import Callable
 from contextlib import closing, suppress
+from itertools import chain
 from typing import Final
 
-from announcer.relay import kubeproxy, nftables, rules
-from announcer.relay.elements import Change, Entries
+from announcer.relay import kubeproxy, nftables, rules, spreadrules
+from announcer.relay.buckets import BucketMaps
+from announcer.relay.elements import SPREADING_SETS, Change, Entries
 from announcer.relay.messages import Available, Event, Reason, Restored, Unavailable
 from announcer.relay.netlink import Netfilter
 
@@ -29,10 +31,10 @@ _SIOCGIFHWADDR: Final = 0x8927
 
 
 class Table:
-    """Stage changes in `entries`, then call `commit` and `sync`. Call `sync` every few seconds too."""
+    """Stage changes in `entries` and `maps`, then call `commit` and `sync`. Call `sync` every few seconds too."""
 
     def __init__(self, version: int, report: Callable[[Event], None]) -> None:
-        self.entries = Entries()
+        self.entries, self.maps = Entries(), BucketMaps()
         self._complete = False
         """Whether the speaker has sent a complete state. An earlier speaker's elements stay until then, or expire."""
         self._version = version
@@ -42,6 +44,9 @@ class Table:
         self._fingerprint: list[bytes] = []
         """Empty unless this process has written the rules."""
         self._tcp_loose = True
+        self._spreading = False
+        """Whether the rules were written for spreading. They lack it all the same if `_cannot_spread` has an error."""
+        self._cannot_spread = ""
         self._unwritten: list[Change] | None = None
         """The committed changes that the kernel lacks. None if its elements are unknown."""
         self._segments: Change | None = None
@@ -53,8 +58,9 @@ class Table:
         """Accept the staged entries. With `replace` they are the whole state. Before the first such, they are ignored."""
         self._complete |= replace
         if not self._complete:
-            self.entries = Entries()
+            self.entries, self.maps = Entries(), BucketMaps()
             return
+        self.maps.commit(replace=replace)
         changes = self.entries.commit(replace=replace)
         self._unwritten = None if replace or self._unwritten is None else self._unwritten + changes
 
@@ -80,7 +86,7 @@ class Table:
     def remove(self) -> None:
         """Delete the table, and forget the entries. Never raises."""
         self._delete()
-        self.entries, self._complete, self._status = Entries(), False, None
+        self.entries, self.maps, self._complete, self._status = Entries(), BucketMaps(), False, None
         self._retry_at = -math.inf
 
     def counters(self) -> Counter[str]:
@@ -99,7 +105,10 @@ class Table:
         if mode is None or mode == kubeproxy.IPVS:
             return Unavailable(version, Reason.IPVS if mode else Reason.NO_KUBE_PROXY)
         damaged = bool(self._fingerprint) and nftables.fingerprint(kernel, version) != self._fingerprint
-        if damaged or not self._fingerprint or self._tcp_loose != _tcp_loose():
+        outdated = self._tcp_loose != _tcp_loose() or (
+            self._complete and self._spreading != self.entries.spreading
+        )
+        if damaged or outdated or not self._fingerprint:
             self._write_rules(keep_elements=not damaged)
         try:
             self._write_elements(now)
@@ -110,23 +119,48 @@ class Table:
             self._write_elements(now)
         if damaged:
             self._report(Restored(version))
-        return Available(version, mode)
+        return Available(version, mode, self._cannot_spread)
 
     def _write_rules(self, *, keep_elements: bool) -> None:
         self.counters()
         self._tcp_loose = _tcp_loose()
+        kernel, version = self._netfilter(), self._version
+        if self._complete:
+            self._spreading = self.entries.spreading
+        else:
+            # An earlier speaker's connections are spread until this one knows better.
+            self._spreading = bool(nftables.rules_of(kernel, version, rules.TABLE, spreadrules.CHAIN))
         try:
-            nftables.run_script(
-                rules.script(self._version, tcp_loose=self._tcp_loose, keep_elements=keep_elements)
-            )
+            self._run_script(keep_elements=keep_elements, spreading=self._spreading)
+            if self._spreading:
+                self._cannot_spread = ""
+        except OSError as error:
+            if not self._spreading:
+                raise
+            # The kernel may lack a module that only spreading needs.
+            self._run_script(keep_elements=False, spreading=False)
+            self._cannot_spread = str(error)
+        self._fingerprint = nftables.fingerprint(self._netfilter(), self._version)
+        self._last_read = Counter(nftables.counters(self._netfilter(), self._version))
+        self._unwritten = None
+
+    def _run_script(self, *, keep_elements: bool, spreading: bool) -> None:
+        script = rules.script(
+            self._version,
+            tcp_loose=self._tcp_loose,
+            keep_elements=keep_elements,
+            spreading=spreading,
+            was_spreading=nftables.has_chain(
+                self._netfilter(), self._version, rules.TABLE, spreadrules.CHAIN
+            ),
+        )
+        try:
+            nftables.run_script(script)
         except OSError:
             if not keep_elements:
                 raise
             # The sets or chains of another release may be of other types.
-            self._write_rules(keep_elements=False)
-        self._fingerprint = nftables.fingerprint(self._netfilter(), self._version)
-        self._last_read = Counter(nftables.counters(self._netfilter(), self._version))
-        self._unwritten = None
+            self._run_script(keep_elements=False, spreading=spreading)
 
     def _write_elements(self, now: float) -> None:
         if not self._complete:
@@ -135,8 +169,12 @@ class Table:
         segments = self.entries.segments(_mac_of)
         if self._unwritten is None or segments != self._segments:
             changes = [*changes, segments]
-        if changes or now >= self._renew_at:
-            nftables.write(self._netfilter(), self._version, changes, TIMEOUTS_S)
+        spreads = self._spreading and not self._cannot_spread
+        if not spreads:
+            changes = [each for each in changes if each.name not in SPREADING_SETS]
+        if changes or now >= self._renew_at or (spreads and self.maps.unwritten):
+            buckets = self.maps.take_changes(whole=self._unwritten is None) if spreads else ()
+            nftables.write(self._netfilter(), self._version, chain(changes, buckets), TIMEOUTS_S)
             self._unwritten, self._segments, self._renew_at = [], segments, now + RENEW_S
 
     def _delete(self) -> None:

@@ -1,6 +1,6 @@
 """The TTL plan. Each relay hop lowers a packet's TTL by one, and each kind of relaying has a band of its own.
 
-The bands descend and do not overlap, so no packet is relayed without end, whatever the nodes' next hops are.
+No rule raises a TTL, and none relays at its floor. So no packet is relayed without end, whatever the nodes believe.
 """
 
 from typing import Final, NamedTuple
@@ -17,8 +17,10 @@ class Band(NamedTuple):
     floor: int
 
 
-SPREADING: Final = Band(38, 36)
-"""Reserved. No rule uses it."""
+SPREADING: Final = Band(37, 36)
+"""One hop, to the bucket's target."""
+BUCKET_SEARCH: Final = Band(36, 36 - LARGE_GROUP)
+"""Round the bucket's group. It is for packets without SYN, so it may overlap with the second choice."""
 SECOND_CHOICE: Final = Band(36, 24)
 SECOND_CHANCE_LARGE: Final = Band(8 + LARGE_GROUP, 8)
 SECOND_CHANCE_SMALL: Final = Band(8 + SMALL_GROUP, 8)

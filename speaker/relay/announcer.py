@@ -18,16 +18,19 @@ from announcer.relay import messages
 from announcer.relay.messages import Command, Event, Reason
 from announcer.relay.probes import Probe, version_of
 from announcer.relay.probesocket import ProbeSocket
+from cluster.address import Address
 from gossip.member import MemberView
 from speaker.announcer import (
     Announcer,
     Failed,
     Listener,
     Loop,
+    NeighboursProven,
     NodeWatcher,
     Output,
     Prerequisite,
     ReadinessCheck,
+    Spreader,
 )
 from speaker.decide.changes import Decisions
 from speaker.decide.readonly import DecisionView
@@ -50,7 +53,7 @@ _POLL_S: Final = 0.005
 """How often a full channel, or a process that is exiting, is checked."""
 
 
-class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher):
+class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spreader):
     """`mode` is the value of --relay. `child` is None without NET_ADMIN. `record` posts an Event on the Node."""
 
     def __init__(
@@ -73,6 +76,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher):
         self._counters_at = 0.0
         self._unanswered = 0
         self._rules_written = False
+        self._proven = frozenset[bytes]()
         self._announcing = False
         self._addresses_changed = False
         self._wake = anyio.Event()
@@ -147,8 +151,15 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher):
         """The field `relay`. Groups are computed only for the addresses of the Service that was asked for."""
         asked = document.service if self._availability.working else None
         addresses = self._decider.announced_for(asked.service) if asked is not None else ()
-        described = tuple(status.of_address(self._core, each) for each in addresses)
+        described = tuple(
+            status.of_address(self._core, each, self._availability.cannot_spread(each.version))
+            for each in addresses
+        )
         return replace(document, relay=replace(self._status(), addresses=described))
+
+    @override
+    def shares(self, address: Address) -> tuple[dict[str, dict[str, float]], str]:
+        return status.of_shares(self._core, address, self._availability.cannot_spread(address.version))
 
     @override
     def metrics(self) -> Iterator[Metric]:
@@ -261,7 +272,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher):
             case messages.Unavailable():
                 self._set_availability(event)
             case messages.Applied():
-                if event.serial > 0 and not self._rules_written:
+                if event.serial > 0 and not (self._rules_written and self._proven == self._proven_now()):
                     self._loop.put(self._note_rules_written)
             case messages.Restored():
                 self._emit(logevents.restored_line(event))
@@ -290,10 +301,30 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher):
     def _set_availability(self, event: messages.Available | messages.Unavailable) -> None:
         self._input(partial(self._core.set_available, event.version, isinstance(event, messages.Available)))
         # Through the main loop, which may be waiting for this before its first announcement.
-        self._loop.put(partial(self._availability.report, event))
+        self._loop.put(partial(self._note_availability, event))
+
+    def _note_availability(self, event: messages.Available | messages.Unavailable) -> None:
+        self._availability.report(event)
+        if self._rules_written:
+            self._tell_proven()
 
     def _note_rules_written(self) -> None:
         self._rules_written = True
+        self._tell_proven()
+
+    def _tell_proven(self) -> None:
+        if (proven := self._proven_now()) != self._proven:
+            self._proven = proven
+            self._loop.emit([NeighboursProven(proven)])
+
+    def _proven_now(self) -> frozenset[bytes]:
+        """The neighbours to which this node can spread."""
+        return frozenset(
+            address
+            for link, nodes in self._core.proven.items()
+            if not self._availability.cannot_spread(link.version)
+            for address in nodes.values()
+        )
 
 
 async def _remove_rules(child: Child[Command, Event]) -> None:

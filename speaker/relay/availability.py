@@ -60,6 +60,14 @@ class Availability:
         detail = f" ({first.detail})" if first.detail else ""
         return f"{_WHY[first.reason]}{f' for IPv{first.version}' if self.working else ''}{detail}"
 
+    def cannot_spread(self, version: int) -> str:
+        """Why the kernel does not spread addresses of an IP version. Empty if it does, or has not been asked to."""
+        report = self._reports.get(version)
+        if isinstance(report, Unavailable):
+            return _WHY[report.reason]
+        detail = report.cannot_spread if report is not None else ""
+        return detail and f"the kernel refused the nftables rules for spreading ({detail})"
+
     def take_line(self) -> Line | None:
         """The log line of the current state, once for each change."""
         before, self._logged = self._logged, (self.state, self.reason)

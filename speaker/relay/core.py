@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final, TypeAlias
 
 from announcer.relay.messages import Command
@@ -17,7 +17,7 @@ from speaker.relay.avoidance import AvoidedEndpoint
 from speaker.relay.endpoints import endpoints_to_try
 from speaker.relay.neighbours import Neighbour, NeighbourChanged, Neighbours
 from speaker.relay.planner import Group, Planner
-from speaker.relay.topology import NodeAddresses, node_segments
+from speaker.relay.topology import Link, NodeAddresses, node_segments
 
 Output: TypeAlias = Probe | Command | NeighbourChanged
 
@@ -50,6 +50,7 @@ class RelayCore:
             self._read_nodes(now)
             self._planner.touch_routed()
         self._planner.touch(decisions.touched if self._decided else self._view.in_use())
+        self._planner.read_nodes()
         self._decided = True
         self._schedule(now)
 
@@ -95,6 +96,7 @@ class RelayCore:
     def handle_timer(self, now: float) -> None:
         """Send the probes that are due, and do one slice of the planning. Pass in the waiting replies first."""
         self._neighbours.handle_timer(now)
+        self._planner.set_time(now)
         self._work_due = None
         if self._has_work():
             first = not self.complete
@@ -123,6 +125,19 @@ class RelayCore:
     def groups(self, address: Address) -> list[Group]:
         """The address's relay groups. There is none if no Node has an address on a segment that fits."""
         return self._planner.groups(address)
+
+    def shares(self, address: Address) -> dict[str, dict[str, float]]:
+        """Each node's fraction of the address's new connections, on each interface where it is spread."""
+        return self._planner.shares(address)
+
+    def lacks_map(self, address: Address) -> bool:
+        """Whether the address asks for spreading, but is beyond the limit on maps."""
+        return self._planner.lacks_map(address)
+
+    @property
+    def proven(self) -> Mapping[Link, Mapping[str, bytes]]:
+        """The packed address of each neighbour to which the rules may relay."""
+        return self._planner.verdicts.proven
 
     def avoided(self, address: Address) -> list[AvoidedEndpoint]:
         """The avoided endpoints of the address's Services."""

@@ -27,6 +27,7 @@ def relay_metrics(status: RelayStatus, counters: Counters) -> Iterator[Metric]:
         ("second_choices", "SYNs that were relayed to avoid an endpoint.", counters.second_choices),
         ("unknown_packets", "Relayed TCP packets whose connection no node had.", counters.unknown),
         ("dropped_packets", "First packets that were dropped to avoid an endpoint.", counters.dropped),
+        ("spread_packets", "Packets that were handed to the node of their bucket.", counters.spread),
     ):
         yield CounterMetricFamily(f"vipring_relay_{name}", text, value=value)
     neighbours = GaugeMetricFamily(

@@ -10,14 +10,16 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from announcer.relay.messages import Command, Commit, NextHop, Segment, ServiceAddress
+from announcer.relay.messages import Command, Commit, NextHop, OtherPort, Segment, ServiceAddress
 from announcer.relay.segments import LocalSegment
 from announcer.relay.ttl import SMALL_GROUP
 from cluster.address import Address
 from election.relay import LARGE, GroupRule, Shortlist, next_hop
+from election.spread import Spread
 from speaker.decide.readonly import DecisionView
 from speaker.relay.avoidance import Avoidance, AvoidedEndpoint, avoided_endpoints
 from speaker.relay.neighbours import Verdicts
+from speaker.relay.spreading import SpreadPlanner
 from speaker.relay.topology import Link, link_of
 
 WORK_A_SLICE: Final = 10_000
@@ -25,6 +27,8 @@ WORK_A_SLICE: Final = 10_000
 _READ_WORK: Final = 40
 _VISIT_WORK: Final = 3
 _AVOID_WORK: Final = 5
+_PROTOCOLS: Final = {"TCP": 6, "UDP": 17}
+"""Those that are spread, with their numbers."""
 
 
 class Group(NamedTuple):
@@ -79,6 +83,7 @@ class Planner:
         self._uncounted: frozenset[str] = frozenset()
         self._planned: dict[Address, _Planned] = {}
         self._avoidance = Avoidance()
+        self._spreading = SpreadPlanner(view.node)
         self._to_read: dict[Address, None] = {}
         self._to_regroup: list[_Planned] = []
         self._to_avoid: dict[_Planned, None] = {}
@@ -102,6 +107,15 @@ class Planner:
             self._uncounted = nodes
             self._to_regroup = list(self._planned.values())
 
+    def set_time(self, now: float) -> None:
+        """Call it before `step`, and every few seconds."""
+        self._spreading.set_time(now)
+
+    def read_nodes(self) -> None:
+        """Other nodes may be eligible or in maintenance now. That matters only to spread addresses."""
+        if self._spreading:
+            self._spreading.set_nodes(frozenset(self._view.eligible_nodes()), self._view.maintenance_nodes())
+
     def set_segments(self, segments: Collection[LocalSegment], used: Collection[LocalSegment]) -> None:
         """Set all segments of this node, and those on which packets may be relayed."""
         wanted = {Segment(each.interface, each.address.ip.packed) for each in used}
@@ -121,6 +135,9 @@ class Planner:
         if verdicts is before:
             return
         self._settle_members()
+        self._spreading.set_proven(verdicts.proven)
+        # Even if no group changes: the speaker tells the ring of its proven neighbours when a Commit is applied.
+        self._uncommitted |= before.proven != verdicts.proven
         if changed := _bits((before.avoided ^ verdicts.avoided) | (before.dead ^ verdicts.dead)):
             self._to_avoid.update((each, None) for each in self._planned.values() if each.hosts & changed)
 
@@ -129,7 +146,9 @@ class Planner:
     @property
     def pending(self) -> bool:
         """Whether `step` has work to do before a Commit."""
-        return bool(self._to_read or self._to_regroup or self._to_avoid or self._commands)
+        return bool(
+            self._to_read or self._to_regroup or self._to_avoid or self._commands or self._spreading.pending
+        )
 
     @property
     def committed(self) -> bool:
@@ -141,6 +160,7 @@ class Planner:
 
         A verdict goes first, and does not wait for the addresses that are still to be read. All its groups change in one
         Commit. Its avoided endpoints follow with a Commit for each slice, so that the kernel works while this plans.
+        The maps of spreading have a slice of their own, and a Commit follows each one.
         """
         work = 0
         while self._to_regroup and work < WORK_A_SLICE:
@@ -148,12 +168,15 @@ class Planner:
         while self._to_avoid and work < WORK_A_SLICE:
             work += self._avoid(self._to_avoid.popitem()[0])
         urgent = self.committed and work > 0 and not self._to_regroup
-        while self._to_read and work < WORK_A_SLICE and not urgent:
+        while self._to_read and work < WORK_A_SLICE and not urgent and self._spreading.consistent:
             work += self._read(self._to_read.popitem()[0])
+        if self._spreading.step(WORK_A_SLICE):
+            urgent = self.committed and not self._to_regroup
+        self._commands += self._spreading.take_commands()
         # Only neighbours of one type share a frame. Entries of different types do not depend on each other.
         commands, self._commands = sorted(self._commands, key=lambda each: type(each).__name__), []
         self._uncommitted |= bool(commands)
-        if may_commit and self._uncommitted and (urgent or not self.pending):
+        if may_commit and self._uncommitted and self._spreading.consistent and (urgent or not self.pending):
             self._serial += 1
             self._uncommitted = False
             commands.append(Commit(self._serial, replace=self._serial == 1))
@@ -172,6 +195,16 @@ class Planner:
             if hop.link in self._links
             for members in [hop.shortlist.group()]
         ]
+
+    def shares(self, address: Address) -> dict[str, dict[str, float]]:
+        """Each node's fraction of the address's new connections, on each interface where it is spread."""
+        names = {segment.interface: segment.name for segment in self._segments}
+        found = self._spreading.shares(address)
+        return {names[link.interface]: shares for link, shares in found.items() if link in self._links}
+
+    def lacks_map(self, address: Address) -> bool:
+        """Whether the address asks for spreading, but is beyond the limit on maps."""
+        return self._spreading.lacks_map(address)
 
     def services_on(self, node: str) -> Iterator[str]:
         """The Services with policy Cluster that may have an endpoint on this node."""
@@ -196,12 +229,11 @@ class Planner:
                 self._links[link] = _Members(frozenset({self._view.node, *proven}), proven)
                 self._to_regroup = list(self._planned.values())
 
-    def _links_of(self, address: Address) -> list[Link]:
-        """The links of the segments that contain the address. If there is none, all links of its IP version."""
+    def _links_of(self, address: Address, *, everywhere: bool) -> list[Link]:
+        """The links of the segments that contain the address. With `everywhere`, or if there is none, all of its IP version."""
         inside = {link_of(each) for each in self._segments if address in each.address.network}
-        return [
-            link for link in self._links if link.version == address.version and (link in inside or not inside)
-        ]
+        links = [link for link in self._links if link.version == address.version]
+        return links if everywhere or not inside else [link for link in links if link in inside]
 
     def _read(self, address: Address) -> int:
         """Bring an address up to date with the decisions. Returns the work done."""
@@ -214,7 +246,12 @@ class Planner:
                 return _READ_WORK
             planned = self._planned[address] = _Planned(address, address.packed)
             self._commands.append(ServiceAddress(planned.packed))
-        links = self._links_of(address) if rule is not None else []
+        spread = self._view.spread(address) if rule is not None else None
+        links = []
+        if rule is not None:
+            # A protected next hop may bring a spread address's packets to any link of a node without an endpoint.
+            links = self._links_of(address, everywhere=spread is not None and rule.size == LARGE)
+        self._spread(address, links, spread)
         hops = {hop.link: hop for hop in planned.hops}
         for link in hops.keys() - links:
             self._write(planned, hops.pop(link), None, large=False)
@@ -237,6 +274,20 @@ class Planner:
         if planned.packed in self._avoidance or not hosts.isdisjoint(self.verdicts.avoided):
             work += self._avoid(planned)
         return work
+
+    def _spread(self, address: Address, links: list[Link], spread: Spread | None) -> None:
+        keys = self._view.users(address) if spread is not None else ()
+        services = (self._view.services.get(key) for key in keys if spread and key not in spread.services)
+        other_ports = frozenset(
+            OtherPort(address.packed, _PROTOCOLS[each.protocol], each.port)
+            for service in services
+            for each in (service.spec.ports if service is not None else ())
+            if each.protocol in _PROTOCOLS and 0 < each.port <= 0xFFFF
+        )
+        first = not self._spreading
+        self._spreading.set_address(address, links, spread, other_ports)
+        if first:
+            self.read_nodes()
 
     def _regroup(self, planned: _Planned) -> int:
         work = _VISIT_WORK

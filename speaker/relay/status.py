@@ -2,17 +2,33 @@
 
 from __future__ import annotations
 
+from announcer.relay.messages import MAX_MAPS
 from cluster.address import Address
 from speaker.relay.core import RelayCore
 from speaker.status import RelayAddressStatus, RelayNeighbourStatus
 
 
-def of_address(core: RelayCore, address: Address) -> RelayAddressStatus:
-    """The relay groups and avoided endpoints of one address."""
+def of_shares(
+    core: RelayCore, address: Address, cannot_spread: str
+) -> tuple[dict[str, dict[str, float]], str]:
+    """An address's shares on each interface, and why it is not spread. `cannot_spread` is the kernel's reason."""
+    shares = core.shares(address)
+    if shares and cannot_spread:
+        return {}, cannot_spread
+    if core.lacks_map(address):
+        return shares, f"the relay already has {MAX_MAPS} maps for other sets of nodes and weights"
+    return shares, ""
+
+
+def of_address(core: RelayCore, address: Address, cannot_spread: str = "") -> RelayAddressStatus:
+    """The relay groups, avoided endpoints and shares of one address."""
+    shares, not_spread = of_shares(core, address, cannot_spread)
     return RelayAddressStatus(
         address=str(address),
         groups={group.interface: tuple(group.members) for group in core.groups(address)},
         avoided={str(each.address): each.node for each in core.avoided(address)},
+        shares=shares,
+        not_spread=not_spread,
     )
 
 

@@ -1,4 +1,4 @@
-"""The relay's process and its rules on the real kernel, for IPv4 and IPv6. The cases are in relay_cases.py."""
+"""The relay's process and its rules on the real kernel, for IPv4 and IPv6. See relay_cases.py and spread_cases.py."""
 
 import os
 import subprocess
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab import relay_cases
+from tests.lab import relay_cases, spread_cases
 
 SLOW = {
     "flush_and_restore": 11,
@@ -30,12 +30,21 @@ NEEDS = (
     ],
 )
 def test_case(name: str) -> None:
+    run_case(relay_cases, name)
+
+
+@pytest.mark.parametrize("name", spread_cases.CASES)
+def test_spreading(name: str) -> None:
+    run_case(spread_cases, name)
+
+
+def run_case(module, name: str) -> None:
     # Its own process namespace, so that nothing outlives it.
     namespaces = ["--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
     if os.geteuid() != 0:
         namespaces = ["--user", "--map-root-user", *namespaces]
     done = subprocess.run(
-        ["unshare", *namespaces, sys.executable, "-m", relay_cases.__name__, name],
+        ["unshare", *namespaces, sys.executable, "-m", module.__name__, name],
         capture_output=True,
         text=True,
         timeout=50,

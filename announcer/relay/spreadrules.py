@@ -1,0 +1,139 @@
+"""The part of the relay's tables that spreads connections. It is there only while an address is spread.
+
+nftables cannot use the result of one lookup as the key of another. So the packet's priority carries it, which the kernel
+sets anew when it forwards. The mark stays untouched, because other programs route by it.
+"""
+
+from typing import Final
+
+from announcer.relay.messages import BUCKETS, HOP_BITS, MAX_MAPS
+from announcer.relay.ttl import BUCKET_SEARCH, SECOND_CHANCE_LARGE, SECOND_CHOICE, SPREADING
+from announcer.relay.words import FROM_SEGMENT, Words
+
+CHAIN: Final = "spreading"
+"""It has rules while the table spreads."""
+SEED: Final = 0x76697072
+"""Without a seed, each kernel would choose its own."""
+
+_TARGET, _FIRST, _NEXT = (
+    f"meta priority & {(1 << HOP_BITS) - 1 << HOP_BITS * place:#x}" for place in range(3)
+)
+_MAPS: Final = range(1, MAX_MAPS + 1)
+_OBJECTS: Final = {
+    "map": ("map_of", "buckets", "neighbours"),
+    "set": ("spread", "by_client", "without_endpoint", "lingering", "other_ports"),
+    "counter": ("spread",),
+}
+_CHAINS: Final = (CHAIN, "spread_new", "pass_on", "search", "choose_in_bucket", "look_up", "hash", "sent")
+
+
+def map_chain(number: int) -> str:
+    """The chain that selects a map. All have names of one length."""
+    return f"map_{number:03}"
+
+
+def removal(table: str) -> str:
+    """The commands that delete what `text` declares, from a table without rules. `table` is its family and name."""
+    objects = (f"delete {kind} {table} {name}\n" for kind, names in _OBJECTS.items() for name in names)
+    chains = (f"delete chain {table} {name}\n" for name in (*_CHAINS, *map(map_chain, _MAPS)))
+    return f"flush map {table} map_of\n{''.join(objects)}{''.join(chains)}"
+
+
+def entry(words: Words) -> str:
+    """The rule that leads here from the chain `before_dnat`."""
+    return f"iif . {words.ip} daddr @spread meta pkttype @live {FROM_SEGMENT} jump {CHAIN}"
+
+
+def second_choice(words: Words) -> str:
+    """The rule that leads here from the chain `second_choice`, after the DNAT was undone."""
+    return f"iif . {words.ip} daddr @spread jump choose_in_bucket"
+
+
+def text(words: Words, unknown: list[str]) -> str:
+    """The sets and chains. `unknown` are the matches for a packet of a connection that this node does not have."""
+    address, ttl, key = words.address, words.ttl, f"iif . {words.ip} daddr"
+    place = f"iface_index . {address}"
+    search = "\n".join(f"{match} goto search" for match in unknown)
+    selectors = "\n".join(
+        f"chain {map_chain(number)} {{ meta priority set meta priority | {number * BUCKETS:#x}; }}"
+        for number in _MAPS
+    )
+
+    def send(hop: str, counter: str) -> str:
+        """The rule ends without effect if the bucket has no such hop, or if that neighbour is no longer proven."""
+        return f"dup to {hop} map @neighbours counter name {counter} drop"
+
+    to_target = f"{ttl} > {SPREADING.floor} {ttl} set {SPREADING.top} {send(_TARGET, 'spread')}"
+    return f"""
+    set spread {{ type {place}; }}
+    set by_client {{ type {place}; }}
+    set without_endpoint {{ type {place}; }}
+    set lingering {{ type {place}; }}
+    set other_ports {{ type {address} . inet_proto . inet_service; }}
+    map map_of {{ type {place} : verdict; }}
+    map buckets {{ type classid : classid; }}
+    map neighbours {{ type classid : {address}; }}
+    counter spread {{ }}
+    {selectors}
+    chain {CHAIN} {{
+        tcp flags & syn != 0 ct state new goto spread_new
+        meta l4proto udp goto spread_new
+        {search}
+    }}
+    chain spread_new {{
+        {key} @lingering return
+        {words.ip} daddr . meta l4proto . th dport @other_ports return
+        jump look_up
+        {to_target}
+        {key} @without_endpoint jump pass_on
+        meta priority set 0
+    }}
+    chain pass_on {{
+        {ttl} > {SECOND_CHOICE.top} {ttl} set {SECOND_CHOICE.top}
+        {ttl} > {SECOND_CHOICE.floor} {send(_TARGET, "spread")}
+        {ttl} > {SECOND_CHANCE_LARGE.floor} dup to {key} map @next_hops counter name spread drop
+    }}
+    chain search {{
+        jump look_up
+        {to_target}
+        {ttl} > {BUCKET_SEARCH.top} {ttl} set {BUCKET_SEARCH.top}
+        {ttl} {BUCKET_SEARCH.top} {send(_FIRST, "relayed")}
+        {ttl} > {BUCKET_SEARCH.floor} {send(_NEXT, "relayed")}
+        {ttl} > {BUCKET_SEARCH.floor} {_NEXT} != 0 drop
+        meta priority set 0
+    }}
+    chain choose_in_bucket {{
+        jump look_up
+        {send(_NEXT, "second_choices")}
+        meta priority set 0
+    }}
+    chain look_up {{
+        meta priority set 0
+        jump hash
+        {key} vmap @map_of
+        meta priority set meta priority map @buckets return
+        meta priority set 0
+    }}
+    chain hash {{{_hash(words)}
+    }}
+    chain sent {{
+        type filter hook output priority -450;
+        meta priority != 0 ct state untracked oif . {words.ip} daddr @spread meta priority set 0
+    }}
+    """
+
+
+def _hash(words: Words) -> str:
+    """An ICMP error quotes a reply, so the client is the destination there. Replies have no IP options."""
+    by_client, client = f"iif . {words.ip} daddr @by_client", f"{words.ip} saddr"
+    error, quoted = f"meta l4proto {words.icmp}", words.quoted_client
+    cases = [
+        (f"meta l4proto != {words.icmp} {by_client}", client),
+        (f"meta l4proto != {words.icmp}", f"{client} . th sport"),
+        (f"{error} {by_client}", quoted),
+        *((f"{error} {match}", f"{quoted} . {port}") for match, port in words.quoted_ports),
+    ]
+    return "".join(
+        f"\n{match} meta priority set jhash {fields} mod {BUCKETS} seed {SEED:#x} return"
+        for match, fields in cases
+    )

@@ -1,0 +1,36 @@
+"""The words of nftables that differ between IPv4 and IPv6."""
+
+from typing import Final, NamedTuple
+
+
+class Words(NamedTuple):
+    """The words of one IP version."""
+
+    ip: str
+    address: str
+    ttl: str
+    icmp: str
+    errors: str
+    quoted_client: str
+    """The destination of the packet that an ICMP error quotes."""
+    quoted_ports: tuple[tuple[str, str], ...]
+    """Where its destination port is, each after a condition. IPv6 may have a fragment header before it."""
+
+
+WORDS: Final = {
+    4: Words(
+        "ip", "ipv4_addr", "ip ttl", "icmp", "destination-unreachable", "@th,192,32", (("", "@th,240,16"),)
+    ),
+    6: Words(
+        "ip6",
+        "ipv6_addr",
+        "ip6 hoplimit",
+        "icmpv6",
+        "{ destination-unreachable, packet-too-big }",
+        "@th,256,128",
+        (("@th,112,8 44", "@th,464,16"), ("", "@th,400,16")),
+    ),
+}
+
+FROM_SEGMENT: Final = "iif . ether daddr @segments"
+"""The MAC is compared because br_netfilter gives every bridged frame the type `host`."""

@@ -1,0 +1,343 @@
+"""Cases of tests/lab/test_relay_rules.py. Each needs namespaces of its own: `python -m tests.lab.spread_cases NAME`.
+
+The speaker's SpreadPlanner fills each node's real tables. Each node's stand-in for kube-proxy picks the node's own Pod.
+"""
+
+import socket
+import sys
+from collections import Counter
+from collections.abc import Callable
+from ipaddress import ip_address
+
+from announcer.relay import rules, spreadrules, table, ttl
+from announcer.relay.messages import Available, OtherPort
+from election.relay import next_hop
+from election.spread import Pods, Spread, SpreadRule
+from speaker.relay.spreading import SpreadPlanner
+from speaker.relay.topology import Link
+from tests.lab.relay_cases import avoided, bare_ack
+from tests.lab.relay_hosts import (
+    CLIENTS,
+    IP,
+    PATIENCE_S,
+    VERSIONS,
+    VIP,
+    Network,
+    Node,
+    address,
+    packed,
+    readable,
+)
+
+CASES: dict[str, Callable[[], None]] = {}
+
+
+def case(function):
+    CASES[function.__name__] = function
+    return function
+
+
+def name(node: Node) -> str:
+    return f"n{node.number}"
+
+
+def local(pods: dict[Node, int], *, terminating=(), by_client=False) -> Spread:
+    counts = (Pods(name(node), 0 if node in terminating else n, n, n) for node, n in pods.items())
+    return Spread(SpreadRule(None, tuple(sorted(counts))), frozenset(), by_client)
+
+
+CLUSTER = Spread(SpreadRule(), frozenset(), by_client=False)
+
+
+class Spreading(Network):
+    """The address's own relay group has only the nodes in `group`, so that it cannot hide a fault of the search."""
+
+    def __init__(self, nodes: int, *, group: int = 2) -> None:
+        super().__init__(nodes)
+        self.planners = {node: SpreadPlanner(name(node)) for node in self.nodes}
+        for node in self.nodes:
+            node.sysctl("ipv4/conf/all/rp_filter", 1)
+            node.commit(*node.state(next_hop(self.nodes[:group], node)), replace=True)
+
+    def spread(self, how, *, on=None, maintenance=(), dead=(), other_ports=frozenset()) -> None:
+        """Tell all nodes, or those in `on`."""
+        live = [node for node in self.nodes if node not in dead]
+        for node in on or live:
+            planner, links = self.planners[node], [Link(node.eth0, version) for version in VERSIONS]
+            others = [each for each in live if each is not node]
+            planner.set_nodes(frozenset(map(name, live)), frozenset(map(name, maintenance)))
+            planner.set_proven(
+                {link: {name(each): packed(each.address[link.version]) for each in others} for link in links}
+            )
+            for link in links:
+                vip = ip_address(VIP[link.version])
+                ports = frozenset(OtherPort(vip.packed, *each) for each in other_ports)
+                planner.set_address(vip, [link], how, ports)
+            self.apply(node)
+
+    def apply(self, node: Node) -> None:
+        self.planners[node].step(sys.maxsize)
+        node.commit(*self.planners[node].take_commands())
+
+    def open(self, count: int, **options) -> list:
+        return [self.connect(version, **options) for version in VERSIONS for _ in range(count)]
+
+
+def nodes_of(connections) -> set[Node]:
+    return {each.node for each in connections}
+
+
+def all_work(connections) -> bool:
+    return all(each.works() for each in connections)
+
+
+@case
+def connections_follow_the_weights():
+    net = Spreading(4)
+    a, b, c, d = net.nodes
+    net.spread(local({a: 1, b: 1, c: 2, d: 4}))
+    for version in VERSIONS:
+        counts = Counter(net.connect(version).node for _ in range(800))
+        assert all(abs(counts[node] / pods - 100) < 30 for node, pods in {a: 1, b: 1, c: 2, d: 4}.items()), (
+            counts
+        )
+    assert all_work(net.open(10))
+    assert a.counters().spread > 0
+    assert net.total().relayed == net.total().unknown == 0, "no detour"
+
+
+@case
+def planned_changes_break_nothing():
+    net = Spreading(6)
+    a, b, c, d, e, f = net.nodes
+    opened = net.open(2)
+    for owner, how, maintenance in (
+        (a, local({a: 1, b: 1, c: 1}), ()),
+        (b, local({a: 1, b: 1, c: 1, d: 2, e: 1, f: 4}), ()),
+        (e, local({a: 1, b: 1, c: 1, d: 2, e: 1, f: 1}, terminating=[c, f]), ()),
+        (d, CLUSTER, ()),
+        (b, CLUSTER, [a, d]),
+        (f, CLUSTER, ()),
+    ):
+        # The nodes learn of the change one after the other.
+        for node in net.nodes:
+            net.spread(how, on=[node], maintenance=maintenance)
+            opened += net.open(1)
+            assert all_work(opened)
+        net.move(owner)
+        opened += (new := net.open(12))
+        assert nodes_of(new).isdisjoint(maintenance)
+        assert all_work(opened)
+    assert nodes_of(opened) == set(net.nodes)
+    net.spread(None)
+    assert nodes_of(net.open(10)) == {f}
+    assert all_work(opened)
+    for each in opened:
+        each.client.close()
+        assert each.server.recv(1) == b""
+    assert net.total().unknown == 0
+
+
+@case
+def only_a_dead_owners_own_connections_break():
+    net = Spreading(4, group=4)
+    a, b, c, d = net.nodes
+    net.spread(CLUSTER)
+    opened = net.open(20)
+    a.ip("link set eth0 down")
+    d.commit(*d.state(b))
+    net.spread(CLUSTER, dead=[a])
+    net.move(b)
+    assert nodes_of(opened) == set(net.nodes)
+    assert [each.works() for each in opened] == [each.node is not a for each in opened]
+    assert nodes_of(net.open(20)) == {b, c, d}
+
+
+@case
+def a_node_without_an_endpoint_passes_everything_on():
+    net = Spreading(4)
+    a, b, c, d = net.nodes
+    net.spread(local({a: 1, b: 1, c: 1}))
+    net.move(d)
+    for sent in (255, 64, 38, 37, 36, 26, 25, 22, 21, 11):
+        opened = net.open(4, ttl=sent)
+        assert d not in nodes_of(opened)
+        assert all_work(opened), sent
+    # d believes that only c has a Pod, and c knows that it has none.
+    net.spread(local({c: 1}), on=[d])
+    net.spread(local({a: 1, b: 1}), on=[a, b, c])
+    opened = net.open(10)
+    assert nodes_of(opened) == {a, b}
+    assert all_work(opened)
+
+
+@case
+def nodes_that_name_each_other_cause_no_loop():
+    net = Spreading(2)
+    a, b = net.nodes
+    net.spread(local({b: 1}), on=[a])
+    net.spread(local({a: 1}), on=[b])
+    for version in VERSIONS:
+        before = net.total().spread
+        with net.client.socket(version, socket.SOCK_DGRAM) as flow:
+            assert net.datagram(flow)
+        assert net.total().spread - before == ttl.SPREADING.top - ttl.SECOND_CHANCE_LARGE.floor
+    net.spread(CLUSTER)
+    for version in VERSIONS:
+        before = net.total()
+        bare_ack(net, version, 1234)
+        assert net.total().relayed - before.relayed == ttl.LARGE_GROUP + ttl.SMALL_GROUP
+        assert net.total().unknown > before.unknown
+
+
+@case
+def second_choice_follows_the_bucket():
+    net = Spreading(5)
+    a, b, c, d, e = net.nodes
+    net.spread(CLUSTER)
+    for node in (a, b, c):
+        node.proxy(a)
+        node.commit(*avoided(a))
+    opened = net.open(15)
+    assert nodes_of(opened) == {d, e}
+    assert all_work(opened)
+    assert net.total().second_choices > 0
+
+
+@case
+def datagrams_and_their_fragments():
+    net = Spreading(3)
+    net.spread(CLUSTER)
+    for version in VERSIONS:
+        reached = set()
+        for _ in range(40):
+            with net.client.socket(version, socket.SOCK_DGRAM) as flow:
+                node = net.datagram(flow)
+                reached.add(node)
+                assert flow.recvfrom(16)[1][:2] == (VIP[version], 80)
+                if version == 6:  # A header with destination options, which holds only padding.
+                    flow.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_DSTOPTS, bytes([0, 0, 1, 4, 0, 0, 0, 0]))
+                flow.sendto(bytes(4000), (VIP[version], 80))
+                assert len(node.datagrams.recv(5000)) == 4000
+        assert reached == set(net.nodes)
+
+
+@case
+def icmp_errors_reach_the_node_of_the_connection():
+    """The search would hide a wrong bucket, so this also counts the detours."""
+    net, mtus, opened = Spreading(4), iter(range(1496, 1280, -4)), []
+
+    def narrow(version: int) -> int:
+        mtu = next(mtus)
+        net.router.ip(f"route replace {address(version, CLIENTS, 2)} dev client mtu lock {mtu}")
+        return mtu
+
+    for by_client in (False, True):
+        net.spread(local(dict.fromkeys(net.nodes[1:], 1), by_client=by_client))
+        for version, level, option in 6 * [(4, socket.IPPROTO_IP, 14), (6, socket.IPPROTO_IPV6, 24)]:
+            opened.append(each := net.connect(version))
+            mtu = narrow(version)
+            assert each.works(20_000)
+            assert each.server.getsockopt(level, option) == mtu  # IP_MTU, IPV6_MTU
+        for _ in range(6):
+            # The error quotes a packet with a fragment header.
+            narrow(6)
+            narrow(6)
+            with net.client.socket(6, socket.SOCK_DGRAM) as flow:
+                flow.sendto(b"?", (VIP[6], 80))
+                (server,) = readable([node.datagrams for node in net.nodes], PATIENCE_S)
+                client = server.recvfrom(16)[1]
+                for _ in range(2):
+                    server.sendto(bytes(1600), client)
+                assert len(flow.recv(2000)) == 1600
+    assert net.total().relayed == 0
+
+
+@case
+def affinity_and_other_ports():
+    net = Spreading(3)
+    a, b, c = net.nodes
+    net.spread(local({b: 1, c: 1}, by_client=True))
+    for version in VERSIONS:
+        assert len({net.connect(version).node for _ in range(20)}) == 1
+    net.spread(CLUSTER, other_ports={(socket.IPPROTO_UDP, 80), (socket.IPPROTO_TCP, 81)})
+    opened = net.open(20)
+    assert nodes_of(opened) == {a, b, c}
+    net.spread(CLUSTER, other_ports={(socket.IPPROTO_TCP, 80)})
+    assert nodes_of(net.open(10)) == {a}
+    assert all_work(opened)
+
+
+@case
+def clients_in_the_cluster_are_not_spread_and_no_priority_is_left():
+    net = Spreading(3)
+    a = net.nodes[0]
+    net.spread(CLUSTER)
+    assert nodes_of(net.open(5, source=a.pod) + net.open(5, source=a)) == {a}
+    a.nft("""table inet watch { counter marked { }
+        chain early { type filter hook prerouting priority -140; meta priority != 0 counter name marked; }
+        chain late { type filter hook postrouting priority 0; ct state untracked meta priority != 0 counter name marked; }
+    }""")
+    assert all_work(net.open(10))
+    assert "packets 0 " in a.run("nft", "list", "counter", "inet", "watch", "marked")
+
+
+@case
+def rules_come_and_go_and_outlive_a_restart():
+    net = Spreading(3)
+    a = net.nodes[0]
+
+    def tables() -> list[str]:
+        listed = (a.run("nft", "-s", "list", "table", ip, rules.TABLE) for ip in IP.values())
+        return sorted(line for text in listed for line in text.splitlines() if "timeout" not in line)
+
+    plain = tables()
+    net.spread(CLUSTER)
+    opened = net.open(10)
+    a.child.stop()
+    a.start()
+    a.commit()
+    assert all_work(opened), "before the new speaker has a complete state"
+    assert nodes_of(net.open(20)) == set(net.nodes)
+    net.planners[a] = SpreadPlanner(name(a))
+    a.commit(*a.state(net.nodes[1]), replace=True)
+    assert tables() == plain
+    assert nodes_of(net.open(10)) == {a}
+
+    # A release without spreading replaces the rules, and leaves the sets. They do no harm, then or later.
+    net.spread(CLUSTER)
+    a.child.stop()
+    for version in VERSIONS:
+        a.nft(rules.script(version, tcp_loose=True, keep_elements=True))
+    assert nodes_of(net.open(10)) == {a}
+    a.start()
+    a.commit()
+    assert nodes_of(net.open(10)) == {a}
+    assert tables() == plain
+
+
+@case
+def a_kernel_that_refuses_spreading_still_relays():
+    net = Spreading(2)
+    a = net.nodes[0]
+    a.child.stop()
+    text = spreadrules.text
+    spreadrules.text = lambda *given: text(*given) + "chain refused { type nat hook forward priority 0; }\n"
+    planner, events = SpreadPlanner(name(a)), []
+    planner.set_address(ip_address(VIP[4]), [Link(a.eth0, 4)], CLUSTER)
+    with a.entered():
+        ipv4 = table.Table(4, events.append)
+        for entry in (*a.state(net.nodes[1])[:3], *planner.take_commands()):
+            ipv4.entries.stage(entry)
+        ipv4.commit(replace=True)
+        ipv4.sync(0)
+    assert [(type(each), bool(each.cannot_spread)) for each in events] == [(Available, True)]
+    net.move(net.nodes[1])
+    opened = net.connect(4)
+    net.move(a)
+    assert opened.works()
+
+
+if __name__ == "__main__":
+    assert socket.if_nameindex() == [(1, "lo")], "run this in a network namespace of its own"
+    CASES[sys.argv[1]]()
