@@ -8,9 +8,7 @@ from ipaddress import ip_address
 from typing import Final
 
 from cluster.address import Address, by_number
-from cluster.annotations import SPREAD, flag
 from cluster.config.orphans import GRACE_S
-from cluster.errors import ConfigError
 from cluster.families import missing_version, version_in
 from cluster.objects import LoadBalancerIngress, Service
 from cluster.text import shown
@@ -18,6 +16,7 @@ from election.model import Reason
 from speaker.decide.advertisements import matching
 from speaker.decide.changes import Offer
 from speaker.decide.queries import DecisionState
+from speaker.decide.spreading import spread_notes
 from speaker.decide.views import MAINTENANCE_LABEL, service_view
 
 NAMED: Final = 3
@@ -190,7 +189,7 @@ def _notes(
         if pools:
             yield _left_behind(service, found)
         return
-    yield from _bad_annotation(service)
+    yield from spread_notes(decider, key)
     if kept := decider.kept(key):
         yield (
             f"another controller writes its status, which shows {_few(found)}, in no pool. "
@@ -220,13 +219,6 @@ def _notes(
                 f"{owner} goes on announcing {address} in spite of its label {MAINTENANCE_LABEL}: a speaker in the ring does "
                 "not know the label (MetalLB's, or an earlier vipring)"
             )
-
-
-def _bad_annotation(service: Service | None) -> Iterable[str]:
-    try:
-        flag(service.metadata.annotations if service is not None else {}, SPREAD)
-    except ConfigError as error:
-        yield f"{error}; the annotation is ignored"
 
 
 def _announced_for_others(decider: DecisionState, key: str) -> list[str]:

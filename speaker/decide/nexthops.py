@@ -63,12 +63,12 @@ class NextHops:
                 continue
             holder = self._election.owner(hop)
             if not relays(self._reports, node, version):
-                return "its relay has no proven neighbour"
+                return "the relay there is off, unavailable, or has no proven neighbour"
             if holder is None:
                 return f"no node holds {hop}"
             report = self._reports.get(holder)
             if holder != node and (report is None or not report.reaches(node, version)):
-                return f"{holder} holds {hop}, and cannot relay to it"
+                return f"{holder} holds {hop}, and cannot relay there"
         return ""
 
     def set_reports(self, reports: RelayReports, needed: Collection[int]) -> set[Address]:

@@ -10,3 +10,5 @@ ANNOUNCED: Final = frozenset({LAYER2, BGP})
 """The protocols that have an announcer. The speaker ignores an address that none of them advertises."""
 ANYCAST: Final = frozenset({BGP})
 """The protocols in which every eligible node announces an address. The others elect one node."""
+RELAYED_PORTS: Final = frozenset({"TCP", "UDP"})
+"""The protocols of the ports that can be spread."""

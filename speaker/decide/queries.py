@@ -24,7 +24,7 @@ from speaker.decide.changes import Offer
 from speaker.decide.lastaddresses import LastAddresses
 from speaker.decide.nexthops import NextHops
 from speaker.decide.nodeaddresses import pools_over_nodes
-from speaker.decide.protocols import ANYCAST, BGP
+from speaker.decide.protocols import ANYCAST, BGP, RELAYED_PORTS
 from speaker.decide.relayreports import HopSegment
 from speaker.decide.views import addresses_of
 
@@ -230,24 +230,21 @@ class DecisionState:
         Under policy Local the holder may have no endpoint. It must then relay, so the node must be one that it relays to.
         """
         views = self._services_of(address)
-        local = [view for view in views if view.local]
-        ports = (
-            port for view in local if view.key in self.services for port in self.services[view.key].spec.ports
-        )
-        why = ""
         if any(view.scope is not None for view in views):
-            why = "its advertisements select only some nodes"
-        elif local and not all(view.spread and view.local for view in views):
-            why = "not all Services of the address are spread and have the policy Local"
-        elif any(port.protocol not in ("TCP", "UDP") for port in ports):
-            why = "the relay carries only TCP and UDP"
-        if why or not local:
-            return lambda _: why
-        ready = set.intersection(*({each.node for each in view.endpoints if each.ready} for view in local))
+            return lambda _: "the advertisements select only some nodes"
+        if not any(view.local for view in views):
+            return lambda _: ""
+        spread = self.spread(address)
+        if spread is None or len(spread.services) < len(views):
+            return lambda _: "not all Services of the address are spread"
+        services = (self.services[key] for key in spread.services if key in self.services)
+        if any(port.protocol not in RELAYED_PORTS for each in services for port in each.spec.ports):
+            return lambda _: "the relay carries only TCP and UDP"
+        ready = {each.node for each in spread.rule.pods or () if each.ready}
 
         def answer(node: str) -> str:
             if node not in ready or self.election.in_maintenance(node):
-                return "it has no ready endpoint, or is in maintenance"
+                return "no ready endpoint there, or in maintenance"
             return self._next_hops.why_not_relayed(node, address.version)
 
         return answer
@@ -275,6 +272,10 @@ class DecisionState:
             return None
         routed = self._services_of(address) if self.goes_everywhere(address) else []
         return spread_of(self.election.views(address), routed)
+
+    def asks_for_spreading(self, key: str) -> bool:
+        """Whether an announced Service, or its pool, has the annotation."""
+        return key in self._views and self._views[key].spread
 
     def maintenance_nodes(self) -> frozenset[str]:
         """The nodes in maintenance, if the ring's compatibility mode allows that."""

@@ -12,6 +12,7 @@ from cluster.objects import LoadBalancerIngress, LoadBalancerStatus, ServiceStat
 from speaker.bgp.plan import RoutePlan, reset_by
 from vipring.plan.objectfiles import Objects
 from vipring.plan.planner import Change, PlanResult
+from vipring.query.renderrelay import share_texts
 
 _SETTINGS: Final = {
     "my_asn": "own ASN",
@@ -59,6 +60,10 @@ def _changes(before: PlanResult, after: PlanResult) -> Iterator[Change]:
     yield from _differing(
         "owner",
         *({ip: [each.node] for ip, each in one.owners.items() if each.node} for one in (before, after)),
+    )
+    yield from _differing(
+        "shares",
+        *({ip: share_texts(each) for ip, each in (one.shares or {}).items()} for one in (before, after)),
     )
     for address, names in after.details.interfaces.items():
         if (known := before.details.interfaces.get(address, names)) != names:

@@ -26,6 +26,7 @@ from speaker.bgp.plan import NodeSession, PeerPlan, RoutePlan
 from speaker.decide.advertisements import interfaces_of
 from speaker.decide.decider import Decider
 from speaker.decide.relayreports import RelayReport
+from speaker.decide.spreading import planned_shares
 from speaker.decide.views import EXCLUDE_LABEL
 from speaker.ring.compatibility import CompatibilityMode, compatibility_mode, program_of, speaker_pods
 from vipring.plan.configmap import (
@@ -99,7 +100,7 @@ class Change(msgspec.Struct):
 
     `what` is `address` (of a Service), `owner` (of an address), `route` (the nodes that announce it), `attributes` (of a route
     whose nodes stay), `session` (the nodes that reset theirs with a peer, and the `reason`), `interfaces` (on which the owner
-    answers for an address) or `source`.
+    answers for an address), `shares` (of a spread address) or `source`.
     """
 
     what: str
@@ -125,7 +126,8 @@ class PlanResult(msgspec.Struct, dict=True):
     `refused` says that running processes would not take it. JSON has `changes` only with an overlay.
 
     `peers` summarises `routes` by peer. `unannounced` has a line for each address that nobody announces; the command counts
-    them among the errors. `bgp_refused`: BGP objects are invalid, and the rest applies. JSON leaves these out where empty.
+    them among the errors. `bgp_refused`: BGP objects are invalid, and the rest applies. `shares` has each node's
+    fraction of the new connections of each spread address. JSON leaves these out where empty.
     """
 
     allocations: dict[str, Allocation]
@@ -141,6 +143,7 @@ class PlanResult(msgspec.Struct, dict=True):
     peers: dict[str, PeerPlan] | msgspec.UnsetType = msgspec.UNSET
     unannounced: list[str] | msgspec.UnsetType = msgspec.UNSET
     bgp_refused: bool | msgspec.UnsetType = msgspec.UNSET
+    shares: dict[str, dict[str, float]] | msgspec.UnsetType = msgspec.UNSET
 
     @cached_property
     def details(self) -> Details:
@@ -238,6 +241,7 @@ def plan(
         peers=found.bgp.peers or msgspec.UNSET,
         unannounced=[shown(line, LINE) for line in found.unannounced] or msgspec.UNSET,
         bgp_refused=(core.refusal is not None and core.refusal.bgp_only) or msgspec.UNSET,
+        shares={str(address): each for address, each in planned_shares(decider).items()} or msgspec.UNSET,
     )
     result.details.sessions = found.bgp.sessions
     result.details.interfaces = {

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from rich.console import Console
 
 from speaker.bgp.plan import RoutePlan
 from vipring.plan.planner import Allocation, Change, OwnerPlan, PlanResult
+from vipring.query.renderrelay import shares_line
 from vipring.tables import FEW, add_row, conclude, print_table, say, some, table
 
 _UNANNOUNCED: Final = {
@@ -33,6 +34,9 @@ def plan(console: Console, result: PlanResult, *, all_routes: bool = False) -> N
         _allocations(console, result)
         if result.routes:
             (_routes if all_routes else _peers)(console, result)
+        if result.shares:
+            console.print()
+            _shares(console, result.shares)
     else:
         say(console, "no Service of type LoadBalancer in the files")
     if result.pools and not isinstance(result.changes, list):
@@ -69,6 +73,13 @@ def _changes(console: Console, changes: Sequence[Change], result: PlanResult) ->
         say(console, "this configuration would be refused")
     else:
         say(console, "no address, owner or route would change")
+
+
+def _shares(console: Console, shares: Mapping[str, Mapping[str, float]]) -> None:
+    rows = table("SPREAD", "SHARES OF NEW CONNECTIONS")
+    for address, each in shares.items():
+        add_row(rows, address, shares_line(each))
+    print_table(console, rows)
 
 
 def _pools(console: Console, result: PlanResult) -> None:

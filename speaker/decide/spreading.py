@@ -1,0 +1,64 @@
+"""What the decisions say about spread Services, for `vipring plan` and `vipring explain`. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from cluster.address import Address, by_number
+from cluster.annotations import SPREAD, flag
+from cluster.errors import ConfigError
+from cluster.text import few
+from election.spread import SpreadRule, shares, weights
+from speaker.decide.protocols import RELAYED_PORTS
+from speaker.decide.queries import DecisionState
+
+
+def planned_shares(decider: DecisionState) -> dict[Address, dict[str, float]]:
+    """Each node's fraction of the new connections of each spread address, if the relay reaches all eligible nodes."""
+    eligible, maintenance = decider.eligible_nodes(), decider.maintenance_nodes()
+    by_rule: dict[SpreadRule, dict[str, float]] = {}
+    found = {}
+    for address in sorted(decider.in_use(), key=by_number):
+        if (spread := decider.spread(address)) is not None:
+            if spread.rule not in by_rule:
+                by_rule[spread.rule] = shares(weights(spread.rule, eligible, eligible, maintenance))
+            found[address] = by_rule[spread.rule]
+    return found
+
+
+def spread_notes(decider: DecisionState, key: str) -> Iterator[str]:
+    """Sentences on what a Service does not get although it asks for spreading. They leave out the state of the relay."""
+    if (service := decider.services.get(key)) is None:
+        return
+    try:
+        flag(service.metadata.annotations, SPREAD)
+    except ConfigError as error:
+        yield f"{error}; the annotation is ignored"
+    if not decider.asks_for_spreading(key):
+        return
+    if others := sorted({port.protocol for port in service.spec.ports} - RELAYED_PORTS):
+        yield f"its {few(others)} ports are not spread: only TCP and UDP are"
+    for address in decider.announced_for(key):
+        spread = decider.spread(address)
+        if spread is None:
+            yield f"{address} is not spread: it is a Node's own address"
+        elif key not in spread.services:
+            sharing = few(sorted(spread.services))
+            yield f"{address} is spread only for {sharing}: no node has an endpoint of all its Services"
+        else:
+            yield from _own_next_hops(decider, address)
+
+
+def _own_next_hops(decider: DecisionState, address: Address) -> Iterable[str]:
+    """Which nodes have a floating next hop, but do not use it for the address."""
+    peers = [each for each in (decider.config.peers if decider.config else ()) if each.next_hops is not None]
+    if not peers or not decider.goes_everywhere(address):
+        return []
+    why, nodes = decider.why_local(address), dict[str, list[str]]()
+    for node, refusal in decider.everywhere(address).items():
+        hops = (decider.next_hop(node, peer) for peer in peers)
+        if refusal is None and any(hop and hop.version == address.version for hop in hops) and why(node):
+            nodes.setdefault(why(node), []).append(node)
+    return (
+        f"{address} has no floating next hop on {few(names)}: {reason}" for reason, names in nodes.items()
+    )
