@@ -165,6 +165,10 @@ class SwimNode:
         """The members that watch this one in the fast lane; empty for one that has none, and without a fast lane."""
         return self._lane.watchers(name) if self._lane is not None else ()
 
+    def doubts(self) -> dict[str, float]:
+        """The members that miss this node's heartbeats now, and since when."""
+        return self._lane.doubts() if self._lane is not None else {}
+
     def health_score(self) -> int:
         """0 for a healthy node, up to one less than `awareness_max_multiplier`."""
         return self._awareness.score

@@ -219,6 +219,10 @@ class Ring:
         """The members that watch this one in the fast lane; empty for one that has none, and without a fast lane."""
         return self._running().watchers(name)
 
+    def doubts(self) -> dict[str, float]:
+        """The members that miss this node's heartbeats now, and since when."""
+        return self._running().doubts()
+
     def tick_near(self, at: float, within_s: float) -> float:
         """When the ring wakes the process, next to a moment (see `SwimNode.tick_near`)."""
         return self._running().tick_near(at, within_s)

@@ -29,7 +29,6 @@ import structlog
 from announcer.child.handle import Child
 from announcer.layer2.process.handle import Responder
 from announcer.relay.messages import Command, Event
-from cluster.address import by_number
 from cluster.client import ApiClient
 from cluster.errors import ApiError, ClusterError
 from cluster.events import EventRecorder
@@ -72,16 +71,7 @@ from speaker.ring.unreachable import Reachability
 from speaker.ringevents import RingEventHandler
 from speaker.serviceevents import ServiceEvents
 from speaker.startgate import StartGate
-from speaker.state import SpeakerState
-from speaker.status import (
-    ResponderStatus,
-    RouteStatus,
-    SpeakerStatus,
-    VipStatus,
-    route_status,
-    service_diagnosis,
-    vip_status,
-)
+from speaker.state import SpeakerState, StatusPage
 from speaker.statusobjects import StatusWriter
 from speaker.watches import KubernetesWatches
 
@@ -170,6 +160,7 @@ class Speaker:
             ring_selector=f"{ring.labels} in {ring.namespace}" if ring is not None and ring.in_pod else "",
             members=keeper.members if keeper is not None else None,
             watchers=keeper.watchers if keeper is not None else lambda _: (),
+            doubts=keeper.doubts if keeper is not None else dict,
             node_gone=keeper.node_gone if keeper is not None else lambda _: None,
             ring_queue=keeper.queue_depth if keeper is not None else None,
             last_turn=started,
@@ -202,39 +193,12 @@ class Speaker:
         return self.state.why_not_healthy(time.monotonic())
 
     async def status(self, params: Mapping[str, str]) -> bytes:
-        """The body of /status. The parameter `service` adds a diagnosis, and limits the addresses to that Service's."""
-        state, decider = self.state, self.state.decider
-        key = params.get("service")
-        vips: list[VipStatus] = []
-        routes: list[RouteStatus] = []
-        advertisers = state.advertisers()
-        known = {*decider.in_use(), *decider.addresses()}
-        for number, address in enumerate(sorted(known, key=by_number), start=1):
-            if key is None or key in decider.users(address):
-                wires = [each.status(address, self._wall) for each in advertisers]
-                if decider.is_elected(address):
-                    vips.append(vip_status(address, decider, wires, self._wall))
-                if (route := route_status(address, decider, wires)) is not None:
-                    routes.append(route)
+        """The body of /status, for the parameters that `StatusPage` knows."""
+        page = StatusPage(self.state, params)
+        for number, _ in enumerate(page.fill(), start=1):
             if number % VIPS_A_TURN == 0:
                 await anyio.lowlevel.checkpoint()
-        document = SpeakerStatus(
-            node=state.node,
-            version=state.version,
-            since=self._wall(state.started),
-            ready=self.ready() is None,
-            ring=state.ring_status(),
-            vips=tuple(vips),
-            config=state.config_status(),
-            api=state.api_status(),
-            responder=ResponderStatus(),
-            service=service_diagnosis(decider.diagnose(key)) if key is not None else None,
-            maintenance=decider.in_maintenance(),
-            routes=tuple(routes),
-        )
-        for announcer in state.announcers:
-            document = announcer.add_status(document, self._wall)
-        return msgspec.json.encode(document)
+        return msgspec.json.encode(page.document(self.ready(), time.monotonic()))
 
     # Start and shutdown
 
@@ -449,6 +413,7 @@ class Speaker:
         outputs = self._gate.decided(self.state.announcers, decisions)
         for change in decisions.owner_changes:
             self.state.owner_changes += 1
+            self.state.last_owner_change = self.state.last_turn
             self._write_line(owner_line(change, self.state.decider.node))
         self._apply(outputs)
         if self._ring is not None:

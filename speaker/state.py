@@ -3,30 +3,47 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from cluster.address import Address
+from cluster.address import Address, by_number
 from cluster.objects import Service
 from gossip.counters import Counters as RingCounters
-from gossip.member import MemberView
+from gossip.member import MemberState, MemberView
 from gossip.meta import Meta
 from speaker.announcer import Advertiser, Announcer, Listener, NodeWatcher, Prober, ReadinessCheck
+from speaker.decide.anycast import Alike
 from speaker.decide.changes import ServiceAddress
 from speaker.decide.decider import Decider
+from speaker.decide.diagnosis import is_unserved
+from speaker.decide.protocols import ANYCAST
 from speaker.decide.views import service_view
 from speaker.options import DEFAULT_RING_PORT
 from speaker.ring.compatibility import CompatibilityMode
 from speaker.ring.members import PeerComplaints, SpeakerPods
 from speaker.ring.unreachable import Reachability, UnreachableSpeaker
 from speaker.status import (
+    BRIEF,
+    TABLE,
+    AddressStatus,
     ApiStatus,
     ConfigStatus,
+    DoubtStatus,
     MemberStatus,
     OutsiderStatus,
+    ResponderStatus,
     RingStatus,
+    RouteStatus,
+    ServiceDiagnosis,
+    SpeakerStatus,
+    VipStatus,
+    address_status,
+    briefly,
+    route_status,
+    service_diagnosis,
     sorted_members,
+    vip_status,
 )
 
 LOOP_DEAD_AFTER_S = 5.0
@@ -48,8 +65,8 @@ class SpeakerState:
     """Times are monotonic seconds; `wall` turns them into RFC 3339.
 
     `api_errors` has the last error for each kind of object, and is empty while all watches work. `awaited` names the
-    kinds that the speaker needs, and `synced` those whose first list is complete. `members`, `watchers`, `node_gone`
-    and `ring_queue` are the ring's methods.
+    kinds that the speaker needs, and `synced` those whose first list is complete. `members`, `watchers`, `doubts`,
+    `node_gone` and `ring_queue` are the ring's methods.
     """
 
     node: str
@@ -66,6 +83,7 @@ class SpeakerState:
     announcers: Final[Sequence[Announcer]] = ()
     members: Final[Callable[[], Mapping[str, MemberView]] | None] = None
     watchers: Final[Callable[[str], tuple[str, ...]]] = lambda _: ()
+    doubts: Final[Callable[[], Mapping[str, float]]] = dict
     node_gone: Final[Callable[[str], None]] = lambda _: None
     ring_queue: Final[Callable[[], int] | None] = None
     ring_counters: RingCounters | None = None
@@ -88,6 +106,7 @@ class SpeakerState:
     owner_changes: int = 0
     unannounced: Mapping[ServiceAddress, str | None] = field(default_factory=dict)
     """What no node announced at the last scan, and why."""
+    last_owner_change: float | None = None
     membership_events: Counter[str] = field(default_factory=Counter)
     last_events: dict[str, LastEvent] = field(default_factory=dict)
     refutations: int = 0
@@ -174,9 +193,13 @@ class SpeakerState:
         """The speakers that are running but unreachable."""
         return self.reach.outsiders(self.peers.running())
 
-    def ring_status(self) -> RingStatus:
-        """The ring's part of /status."""
-        views = self.members().values() if self.members is not None else ()
+    def ring_status(self, *, brief: bool = False) -> RingStatus:
+        """The ring's part of /status. `brief` leaves out the other members that are alive."""
+        views = list(self.members().values()) if self.members is not None else []
+        alive = {view.name for view in views if view.state is MemberState.ALIVE}
+        if brief:
+            views = [view for view in views if view.name == self.node or view.name not in alive]
+        expected = {pod.spec.node_name for pod in self.peers.pods() if self.ring_enabled}
         outsiders = self.outsiders()
         return RingStatus(
             encrypted=self.ring_encrypted,
@@ -190,6 +213,9 @@ class SpeakerState:
             ),
             order=str(self.dialect.order),
             order_reason=self.dialect.because,
+            alive=len(alive),
+            missing=tuple(sorted(expected - alive - {""})),
+            doubts=tuple(DoubtStatus(name, self.wall(at)) for name, at in sorted(self.doubts().items())),
         )
 
     def config_status(self) -> ConfigStatus:
@@ -228,6 +254,83 @@ class SpeakerState:
             last_event_at=self.wall(moment) if moment is not None else "",
             lost=tuple(map(str, meta.lost or ())) if meta is not None and view.state.present else (),
         )
+
+
+class StatusPage:
+    """One answer of /status, built in steps between which the speaker goes on working.
+
+    The parameter `service` adds a diagnosis, and limits the addresses to that Service's. `view` asks for a short form
+    instead, and wins over `service`.
+    """
+
+    def __init__(self, state: SpeakerState, params: Mapping[str, str]) -> None:
+        self._state = state
+        self._view = params["view"] if params.get("view") in (BRIEF, TABLE) else ""
+        self._key = None if self._view else params.get("service")
+        self._vips: list[VipStatus] = []
+        self._routes: list[RouteStatus] = []
+        self._addresses: list[AddressStatus] = []
+        self._unserved: list[ServiceDiagnosis] = []
+
+    def fill(self) -> Iterator[None]:
+        """Work through the addresses, and yield after each."""
+        if self._view == TABLE:
+            yield from self._table()
+        state, decider = self._state, self._state.decider
+        advertisers = state.advertisers()
+        if self._view:
+            advertisers = [each for each in advertisers if each.protocol not in ANYCAST]
+            addresses = set(decider.owned()).union(*(each.announced.addresses() for each in advertisers))
+        else:
+            addresses = {*decider.in_use(), *decider.addresses()}
+        for address in sorted(addresses, key=by_number):
+            if self._key is None or self._key in decider.users(address):
+                wires = [each.status(address, state.wall) for each in advertisers]
+                if decider.is_elected(address):
+                    vip = vip_status(address, decider, wires, state.wall)
+                    self._vips.append(briefly(vip) if self._view else vip)
+                if not self._view and (route := route_status(address, decider, wires)) is not None:
+                    self._routes.append(route)
+            yield
+
+    def _table(self) -> Iterator[None]:
+        decider = self._state.decider
+        known: Alike = {}
+        for address in sorted({*decider.in_use(), *decider.addresses()}, key=by_number):
+            if decider.is_elected(address) or address in decider.in_use():
+                self._addresses.append(address_status(address, decider, known, self._state.wall))
+            yield
+        for key in sorted(decider.services):
+            if is_unserved(decider, key):
+                self._unserved.append(service_diagnosis(decider.diagnose(key)))
+            yield
+
+    def document(self, not_ready: str | None, now: float) -> SpeakerStatus:
+        """The answer, after `fill`. `not_ready` is what /readyz says."""
+        state, decider = self._state, self._state.decider
+        document = SpeakerStatus(
+            node=state.node,
+            version=state.version,
+            since=state.wall(state.started),
+            ready=not_ready is None,
+            ring=state.ring_status(brief=self._view == BRIEF),
+            vips=tuple(self._vips),
+            config=state.config_status(),
+            api=state.api_status(),
+            responder=ResponderStatus(),
+            service=service_diagnosis(decider.diagnose(self._key)) if self._key is not None else None,
+            maintenance=decider.in_maintenance(),
+            routes=tuple(self._routes),
+            not_ready=not_ready or "",
+            now=state.wall(now),
+            last_move=state.wall(state.last_owner_change) if state.last_owner_change is not None else "",
+            view=self._view,
+            addresses=tuple(self._addresses),
+            unserved=tuple(self._unserved),
+        )
+        for announcer in state.announcers:
+            document = announcer.add_status(document, state.wall)
+        return document
 
 
 def _has_address(service: Service) -> bool:

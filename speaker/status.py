@@ -2,14 +2,24 @@
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Callable, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 
 from cluster.address import Address
+from speaker.decide.anycast import Alike
 from speaker.decide.diagnosis import Diagnosis
 from speaker.decide.queries import DecisionState
+
+BRIEF: Final = "brief"
+"""The view with only what no other speaker knows: the `vips` that this one owns or announces, and no `routes`. Of the
+other members it has only those that are not alive."""
+TABLE: Final = "table"
+"""The brief view with all members, and a short row for each address and each unserved Service."""
+RANKED: Final = 3
+"""The nodes that these views name in a ranking, or for a route."""
 
 
 class MemberStatus(msgspec.Struct, frozen=True):
@@ -265,7 +275,9 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
 
     `vips` are the addresses for which one node is elected, `routes` those that every node announces that can. `responder` answers
     ARP and `ndp` NDP, which a speaker of the first release did not. `not_ready` is the text of /readyz, and `now` the speaker's
-    clock. `view` is empty for the full document, else one of `speaker.statusviews`; only `table` fills `addresses`, and
+    clock. `last_move` is when it last saw an address come, go or change its owner.
+
+    `view` is empty for the full document, else BRIEF or TABLE. Only `table` fills `addresses`, and
     `unserved` with the Services that have a problem.
     """
 
@@ -286,6 +298,7 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
     relay: RelayStatus | None = None
     not_ready: str = ""
     now: str = ""
+    last_move: str = ""
     view: str = ""
     addresses: tuple[AddressStatus, ...] = ()
     unserved: tuple[ServiceDiagnosis, ...] = ()
@@ -324,6 +337,34 @@ def vip_status(
         excluded={node: str(reason) for node, reason in sorted(ranking.excluded.items())},
         interfaces=tuple(name for wire in wires for name in wire.interfaces),
         claim=next((wire.claim for wire in wires if wire.claim is not None), None),
+    )
+
+
+def briefly(vip: VipStatus) -> VipStatus:
+    """An address without what grows with the number of nodes."""
+    return msgspec.structs.replace(vip, ranking=vip.ranking[:RANKED], excluded={})
+
+
+def address_status(
+    address: Address, decider: DecisionState, known: Alike, wall: Callable[[float], str]
+) -> AddressStatus:
+    """One row of the view `table`. It costs no hash, however many nodes there are. `known` as for `announcing`."""
+    pool, elected, routed = (
+        decider.pool_of(address),
+        decider.is_elected(address),
+        decider.goes_everywhere(address),
+    )
+    nodes = decider.announcing(address, known) if routed else frozenset()
+    return AddressStatus(
+        address=str(address),
+        services=decider.users(address),
+        pool=pool.name if pool is not None else "",
+        elected=elected,
+        owner=decider.owner(address),
+        since=wall(decider.since[address]) if address in decider.since else "",
+        routed=routed,
+        nodes=tuple(heapq.nsmallest(RANKED, nodes)),
+        node_count=len(nodes),
     )
 
 

@@ -17,6 +17,8 @@ import typer
 from speaker.status import MemberStatus, OutsiderStatus
 from vipring import __version__
 from vipring.drill.command import EXAMPLES, drill
+from vipring.health.command import EXAMPLES as STATUS_EXAMPLES
+from vipring.health.command import status as health_status
 from vipring.install.command import EXAMPLES as MANIFESTS_EXAMPLES
 from vipring.install.command import manifests
 from vipring.migrate.command import EXAMPLES as MIGRATE_EXAMPLES
@@ -89,6 +91,11 @@ def _root(
     if version:
         typer.echo(f"vipring {__version__}")
         raise typer.Exit
+
+
+app.command("status", short_help="Say whether all is well, and list all addresses.", epilog=STATUS_EXAMPLES)(
+    health_status
+)
 
 
 @app.command(context_settings=PASS_THROUGH)

@@ -249,6 +249,10 @@ class FastLane:
             return ()
         return tuple(islice(self._circle.after(name), _WATCHERS))
 
+    def doubts(self) -> dict[str, float]:
+        """The watched members that have missed an answer since their last one, and since when."""
+        return {name: each.doubted_at for name, each in self._watches.items() if each.doubted_at is not None}
+
     def watched_by(self, name: str) -> bool:
         """Whether this member's pings come at the lane's pace."""
         return name in self._circle.next_after(self._me.name, _WATCHERS)

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
-from typing import Final
+from collections.abc import Collection, Hashable, Iterable
+from typing import Final, TypeAlias
 
 from cluster.address import Address
 from election.anycast import announces
+from election.candidates import rule_of
 from election.election import Election
 from election.model import Reason, ServiceView
+from election.order import Order
+
+Alike: TypeAlias = dict[Hashable, frozenset[str]]
+"""The announcing nodes, by everything in a Service that they depend on. Valid until the next change of a node."""
 
 
 class AnycastAddresses:
@@ -58,6 +63,24 @@ class AnycastAddresses:
     def moved(self, node: str | None) -> Collection[Address]:
         """The addresses to recompute after a node was added, changed or removed. None stands for any other node."""
         return tuple(self._looked_up if node == self._node else self._depending)
+
+    def announcing(self, address: Address, services: Iterable[ServiceView], known: Alike) -> frozenset[str]:
+        """The eligible nodes that announce the address. `known` keeps the results, which most Services share."""
+        found: list[frozenset[str]] = []
+        for service in services:
+            rule = rule_of([service], Order.CURRENT)
+            alike = (
+                rule.nodes,
+                rule.ending,
+                service.routed,
+                address if address in self._election.homes else None,
+            )
+            if alike not in known:
+                answer, eligible = announces(self._election, service, address), self._election.eligible
+                admitted = eligible if rule.nodes is None else eligible & rule.nodes
+                known[alike] = frozenset(node for node in admitted if answer(node).refusal is None)
+            found.append(known[alike])
+        return found[0] if len(found) == 1 else frozenset().union(*found)
 
     def nodes(self, address: Address, services: Collection[ServiceView]) -> dict[str, Reason | None]:
         """For each eligible node, why it does not announce the address; None if it does."""

@@ -121,6 +121,17 @@ def address_problem(decider: DecisionState, key: str, address: Address) -> str |
     return "noCandidate" if ready else "noReadyEndpoint"
 
 
+def is_unserved(decider: DecisionState, key: str) -> bool:
+    """Whether a Service of ours lacks an address, an announcement of one, or an endpoint behind a shared address."""
+    service = decider.services.get(key)
+    if service is None or service.spec.type != "LoadBalancer" or service.spec.load_balancer_class is not None:
+        return False
+    addresses = decider.announced_for(key)
+    if not addresses or any(address_problem(decider, key, address) for address in addresses):
+        return True
+    return bool(_announced_for_others(decider, key))
+
+
 def unadvertised(decider: DecisionState) -> list[str]:
     """The sorted keys of the Services that have addresses, but no advertisement or peer for any of them."""
     problems = {

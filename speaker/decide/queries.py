@@ -19,7 +19,7 @@ from election.order import Order, digest
 from election.relay import GroupRule, group_rule
 from election.spread import Spread, spread_of
 from speaker.decide.advertisements import AdvertisementIndex, interfaces_of, matching
-from speaker.decide.anycast import AnycastAddresses
+from speaker.decide.anycast import Alike, AnycastAddresses
 from speaker.decide.changes import Offer
 from speaker.decide.lastaddresses import LastAddresses
 from speaker.decide.nexthops import NextHops
@@ -129,6 +129,10 @@ class DecisionState:
         """The owner as of the last batch."""
         return self._owners.get(address)
 
+    def owned(self) -> list[Address]:
+        """The addresses for which this node is elected, as of the last batch."""
+        return [address for address, owner in self._owners.items() if owner == self.node]
+
     def others_may_own(self, prefix: Network | None = None) -> bool:
         """Whether any other node may own addresses, optionally within one prefix, as of the last batch."""
         return self.election.others_serve(self.node, prefix)
@@ -150,6 +154,10 @@ class DecisionState:
         if not self.goes_everywhere(address):
             return {}
         return self._anycast.nodes(address, self._services_of(address))
+
+    def announcing(self, address: Address, known: Alike) -> frozenset[str]:
+        """The nodes that `everywhere` has without a reason. With the same `known`, it is cheap for many addresses."""
+        return self._anycast.announcing(address, self._services_of(address), known)
 
     def goes_everywhere(self, address: Address) -> bool:
         """Whether the address is anycast: every eligible node announces it."""

@@ -219,6 +219,10 @@ class RingKeeper:
         """The members that watch this one in the fast lane."""
         return self.ring.watchers(name) if self.ring is not None else ()
 
+    def doubts(self) -> dict[str, float]:
+        """The members that miss this speaker's heartbeats now, and since when."""
+        return self.ring.doubts() if self.ring is not None else {}
+
     def queue_depth(self) -> int:
         """Messages waiting to be gossiped."""
         return self.ring.queue_depth if self.ring is not None else 0

@@ -35,7 +35,7 @@ MAX_KEPT: Final = 16
 """Pages kept at once; /status has one for each Service asked for."""
 MAX_KEPT_BYTES: Final = 8 * 2**20
 """Together they have no more, but for a single one that is larger."""
-STATUS_PARAMS: Final = ("service",)
+STATUS_PARAMS: Final = ("service", "view")
 """What can be asked of /status; other parameters make no other page."""
 REST: Final = 3.0
 """So many times as long as the building of a page took nothing is built: questions cannot keep the process busy."""

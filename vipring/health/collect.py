@@ -1,32 +1,386 @@
-"""Fills snapshots: asks the API server, and through it every speaker and controller. A shell."""
+"""Fills snapshots: asks the API server, and through it every speaker and controller. A shell.
+
+Each question runs as a task of its own and leaves its answer behind. A snapshot starts the questions that are due, waits
+a moment for them, and takes whatever answers there are. So a question that hangs holds up no later snapshot.
+"""
 
 from __future__ import annotations
 
-from contextlib import AbstractAsyncContextManager
-from typing import TYPE_CHECKING
+import contextlib
+import math
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
-from vipring.health.snapshot import Snapshot
-from vipring.query.client import Where
+import anyio
+from anyio.abc import TaskGroup
+from msgspec.structs import replace
+
+from cluster.errors import ClusterError
+from cluster.objects import Node
+from controller.status import ControllerStatus
+from speaker.status import BRIEF, TABLE, SpeakerStatus
+from vipring.health import objects
+from vipring.health.answers import as_brief, as_table, current_pods, has_changed, teller
+from vipring.health.snapshot import (
+    Controller,
+    DaemonSetFacts,
+    NodeFacts,
+    PodFacts,
+    ServiceFacts,
+    Snapshot,
+    Speaker,
+)
+from vipring.query import pods
+from vipring.query.client import AT_ONCE, FORBIDDEN, NO_SERVICE, SourceError, Where, from_url, proxied
+from vipring.query.fanout import Fanout, Silence
 
 if TYPE_CHECKING:
     from cluster.client import ApiClient
 
+LATER_S: Final = 0.25
+"""How long a snapshot after the first one waits for answers. Those that come later go into the next one."""
+CHOICE_S: Final = 0.3
+"""How long the first snapshot waits for more speakers, after the first has answered, to choose one for the table."""
+BRIEFS_PER_S: Final = 25
+"""How many speakers a second are asked again. A large cluster's take turns."""
+SWEEP_S: Final = 5.0
+"""When a speaker tells of a change, all are asked at once, but at most this often."""
+ROWS_PER_S: Final = 500
+"""How many rows of the table a second are fetched again, since they cost the speaker time."""
+PODS_S: Final = 2.0
+OBJECTS_S: Final = 15.0
+"""How long lists are kept: of the Pods, and of the other objects."""
+REST: Final = 10.0
+"""A list is also kept this many times as long as it took."""
+
+
+@dataclass(slots=True)
+class _Question:
+    """One thing that is asked again and again. Times are monotonic seconds; `done` is unset while it is being asked."""
+
+    began: float
+    done: anyio.Event
+    took_s: float = 0.0
+
 
 class Collector:
-    """Takes one snapshot after the other over one client."""
+    """Takes one snapshot after the other. `pods` are the speakers' Pods as last listed."""
 
-    client: ApiClient
+    def __init__(self, where: Where, client: ApiClient, tasks: TaskGroup) -> None:
+        self.client = client
+        self.pods: list[pods.RunningPod] = []
+        self._where = where
+        self._tasks = tasks
+        self._fanout = Fanout(client)
+        self._questions: dict[str, _Question] = {}
+        self._first = True
+        self._failure = ""
+        self._unread: dict[str, str] = {}
+        self._speakers: dict[str, Speaker] = {}
+        self._controllers: dict[str, Controller] = {}
+        """Both by the name of the Pod."""
+        self._one_heard = anyio.Event()
+        self._table: SpeakerStatus | None = None
+        self._changed = False
+        self._asked = self._swept = -math.inf
+        self._teller = self._table_answered = ""
+        self._no_table: set[str] = set()
+        """The nodes whose speakers have failed to give the table, since one last did."""
+        self._nodes: tuple[NodeFacts, ...] = ()
+        self._services: tuple[ServiceFacts, ...] = ()
+        self._services_listed = ""
+        self._daemon_sets: tuple[DaemonSetFacts, ...] = ()
 
     async def snapshot(self) -> Snapshot:
         """The cluster as of now. What cannot be had is said in the snapshot, and nothing is raised."""
-        raise NotImplementedError
+        lists = [
+            self._list("pods", self._list_pods, PODS_S),
+            self._list("nodes", self._list_nodes, OBJECTS_S),
+            self._list("services", self._list_services, OBJECTS_S),
+        ]
+        if self._first:
+            await lists[0].wait()
+            await self._first_answers(lists)
+            self._first = bool(self._failure)
+        else:
+            with anyio.move_on_after(LATER_S):
+                await _all([*self._ask_pods(), *self._ask_table()])
+        return self._assembled()
+
+    async def _first_answers(self, lists: list[anyio.Event]) -> None:
+        if self._failure:
+            return
+        asked = self._ask_pods()
+        async with anyio.create_task_group() as choice:
+
+            async def soon() -> None:
+                await self._one_heard.wait()
+                choice.cancel_scope.deadline = anyio.current_time() + CHOICE_S
+
+            choice.start_soon(soon)
+            await _all(asked)
+            choice.cancel_scope.cancel()
+        await _all([*self._ask_table(), *asked, *lists])
+        if (best := self._best()) is not None and best.node != self._teller:
+            await _all(self._ask_table())
+
+    def _assembled(self) -> Snapshot:
+        return Snapshot(
+            taken=_now(),
+            source=self.client.shown,
+            namespace=self._where.namespace,
+            failure=self._failure,
+            speakers=tuple(replace(each, late=self._is_open(name)) for name, each in self._speakers.items()),
+            table=self._table,
+            table_answered=self._table_answered,
+            controllers=tuple(self._controllers.values()),
+            nodes=self._nodes,
+            services=self._services,
+            services_listed=self._services_listed,
+            daemon_sets=self._daemon_sets,
+            unread=dict(self._unread),
+        )
+
+    def _start(self, name: str, ask: Callable[[], Awaitable[None]], again_s: float) -> anyio.Event:
+        """Ask, unless the question is open or younger than `again_s`. The event is set once it is not open."""
+        now, before = anyio.current_time(), self._questions.get(name)
+        if before is not None and (not before.done.is_set() or now < before.began + again_s):
+            return before.done
+        question = self._questions[name] = _Question(now, anyio.Event())
+
+        async def run() -> None:
+            await ask()
+            question.took_s = anyio.current_time() - now
+            question.done.set()
+
+        self._tasks.start_soon(run)
+        return question.done
+
+    # Kubernetes' objects
+
+    def _list(self, kind: str, read: Callable[[], Awaitable[None]], kept_s: float) -> anyio.Event:
+        async def ask() -> None:
+            try:
+                with anyio.fail_after(self._where.timeout_s):
+                    await read()
+                self._unread.pop(kind, None)
+            except (ClusterError, TimeoutError) as error:
+                self._unread[kind] = (
+                    str(error) or f"{self.client.shown}: no list within {self._where.timeout_s:g} s"
+                )
+            self._failure = self._unread.get("pods", "")
+
+        before = self._questions.get(f"/{kind}")
+        rest_s = REST * before.took_s if before is not None and kind not in self._unread else 0.0
+        return self._start(f"/{kind}", ask, max(kept_s, rest_s))
+
+    async def _list_pods(self) -> None:
+        namespace = self._where.namespace
+        speakers = await pods.speakers(self.client, namespace)
+        controllers = await pods.controllers(self.client, namespace, speakers)
+        daemon_sets = await self._list_daemon_sets(speakers)
+        self.pods, self._daemon_sets = speakers, daemon_sets
+        self._speakers = {
+            pod.name: replace(self._speakers.get(pod.name) or Speaker(), node=pod.node, pod=pod)
+            for pod in current_pods(objects.pod_facts(each, speaker=True) for each in speakers)
+        }
+        self._controllers = {
+            pod.name: replace(self._controllers.get(pod.name) or Controller(), pod=pod)
+            for pod in (objects.pod_facts(each, speaker=False) for each in controllers)
+            if pod.phase not in {"Succeeded", "Failed"}
+        }
+        listed = {*self._speakers, *self._controllers}
+        self._questions = {
+            name: each for name, each in self._questions.items() if name in listed or name[0] == "/"
+        }
+
+    async def _list_daemon_sets(self, speakers: list[pods.RunningPod]) -> tuple[DaemonSetFacts, ...]:
+        """Those of the speakers. A Pod's name is its DaemonSet's, with a suffix."""
+        try:
+            found, _ = await self.client.list(
+                f"/apis/apps/v1/namespaces/{self._where.namespace}/daemonsets", objects.DaemonSet
+            )
+        except ClusterError as error:
+            self._unread["daemonsets"] = str(error)
+            return ()
+        self._unread.pop("daemonsets", None)
+        names = {pod.metadata.name.rpartition("-")[0] for pod in speakers}
+        return tuple(
+            objects.daemon_set_facts(each)
+            for each in found
+            if each.metadata.name in names or each.metadata.labels.get("component") == "speaker"
+        )
+
+    async def _list_nodes(self) -> None:
+        found, _ = await self.client.list("/api/v1/nodes", Node)
+        self._nodes = tuple(map(objects.node_facts, found))
+
+    async def _list_services(self) -> None:
+        began = _now()
+        found, _ = await self.client.list("/api/v1/services", objects.DatedService, limit=1000)
+        self._services = tuple(
+            objects.service_facts(each) for each in found if each.spec.type == "LoadBalancer"
+        )
+        self._services_listed = began
+
+    # Speakers and controllers
+
+    def _ask_pods(self) -> list[anyio.Event]:
+        """Ask those that are due. The events are of the new questions to those that are not known to be silent."""
+        waited = []
+        for name in self._due():
+            speaker = self._speakers[name]
+            assert speaker.pod is not None, "it comes from the list of Pods"
+            done = self._start(name, partial(self._ask_speaker, speaker.pod), 0.0)
+            waited += [] if speaker.silence else [done]
+        for name, controller in self._controllers.items():
+            if not _runs(controller.pod):
+                self._controllers[name] = Controller(pod=controller.pod)
+            elif not self._is_open(name):
+                done = self._start(name, partial(self._ask_controller, controller.pod), 0.0)
+                waited += [] if controller.silence else [done]
+        return waited
+
+    def _due(self) -> list[str]:
+        """The speakers to ask now: all after a change, else those that have waited longest."""
+        for name, speaker in self._speakers.items():
+            if not _runs(speaker.pod):
+                self._speakers[name] = Speaker(node=speaker.node, pod=speaker.pod)
+        idle = [name for name, each in self._speakers.items() if _runs(each.pod) and not self._is_open(name)]
+        began = {name: self._questions[name].began if name in self._questions else -math.inf for name in idle}
+        now = anyio.current_time()
+        since_s, self._asked = now - self._asked, now
+        if self._changed and now >= self._swept + SWEEP_S:
+            self._changed, self._swept = False, now
+            return idle
+        turns = max(BRIEFS_PER_S * min(since_s, 1.0), AT_ONCE)
+        return [
+            name
+            for place, name in enumerate(sorted(idle, key=began.__getitem__))
+            if place < turns or name not in self._questions
+        ]
+
+    def _is_open(self, name: str) -> bool:
+        return name in self._questions and not self._questions[name].done.is_set()
+
+    async def _ask_speaker(self, pod: PodFacts) -> None:
+        # A speaker of an earlier version knows no views. For a Service that does not exist, it leaves all addresses out.
+        answer = await self._fanout.get(self._path(pod), SpeakerStatus, view=BRIEF, service=NO_SERVICE)
+        if (before := self._speakers.get(pod.name)) is None:
+            return
+        known = Speaker(node=before.node, pod=before.pod)
+        if isinstance(answer, Silence):
+            self._speakers[pod.name] = replace(known, silence=answer.why, refused=answer.status in FORBIDDEN)
+            return
+        self._speakers[pod.name] = replace(known, status=as_brief(answer), answered=_now())
+        self._changed |= before.status is not None and has_changed(before.status, answer)
+        self._one_heard.set()
+
+    async def _ask_controller(self, pod: PodFacts) -> None:
+        answer = await self._fanout.get(self._path(pod), ControllerStatus)
+        if (before := self._controllers.get(pod.name)) is not None:
+            self._controllers[pod.name] = (
+                Controller(pod=before.pod, silence=answer.why, refused=answer.status in FORBIDDEN)
+                if isinstance(answer, Silence)
+                else Controller(pod=before.pod, status=answer)
+            )
+
+    def _ask_table(self) -> list[anyio.Event]:
+        """Ask the best speaker for the table, if that is due. The event is that of a new question."""
+        chosen = self._best()
+        if chosen is None or self._is_open(name := f"/table/{chosen.node}"):
+            return []
+        before, self._teller = self._questions.get(name), chosen.node
+        # The table of an earlier version has a ranking of all nodes for each address.
+        rows = (
+            len(self._table.addresses) * (1 if self._table.view else len(self._speakers))
+            if self._table
+            else 0
+        )
+        outdated = (
+            before is not None and before.began < self._swept and self._table is not None and self._table.view
+        )
+        return [self._start(name, partial(self._fetch_table, chosen), 0.0 if outdated else rows / ROWS_PER_S)]
+
+    def _best(self) -> PodFacts | None:
+        chosen = teller(self._assembled(), self._teller, self._no_table)
+        return chosen.pod if chosen is not None else None
+
+    async def _fetch_table(self, pod: PodFacts) -> None:
+        answer = await self._fanout.get(self._path(pod), SpeakerStatus, self._where.timeout_s, view=TABLE)
+        if isinstance(answer, Silence):
+            self._no_table.add(pod.node)
+            self._unread["table"] = f"speaker {pod.name} on {pod.node}: {answer.why}"
+        elif pod.node == self._teller:
+            self._table, self._table_answered = as_table(answer), _now()
+            self._no_table.clear()
+            self._unread.pop("table", None)
+
+    def _path(self, pod: PodFacts) -> str:
+        return proxied(self._where, pod.name, pod.port)
 
 
-def collector(where: Where) -> AbstractAsyncContextManager[Collector]:
+def _runs(pod: PodFacts | None) -> bool:
+    """Whether there is a process that could have a status."""
+    return pod is not None and pod.phase == "Running" and not pod.metallb
+
+
+async def _all(events: Iterable[anyio.Event]) -> None:
+    for event in events:
+        await event.wait()
+
+
+def _now() -> str:
+    return datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+@contextlib.asynccontextmanager
+async def collector(where: Where) -> AsyncIterator[Collector]:
     """A collector for a located installation. Raises SourceError for credentials that cannot be used."""
-    raise NotImplementedError
+    try:
+        client = where.client()
+    except ClusterError as error:
+        raise SourceError(str(error)) from None
+    raised: Exception | None = None
+    async with client, anyio.create_task_group() as tasks:
+        try:
+            yield Collector(where, client, tasks)
+        except Exception as error:  # noqa: BLE001 - raised below, where the task group cannot wrap it
+            raised = error
+        tasks.cancel_scope.cancel()
+    if raised is not None:
+        raise raised
+
+
+def failed(why: str) -> Snapshot:
+    """The snapshot of a cluster that could not even be looked for."""
+    return Snapshot(taken=_now(), failure=why)
+
+
+def one_speaker(where: Where) -> Snapshot:
+    """What the speaker at `where.url` knows, for when the API server is out of reach. Raises nothing."""
+    from cluster.client import without_password
+
+    known = Snapshot(source=without_password(where.url or ""), namespace=where.namespace, by_url=True)
+    try:
+        answer = from_url(where, where.url or "", f"?view={TABLE}")
+    except SourceError as error:
+        return replace(known, taken=_now(), failure=str(error))
+    now = _now()
+    speaker = Speaker(node=answer.node, status=as_brief(answer), answered=now)
+    return replace(known, taken=now, speakers=(speaker,), table=as_table(answer), table_answered=now)
 
 
 def collect(where: Where) -> Snapshot:
     """One snapshot. Raises SourceError for credentials that cannot be used."""
-    raise NotImplementedError
+    if where.url:
+        return one_speaker(where)
+
+    async def once() -> Snapshot:
+        async with collector(where) as opened:
+            return await opened.snapshot()
+
+    return anyio.run(once)

@@ -7,13 +7,29 @@ from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
+from vipring.health import addresses, controllers, installation, sessions, speakers
 from vipring.health.catalog import CATALOG, SEVERITIES, Finding
 from vipring.health.snapshot import Snapshot
 
 Check: TypeAlias = Callable[[Snapshot], Iterable[Finding]]
 """A pure function that yields one finding for each cause. It yields nothing where the snapshot lacks its data."""
 
-CHECKS: Final[tuple[Check, ...]] = ()
+CHECKS: Final[tuple[Check, ...]] = (
+    installation.check_gaps,
+    installation.check_api,
+    installation.check_config,
+    speakers.check_speakers,
+    speakers.check_daemon_sets,
+    speakers.check_links,
+    speakers.check_ring,
+    speakers.check_relay,
+    controllers.check_controllers,
+    controllers.check_allocation,
+    sessions.check_sessions,
+    sessions.check_routes,
+    addresses.check_addresses,
+    addresses.check_services,
+)
 
 _PLACE: Final = {kind: place for place, kind in enumerate(CATALOG)}
 
@@ -23,6 +39,8 @@ def findings(snapshot: Snapshot) -> list[Finding]:
 
     A finding that another one explains is left out. The cause takes over its Services, and its severity if that is worse.
     """
+    if blind := [*installation.check_sight(snapshot)]:
+        return blind
     kept: list[Finding] = []
     for found in sorted(
         (each for check in CHECKS for each in check(snapshot)), key=lambda each: _PLACE[each.id]

@@ -2,12 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from typing import Final, Literal, TypeAlias
 
 import msgspec
 
-from vipring.health.catalog import Finding
+from speaker.status import MemberStatus
+from vipring.health.addresses import AddressRow as AddressRow  # noqa: PLC0414 - a part of this document
+from vipring.health.addresses import address_rows
+from vipring.health.catalog import CATALOG, Finding
+from vipring.health.controllers import controller_conditions
+from vipring.health.findings import findings
+from vipring.health.sessions import router_of
 from vipring.health.snapshot import Snapshot
+from vipring.health.speakers import conditions
+from vipring.health.words import counted
+from vipring.query.findings import ESTABLISHED
 
 Verdict: TypeAlias = Literal["well", "atRisk", "affected", "unknown"]
 
@@ -15,9 +25,9 @@ EXIT_STATUS: Final[dict[Verdict, int]] = {"well": 0, "atRisk": 1, "affected": 1,
 
 
 class SpeakerRow(msgspec.Struct, frozen=True, kw_only=True):
-    """One speaker. `state` is ready, notReady, maintenance, starting, silent, down, absent or metallb; `reason` says why.
+    """One speaker. `state` is ready, notReady, maintenance, starting, silent, down, absent, metallb or notAsked; `reason` says why.
 
-    `ring` is its state as the others see it: alive, suspect, dead, left, off, or empty if unknown. `watchers` send it
+    `ring` is its state as the others see it: alive, suspect, dead, left, absent, off, or empty if unknown. `watchers` send it
     heartbeats. `addresses` counts those that it announces on layer 2. `since` is its start.
     """
 
@@ -36,7 +46,7 @@ class SpeakerRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ControllerRow(msgspec.Struct, frozen=True, kw_only=True):
-    """One controller. `state` is leader, standby, notReady, silent or absent; `reason` says why."""
+    """One controller. `state` is leader, standby, notReady, starting, silent, down or absent; `reason` says why."""
 
     pod: str
     node: str
@@ -74,26 +84,6 @@ class PeerRow(msgspec.Struct, frozen=True, kw_only=True):
     sessions: tuple[SessionRow, ...]
 
 
-class AddressRow(msgspec.Struct, frozen=True, kw_only=True):
-    """One address. `protocol` is layer2, bgp, layer2+bgp, or empty if nothing advertises it.
-
-    `state` is announced, moving, conflict, unannounced or unknown; `reason` says why. `owner`, `successor` and `since` are
-    those of layer 2. `node_count` nodes announce it by BGP, and `nodes` are the first few of them.
-    """
-
-    address: str
-    services: tuple[str, ...]
-    pool: str = ""
-    protocol: str
-    state: str
-    reason: str = ""
-    owner: str | None = None
-    successor: str | None = None
-    since: str = ""
-    nodes: tuple[str, ...] = ()
-    node_count: int = 0
-
-
 class Overview(msgspec.Struct, frozen=True, kw_only=True):
     """`summary` is the verdict as a sentence. `settled` is false while a Pod or Service is starting."""
 
@@ -113,4 +103,109 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
 
 def overview(snapshot: Snapshot) -> Overview:
     """The verdict, the findings and the tables of a snapshot."""
-    raise NotImplementedError
+    found, leader = findings(snapshot), snapshot.leader()
+    speakers, addresses = tuple(_speakers(snapshot)), tuple(address_rows(snapshot))
+    return Overview(
+        verdict=verdict(found),
+        summary=_summary(found, speakers, addresses),
+        settled=not any(CATALOG[each.id].passing for each in found),
+        taken=snapshot.taken,
+        source=snapshot.source,
+        namespace=snapshot.namespace,
+        findings=tuple(found),
+        speakers=speakers,
+        controllers=tuple(_controllers(snapshot)),
+        pools=tuple(
+            PoolRow(name=each.name, used=each.addresses, capacity=each.capacity, services=each.services)
+            for each in (leader.pools if leader is not None else ())
+        ),
+        peers=tuple(_peers(snapshot)),
+        addresses=addresses,
+    )
+
+
+def verdict(found: Sequence[Finding]) -> Verdict:
+    """What findings amount to."""
+    severities = {each.severity for each in found}
+    if any(CATALOG[each.id].blind for each in found):
+        return "unknown"
+    return "affected" if "error" in severities else "atRisk" if "warning" in severities else "well"
+
+
+def _summary(
+    found: Sequence[Finding], speakers: Sequence[SpeakerRow], addresses: Sequence[AddressRow]
+) -> str:
+    judged = verdict(found)
+    if judged == "unknown":
+        return "Cannot tell whether all is well."
+    announced = sum(each.state == "announced" for each in addresses)
+    ready = sum(each.state in {"ready", "maintenance"} for each in speakers)
+    figures = f"{announced} of {counted(len(addresses), 'address')} announced, {ready} of {counted(len(speakers), 'speaker')} ready"
+    if unknown := sum(each.state == "unknown" for each in addresses):
+        figures += f", {counted(unknown, 'address')} not confirmed"
+    if judged == "well":
+        return f"All is well: {figures}."
+    if judged == "atRisk":
+        return f"Clients are at risk: {figures}."
+    affected = len({key for each in found if each.severity == "error" for key in each.services})
+    whose = f" of {counted(affected, 'Service')}" if affected else ""
+    return f"Clients{whose} are affected: {figures}."
+
+
+def _speakers(snapshot: Snapshot) -> Iterator[SpeakerRow]:
+    heard, missed, known = snapshot.heard(), snapshot.missed(), conditions(snapshot)
+    members = {each.name: each for each in snapshot.table.ring.members} if snapshot.table is not None else {}
+    for speaker in snapshot.speakers:
+        status, pod = heard.get(speaker.node), speaker.pod
+        member = members.get(speaker.node) or MemberStatus(speaker.node, "", 0, "", 0, "", "")
+        in_ring = missed.get(speaker.node, "alive" if member.state or status is not None else "")
+        yield SpeakerRow(
+            node=speaker.node,
+            state=known[speaker.node].state,
+            reason=known[speaker.node].reason,
+            pod=pod.name if pod is not None else "",
+            address=member.address or (pod.address if pod is not None else ""),
+            version=status.version if status is not None else member.version,
+            since=status.since if status is not None else "",
+            ring="off" if status is not None and not status.ring.enabled else in_ring,
+            watchers=member.watchers,
+            rtt_ms=member.rtt_ms,
+            addresses=sum(vip.announcing for vip in status.vips) if status is not None else 0,
+            relay=status.relay.state if status is not None and status.relay is not None else "",
+        )
+    # The only speaker that was asked knows of the others from the ring.
+    for member in members.values() if snapshot.by_url else ():
+        if not member.is_self:
+            yield SpeakerRow(
+                node=member.name,
+                state="notAsked",
+                address=member.address,
+                version=member.version,
+                ring=member.state,
+                watchers=member.watchers,
+                rtt_ms=member.rtt_ms,
+            )
+
+
+def _controllers(snapshot: Snapshot) -> Iterator[ControllerRow]:
+    known = controller_conditions(snapshot)
+    for each in snapshot.controllers:
+        state, reason = known[each.pod.name]
+        version = each.status.version if each.status is not None else ""
+        yield ControllerRow(
+            pod=each.pod.name, node=each.pod.node, state=state, reason=reason, version=version
+        )
+
+
+def _peers(snapshot: Snapshot) -> Iterator[PeerRow]:
+    routers: dict[tuple[str, int], list[SessionRow]] = {}
+    for node, status in snapshot.heard().items():
+        for each in status.peers:
+            error = each.error if each.state != ESTABLISHED or each.error.startswith("BFD:") else ""
+            row = SessionRow(
+                node=node, state=each.state, since=each.since, routes=each.routes, bfd=each.bfd, error=error
+            )
+            routers.setdefault((router_of(each), each.peer_asn), []).append(row)
+    for (peer, asn), sessions in sorted(routers.items()):
+        established = sum(each.state == ESTABLISHED for each in sessions)
+        yield PeerRow(peer=peer, asn=asn, established=established, sessions=tuple(sessions))

@@ -5,13 +5,18 @@ Times are RFC 3339. Every field has a default, so that a snapshot of an earlier 
 
 from __future__ import annotations
 
+from collections import Counter
 from datetime import UTC, datetime
+from typing import Final
 
 import msgspec
 
 from controller.status import ControllerStatus
 from speaker.status import SpeakerStatus
 from vipring.manifests import NAMESPACE
+
+RECENT_S: Final = 0.5
+"""Answers that are older than the newest by more than this say nothing of who is alive."""
 
 
 class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -39,13 +44,14 @@ class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 class Speaker(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One speaker, with its brief /status, or with the `silence` that says why there is none.
 
-    `late`: it has not answered the last question yet, and `status` is its answer to an earlier one. `refused`: the user
-    may not ask it. `pod` is null for a speaker that was asked by its URL.
+    `answered` is when the status came, by the snapshot's clock. `late`: it has not answered a later question yet.
+    `refused`: the user may not ask it. `pod` is null for a speaker that was asked by its URL.
     """
 
     node: str = ""
     pod: PodFacts | None = None
     status: SpeakerStatus | None = None
+    answered: str = ""
     silence: str = ""
     late: bool = False
     refused: bool = False
@@ -93,6 +99,7 @@ class DaemonSetFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     """The speakers' DaemonSet: how many Pods it wants, has, and has in its newest version."""
 
     name: str = ""
+    created: str = ""
     desired: int = 0
     scheduled: int = 0
     updated: int = 0
@@ -114,16 +121,42 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     failure: str = ""
     speakers: tuple[Speaker, ...] = ()
     table: SpeakerStatus | None = None
+    table_answered: str = ""
     controllers: tuple[Controller, ...] = ()
     nodes: tuple[NodeFacts, ...] = ()
     services: tuple[ServiceFacts, ...] = ()
+    services_listed: str = ""
     daemon_sets: tuple[DaemonSetFacts, ...] = ()
     unread: dict[str, str] = {}
 
+    def missed(self) -> dict[str, str]:
+        """The nodes that most of the other speakers do not see alive: each is suspect, dead, left, or absent from the ring."""
+        answers = [
+            (self.age_s(each.answered), each.status)
+            for each in self.speakers
+            if each.status and not each.late
+        ]
+        newest_s = min((age_s for age_s, _ in answers), default=0.0)
+        witnesses = {
+            each.node: each.ring
+            for age_s, each in answers
+            if age_s <= newest_s + RECENT_S and each.ring.enabled
+        }
+        said: dict[str, Counter[str]] = {}
+        for ring in witnesses.values():
+            states = dict.fromkeys(ring.missing, "absent") | {each.name: each.state for each in ring.members}
+            for node, state in states.items():
+                if state != "alive":
+                    said.setdefault(node, Counter())[state] += 1
+        return {
+            node: states.most_common(1)[0][0]
+            for node, states in said.items()
+            if 2 * states.total() > len(witnesses) - (node in witnesses)
+        }
+
     def heard(self) -> dict[str, SpeakerStatus]:
-        """The statuses by node. An earlier answer of a late speaker counts only while no other speaker misses it."""
-        fresh = [each.status for each in self.speakers if each.status is not None and not each.late]
-        missed = {member.name for each in fresh for member in each.ring.members if member.state != "alive"}
+        """The statuses by node. The earlier answer of a late speaker counts only until the others miss it."""
+        missed = self.missed() if any(each.late for each in self.speakers) else {}
         return {
             each.node: each.status
             for each in self.speakers

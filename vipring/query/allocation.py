@@ -46,8 +46,7 @@ def hindrance(key: str, pod: RunningPod, status: ControllerStatus | None, silenc
     if status is None:
         return _unwell(pod, silence or "it does not answer")
     if not status.at_work:
-        why = status.api_errors.get("leases", "one takes the Lease over within some 10 s")
-        return f"no controller is at work: {shown(why, 500)}"
+        return why_no_leader(status)
     if status.config.error and not status.config.bgp_only:
         stands = (
             "the last one counts until it is restarted"
@@ -65,6 +64,12 @@ def hindrance(key: str, pod: RunningPod, status: ControllerStatus | None, silenc
     if not pod.ready or not status.ready:
         return _unwell(pod, "it has not read everything yet")
     return "the controller runs and knows of no hindrance: the address should be there in a moment"
+
+
+def why_no_leader(standby: ControllerStatus) -> str:
+    """Why no controller is at work, by one that stands by."""
+    why = standby.api_errors.get("leases", "one takes the Lease over within some 10 s")
+    return f"no controller is at work: {shown(why, 500)}"
 
 
 def _unwell(pod: RunningPod, why: str) -> str:

@@ -78,13 +78,17 @@ def announcement(vip: VipStatus, own: SpeakerStatus | None) -> Announcement:
         return Announcement(None, False, "noOwner")
     if own is None:
         return Announcement(vip.owner, None)
-    view = next((known for known in own.vips if known.address == vip.address), None)
+    return by_owner(vip.owner, next((known for known in own.vips if known.address == vip.address), None), own)
+
+
+def by_owner(owner: str, view: VipStatus | None, own: SpeakerStatus) -> Announcement:
+    """What an owner does with an address. `own` is its speaker's status, and `view` the address in there."""
     if view is None:
-        return Announcement(vip.owner, False, "notYet")
+        return Announcement(owner, False, "notYet")
     if view.announcing:
-        return Announcement(vip.owner, True, interfaces=view.interfaces, claim=view.claim)
-    other = view.owner if view.owner != vip.owner else None
-    return Announcement(vip.owner, False, _reason(view, own), claim=view.claim, other=other)
+        return Announcement(owner, True, interfaces=view.interfaces, claim=view.claim)
+    other = view.owner if view.owner != owner else None
+    return Announcement(owner, False, _reason(view, own), claim=view.claim, other=other)
 
 
 def _reason(view: VipStatus, own: SpeakerStatus) -> str:

@@ -31,7 +31,7 @@ MOST_ASKED: Final = 10
 """Pods asked so at most. They are far apart in the order of their nodes' names: those of a rack may have died together."""
 NO_SERVICE: Final = "/"
 """No Service has this name: a status that is asked for it has no addresses, which are many to work out."""
-_FORBIDDEN: Final = frozenset({401, 403})
+FORBIDDEN: Final = frozenset({401, 403})
 _ADVICE: Final = re.compile(r"`(?:(kubectl)(?= [^` ]+ )|(vipring)(?= (?!migrate`)))([^`]*)`")
 """A command to type. A bare `kubectl apply` or `vipring migrate` only mentions one."""
 
@@ -91,7 +91,7 @@ def fetch_status(
     `tell` hears a line about each speaker that did not answer, before the next one is asked.
     """
     if where.url:
-        return _from_url(where, where.url, service)
+        return from_url(where, where.url, _query(service))
     import anyio
 
     return anyio.run(_from_api, where, service, tell)
@@ -118,7 +118,7 @@ def survey(
 ) -> Survey:
     """Ask all speakers that `where` names, or those on `nodes`, side by side. Raises SourceError if none answers."""
     if where.url:
-        status = _from_url(where, where.url, service)
+        status = from_url(where, where.url, _query(service))
         return Survey({status.node: status}, {})
     import anyio
 
@@ -164,14 +164,15 @@ def _query(service: str | None) -> str:
     return f"?service={quote(service, safe='')}" if service else ""
 
 
-def _from_url(where: Where, url: str, service: str | None) -> SpeakerStatus:
+def from_url(where: Where, url: str, query: str) -> SpeakerStatus:
+    """The status of the speaker at `url`; `query` is empty or begins with a question mark. Raises SourceError."""
     import httpx2
 
     from cluster.client import without_password
 
     base = url if "://" in url else f"http://{url}"
     base = base.rstrip("/")
-    full = (base if base.endswith(STATUS) else base + STATUS) + _query(service)
+    full = (base if base.endswith(STATUS) else base + STATUS) + query
     named = without_password(full)
     try:
         answer = httpx2.get(full, timeout=where.timeout_s)
@@ -285,7 +286,7 @@ async def ask(
                 # The one on the API server's own machine answers it always.
                 refusal = f"{name}: {error.message}"
                 continue
-            if error.status in _FORBIDDEN:
+            if error.status in FORBIDDEN:
                 # The API server would say the same of every other pod.
                 raise
             tell(f"{name} does not answer: {error}")

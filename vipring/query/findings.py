@@ -16,7 +16,7 @@ from vipring.query.announcements import Announcement, Routing, metallb_nodes
 from vipring.query.subnets import subnets_of, without_layer2
 
 ESTABLISHED: Final = "established"
-_WITHOUT_RING: Final = "nobody takes over the layer 2 addresses of a node that dies"
+WITHOUT_RING: Final = "nobody takes over the layer 2 addresses of a node that dies"
 
 
 class Findings(NamedTuple):
@@ -41,15 +41,24 @@ def of_members(status: SpeakerStatus) -> Findings:
         found.add(line, error=not status.config.loaded)
         found.remarks.append(f"only {status.node} was asked; `vipring peers` names all nodes that refuse it")
     if not status.ready:
-        found.remarks.append(f"the speaker on {status.node} is not ready: its page /readyz says why")
+        found.remarks.append(f"the speaker on {status.node} is not ready: {why_not_ready(status)}")
     if not status.ring.enabled:
-        found.remarks.append(f"{status.node} has no ring: {_WITHOUT_RING}")
+        found.remarks.append(f"{status.node} has no ring: {WITHOUT_RING}")
+    found.errors.extend(lost_everywhere(status))
+    return found
+
+
+def why_not_ready(status: SpeakerStatus) -> str:
+    """Why a speaker is not ready. One of an earlier version does not say it in its status."""
+    return status.not_ready or "its page /readyz says why"
+
+
+def lost_everywhere(status: SpeakerStatus) -> list[str]:
+    """An error if there are segments to which no member has a link."""
     losses = [set(member.lost) for member in status.ring.members if member.state in ("alive", "suspect")]
     if losses and (everywhere := set.intersection(*losses)):
-        found.errors.append(
-            f"no live member has a link to {few(sorted(everywhere))}: nobody announces addresses there"
-        )
-    return found
+        return [f"no live member has a link to {few(sorted(everywhere))}: nobody announces addresses there"]
+    return []
 
 
 def of_peers(
@@ -122,7 +131,7 @@ def of_service(
     if status.config.unused:
         found.remarks.append(f"configuration: {status.config.unused}")
     if layer2 and (alone := [node for node, each in heard.items() if not each.ring.enabled]):
-        found.remarks.append(f"{few(alone)} has no ring: {_WITHOUT_RING}")
+        found.remarks.append(f"{few(alone)} has no ring: {WITHOUT_RING}")
     return found
 
 
@@ -186,11 +195,12 @@ def _refusals(statuses: Iterable[SpeakerStatus]) -> list[str]:
     nodes: dict[str, list[str]] = {}
     for status in statuses:
         if status.config.error:
-            nodes.setdefault(_refusal(status.config), []).append(status.node)
+            nodes.setdefault(refusal(status.config), []).append(status.node)
     return [f"the configuration is refused on {few(names)}; {what}" for what, names in nodes.items()]
 
 
-def _refusal(config: ConfigStatus) -> str:
+def refusal(config: ConfigStatus) -> str:
+    """What a refused configuration means on a node, and what is wrong with it."""
     if not config.loaded:
         effect = "nothing is announced from there"
     elif config.bgp_only:

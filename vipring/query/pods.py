@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
-from cluster.objects import Container, Object, Pod, PodSpec, PodStatus
+from cluster.objects import Container, Object, ObjectMeta, Pod, PodSpec, PodStatus
 from speaker.ring.compatibility import program_of, speaker_of
 
 if TYPE_CHECKING:
@@ -43,6 +43,7 @@ class PodCondition(Object, frozen=True):
 
     type: str = ""
     status: str = ""
+    last_transition_time: str | None = None
 
 
 class ContainerState(Object, frozen=True):
@@ -67,9 +68,16 @@ class RunningStatus(PodStatus, frozen=True):
     container_statuses: list[ContainerStatus] | None = None
 
 
+class DatedMeta(ObjectMeta, frozen=True):
+    """metadata with the time of creation."""
+
+    creation_timestamp: str | None = None
+
+
 class RunningPod(Pod, frozen=True):
     """A v1 Pod, and how it fares."""
 
+    metadata: DatedMeta = DatedMeta()
     spec: RunningSpec = RunningSpec()
     status: RunningStatus = RunningStatus()
 

@@ -1,0 +1,269 @@
+"""Who announces each address, from one speaker's table and the owners' own words, and the findings that follow. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from cluster.text import few
+from speaker.decide.diagnosis import why_nobody
+from speaker.decide.unannounced import POD_START_S
+from speaker.status import AddressStatus, ServiceDiagnosis, SpeakerStatus, VipStatus
+from vipring.health.catalog import Finding, finding
+from vipring.health.snapshot import Snapshot, seconds_between
+from vipring.health.speakers import FIRST_S, conditions
+from vipring.health.words import grouped, named
+from vipring.query.announcements import by_owner
+from vipring.query.findings import ESTABLISHED, missing
+
+MOVE_S: Final = 3.0
+"""For this long after a move, two speakers may contradict each other: each answer may have been cached for a second."""
+NO_SESSION: Final = "no BGP session"
+_NO_OWNER: Final = "no node may announce it"
+_TWO_OWNERS: Final = "two owners"
+_STRANGER: Final = "another machine answers"
+
+
+class AddressRow(msgspec.Struct, frozen=True, kw_only=True):
+    """One address. `protocol` is layer2, bgp, layer2+bgp, or empty if nothing advertises it.
+
+    `state` is announced, moving, conflict, unannounced or unknown; `reason` says why. `owner`, `successor` and `since` are
+    those of layer 2. `node_count` nodes announce it by BGP, and `nodes` are the first few of them.
+    """
+
+    address: str
+    services: tuple[str, ...]
+    pool: str = ""
+    protocol: str
+    state: str
+    reason: str = ""
+    owner: str | None = None
+    successor: str | None = None
+    since: str = ""
+    nodes: tuple[str, ...] = ()
+    node_count: int = 0
+
+
+class _Words:
+    """What the speakers say of addresses. An age is in seconds before the snapshot, so their clocks may differ."""
+
+    def __init__(self, snapshot: Snapshot) -> None:
+        self.heard = snapshot.heard()
+        self.of: dict[str, dict[str, VipStatus]] = {}
+        """By address and node."""
+        for node, status in self.heard.items():
+            for vip in status.vips:
+                self.of.setdefault(vip.address, {})[node] = vip
+        self.gone = {node for node, each in conditions(snapshot).items() if each.state in {"down", "absent"}}
+        self.gone |= snapshot.missed().keys() - self.heard.keys()
+        self._answer_s = {each.node: snapshot.age_s(each.answered) for each in snapshot.speakers}
+        self._table_s = snapshot.age_s(snapshot.table_answered)
+        moves = [self._age_s(node, each.last_move) for node, each in self.heard.items()]
+        if snapshot.table is not None:
+            moves.append(self._table_s + seconds_between(snapshot.table.last_move, snapshot.table.now))
+        self._move_s = min(moves, default=math.inf)
+        self.routing = {
+            node for node, each in self.heard.items() if any(one.state == ESTABLISHED for one in each.peers)
+        }
+        self.unheard = len(snapshot.speakers) > len(self.heard.keys() | self.gone) or snapshot.by_url
+
+    def _age_s(self, node: str, moment: str) -> float:
+        return self._answer_s[node] + seconds_between(moment, self.heard[node].now)
+
+    def are_settled(self, views: dict[str, VipStatus]) -> bool:
+        """Whether all of these were said well after the last of them began."""
+        began_s = min(
+            self._age_s(node, each.claim.since if each.claim else each.since) for node, each in views.items()
+        )
+        return began_s - max(self._answer_s[node] for node in views) >= MOVE_S
+
+    def is_settled_with_table(self, node: str) -> bool:
+        """Whether a node's answer and the table both came well after the last move of any address."""
+        return self._move_s - max(self._answer_s[node], self._table_s) >= MOVE_S
+
+
+def address_rows(snapshot: Snapshot) -> list[AddressRow]:
+    """Every address of the table, and those of Services that nothing advertises."""
+    table = snapshot.table
+    if table is None:
+        return []
+    words = _Words(snapshot)
+    unserved = {each.service: each for each in table.unserved if each.problem}
+    rows = []
+    for each in table.addresses:
+        row = _by_layer2(each, words, table) if each.elected else _by_bgp(each, words)
+        if problem := next((unserved[key] for key in each.services if key in unserved), None):
+            reason = why_nobody(problem.problem, problem.endpoints).partition(";")[0]
+            row = msgspec.structs.replace(row, state="unannounced", reason=reason)
+        rows.append(row)
+    listed = {row.address for row in rows}
+    unlisted = ((address, each.service) for each in unserved.values() for address in each.addresses)
+    for address, keys in grouped(pair for pair in unlisted if pair[0] not in listed):
+        rows.append(
+            AddressRow(
+                address=address,
+                services=tuple(keys),
+                protocol="",
+                state="unannounced",
+                reason="nothing advertises it",
+            )
+        )
+    return rows
+
+
+def _by_layer2(row: AddressStatus, words: _Words, table: SpeakerStatus) -> AddressRow:
+    views = words.of.get(row.address, {})
+    announcing = {node: each for node, each in views.items() if each.announcing}
+    elected = [node for node, each in views.items() if each.owner == node]
+    owner = row.owner if row.owner in announcing else next(iter((*announcing, *elected)), row.owner)
+    view = views.get(owner or "")
+    if len(announcing) > 1:
+        state, reason = ("conflict", _TWO_OWNERS) if words.are_settled(announcing) else ("moving", "")
+    elif view is not None and view.claim is not None and view.claim.mac:
+        state, reason = "conflict", _STRANGER
+    else:
+        state, reason = _state(owner, view, words, ring=table.ring.enabled)
+    return AddressRow(
+        address=row.address,
+        services=row.services,
+        pool=row.pool,
+        protocol="layer2+bgp" if row.routed else "layer2",
+        state=state,
+        reason=reason,
+        owner=owner,
+        successor=next((node for node in view.ranking if node != owner), None) if view is not None else None,
+        since=view.since if view is not None else row.since,
+        nodes=row.nodes,
+        node_count=row.node_count,
+    )
+
+
+def _state(owner: str | None, view: VipStatus | None, words: _Words, *, ring: bool) -> tuple[str, str]:
+    """The state and reason of an address that nobody contests."""
+    if owner is None:
+        return "unannounced", _NO_OWNER
+    own = words.heard.get(owner)
+    if own is None and (owner in words.gone or not (ring or words.unheard)):
+        return ("moving", "") if ring else ("unannounced", "its owner is down")
+    if own is None or (view is None and not own.view):
+        return "unknown", "its owner has not confirmed that it announces"
+    known = by_owner(owner, view, own)
+    if known.announcing:
+        return "announced", ""
+    settled = words.are_settled({owner: view}) if view is not None else words.is_settled_with_table(owner)
+    # While a claim is held, another speaker answers.
+    if not settled or known.reason == "held":
+        return "moving", known.reason
+    detail = (
+        f", {known.claim.reason}" if known.claim is not None and known.claim.state == known.reason else ""
+    )
+    return "unannounced", known.reason + detail
+
+
+def _by_bgp(row: AddressStatus, words: _Words) -> AddressRow:
+    """Only the first few nodes are known. Where there are more, any node with a session counts."""
+    all_named = row.node_count <= len(row.nodes)
+    if not row.node_count:
+        state, reason = "unannounced", _NO_OWNER
+    elif not words.routing.isdisjoint(row.nodes) if all_named else words.routing:
+        state, reason = "announced", ""
+    elif any(node not in words.heard for node in row.nodes) if all_named else words.unheard:
+        state, reason = "unknown", "no node has confirmed a session"
+    else:
+        state, reason = "unannounced", NO_SESSION
+    return AddressRow(
+        address=row.address,
+        services=row.services,
+        pool=row.pool,
+        protocol="bgp" if row.routed else "",
+        state=state,
+        reason=reason,
+        nodes=row.nodes,
+        node_count=row.node_count,
+    )
+
+
+def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
+    """Conflicts, two owners, owners that do not announce, and moves."""
+    rows = {row.address: row for row in address_rows(snapshot) if row.state not in {"announced", "unknown"}}
+    if not rows or snapshot.table is None:
+        return
+    views, unserved = _Words(snapshot).of, {each.service for each in snapshot.table.unserved if each.problem}
+
+    def found(kind: str, addresses: list[str], cause: str, remedy: str, nodes: list[str]) -> Finding:
+        keys = [key for address in addresses for key in rows[address].services]
+        return finding(kind, named("address", addresses), cause, remedy, nodes=nodes, services=keys)
+
+    def owners(addresses: list[str]) -> list[str]:
+        return sorted({rows[address].owner or "" for address in addresses} - {""})
+
+    taken = [address for address, row in rows.items() if row.reason == _STRANGER]
+    macs = ((view.claim.mac, address) for address in taken for view in views[address].values() if view.claim)
+    for mac, addresses in grouped(pair for pair in macs if pair[0]):
+        cause = f"the machine with the MAC address {mac} answers too, as {few(owners(addresses))} has seen"
+        remedy = "find that machine in your switch or DHCP server, and change its address"
+        yield found("AddressConflict", addresses, cause, remedy, owners(addresses))
+    if twice := [address for address, row in rows.items() if row.reason == _TWO_OWNERS]:
+        nodes = sorted(
+            {node for address in twice for node, view in views[address].items() if view.announcing}
+        )
+        remedy = "the speakers disagree: `vipring doctor` compares their views"
+        yield found("TwoOwners", twice, f"more than one node announces: {few(nodes)}", remedy, nodes)
+    silent = (
+        row for row in rows.values() if row.state == "unannounced" and unserved.isdisjoint(row.services)
+    )
+    for why, addresses in grouped((row.reason, row.address) for row in silent if row.reason != NO_SESSION):
+        nodes = owners(addresses)
+        cause = f"the owner {few(nodes)} does not announce ({why})" if nodes else why
+        yield found("AddressNotAnnounced", addresses, cause, f"see `vipring explain {addresses[0]}`", nodes)
+    if moving := [address for address, row in rows.items() if row.state == "moving"]:
+        yield found(
+            "AddressMoving", moving, "a new owner is taking over", "wait with `vipring status --wait`", []
+        )
+
+
+def check_services(snapshot: Snapshot) -> Iterator[Finding]:
+    """Services that nobody announces, unless the controller or the configuration has a finding for them."""
+    table, leader = snapshot.table, snapshot.leader()
+    if table is None or not table.unserved:
+        return
+    created = {each.key: each.created for each in snapshot.services}
+    # One that the list lacks is newer than the list.
+    unlisted_s = snapshot.age_s(snapshot.services_listed)
+    alike: dict[str, list[ServiceDiagnosis]] = {}
+    for each in table.unserved:
+        age_s = snapshot.age_s(created[each.service]) if each.service in created else unlisted_s
+        problem = each.problem or ("" if each.ready_endpoints else "noReadyEndpoint")
+        if problem in {"", "noConfig", "noPools"} or (leader is not None and each.service in leader.pending):
+            continue
+        waits = problem == "noIPAllocated" and (leader is not None or age_s < FIRST_S)
+        starting = waits or (problem == "noReadyEndpoint" and age_s < POD_START_S)
+        alike.setdefault("" if starting else problem, []).append(each)
+    for problem, services in alike.items():
+        keys = [each.service for each in services]
+        what, first = named("Service", keys), msgspec.structs.replace(services[0], problem=problem)
+        if not problem:
+            cause = "it is new, and waits for its address or a ready Pod"
+            yield finding("ServiceStarting", what, cause, "wait with `vipring status --wait`", services=keys)
+            continue
+        kind = {"noReadyEndpoint": "NoEndpoints", "noIPAllocated": "ServicePending"}.get(
+            problem, "ServiceNotAnnounced"
+        )
+        cause = (
+            missing(first, table, snapshot.namespace)
+            if services[0].problem
+            else why_nobody(problem, first.endpoints)
+        )
+        example = f"{keys[0]}, for one: " if len(keys) > 1 else ""
+        yield finding(kind, what, example + cause, _remedy(snapshot, first), services=keys)
+
+
+def _remedy(snapshot: Snapshot, diagnosis: ServiceDiagnosis) -> str:
+    service = next((each for each in snapshot.services if each.key == diagnosis.service), None)
+    if diagnosis.problem != "noReadyEndpoint" or service is None or not service.selector:
+        return f"see `vipring explain {diagnosis.service}`"
+    labels = ",".join(f"{key}={value}" for key, value in service.selector.items())
+    return f"see what its selector finds: `kubectl get pods -n {service.key.partition('/')[0]} -l {labels}`"

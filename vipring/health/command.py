@@ -1,0 +1,59 @@
+"""The options of `vipring status`. The rest is imported only when the command runs."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import typer
+
+from vipring.query.client import Where
+from vipring.terminal import Context, Json, Kubeconfig, Namespace, examples, fail
+
+EXAMPLES: Final = examples(
+    "vipring status",
+    "vipring status --wait --timeout 120",
+    "vipring status --watch",
+    "vipring status --json | jq -r '.findings[].id'",
+    "vipring status --url http://10.0.0.11:7472",
+)
+
+
+def status(
+    wait: Annotated[
+        bool, typer.Option("--wait", help="Wait until all is well and nothing is starting.")
+    ] = False,
+    timeout: Annotated[
+        float, typer.Option("--timeout", min=0, metavar="SECONDS", help="How long --wait waits.")
+    ] = 300,
+    watch: Annotated[
+        bool,
+        typer.Option("--watch", "-w", help="Show each change until Ctrl-C; with --json, one line for each."),
+    ] = False,
+    everything: Annotated[
+        bool, typer.Option("--all", help="Show every row, not only ten of each table.")
+    ] = False,
+    url: Annotated[
+        str | None,
+        typer.Option("--url", metavar="URL", help="Ask only this speaker, as when the API server is down."),
+    ] = None,
+    kubeconfig: Kubeconfig = None,
+    context: Context = None,
+    namespace: Namespace = None,
+    as_json: Json = False,
+) -> None:
+    """Say whether all is well. If not, name each cause and its remedy. Then list speakers, pools, peers and addresses.
+
+    Exit 0 if all is well, 1 if clients are affected or at risk, and 2 if that cannot be told. When --wait runs out of time,
+    the exit status is at least 1. `vipring doctor` adds slower checks.
+    """
+    from vipring.health import follow
+
+    if wait and watch:
+        fail("--wait and --watch exclude each other", 2)
+    where = Where(url=url, kubeconfig=kubeconfig, context=context)
+    if watch:
+        follow.watch(where, namespace, as_json=as_json, everything=everything)
+    else:
+        raise typer.Exit(
+            follow.once(where, namespace, timeout if wait else None, as_json=as_json, everything=everything)
+        )

@@ -1,0 +1,132 @@
+"""How each controller fares, and the findings on controllers, pools and Services without an address. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from vipring.health.catalog import Finding, finding
+from vipring.health.snapshot import Controller, Snapshot
+from vipring.health.speakers import WAITING_S, Condition, conditions, is_starting, lost_nodes, stands_still
+from vipring.health.words import counted, grouped, named, pod_commands
+from vipring.query.allocation import why_no_leader
+
+ALMOST_FULL: Final = 0.9
+"""The share of a pool's addresses beyond which it is almost full."""
+_NO_ADDRESS: Final = "no new Service gets an address"
+_PENDING: Final = (
+    ("unknown pool", "UnknownPool", "correct the annotation metallb.io/address-pool, or create the pool"),
+    ("address is left", "PoolExhausted", "extend the pool, or free an address"),
+    ("", "ServicePending", "see `vipring explain {}`"),
+)
+"""A part of the controller's reason (controller/reasons.py), and the finding and remedy for it."""
+
+
+def controller_conditions(snapshot: Snapshot) -> dict[str, Condition]:
+    """The condition of each controller, by Pod. The states are those of a `ControllerRow`."""
+    down = {node for node, each in conditions(snapshot).items() if each.state == "down"} | lost_nodes(
+        snapshot
+    )
+    return {
+        each.pod.name: _condition(snapshot, each, down=each.pod.node in down) for each in snapshot.controllers
+    }
+
+
+def _condition(snapshot: Snapshot, controller: Controller, *, down: bool) -> Condition:
+    pod, status = controller.pod, controller.status
+    if status is not None:
+        if status.ready:
+            return Condition("leader" if status.at_work else "standby")
+        starting = pod.terminating or snapshot.age_s(pod.changed) < WAITING_S
+        return Condition("starting" if starting else "notReady", "it has not read everything yet")
+    if down:
+        return Condition("down", f"its node {pod.node} is down")
+    if is_starting(snapshot, pod) or not (controller.silence or stands_still(pod)):
+        return Condition("starting", "its Pod is ending" if pod.terminating else "its Pod is starting")
+    if why := stands_still(pod):
+        return Condition("absent", why)
+    return Condition("silent" if pod.ready else "notReady", controller.silence)
+
+
+def check_controllers(snapshot: Snapshot) -> Iterator[Finding]:
+    """No controller, no leader, or one that is not well beside the leader."""
+    if snapshot.by_url:
+        return
+    known = controller_conditions(snapshot)
+    pods = {each.pod.name: each.pod for each in snapshot.controllers}
+
+    def having(*states: str) -> list[str]:
+        return [name for name, each in known.items() if each.state in states]
+
+    if silent := having("silent"):
+        cause = f"it is ready, but does not answer through the API server: {known[silent[0]].reason}"
+        yield finding(
+            "NotChecked", named("controller", silent), cause, "open its port 7472 to the API server"
+        )
+    if starting := having("starting"):
+        cause = f"it is starting or being replaced: {known[starting[0]].reason}"
+        yield finding(
+            "PodStarting", named("controller", starting), cause, "wait with `vipring status --wait`"
+        )
+    if not having("leader", "standby", "starting", "silent", "notReady"):
+        first = next(iter(pods.values()), None)
+        yield finding(
+            "ControllerAbsent",
+            named("controller", [*pods]) if pods else "the controller",
+            f"none runs, so {_NO_ADDRESS}" + (f": {known[first.name].reason}" if first else ""),
+            pod_commands(snapshot.namespace, first)
+            if first
+            else f"see `kubectl describe deployment -n {snapshot.namespace}`",
+        )
+        return
+    for name in having("absent", "notReady"):
+        cause = f"it is not ready: {known[name].reason}"
+        remedy = pod_commands(snapshot.namespace, pods[name])
+        yield finding(
+            "ControllerNotReady", f"controller {name}", cause, remedy, nodes=filter(None, [pods[name].node])
+        )
+    if snapshot.leader() is None and not silent and not starting:
+        yield from _without_leader(snapshot, known)
+
+
+def _without_leader(snapshot: Snapshot, known: dict[str, Condition]) -> Iterator[Finding]:
+    standby = next((each for each in snapshot.controllers if each.status is not None), None)
+    if standby is None or standby.status is None:
+        return
+    cause = why_no_leader(standby.status)
+    holder = next((each.pod for each in snapshot.controllers if each.pod.name == standby.status.holder), None)
+    young = any(snapshot.age_s(each.pod.created) < WAITING_S for each in snapshot.controllers)
+    if young and not standby.status.api_errors and (holder is None or known[holder.name].state == "standby"):
+        yield finding("PodStarting", "the controller", cause, "wait with `vipring status --wait`")
+        return
+    blamed = holder if holder is not None and not standby.status.api_errors else standby.pod
+    remedy = f"if this lasts, {pod_commands(snapshot.namespace, standby.pod)}"
+    yield finding(
+        "NoLeader", "the controller", f"{cause}; meanwhile {_NO_ADDRESS}", remedy, nodes=[blamed.node]
+    )
+
+
+def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
+    """Services to which the controller cannot give an address, and pools that are almost full."""
+    leader = snapshot.leader()
+    # Without pools, the configuration's finding names the Services.
+    if leader is None or not leader.pools:
+        return
+    exhausted = False
+    for why, keys in grouped((why, key) for key, why in leader.pending.items()):
+        kind, remedy = next((kind, remedy) for part, kind, remedy in _PENDING if part in why)
+        exhausted |= kind == "PoolExhausted"
+        yield finding(
+            kind, named("Service", keys), f"no address: {why}", remedy.format(keys[0]), services=keys
+        )
+    for why, keys in grouped((why, key) for key, why in leader.lacking.items()):
+        cause = f"no address of the second family: {why}"
+        remedy = f"see `vipring explain {keys[0]}`"
+        yield finding("ServicePending", named("Service", keys), cause, remedy, services=keys, severity="note")
+    # A pool of a few addresses is usually meant to be full.
+    full = [
+        each for each in leader.pools if each.capacity >= 10 and each.addresses > ALMOST_FULL * each.capacity
+    ]
+    if full and not exhausted:
+        cause = f"{full[0].name} has {counted(full[0].capacity - full[0].addresses, 'address')} left of {full[0].capacity}"
+        yield finding("PoolAlmostFull", named("pool", [each.name for each in full]), cause, "extend the pool")

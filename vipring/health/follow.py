@@ -1,0 +1,103 @@
+"""Runs `vipring status`: once, until all is well, or until Ctrl-C. A shell."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+import time
+from collections.abc import Callable
+
+import anyio
+import anyio.to_thread
+import msgspec
+from msgspec.structs import replace
+
+from cluster.text import shown
+from vipring.health.catalog import CATALOG
+from vipring.health.collect import collector, failed, one_speaker
+from vipring.health.overview import EXIT_STATUS, Overview, overview
+from vipring.health.render import show
+from vipring.query.client import SourceError, Where
+from vipring.query.installation import locate
+from vipring.tables import footnote
+from vipring.terminal import console, print_json, tell
+
+AGAIN_S = 1.0
+"""The pause between two snapshots. A speaker keeps its answer for as long."""
+
+
+def once(
+    where: Where, namespace: str | None, wait_s: float | None, *, as_json: bool, everything: bool
+) -> int:
+    """Print the first overview, or the first within `wait_s` in which all is well and settled. Returns the exit status."""
+    deadline, told, exit_status = time.monotonic() + (wait_s or 0.0), "", 2
+
+    def take(located: Where, known: Overview) -> bool:
+        nonlocal told, exit_status
+        open_yet = wait_s is not None and not (known.verdict == "well" and known.settled)
+        if open_yet and time.monotonic() < deadline:
+            first = next(
+                each for each in known.findings if each.severity != "note" or CATALOG[each.id].passing
+            )
+            if told != (line := shown(f"waiting: {first.id}: {first.object}: {first.cause}", 500)):
+                tell(told := line)
+            return False
+        if as_json:
+            print_json(known)
+        else:
+            show(console, known, located.advice, everything=everything)
+        if open_yet:
+            tell(f"gave up waiting after {wait_s:g} s")
+        exit_status = max(EXIT_STATUS[known.verdict], int(open_yet))
+        return True
+
+    anyio.run(_follow, where, namespace, take)
+    return exit_status
+
+
+def watch(where: Where, namespace: str | None, *, as_json: bool, everything: bool) -> None:
+    """Keep a terminal up to date. Into a pipe, print an overview whenever more than its times has changed."""
+    last: Overview | None = None
+
+    def take(located: Where, known: Overview) -> bool:
+        nonlocal last
+        timeless = replace(
+            known, taken="", speakers=tuple(replace(each, rtt_ms=None) for each in known.speakers)
+        )
+        if console.is_terminal and not as_json:
+            with console:
+                console.clear()
+                show(console, known, located.advice, everything=everything)
+        elif timeless != last and as_json:
+            sys.stdout.write(msgspec.json.encode(known).decode() + "\n")
+        elif timeless != last:
+            footnote(console, f"--- {known.taken}")
+            show(console, known, located.advice, everything=everything)
+        last = timeless
+        sys.stdout.flush()
+        return False
+
+    with contextlib.suppress(KeyboardInterrupt):
+        anyio.run(_follow, where, namespace, take)
+
+
+async def _follow(where: Where, namespace: str | None, take: Callable[[Where, Overview], bool]) -> None:
+    """Pass one overview after the other to `take`, until that returns True. Speakers are searched until there are some."""
+    while True:
+        try:
+            located = await anyio.to_thread.run_sync(lambda: locate(where, namespace, assume=tell))
+            if located.url:
+                if take(located, overview(one_speaker(located))):
+                    return
+            else:
+                async with collector(located) as opened:
+                    while not take(located, overview(snapshot := await opened.snapshot())):
+                        if not snapshot.speakers:
+                            break
+                        await anyio.sleep(AGAIN_S)
+                    else:
+                        return
+        except SourceError as error:
+            if take(where, overview(failed(str(error)))):
+                return
+        await anyio.sleep(AGAIN_S)

@@ -1,0 +1,140 @@
+"""Findings on the installation as a whole: what could not be seen, the API server, the configuration. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster.text import few
+from speaker.status import ServiceDiagnosis
+from vipring.health.catalog import Finding, finding
+from vipring.health.snapshot import Snapshot
+from vipring.health.speakers import NO_CONFIG, conditions
+from vipring.health.words import grouped, named
+from vipring.query.findings import missing, refusal
+
+_BY_URL = "ask a speaker with `vipring status --url http://NODE-IP:7472`"
+
+
+def check_sight(snapshot: Snapshot) -> Iterator[Finding]:
+    """Why nothing can be told."""
+    known = conditions(snapshot)
+    states = {each.state for each in known.values()}
+    if snapshot.failure:
+        remedy = (
+            "check the URL and the port"
+            if snapshot.by_url
+            else f"check the kubeconfig and your rights, or {_BY_URL}"
+        )
+        yield finding("ClusterUnreachable", snapshot.source or "the cluster", snapshot.failure, remedy)
+    elif not snapshot.speakers and not snapshot.daemon_sets:
+        remedy = "install vipring, or name its namespace with -n"
+        yield finding("NotInstalled", f"namespace {snapshot.namespace}", "it has no speaker", remedy)
+    elif states == {"metallb"}:
+        remedy = f"replace it with `vipring migrate -n {snapshot.namespace}`"
+        yield finding("NotInstalled", f"namespace {snapshot.namespace}", "its speakers are MetalLB's", remedy)
+    elif "silent" in states and not snapshot.heard():
+        why = next(each.reason for each in known.values() if each.state == "silent")
+        refused = any(each.refused for each in snapshot.speakers)
+        remedy = (
+            "get the right to `pods/proxy`, and check --status-from"
+            if refused
+            else "open port 7472 to the API server"
+        )
+        yield finding(
+            "StatusUnavailable",
+            "all speakers",
+            f"none answers through the API server: {why}",
+            f"{remedy}, or {_BY_URL}",
+        )
+    elif snapshot.table is None and "table" in snapshot.unread:
+        yield finding("StatusUnavailable", "the addresses", snapshot.unread["table"], "try again")
+
+
+def check_gaps(snapshot: Snapshot) -> Iterator[Finding]:
+    """What was not seen, though something can be told."""
+    heard = snapshot.heard()
+    if snapshot.by_url and heard:
+        cause = "only this speaker was asked: not the other speakers, nor the controller"
+        yield finding("NotChecked", named("node", [*heard]), cause, "leave --url out")
+    if old := [node for node, each in heard.items() if not each.view]:
+        cause = "the speaker's version does not tell whether it announces, or which Services are unserved"
+        yield finding(
+            "NotChecked", named("node", old), cause, "upgrade vipring, or ask `vipring explain SERVICE`"
+        )
+    if foreign := [each.node for each in snapshot.speakers if each.pod is not None and each.pod.metallb]:
+        yield finding(
+            "NotChecked", named("node", foreign), "MetalLB's speaker cannot be asked", "finish the migration"
+        )
+    if refusing := [each for each in snapshot.speakers if each.refused]:
+        what = named("node", [each.node for each in refusing])
+        yield finding("NotChecked", what, refusing[0].silence, "add the API servers to --status-from")
+    if snapshot.unread:
+        cause = f"they could not be read: {next(iter(snapshot.unread.values()))}"
+        yield finding("NotChecked", few(snapshot.unread), cause, "check your rights")
+
+
+def check_api(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers and controllers whose watches fail."""
+    errors = {node: each.api.error for node, each in snapshot.heard().items() if each.api.error}
+    who = [f"the speaker on {few(errors)}"] if errors else []
+    for each in snapshot.controllers:
+        if each.status is not None and each.status.api_errors:
+            kind, error = min(each.status.api_errors.items())
+            errors.setdefault(each.pod.node, f"{kind}: {error}")
+            who.append(f"the controller {each.pod.name}")
+    if errors:
+        yield finding(
+            "ApiServerUnreachable",
+            named("node", sorted(errors)),
+            f"{' and '.join(who)} cannot read from the API server, so changes wait: {next(iter(errors.values()))}",
+            "check the API server, the way to it and the roles; do not restart speakers meanwhile",
+            nodes=errors,
+        )
+
+
+def check_config(snapshot: Snapshot) -> Iterator[Finding]:
+    """A configuration that is refused or missing."""
+    heard, leader = snapshot.heard(), snapshot.leader()
+    unserved = snapshot.table.unserved if snapshot.table is not None else ()
+    waiting = [each.service for each in unserved if each.problem in {"noConfig", "noPools"}]
+    refused = grouped((each.config.error, node) for node, each in heard.items() if each.config.error)
+    for _, nodes in refused:
+        config = heard[nodes[0]].config
+        what = "the ConfigMap" if config.source == "configmap" else "the metallb.io resources"
+        cause = f"it is refused on {few(nodes)}; {refusal(config)}"
+        if without := [
+            node
+            for node in nodes
+            if heard[node].not_ready.startswith(NO_CONFIG) or not heard[node].config.loaded
+        ]:
+            cause = f"it is refused, so the speaker on {few(without)} is not ready; {refusal(heard[without[0]].config)}"
+        yield finding(
+            "ConfigRefused",
+            what,
+            cause,
+            "correct it before any Pod restarts; `vipring plan` checks a file",
+            nodes=without or nodes,
+            services=waiting,
+            severity="error" if waiting else None,
+        )
+    if refused:
+        return
+    if leader is not None and leader.config.error and leader.config.stale and leader.config.source:
+        cause = f"the controller refuses it: {leader.config.error}"
+        yield finding("ConfigRefused", "the configuration", cause, "correct it; `vipring plan` checks a file")
+    elif (table := snapshot.table) is not None and table.api.connected and not table.config.pools:
+        diagnosis = ServiceDiagnosis("", "noPools" if table.config.loaded else "noConfig")
+        yield finding(
+            "ConfigMissing",
+            f"namespace {snapshot.namespace}",
+            missing(diagnosis, table, snapshot.namespace),
+            "create an IPAddressPool and an advertisement (docs/resources.md)",
+            services=waiting,
+            severity=None if waiting else "note",
+        )
+    elif without := [node for node, each in heard.items() if each.not_ready.startswith(NO_CONFIG)]:
+        remedy = "restore the configuration before more Pods restart"
+        cause = f"the speaker is not ready: {heard[without[0]].not_ready}"
+        yield finding(
+            "ConfigMissing", named("node", without), cause, remedy, nodes=without, severity="warning"
+        )

@@ -1,0 +1,94 @@
+"""Kubernetes' objects as the API server sends them, and the little of them that a snapshot keeps. Pure.
+
+Annotations, arguments and variables stay out, because they can hold secrets.
+"""
+
+from __future__ import annotations
+
+from cluster.objects import Node, Object, Service
+from speaker.ring.compatibility import speaker_of
+from vipring.health.snapshot import DaemonSetFacts, NodeFacts, PodFacts, PortFacts, ServiceFacts
+from vipring.query.pods import DatedMeta, RunningPod
+
+
+class DatedService(Service, frozen=True):
+    """A v1 Service with the time of its creation."""
+
+    metadata: DatedMeta = DatedMeta()
+
+
+class DaemonSetStatus(Object, frozen=True):
+    """DaemonSet.status."""
+
+    desired_number_scheduled: int = 0
+    current_number_scheduled: int = 0
+    updated_number_scheduled: int = 0
+
+
+class DaemonSet(Object, frozen=True):
+    """An apps/v1 DaemonSet."""
+
+    metadata: DatedMeta = DatedMeta()
+    status: DaemonSetStatus = DaemonSetStatus()
+
+
+def pod_facts(pod: RunningPod, *, speaker: bool) -> PodFacts:
+    """A Pod of a speaker, or else of a controller."""
+    container = speaker_of(pod) or next(iter(pod.spec.containers), None)
+    created = pod.metadata.creation_timestamp or ""
+    changes = (each.last_transition_time for each in pod.status.conditions or () if each.type == "Ready")
+    return PodFacts(
+        name=pod.metadata.name,
+        node=pod.spec.node_name,
+        address=pod.status.pod_ip,
+        phase=pod.status.phase,
+        ready=pod.ready,
+        terminating=pod.metadata.deletion_timestamp is not None,
+        created=created,
+        changed=next(changes, None) or created,
+        restarts=pod.restarts,
+        waiting=_waiting(pod, container.name if container is not None else ""),
+        image=container.image if container is not None else "",
+        metallb=speaker and pod.runs_metallb,
+        port=pod.http_port,
+    )
+
+
+def _waiting(pod: RunningPod, container: str) -> str:
+    for each in pod.status.container_statuses or ():
+        if each.name == container and each.state is not None and pod.stands_still(container):
+            return str((each.state.waiting or each.state.terminated or {}).get("reason") or "not running")
+    return ""
+
+
+def node_facts(node: Node) -> NodeFacts:
+    """A Node."""
+    ready = next((each.status for each in node.status.conditions if each.type == "Ready"), "")
+    return NodeFacts(
+        name=node.metadata.name, address=node.host_ip, ready=ready, cordoned=node.spec.unschedulable
+    )
+
+
+def service_facts(service: DatedService) -> ServiceFacts:
+    """A Service."""
+    return ServiceFacts(
+        key=service.metadata.key,
+        created=service.metadata.creation_timestamp or "",
+        addresses=tuple(each.ip for each in service.status.load_balancer.ingress if each.ip),
+        ports=tuple(PortFacts(each.port, each.protocol, each.node_port) for each in service.spec.ports),
+        local=service.spec.external_traffic_policy == "Local",
+        lb_class=service.spec.load_balancer_class,
+        selector=service.spec.selector,
+    )
+
+
+def daemon_set_facts(daemons: DaemonSet) -> DaemonSetFacts:
+    """A DaemonSet."""
+    status = daemons.status
+    return DaemonSetFacts(
+        name=daemons.metadata.name,
+        created=daemons.metadata.creation_timestamp or "",
+        desired=status.desired_number_scheduled,
+        scheduled=status.current_number_scheduled,
+        updated=status.updated_number_scheduled,
+    )

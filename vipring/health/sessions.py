@@ -1,0 +1,83 @@
+"""Findings on BGP and BFD sessions. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+
+from cluster.text import few
+from speaker.status import PeerStatus, SpeakerStatus
+from vipring.health.addresses import NO_SESSION, address_rows
+from vipring.health.catalog import Finding, finding
+from vipring.health.snapshot import Snapshot, seconds_between
+from vipring.health.speakers import FIRST_S, has_just_started
+from vipring.health.words import named
+from vipring.query.findings import ESTABLISHED
+
+
+def router_of(session: PeerStatus) -> str:
+    """The router's address and port, without the source address that tells a node's sessions apart."""
+    return session.peer.partition(" from ")[0]
+
+
+def check_sessions(snapshot: Snapshot) -> Iterator[Finding]:
+    """One finding for a router that several nodes miss, and one for a node that misses several routers."""
+    heard = snapshot.heard()
+    reached = {
+        router_of(each) for status in heard.values() for each in status.peers if each.state == ESTABLISHED
+    }
+    troubled: dict[tuple[str, str], dict[str, str]] = {}
+    for node, status in heard.items():
+        for session in status.peers:
+            if kind := _trouble(status, session, reached=router_of(session) in reached):
+                troubled.setdefault((kind, router_of(session)), {})[node] = session.error or session.state
+    alike: dict[tuple[str, tuple[str, ...]], list[str]] = {}
+    for (kind, router), errors in troubled.items():
+        alike.setdefault((kind, tuple(errors)), []).append(router)
+    cut_off = [row for row in address_rows(snapshot) if row.reason == NO_SESSION] if alike else []
+    for (kind, nodes), routers in alike.items():
+        error = Counter(troubled[kind, routers[0]].values()).most_common(1)[0][0]
+        what = (
+            "BFD is not up"
+            if kind == "BfdDown"
+            else "no BGP session" + (" yet" if kind == "PodStarting" else "")
+        )
+        lost = [
+            row for row in cut_off if row.node_count > len(row.nodes) or not set(nodes).isdisjoint(row.nodes)
+        ]
+        yield finding(
+            kind,
+            named("peer", routers),
+            f"{what} on {few(nodes)}: {error}",
+            "wait with `vipring status --wait`"
+            if kind == "PodStarting"
+            else "check the router and the BGPPeer; `vipring peers` lists each session",
+            nodes=nodes,
+            services=(key for row in lost for key in row.services),
+            severity="error" if lost and kind != "PodStarting" else None,
+        )
+
+
+def _trouble(status: SpeakerStatus, session: PeerStatus, *, reached: bool) -> str:
+    """The id of the finding on a session, empty for none. `reached`: some node has a session with the router."""
+    established = session.state == ESTABLISHED
+    if established and not session.error.startswith("BFD:") and session.bfd in {"", "up"}:
+        return ""
+    young = seconds_between(session.since, status.now) < FIRST_S
+    # A router may refuse a speaker for a moment after its predecessor has gone.
+    if (young and (established or not session.error)) or (reached and has_just_started(status)):
+        return "PodStarting"
+    return "BfdDown" if established or "BFD session down" in session.error else "BgpSessionDown"
+
+
+def check_routes(snapshot: Snapshot) -> Iterator[Finding]:
+    """Routes that a router cannot take."""
+    sessions = [(node, each) for node, status in snapshot.heard().items() for each in status.peers]
+    if routers := [*dict.fromkeys(router_of(each) for _, each in sessions if each.untold)]:
+        yield finding(
+            "AddressNotAnnounced",
+            named("peer", routers),
+            "some routes cannot be sent to it",
+            "`vipring explain SERVICE` says why",
+            severity="note" if any(each.routes for _, each in sessions) else None,
+        )

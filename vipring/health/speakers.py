@@ -1,0 +1,257 @@
+"""How each speaker fares, and the findings that follow. The table of `status` and the findings share `conditions`. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from cluster.text import few
+from speaker.status import SpeakerStatus
+from vipring.health.catalog import Finding, finding
+from vipring.health.snapshot import PodFacts, Snapshot, Speaker, seconds_between
+from vipring.health.words import grouped, named, pod_commands
+from vipring.query.findings import WITHOUT_RING, lost_everywhere, why_not_ready
+
+POD_START_S: Final = 120.0
+"""How long a Pod may take to start or end, which includes pulling its image."""
+WAITING_S: Final = 30.0
+"""How long a speaker that has started may wait for the API server, the ring and its routers."""
+FIRST_S: Final = 10.0
+"""How long it may lack anything else, such as a neighbour's answer."""
+
+NO_CONFIG: Final = ("no configuration could be loaded yet", "BGP routes may be missing")
+NO_LINK: Final = ("nobody is heard on", "no interface to announce on")
+_NO_SESSION: Final = "no BGP session yet"
+_NO_RELAY: Final = "the relay is unavailable"
+TOLD_ELSEWHERE: Final = (*NO_CONFIG, *NO_LINK, _NO_SESSION, _NO_RELAY)
+"""Beginnings of the texts of /readyz (docs/http.md) that have a finding of their own."""
+_CREATING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
+
+
+class Condition(NamedTuple):
+    """The `state` and `reason` of a `SpeakerRow`."""
+
+    state: str
+    reason: str = ""
+
+
+def conditions(snapshot: Snapshot) -> dict[str, Condition]:
+    """The condition of each speaker, by node."""
+    heard, missed, lost = snapshot.heard(), snapshot.missed(), lost_nodes(snapshot)
+    return {
+        each.node: _heard(heard[each.node], each.pod)
+        if each.node in heard
+        else _unheard(snapshot, each, missed.get(each.node, ""), lost=each.node in lost)
+        for each in snapshot.speakers
+    }
+
+
+def lost_nodes(snapshot: Snapshot) -> set[str]:
+    """The nodes of which Kubernetes hears nothing."""
+    return {each.name for each in snapshot.nodes if each.ready == "Unknown"}
+
+
+def is_starting(snapshot: Snapshot, pod: PodFacts) -> bool:
+    """Whether a Pod that does not answer is being started or ended, and nothing has gone wrong so far."""
+    if pod.terminating:
+        return True
+    untroubled = not pod.ready and not pod.restarts and pod.waiting in _CREATING and pod.phase != "Failed"
+    return untroubled and snapshot.age_s(pod.created) < POD_START_S
+
+
+def stands_still(pod: PodFacts) -> str:
+    """Why a Pod has no process; empty if Kubernetes believes that it runs."""
+    return pod.waiting or ("" if pod.phase == "Running" else pod.phase or "Pending")
+
+
+def has_just_started(status: SpeakerStatus, within_s: float = WAITING_S) -> bool:
+    """Whether a speaker has run for less than so many seconds."""
+    return seconds_between(status.since, status.now) < within_s
+
+
+def _heard(status: SpeakerStatus, pod: PodFacts | None) -> Condition:
+    if status.ready:
+        return Condition("maintenance" if status.maintenance else "ready")
+    why = why_not_ready(status)
+    patience_s = WAITING_S if why.startswith(("waiting for", _NO_SESSION)) else FIRST_S
+    starting = has_just_started(status, patience_s) and not why.startswith(NO_CONFIG)
+    ending = why == "leaving" or (pod is not None and pod.terminating)
+    return Condition("starting" if starting or ending else "notReady", why)
+
+
+def _unheard(snapshot: Snapshot, speaker: Speaker, in_ring: str, *, lost: bool) -> Condition:
+    pod = speaker.pod or PodFacts()
+    if lost and not _is_alive(snapshot, speaker.node, in_ring):
+        return Condition("down", "Kubernetes hears nothing of the Node")
+    if pod.metallb:
+        return Condition("metallb")
+    if is_starting(snapshot, pod):
+        return Condition("starting", "its Pod is ending" if pod.terminating else "its Pod is starting")
+    if why := stands_still(pod):
+        return Condition("absent", why)
+    if in_ring == "left":
+        # The list of Pods may be a moment older than the ring's news.
+        if _left_s(snapshot, speaker.node) < FIRST_S:
+            return Condition("starting", "it has left the ring")
+        return Condition("down", "it has left the ring")
+    if in_ring:
+        return Condition(
+            "down", "it is no member of the ring" if in_ring == "absent" else f"it is {in_ring} in the ring"
+        )
+    if not speaker.silence:
+        return Condition("starting", "it has not answered yet")
+    return Condition("silent", speaker.silence)
+
+
+def _is_alive(snapshot: Snapshot, node: str, in_ring: str) -> bool:
+    """Whether a ring vouches for a node. Only its kubelet may have died."""
+    members = snapshot.table.ring.members if snapshot.table is not None else ()
+    return not in_ring and any(each.name == node and each.state == "alive" for each in members)
+
+
+def _left_s(snapshot: Snapshot, node: str) -> float:
+    return min(
+        (
+            seconds_between(member.since, status.now)
+            for status in snapshot.heard().values()
+            for member in status.ring.members
+            if member.name == node
+        ),
+        default=0.0,
+    )
+
+
+def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers that are down, absent, silent, not ready, starting or in maintenance."""
+    known = conditions(snapshot)
+    speakers = {each.node: each for each in snapshot.speakers}
+
+    def nodes(state: str) -> list[str]:
+        return [node for node, each in known.items() if each.state == state]
+
+    def look(among: list[str]) -> str:
+        return pod_commands(snapshot.namespace, speakers[among[0]].pod)
+
+    if down := nodes("down"):
+        yield finding(
+            "NodeDown",
+            named("node", down),
+            f"the speaker does not answer, and {known[down[0]].reason}",
+            f"check the machine and its network; if it runs, {look(down)}",
+            nodes=down,
+        )
+    for why, absent in grouped((known[node].reason, node) for node in nodes("absent")):
+        yield finding(
+            "SpeakerAbsent",
+            named("node", absent),
+            f"the speaker's Pod does not run: {why}",
+            look(absent),
+            nodes=absent,
+        )
+    if silent := [node for node in nodes("silent") if not speakers[node].refused]:
+        yield finding(
+            "SpeakerSilent",
+            named("node", silent),
+            f"the speaker does not answer through the API server: {known[silent[0]].reason}",
+            f"open its HTTP port (7472) to the API server, or {look(silent)}",
+            nodes=silent,
+        )
+    for why, unready in grouped((known[node].reason, node) for node in nodes("notReady")):
+        if not why.startswith(TOLD_ELSEWHERE):
+            yield finding(
+                "SpeakerNotReady",
+                named("node", unready),
+                f"the speaker is not ready: {why}",
+                look(unready),
+                nodes=unready,
+            )
+    if starting := nodes("starting"):
+        cause = f"the speaker is starting or being replaced: {known[starting[0]].reason}"
+        yield finding(
+            "PodStarting", named("node", starting), cause, "wait with `vipring status --wait`", nodes=starting
+        )
+    if spared := nodes("maintenance"):
+        yield finding(
+            "Maintenance",
+            named("node", spared),
+            "it is in maintenance, and announces only what no other node can",
+            f"afterwards, run `kubectl label node {spared[0]} vipring.io/maintenance-`",
+            nodes=spared,
+        )
+
+
+def check_daemon_sets(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers for which there is not even a Pod."""
+    for each in snapshot.daemon_sets:
+        if each.scheduled >= each.desired:
+            continue
+        cause = f"only {each.scheduled} of {each.desired} nodes have a speaker's Pod"
+        # Between the end of a Pod and the creation of the next one, nothing else shows an update.
+        newest_s = min(
+            (snapshot.age_s(one.pod.created) for one in snapshot.speakers if one.pod), default=POD_START_S
+        )
+        leaving = any(
+            state == "left" and _left_s(snapshot, node) < WAITING_S
+            for node, state in snapshot.missed().items()
+        )
+        if leaving or min(newest_s, snapshot.age_s(each.created)) < WAITING_S:
+            yield finding("PodStarting", f"DaemonSet {each.name}", cause, "wait with `vipring status --wait`")
+        else:
+            remedy = f"see `kubectl describe daemonset -n {snapshot.namespace} {each.name}`"
+            yield finding("SpeakerAbsent", f"DaemonSet {each.name}", cause, remedy)
+
+
+def check_links(snapshot: Snapshot) -> Iterator[Finding]:
+    """Links on which a speaker hears nobody."""
+    known = conditions(snapshot)
+    causes = []
+    for node, status in snapshot.heard().items():
+        lost = [prefix for member in status.ring.members if member.is_self for prefix in member.lost]
+        if known[node].state == "notReady" and status.not_ready.startswith(NO_LINK):
+            causes.append((status.not_ready, node))
+        # A node without IPv6 has lost all of it for good, which is no fault while other nodes have it.
+        elif known[node].state != "starting" and (segments := [each for each in lost if each != "::/0"]):
+            causes.append((f"it has no working link to {few(segments)}", node))
+    everywhere = lost_everywhere(snapshot.table) if snapshot.table is not None else []
+    remedy = "check the switch port, the VLAN, and filters for ARP or ICMPv6"
+    for cause, nodes in grouped(causes):
+        yield finding(
+            "LinkCheckFailed",
+            named("node", nodes),
+            "; ".join((cause, *everywhere)),
+            remedy,
+            nodes=nodes,
+            severity="error" if everywhere else None,
+        )
+
+
+def check_ring(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers without a ring, where layer 2 would need it."""
+    alone = [node for node, each in snapshot.heard().items() if not each.ring.enabled]
+    if alone:
+        rows = snapshot.table.addresses if snapshot.table is not None else ()
+        only_bgp = bool(rows) and not any(row.elected for row in rows)
+        yield finding(
+            "RingOff",
+            named("node", alone),
+            f"the speaker has no ring: {WITHOUT_RING}",
+            "set METALLB_ML_BIND_ADDR and METALLB_ML_LABELS on the DaemonSet; the log line `ringOff` names what is missing",
+            nodes=alone,
+            severity="note" if only_bgp or (len(snapshot.speakers) == 1 and not snapshot.by_url) else None,
+        )
+
+
+def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
+    """Relays that cannot work. That is a warning only where --relay=on asks for one."""
+    relays = {node: each.relay for node, each in snapshot.heard().items() if each.relay is not None}
+    for why, nodes in grouped(
+        (each.reason, node) for node, each in relays.items() if each.state == "unavailable"
+    ):
+        yield finding(
+            "RelayUnavailable",
+            named("node", nodes),
+            f"open connections are reset when an address moves, because {why}",
+            "meet the requirements in docs/relay.md, or set --relay=off",
+            nodes=nodes,
+            severity="warning" if any(relays[node].mode == "on" for node in nodes) else None,
+        )

@@ -1,0 +1,45 @@
+"""Phrases that several findings share. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from cluster.text import few
+from vipring.health.snapshot import PodFacts
+
+
+def grouped(pairs: Iterable[tuple[str, str]]) -> list[tuple[str, list[str]]]:
+    """Each cause once, with the names that it came with. The most common one is first."""
+    names: dict[str, list[str]] = {}
+    for cause, name in pairs:
+        names.setdefault(cause, []).append(name)
+    return sorted(names.items(), key=lambda each: -len(each[1]))
+
+
+def plural(noun: str, count: int) -> str:
+    """The noun for so many."""
+    return noun if count == 1 else noun + ("es" if noun.endswith("s") else "s")
+
+
+def counted(count: int, noun: str) -> str:
+    """Such as `1 node` or `2 addresses`."""
+    return f"{count} {plural(noun, count)}"
+
+
+def named(noun: str, names: Sequence[str]) -> str:
+    """Such as `node n1` or `nodes n1, n2, n3 and 4 more`."""
+    return f"{plural(noun, len(names))} {few(names)}"
+
+
+def pod_commands(namespace: str, pod: PodFacts | None) -> str:
+    """Where to read on about a Pod."""
+    if pod is None:
+        return "read the speaker's log"
+    where = f"-n {namespace} {pod.name}"
+    if pod.restarts:
+        return f"see `kubectl logs {where} --previous`"
+    return (
+        f"see `kubectl describe pod {where}`"
+        if pod.waiting or pod.phase != "Running"
+        else f"see `kubectl logs {where}`"
+    )
