@@ -165,7 +165,7 @@ class RingEventHandler:
         report = self._reporter.report(decider.hop_segments(), self._reports, now)
         if report != self._reports[node]:
             self._reports[node] = report
-            self.ring.set_relay(report)
+            self.ring.set_relay(report.versions, report.unproven)
             decider.set_relay_reports(self._reports)
 
     # The compatibility mode

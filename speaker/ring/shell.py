@@ -20,7 +20,6 @@ from gossip.member import MemberView
 from gossip.meta import Meta
 from gossip.outputs import MemberDoubtful, MemberJoined, MembershipEvent
 from gossip.shell import Ring
-from speaker.decide.relayreports import NO_RELAY, RelayReport
 from speaker.options import RingOptions
 from speaker.ring.config import swim_config
 from speaker.ring.eligibility import Eligibility
@@ -69,7 +68,8 @@ def meta(
     lost: Collection[Network] = (),
     always_ignores_label: bool = False,
     label_inherited: bool = False,
-    relay: RelayReport = NO_RELAY,
+    relays: Collection[int] = (),
+    unproven: Collection[int] = (),
 ) -> bytes:
     """What this speaker says of itself in the ring; `instance` tells one start of it from the next. With more lost prefixes than there
     is room for it may own no addresses. Who reads `eligible` alone announces no IPv6 address, and need not hear of lost ones."""
@@ -85,8 +85,8 @@ def meta(
         always_ignores_label=always_ignores_label,
         label_inherited=label_inherited,
         lost=tuple(sorted(lost, key=str)) if eligible else (),
-        relays=tuple(sorted(relay.versions)),
-        unproven=tuple(sorted(relay.unproven)),
+        relays=tuple(sorted(relays)),
+        unproven=tuple(sorted(unproven)),
     )
     try:
         return made.encode()
@@ -150,7 +150,8 @@ class RingKeeper:
         self._ignores_label = ignores_label
         self._always_ignores_label = always_ignores_label
         self._label_inherited = False
-        self._relay = NO_RELAY
+        self._relays: Collection[int] = ()
+        self._unproven: Collection[int] = ()
         self.ring: Ring | None = None
 
     @property
@@ -193,9 +194,9 @@ class RingKeeper:
         if self.ring is not None:
             self.ring.set_meta(self._meta())
 
-    def set_relay(self, report: RelayReport) -> None:
+    def set_relay(self, versions: Collection[int], unproven: Collection[int]) -> None:
         """Tell the ring about this node's relay, at once: all speakers elect the holders of next hops by it."""
-        self._relay = report
+        self._relays, self._unproven = versions, unproven
         if self.ring is not None:
             self.ring.set_meta(self._meta(), urgent=True)
 
@@ -321,7 +322,8 @@ class RingKeeper:
             always_ignores_label=self._always_ignores_label,
             label_inherited=self._label_inherited,
             lost=self._eligibility.lost,
-            relay=self._relay,
+            relays=self._relays,
+            unproven=self._unproven,
         )
 
     async def _become_eligible(self, ring: Ring, tasks: TaskGroup, looked: anyio.Event) -> None:

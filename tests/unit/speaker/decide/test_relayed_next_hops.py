@@ -174,5 +174,5 @@ def test_a_report_fits_the_metadata(failing):
     for now in (0.0, UNPROVEN_S):
         report = reporter.report([HopSegment(4, nodes)], reports, now)
     assert (report == NO_RELAY) == (failing > MOST_UNPROVEN)
-    said = Meta.decode(meta("0.1.0", eligible=True, relay=report))
+    said = Meta.decode(meta("0.1.0", eligible=True, relays=report.versions, unproven=report.unproven))
     assert (said.eligible, set(said.relays), set(said.unproven)) == (True, *report)
