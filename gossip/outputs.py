@@ -1,6 +1,6 @@
 """What a node asks of its shell and tells its application: one ordered union of frozen records."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import TypeAlias
 
@@ -154,6 +154,8 @@ class MemberDoubtful:
 
     view: MemberView
     misses: int
+    heard_at: float | None = field(default=None, compare=False)
+    """When the member last answered or asked this node, in monotonic seconds."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,15 +22,25 @@ from speaker.status import SpeakerStatus, WireStatus
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
 
+    from speaker.journal.journal import Journal
+
 
 # Outputs
 
 
 @dataclass(frozen=True, slots=True)
 class AddressClaimed:
-    """This node has claimed an address on the wire, and announced it."""
+    """This node has claimed an address on the wire, and announced it at `at` (monotonic seconds)."""
 
     address: Address
+    at: float
+
+
+@dataclass(frozen=True, slots=True)
+class Witnessed:
+    """Something for the journal alone: `write` records it there."""
+
+    write: Callable[[Journal], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +71,7 @@ class Failed:
     reason: str
 
 
-Output = Notice | Line | AddressClaimed | MemberProbed | LinksChanged | NeighboursProven | Failed
+Output = Notice | Line | AddressClaimed | Witnessed | MemberProbed | LinksChanged | NeighboursProven | Failed
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -34,6 +34,7 @@ from cluster.errors import ApiError, ClusterError
 from cluster.events import EventRecorder
 from cluster.recall import contested_addresses
 from election.order import Order
+from gossip.fastlane.watch import WireAnswer
 from speaker.announcements import ServiceAnnounced, ServiceWithdrawn
 from speaker.announcer import (
     AddressClaimed,
@@ -46,6 +47,7 @@ from speaker.announcer import (
     MemberProbed,
     NeighboursProven,
     Output,
+    Witnessed,
 )
 from speaker.bgp.announcer import Bgp
 from speaker.bgp.events import SessionEvents
@@ -55,6 +57,7 @@ from speaker.decide.changes import Decisions, Offer
 from speaker.decide.decider import Decider
 from speaker.decide.lastaddresses import overwritten
 from speaker.decide.protocols import ANYCAST
+from speaker.journal.journal import Arrival
 from speaker.layer2.announcer import Layer2
 from speaker.logevents import (
     Line,
@@ -123,6 +126,7 @@ class Speaker:
         self._failure: str | None = None
         started = time.monotonic()
         self._epoch = time.time() - started
+        self._instance = f"{time.time_ns():x}"
         node, ring = options.node_name, options.ring
         decider = Decider(
             node=node,
@@ -199,6 +203,10 @@ class Speaker:
             if number % VIPS_A_TURN == 0:
                 await anyio.lowlevel.checkpoint()
         return msgspec.json.encode(page.document(self.ready(), time.monotonic()))
+
+    async def journal(self, params: Mapping[str, str]) -> bytes:
+        """The body of /journal. Raises ValueError for a bad parameter."""
+        return self.state.journal.page(params, self._instance, time.monotonic(), time.time())
 
     # Start and shutdown
 
@@ -316,18 +324,24 @@ class Speaker:
 
     def _apply(self, outputs: Iterable[Output]) -> None:
         """Apply what announcers report. They change the Decider and the ring in no other way."""
+        arrival: Arrival | None = None
         for output in outputs:
             match output:
                 case ServiceAnnounced():
                     self._write_line(notice_line(output))
-                    self._post_announced(output.offer)
+                    self._post_announced(output.offer, arrival)
                 case ServiceWithdrawn():
                     self._write_line(notice_line(output))
                 case Line():
                     self._write_line(output)
                 case AddressClaimed():
                     self.state.decider.announced(output.address)
+                    arrival = self.state.journal.announced(output.address, output.at)
+                case Witnessed():
+                    output.write(self.state.journal)
                 case MemberProbed():
+                    if output.answer is WireAnswer.ANSWERED:
+                        self.state.journal.heard(output.name, time.monotonic())
                     if self._ring is not None:
                         self._ring.wire_evidence(output.name, output.answer, proven=output.link_proven)
                 case LinksChanged():
@@ -341,10 +355,10 @@ class Speaker:
                 case _:
                     assert_never(output)
 
-    def _post_announced(self, offer: Offer) -> None:
+    def _post_announced(self, offer: Offer, arrival: Arrival | None) -> None:
         if offer.protocol not in ANYCAST:
             named = self.state.config_source == "resources"
-            self._events.announced(offer.service, offer.protocol if named else "")
+            self._events.announced(offer.service, offer.protocol if named else "", arrival)
         elif nodes := self.state.decider.tells_of(offer):
             self._events.announced_by(offer.service, offer.protocol, nodes)
 
@@ -391,6 +405,7 @@ class Speaker:
                 self._ring_events.tick(now)
                 self._watches.retry_config()
                 self.state.decider.tick(now)
+                self.state.journal.tick(now)
                 if self.state.joined and not self._leaving:
                     self._events.tick(self.state, now)
                     self._session_events.tick(own_sessions(self._bgp.routers, now), now)
@@ -411,6 +426,7 @@ class Speaker:
     def _perform(self, decisions: Decisions) -> None:
         """Announce first. Log lines are queued, so that many of them cannot delay a lease renewal."""
         outputs = self._gate.decided(self.state.announcers, decisions)
+        self.state.journal.decided(decisions, self.state.last_turn)
         for change in decisions.owner_changes:
             self.state.owner_changes += 1
             self.state.last_owner_change = self.state.last_turn

@@ -16,7 +16,15 @@ from election.order import Order
 from gossip.errors import RejectReason
 from gossip.member import MemberView
 from gossip.meta import Meta
-from gossip.outputs import EventsLost, MemberDoubtful, MembershipEvent, MemberSuspect, PeerRejected, Refuted
+from gossip.outputs import (
+    EventsLost,
+    MemberDead,
+    MemberDoubtful,
+    MembershipEvent,
+    MemberSuspect,
+    PeerRejected,
+    Refuted,
+)
 from speaker.decide.relayreports import NO_RELAY, RelayReport, RelayReporter
 from speaker.logevents import Line, MemberEvent, event_name, member_line, rejected_line, unreachable_line
 from speaker.options import SpeakerOptions
@@ -58,6 +66,7 @@ class RingEventHandler:
     def joined(self) -> None:
         """Start acting on the ring's members. Called again whenever this speaker's eligibility changes."""
         state, ring = self._state, self.ring
+        state.journal.joined(time.monotonic())
         if ring is None:
             self.update_mode()
             state.decider.set_members(None, "ringOff")
@@ -76,6 +85,9 @@ class RingEventHandler:
         assert self.ring is not None
         members = self.ring.members()
         self.eligible = candidates(members)
+        for name, lost in self.eligible.items():
+            if name != self._state.node:
+                self._state.journal.eligibility(name, time.monotonic(), full=not lost)
         # The ring may still show this speaker's previous metadata.
         self._set_lost(self._state.node, lost_by(self.ring.said))
         for listener in self._state.listeners():
@@ -94,6 +106,8 @@ class RingEventHandler:
                 self._rejected(event)
             case MemberDoubtful():
                 # One lost packet causes a doubt, so doubts are counted but not logged.
+                if event.heard_at is not None:
+                    self._state.journal.heard(event.view.name, event.heard_at)
                 for prober in self._state.probers():
                     prober.probe(event.view)
                 for watcher in self._state.node_watchers():
@@ -108,6 +122,8 @@ class RingEventHandler:
     def _member_event(self, event: MemberEvent) -> None:
         name = event_name(event)
         self._state.member_event(event.view.name, name, time.monotonic())
+        by = event.by if isinstance(event, MemberSuspect | MemberDead) else ""
+        self._state.journal.member(event.view.name, name, by, time.monotonic())
         self._write(member_line(event))
         for listener in self._state.listeners():
             listener.member_changed(event.view)
@@ -118,6 +134,7 @@ class RingEventHandler:
 
     def _set_lost(self, name: str, lost: frozenset[Network] | None) -> None:
         """Store the prefixes that a member has lost. None: it may own no address."""
+        self._state.journal.eligibility(name, time.monotonic(), full=lost is not None and not lost)
         if lost is None:
             self.eligible.pop(name, None)
         else:

@@ -11,6 +11,8 @@ from speaker.debounce import Debouncer
 from speaker.decide.changes import ServiceAddress
 from speaker.decide.diagnosis import address_problem, in_maintenance, pooled_addresses, why_nobody
 from speaker.decide.unannounced import Unannounced
+from speaker.journal.causes import in_words
+from speaker.journal.journal import Arrival
 from speaker.state import SpeakerState
 
 MOVED_S: Final = 2.0
@@ -31,9 +33,12 @@ class ServiceEvents:
         """Whether this node was in maintenance at the last tick."""
         self._maintenance: Debouncer[str] = Debouncer(settled_s=MOVED_S, again_s=0.0)
 
-    def announced(self, service: str, protocol: str = "") -> None:
+    def announced(self, service: str, protocol: str = "", arrival: Arrival | None = None) -> None:
         """An address of the service is announced here. MetalLB names the protocol since it has resources."""
         how = f' with protocol "{protocol}"' if protocol else ""
+        if arrival is not None and arrival.previous is not None:
+            before = f'taken over from "{arrival.previous}"' if arrival.previous != self._node else "resumed"
+            how += f", {before}: {in_words(arrival.cause, arrival.previous, self._node)}"
         self.record(service, "Normal", "nodeAssigned", f'announcing from node "{self._node}"{how}')
 
     def announced_by(self, service: str, protocol: str, nodes: int) -> None:

@@ -19,6 +19,7 @@ from speaker.decide.decider import Decider
 from speaker.decide.diagnosis import is_unserved
 from speaker.decide.protocols import ANYCAST
 from speaker.decide.views import service_view
+from speaker.journal.journal import Journal
 from speaker.options import DEFAULT_RING_PORT
 from speaker.ring.compatibility import CompatibilityMode
 from speaker.ring.members import PeerComplaints, SpeakerPods
@@ -112,6 +113,10 @@ class SpeakerState:
     refutations: int = 0
     reach: Reachability = field(default_factory=lambda: Reachability(DEFAULT_RING_PORT))
     dialect: CompatibilityMode = field(default_factory=CompatibilityMode)
+    journal: Journal = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.journal = Journal(self.decider, self.started)
 
     def looked(self) -> bool:
         """Whether the first list of every kind is complete."""

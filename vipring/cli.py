@@ -48,6 +48,7 @@ from vipring.terminal import (
     report,
     tell,
 )
+from vipring.timeline import command as timeline_command
 
 app = typer.Typer(
     name="vipring",
@@ -209,6 +210,11 @@ def _members_from_logs(names: list[str], at: str | None, *, as_json: bool) -> No
 
 
 app.command(short_help="Say who announces a Service's address, and why.", epilog=EXPLAIN_EXAMPLES)(explain)
+
+
+app.command("timeline", short_help="Show when addresses moved, and why.", epilog=timeline_command.EXAMPLES)(
+    timeline_command.timeline
+)
 
 
 app.command(short_help="List the BGP sessions of all nodes.", epilog=PEERS_EXAMPLES)(peers)

@@ -11,6 +11,7 @@ METRICS: Final = "/metrics"
 HEALTHZ: Final = "/healthz"
 READYZ: Final = "/readyz"
 STATUS: Final = "/status"
+JOURNAL: Final = "/journal"
 NOT_SHOWN: Final = "NotShown"
 """The `reason` of the v1.Status with which a process refuses to show /status."""
 

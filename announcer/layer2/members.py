@@ -5,6 +5,7 @@ What is signed with none of our keys is the ordinary ARP frame that everybody el
 
 from announcer.layer2.claims.book import ClaimBook
 from announcer.layer2.claims.healprobes import HealProbes
+from announcer.layer2.claims.sightings import Sightings
 from announcer.layer2.conflictdetection import ConflictDetector
 from announcer.layer2.segment.evidence import MemberQuestions
 from announcer.layer2.segment.interfaces import InterfaceView
@@ -37,6 +38,7 @@ class MemberFrames:
         self._requesters = requesters
         self._strangers = strangers
         self._unsigned = unsigned
+        self.sightings = Sightings()
 
     def trailer(self, frame: bytes) -> Trailer | None:
         """What marks the frame as a member's; before we know which member this is, nothing does."""
@@ -142,6 +144,7 @@ class MemberFrames:
             case Kind.ANNOUNCEMENT if at_home:
                 self._requesters.share(address)
                 self._claims.announced(address, trailer, now)
+                self.sightings.announced(address, name, now)
             case Kind.OFFER if at_home:
                 self._claims.offered(address, trailer, now)
             case _:

@@ -225,8 +225,8 @@ class Counters(NamedTuple):
 
 
 class ClaimChanged(NamedTuple):
-    """The claim for an address is in another state. `holder` is a hashed name, empty where no member holds it; `mac` is
-    that of the stranger that answered, where the state is CONFLICTED."""
+    """The claim for an address is in another state. `holder` is a hashed name, empty where no member holds it. With
+    TOLD_TO it is the member that let go. `mac` is that of the stranger that answered, where the state is CONFLICTED."""
 
     address: Address
     state: State
@@ -263,6 +263,14 @@ class MemberEvidence(NamedTuple):
     proven: bool
 
 
+class Sighted(NamedTuple):
+    """Another member (hashed name) has announced the address, first at `at`."""
+
+    address: Address
+    name: NameHash
+    at: float
+
+
 class Exited(NamedTuple):
     """The responder process is gone and so are its announcements. The last event."""
 
@@ -281,5 +289,6 @@ ResponderEvent: TypeAlias = (
     | ForeignAnswer
     | LinkProven
     | MemberEvidence
+    | Sighted
     | Exited
 )

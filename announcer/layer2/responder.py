@@ -47,6 +47,7 @@ from announcer.layer2.messages import (
     Renew,
     Repeat,
     ResponderEvent,
+    Sighted,
     Stalled,
     Withdrawn,
 )
@@ -571,12 +572,15 @@ class ResponderCore:
         self._outputs += [
             MemberEvidence(name, answer, proven) for name, answer, proven in self._questions.take_results()
         ]
+        for address, name, at in self._members.sightings.take():
+            self._outputs.append(Sighted(unpacked(address), name, at))
         if not self._table and not len(self._claims):
             self._lease_ends = None
 
     def _renew(self, command: Renew | Add | Remove | HandOver, now: float) -> bool:
         """Extend the lease to what the command's own time allows; False where it had run out by then."""
         self._renewed = max(self._renewed, command.at)
+        self._members.sightings.expire(now)
         # An empty table needs no lease and a renewal fills none.
         if self._lease_ends is None:
             if not isinstance(command, Add):
@@ -611,6 +615,7 @@ class ResponderCore:
             return
         self._table[address] = self._counts.tally(address, self._table)
         self.pings.announced(address)
+        self._members.sightings.forget(address)
         self._requesters.share(address)
         if self._groups is not None:
             self._groups.join(address)

@@ -375,7 +375,7 @@ class FastLane:
             wait_s = self._config.pace_s * self._config.misses_without_wire
             ping = self._ping(member, Way.BY_TCP, now)
             self._exchanges.open(StreamPurpose.PING, member.endpoint, now, timeout_s=wait_s, ping=ping)
-        self._context.emit(MemberDoubtful(member.view(), watch.misses))
+        self._context.emit(MemberDoubtful(member.view(), watch.misses, self._heard.get(watch.name)))
 
     def _reach_beyond(self, now: float) -> None:
         """Begin with the next members beyond those already asked."""

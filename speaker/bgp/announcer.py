@@ -20,7 +20,7 @@ from announcer.bgp.wire.prefixes import Prefix
 from cluster.address import Address
 from cluster.config.model import Config, Peer
 from speaker.announcements import Announcements, Notice
-from speaker.announcer import Advertiser, Announcer, Loop
+from speaker.announcer import Advertiser, Announcer, Loop, Witnessed
 from speaker.bgp.logevents import session_line
 from speaker.bgp.peer import PeerSession
 from speaker.bgp.reconcile import SLICE, PeerSessions
@@ -28,6 +28,7 @@ from speaker.bgp.routes import Routes
 from speaker.decide.changes import Decisions
 from speaker.decide.protocols import BGP
 from speaker.decide.readonly import DecisionView
+from speaker.journal.journal import Journal
 from speaker.status import PeerStatus, SpeakerStatus, WireStatus
 
 if TYPE_CHECKING:
@@ -190,7 +191,10 @@ class Bgp(Announcer, Advertiser):
                 self._routers.watch.follow(self.routers)
                 router = self.routers.get(name)
                 if router is not None and (line := session_line(name, router, news)) is not None:
-                    self._loop.emit([line])
+                    write = partial(
+                        Journal.session, peer=name, event=line.event, error=news.reason, now=time.monotonic()
+                    )
+                    self._loop.emit([line, Witnessed(write)])
                 if news.previous is State.ESTABLISHED:
                     self._loop.emit(self.announced.interfaces_changed(self._routers.up(), "sessionDown"))
             case Oddity():

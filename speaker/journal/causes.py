@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from enum import StrEnum
+from typing import Final
+
+from speaker.decide.changes import OwnerChange
 
 
 class Cause(StrEnum):
@@ -14,6 +18,7 @@ class Cause(StrEnum):
     LINK_LOST = "linkLost"
     LINK_RESTORED = "linkRestored"
     MAINTENANCE = "maintenance"
+    MAINTENANCE_OVER = "maintenanceOver"
     NODE_CHANGED = "nodeChanged"
     ENDPOINTS_CHANGED = "endpointsChanged"
     CONFIG_CHANGED = "configChanged"
@@ -23,3 +28,117 @@ class Cause(StrEnum):
     STALLED = "stalled"
     TWO_OWNERS = "twoOwners"
     UNKNOWN = "unknown"
+
+
+_WORDS: Final[dict[str, str]] = {
+    Cause.NODE_DEAD: "{previous} stopped answering",
+    Cause.SPEAKER_LEFT: "the speaker on {previous} shut down",
+    Cause.SPEAKER_JOINED: "the speaker on {owner} joined",
+    Cause.LINK_LOST: "{previous} lost a link or its configuration",
+    Cause.LINK_RESTORED: "{owner} can announce again",
+    Cause.MAINTENANCE: "{previous} is in maintenance",
+    Cause.MAINTENANCE_OVER: "the maintenance of {owner} is over",
+    Cause.NODE_CHANGED: "a Node changed",
+    Cause.ENDPOINTS_CHANGED: "the endpoints changed",
+    Cause.CONFIG_CHANGED: "the configuration changed",
+    Cause.SERVICE_CHANGED: "the Service changed",
+    Cause.ASSIGNED: "newly assigned",
+    Cause.RELEASED: "no longer in use for layer 2",
+    Cause.STALLED: "the speaker on {owner} had stalled",
+    Cause.TWO_OWNERS: "two owners met, and {previous} gave way",
+}
+
+_OF_ELECTION: Final = {
+    "nodeChanged": Cause.NODE_CHANGED,
+    "nodeDeleted": Cause.NODE_CHANGED,
+    "endpointsChanged": Cause.ENDPOINTS_CHANGED,
+    "configChanged": Cause.CONFIG_CHANGED,
+    "orderChanged": Cause.CONFIG_CHANGED,
+    "serviceAdded": Cause.SERVICE_CHANGED,
+    "serviceChanged": Cause.SERVICE_CHANGED,
+    "serviceDeleted": Cause.SERVICE_CHANGED,
+    "addressGiven": Cause.SERVICE_CHANGED,
+}
+_OF_RING: Final = ("joined", "memberJoined", "memberAlive", "memberUpdated")
+_OF_GONE: Final = {"memberDead": Cause.NODE_DEAD, "memberLeft": Cause.SPEAKER_LEFT}
+
+INTERRUPTED: Final = {
+    "fenced": Cause.STALLED,
+    "leaseExpired": Cause.STALLED,
+    "linkDown": Cause.LINK_RESTORED,
+    "linkNotProven": Cause.LINK_RESTORED,
+}
+"""The reasons for which an owner falls silent by itself, each with the cause under which it resumes."""
+
+
+def in_words(cause: str, previous: str | None, owner: str | None) -> str:
+    """A cause as a clause, such as "n1 stopped answering"."""
+    words = _WORDS.get(cause, "cause unknown")
+    return words.format(previous=previous or "the owner", owner=owner or "the owner")
+
+
+class Causes:
+    """Remembers enough of each node to name the cause of an election's result.
+
+    The election's own reason names only the last input of a batch, so the former owner's state goes first.
+    """
+
+    def __init__(self) -> None:
+        self._gone: dict[str, Cause] = {}
+        self._able: set[str] = set()
+        self._limited: set[str] = set()
+        self._restored: set[str] = set()
+        self._maintained: set[str] = set()
+
+    def member(self, name: str, event: str) -> None:
+        """A membership event, by its name in the log."""
+        if event in _OF_GONE:
+            self._gone[name] = _OF_GONE[event]
+            for names in (self._able, self._limited, self._restored):
+                names.discard(name)
+        elif event == "memberJoined":
+            self._gone.pop(name, None)
+
+    def eligibility(self, name: str, *, full: bool) -> bool:
+        """Whether a live member may own every address. Returns True if it has just lost or regained that."""
+        changed = name in (self._limited if full else self._able)
+        (self._able.add if full else self._able.discard)(name)
+        if changed:
+            (self._limited.discard if full else self._limited.add)(name)
+            self._restored.add(name)
+        return changed
+
+    def keep(self, exists: Callable[[str], bool]) -> None:
+        """Forget the former members whose Node is gone."""
+        self._gone = {name: cause for name, cause in self._gone.items() if exists(name)}
+        self._maintained = set(filter(exists, self._maintained))
+
+    def of(self, change: OwnerChange, in_maintenance: Callable[[str], bool]) -> Cause:
+        """The cause of one change of owner."""
+        if not change.services:
+            return Cause.RELEASED
+        if change.previous is None and not change.owned_before:
+            return Cause.ASSIGNED
+        lost = self._of_previous(change.previous, in_maintenance) if change.previous is not None else None
+        return lost or self._of_owner(change.owner, change.reason)
+
+    def _of_previous(self, name: str, in_maintenance: Callable[[str], bool]) -> Cause | None:
+        if name in self._gone:
+            return self._gone[name]
+        if name in self._limited:
+            return Cause.LINK_LOST
+        if in_maintenance(name):
+            self._maintained.add(name)
+            return Cause.MAINTENANCE
+        return None
+
+    def _of_owner(self, name: str | None, reason: str) -> Cause:
+        if reason in _OF_RING:
+            return Cause.LINK_RESTORED if name in self._restored else Cause.SPEAKER_JOINED
+        if reason == "nodeChanged" and name in self._maintained:
+            return Cause.MAINTENANCE_OVER
+        return _OF_ELECTION.get(reason, Cause.UNKNOWN)
+
+    def settled(self, in_maintenance: Callable[[str], bool]) -> None:
+        """Every pending change is decided, so a maintenance that has ended explains no further move."""
+        self._maintained = set(filter(in_maintenance, self._maintained))

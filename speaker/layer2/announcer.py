@@ -29,6 +29,7 @@ from announcer.layer2.messages import (
     LinkProven,
     MemberEvidence,
     ResponderEvent,
+    Sighted,
     Stalled,
     Withdrawn,
 )
@@ -52,6 +53,7 @@ from speaker.announcer import (
     Prober,
     ProcessOwner,
     ReadinessCheck,
+    Witnessed,
 )
 from speaker.decide.changes import Decisions
 from speaker.decide.protocols import LAYER2
@@ -61,6 +63,7 @@ from speaker.layer2.conflicts import ConflictEvents
 from speaker.layer2.facts import ALL, ResponderFacts
 from speaker.layer2.idle import IdleResponder
 from speaker.layer2.interfaces import InterfaceRestrictions
+from speaker.layer2.journaling import Journaling
 from speaker.layer2.watchdog import Watchdog, unread
 from speaker.status import ClaimStatus, ResponderStatus, SpeakerStatus, WireStatus
 
@@ -102,6 +105,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         self._decider = decider
         self._loop = loop
         self._watchdog = Watchdog()
+        self._journaling = Journaling(self.claims, self.announced)
         self._conflicts = ConflictEvents(loop.record)
         self._restrictions = InterfaceRestrictions(decider)
         self._repeat_at = 0.0
@@ -301,11 +305,17 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
 
     def heard(self, event: ResponderEvent) -> None:
         """Handle one report of the responder."""
+        if (write := self._journaling.of(event, time.monotonic())) is not None:
+            self._loop.emit([Witnessed(write)])
+        self._apply(event)
+
+    def _apply(self, event: ResponderEvent) -> None:
         facts, announced, emit = self.facts, self.announced, self._loop.emit
         match event:
             case AddressAnnounced():
                 log.info("announced", ip=event.address, interface=event.interface)
-                emit([AddressClaimed(event.address), *announced.reported(event.address, event.interface)])
+                claimed = AddressClaimed(event.address, event.at)
+                emit([claimed, *announced.reported(event.address, event.interface)])
             case Withdrawn():
                 emit(announced.silenced(event.address))
                 if self._leaving and not announced.addresses():
@@ -337,13 +347,13 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
             case MemberEvidence():
                 name = self._responder.name_of(event.name)
                 emit([MemberProbed(name, WIRE_ANSWERS[event.answer], event.proven)])
-            case Counters() | Exited() | LeaseExpired() | Stalled():
+            case Counters() | Exited() | LeaseExpired() | Stalled() | Sighted():
                 self._process(event)
             case _:
                 assert_never(event)
 
-    def _process(self, event: Counters | Exited | LeaseExpired | Stalled) -> None:
-        """Handle a report about the process itself."""
+    def _process(self, event: Counters | Exited | LeaseExpired | Stalled | Sighted) -> None:
+        """Handle a report that changes no claim."""
         facts = self.facts
         match event:
             case Counters():
@@ -361,6 +371,8 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
             case Stalled():
                 facts.stalls += 1
                 log.warning("responderStalled", seconds=round(event.seconds, 3))
+            case Sighted():
+                pass  # Only the journal needs it.
 
     def _link(self, event: LinkProven) -> None:
         """A node that has lost a segment advertises that in the ring, and the next node in the ranking takes over."""

@@ -80,7 +80,8 @@ def _whose(who: Who, member: str) -> str:
             return f"the MetalLB speaker of node {member}" if member else "a MetalLB speaker, perhaps"
 
 
-def _word(value: State | Reason) -> str:
+def word_of(value: State | Reason) -> str:
+    """A state or reason as logs, status and metrics spell it."""
     head, *rest = value.name.lower().split("_")
     return head + "".join(part.capitalize() for part in rest)
 
@@ -96,7 +97,7 @@ def _in_order(addresses: Iterable[Address]) -> list[Address]:
     return sorted(addresses, key=int)
 
 
-STATES: Final = tuple(map(_word, State))
+STATES: Final = tuple(map(word_of, State))
 """The states of a claim in the words of logs, status and metrics (docs/internals/claims.md)."""
 
 
@@ -147,7 +148,8 @@ class Claims:
         """There is a node of this name."""
         self._nodes[name_hash(node).hex()] = node
 
-    def _name_of(self, hashed: bytes) -> str:
+    def name_of(self, hashed: bytes) -> str:
+        """The node with this hashed name."""
         told = self._responder.name_of(hashed)
         return self._nodes.get(told, told)
 
@@ -342,11 +344,11 @@ class Claims:
     def changed(self, event: ClaimChanged, now: float) -> Line | None:
         """A claim is in another state, or in the same one for another reason; the line to write, for those that a reader of
         logs wants to know."""
-        holder = self._name_of(event.holder)
-        word, before = _word(event.state), self._views.get(event.address)
+        holder = self.name_of(event.holder) if event.state is not State.ANNOUNCING else ""
+        word, before = word_of(event.state), self._views.get(event.address)
         view = ClaimView(
             state=word,
-            reason=_word(event.reason),
+            reason=word_of(event.reason),
             holder=holder,
             since=before.since if before is not None and before.state == word else now,
             answering=event.state in ANSWERING,
@@ -383,7 +385,7 @@ class Claims:
 
     def foreign(self, event: ForeignAnswer) -> Line:
         """Something that is no speaker of our ring answers for an address of ours or announces it, or does so no more."""
-        mac, member = event.mac.hex(":"), self._name_of(event.member)
+        mac, member = event.mac.hex(":"), self.name_of(event.member)
         wire = "ARP" if self._version == 4 else "NDP"
         if event.contest is Contest.OVER:
             self._contested.pop(event.address, None)
@@ -432,5 +434,5 @@ class Claims:
         """How many of all the addresses that are elected, `addresses`, have their claim here in which state; none is idle."""
         counted = Counter(view.state for view in self._views.values())
         # What is no longer elected may still have a claim, until the responder says that it has let go.
-        counted[_word(State.IDLE)] = max(0, addresses - len(self._views))
+        counted[word_of(State.IDLE)] = max(0, addresses - len(self._views))
         return {state: counted[state] for state in STATES}

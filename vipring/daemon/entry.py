@@ -126,6 +126,7 @@ def _speaker(
             ready=made.ready,
             healthy=made.healthy,
             status=made.status,
+            journal=made.journal,
             status_from=options.status_from,
         )
         await _live(pages, listeners, made.run, made.stop)

@@ -1,4 +1,4 @@
-"""The HTTP server of the resident processes: /metrics, /healthz, /readyz and (speaker) /status."""
+"""The HTTP server of the resident processes: /metrics, /healthz, /readyz, /status, and a speaker's /journal."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from typing_extensions import override
 
 from vipring import __version__
 from vipring.daemon.connections import IDLE_S, Connection, Network, address, may_read
-from vipring.serve import HEALTHZ, METRICS, NOT_SHOWN, READYZ, STATUS
+from vipring.serve import HEALTHZ, JOURNAL, METRICS, NOT_SHOWN, READYZ, STATUS
 
 KEPT_S: Final = 1.0
 """How long a built page is shown."""
@@ -50,7 +50,8 @@ class Pages:
     """What a process shows. `ready` and `healthy` give None when all is well, else what is missing.
 
     `status` gets those of the query parameters that are in STATUS_PARAMS and returns the body of /status as JSON.
-    `status_from` are the networks that may read it beside the node itself, None means all.
+    `status_from` are the networks that may read it beside the node itself, None means all. The same limit holds for
+    `journal`, which returns the body of /journal, or raises ValueError for a bad parameter.
     """
 
     registry: CollectorRegistry
@@ -58,6 +59,7 @@ class Pages:
     healthy: Callable[[], str | None]
     status: Callable[[Mapping[str, str]], Awaitable[bytes]] | None = None
     status_from: Collection[Network] | None = None
+    journal: Callable[[Mapping[str, str]], Awaitable[bytes]] | None = None
 
 
 class _BuildInfo(Collector):
@@ -97,9 +99,8 @@ def application(pages: Pages) -> Starlette:
         build = pages.status
 
         async def status(request: Request) -> Response:
-            client = request.client.host if request.client else ""
-            if not may_read(client, (request.scope.get("server") or ("", 0))[0], pages.status_from):
-                return _not_shown(client)
+            if (refusal := _not_shown(request, STATUS, pages.status_from)) is not None:
+                return refusal
             params = {name: value for name, value in request.query_params.items() if name in STATUS_PARAMS}
             body = await kept.get(
                 f"status?{urlencode(params)}", partial(build, params), request.is_disconnected
@@ -107,6 +108,20 @@ def application(pages: Pages) -> Starlette:
             return _Page(body, media_type="application/json")
 
         routes.append(Route(STATUS, status))
+    if pages.journal is not None:
+        read = pages.journal
+
+        async def journal(request: Request) -> Response:
+            if (refusal := _not_shown(request, JOURNAL, pages.status_from)) is not None:
+                return refusal
+            try:
+                # Never kept: the reader sets its clock by the time in the answer.
+                body = await kept.get(None, partial(read, request.query_params), request.is_disconnected)
+            except ValueError as error:
+                return PlainTextResponse(f"{error}\n", status_code=400)
+            return _Page(body, media_type="application/json")
+
+        routes.append(Route(JOURNAL, journal))
     return Starlette(routes=routes)
 
 
@@ -121,10 +136,13 @@ def _probes(pages: Pages) -> list[Route]:
     return [Route(HEALTHZ, probe(pages.healthy)), Route(READYZ, probe(pages.ready))]
 
 
-def _not_shown(client: str) -> Response:
-    """A refusal in the form of the API server's own, so that kubectl and `vipring` show its text."""
+def _not_shown(request: Request, path: str, allowed: Collection[Network] | None) -> Response | None:
+    """None if the client may read. Else a refusal in the API server's own form, whose text kubectl and `vipring` show."""
+    client = request.client.host if request.client else ""
+    if may_read(client, (request.scope.get("server") or ("", 0))[0], allowed):
+        return None
     who = address(client) or client
-    message = f"/status is not shown to {who}: it is in no network that --status-from (VIPRING_STATUS_FROM) of this pod names"
+    message = f"{path} is not shown to {who}: it is in no network that --status-from (VIPRING_STATUS_FROM) of this pod names"
     body = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 403}
     return JSONResponse({**body, "reason": NOT_SHOWN, "message": message}, status_code=403)
 
@@ -160,18 +178,18 @@ class Kept:
 
     async def get(
         self,
-        page: str,
+        page: str | None,
         build: Callable[[], Awaitable[bytes]],
         gone: Callable[[], Awaitable[bool]] | None = None,
     ) -> bytes:
-        """The body of a page, at most `kept_s` old when its building ended.
+        """The body of a page, at most `kept_s` old when its building ended. One without a name is not kept.
 
         Nothing is built for a client that is `gone` when its turn comes: such clients could make a queue without end.
         """
         async with self._lock:
             now = time.monotonic()
             self._bodies = {name: kept for name, kept in self._bodies.items() if now < kept[0]}
-            if page in self._bodies:
+            if page is not None and page in self._bodies:
                 return self._bodies[page][1]
             if gone is not None and await gone():
                 return b""
@@ -180,6 +198,8 @@ class Kept:
             body = await build()
             ended = time.monotonic()
             self._rests_until = ended + min(REST * (ended - began), self._kept_s)
+            if page is None:
+                return body
             size = len(body) + sum(len(kept) for _, kept in self._bodies.values())
             if len(self._bodies) >= MAX_KEPT or size > MAX_KEPT_BYTES:
                 self._bodies.clear()

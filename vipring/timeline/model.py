@@ -6,7 +6,7 @@ import msgspec
 
 
 class Phase(msgspec.Struct, frozen=True):
-    """One step of a move. `name` is lastHeard, suspected, declaredDead, left, elected, announced or withdrawn."""
+    """One step of a move. `name` is lastHeard, suspected, declaredDead, left, withdrawn, elected or announced."""
 
     name: str
     at: float
@@ -52,7 +52,8 @@ class AddressHistory(msgspec.Struct, frozen=True):
 class MemberEvent(msgspec.Struct, frozen=True, kw_only=True):
     """A change of a ring member, at the time when the first speaker saw it.
 
-    `event` is started, joined, suspect, alive, dead, left or stalled. `seen_by` counts the speakers that reported it.
+    `event` is started, joined, suspect, alive, dead, left, stalled, limited (it lost a link or its configuration) or
+    restored. `seen_by` counts the witnesses that reported it; only a few speakers are asked.
     """
 
     at: float

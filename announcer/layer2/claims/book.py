@@ -272,7 +272,7 @@ class ClaimBook:
         if claim is None or claim.state not in (State.ASKING, State.HELD):
             return
         if go:
-            self._announce(address, claim, Reason.TOLD_TO, now)
+            self._announce(address, claim, Reason.TOLD_TO, now, name)
             return
         self._holders.answered(address, name)
         if claim.state is State.ASKING:
@@ -305,7 +305,7 @@ class ClaimBook:
         if claim is None:
             return
         if claim.state in (State.ASKING, State.HELD, State.CONFLICTED):
-            self._announce(address, claim, Reason.TOLD_TO, now)
+            self._announce(address, claim, Reason.TOLD_TO, now, trailer.name)
         elif claim.state is State.HANDING_OVER and (
             claim.successor == ANYONE or self._before(trailer, address)
         ):
@@ -567,14 +567,16 @@ class ClaimBook:
             self._neighbours.noticed_since(index, now - LONELY_S) for index in silent
         )
 
-    def _announce(self, address: bytes, claim: _Claim, reason: Reason, now: float) -> None:
+    def _announce(
+        self, address: bytes, claim: _Claim, reason: Reason, now: float, giver: bytes = b""
+    ) -> None:
         claim.known = True
         claim.back_off = BACK_OFF_S[0]
         self._not_unanswered(self._neighbours.home(address), now)
         if claim.successor:
             self._hand_over(address, claim, now)
             return
-        self._move(address, claim, State.ANNOUNCING, reason)
+        self._move(address, claim, State.ANNOUNCING, reason, holder=giver)
         if reason is Reason.TOLD_TO:
             claim.taken = now
         else:

@@ -34,6 +34,7 @@ from announcer.layer2.messages import (
     Renew,
     Repeat,
     ResponderEvent,
+    Sighted,
     Stalled,
     Withdrawn,
 )
@@ -87,6 +88,7 @@ def received(command):
         LinkProven("eth0", proven=True),
         LinkProven("eth0", proven=False, prefixes=(IPv4Network("198.18.0.0/16"), IPv4Network("0.0.0.0/0"))),
         MemberEvidence(b"abcd", Answer.SILENT, proven=True),
+        Sighted(VIP, b"abcd", 1.0),
         Exited("gone"),
     ],
     ids=lambda event: type(event).__name__,

@@ -1,0 +1,73 @@
+"""The document of /journal. Times are seconds since the speaker started, by its monotonic clock."""
+
+from __future__ import annotations
+
+from typing import Final, Generic, TypeVar
+
+import msgspec
+
+T = TypeVar("T")
+
+LOGS: Final = ("claims", "local", "sightings", "members")
+"""The logs of a journal. Each is also a parameter of /journal: the number of the first entry wanted, or OFF."""
+OFF: Final = "off"
+
+
+class AddressEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, gc=False):
+    """`node` has `announced` an address or `withdrawn` it, or it is `vacant`: the election names no owner.
+
+    `previous` is the former owner, and `elected` the time of the election. `reason` is the claim's, where the node
+    reports on itself. `silent` is when the former owner stopped answering this node's probes for the address.
+    """
+
+    at: float
+    event: str
+    address: str
+    node: str
+    reason: str = ""
+    services: tuple[str, ...] = ()
+    previous: str | None = None
+    cause: str = ""
+    elected: float | None = None
+    silent: float | None = None
+
+
+class NodeEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, gc=False):
+    """An event of the member or BGP peer `name`.
+
+    The log `members` has joined, suspect, alive, dead, left, limited and restored. The log `local` has sessionUp,
+    sessionDown, sessionFailed, stalled, and lastHeard: the last sign of life of a member that was then declared dead.
+    """
+
+    at: float
+    event: str
+    name: str
+    detail: str = ""
+
+
+class Part(msgspec.Struct, Generic[T], frozen=True):
+    """Entries of one log, numbered from `first`. No entry after the time `since` was dropped. `more` follow."""
+
+    first: int
+    since: float
+    more: bool
+    entries: T
+
+
+class JournalPage(msgspec.Struct, frozen=True, kw_only=True):
+    """One answer. `instance` differs after a restart. `now` and `wall` (seconds since 1970) are the same moment.
+
+    `joined` is when the speaker joined the ring, and began to witness other nodes. `held` has the addresses that it
+    announces, with their Services. It is sent only when entries of `claims` that the reader wanted are gone.
+    """
+
+    node: str
+    instance: str
+    now: float
+    wall: float
+    joined: float | None = None
+    held: dict[str, tuple[str, ...]] | None = None
+    claims: Part[list[AddressEntry]] | None = None
+    local: Part[list[NodeEntry]] | None = None
+    sightings: Part[list[AddressEntry]] | None = None
+    members: Part[list[NodeEntry]] | None = None

@@ -1,0 +1,282 @@
+"""Records what this node announces and witnesses, and counts the moves to it. Sans-IO; times are monotonic seconds."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Mapping
+from itertools import accumulate
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+import msgspec
+
+from cluster.address import Address
+from speaker.decide.changes import Decisions
+from speaker.journal.causes import INTERRUPTED, Cause, Causes
+from speaker.journal.entries import LOGS, OFF, AddressEntry, JournalPage, NodeEntry
+from speaker.journal.log import Log
+
+if TYPE_CHECKING:
+    from speaker.decide.decider import Decider
+
+LIMITS: Final = {"claims": 384 * 1024, "local": 48 * 1024, "sightings": 384 * 1024, "members": 80 * 1024}
+"""Bytes of each log. They are separate, so that a flood in one drops nothing of the others."""
+ELECTION_KEPT_S: Final = 10.0
+"""How long an election explains another node's announcement."""
+SIGHTING_WAITS_S: Final = 0.5
+"""How long another node's announcement waits for the election that explains it, which may be later here."""
+DOUBT_KEPT_S: Final = 60.0
+"""A doubt that no verdict has followed within this time is forgotten."""
+MAX_DETAIL: Final = 200
+TAKEOVER_BOUNDS_S: Final = (0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 10.0, 30.0)
+
+
+class Takeovers:
+    """A histogram of the seconds from a dead owner's last sign of life to this node's announcement."""
+
+    def __init__(self) -> None:
+        self.sum = 0.0
+        self._counts = [0] * (len(TAKEOVER_BOUNDS_S) + 1)
+
+    def add(self, seconds: float) -> None:
+        """Count one address."""
+        self._counts[bisect_left(TAKEOVER_BOUNDS_S, seconds)] += 1
+        self.sum += seconds
+
+    def buckets(self) -> list[tuple[str, int]]:
+        """Cumulative counts by upper bound, as Prometheus has them."""
+        return list(zip([*map(str, TAKEOVER_BOUNDS_S), "+Inf"], accumulate(self._counts), strict=True))
+
+
+class Arrival(NamedTuple):
+    """Why `owner` is to announce an address. The addresses of one election share this record."""
+
+    owner: str
+    previous: str | None
+    cause: Cause
+    elected: float | None = None
+    reason: str = ""
+    silent: float | None = None
+
+
+class Journal:
+    """One speaker's journal.
+
+    `moves` counts by cause the addresses that this node has taken over from another.
+    """
+
+    def __init__(self, decider: Decider, started: float) -> None:
+        self.moves: Counter[str] = Counter(dict.fromkeys(Cause, 0))
+        self.takeovers = Takeovers()
+        self._decider = decider
+        self._node = decider.node
+        self._started = started
+        self._joined: float | None = None
+        self._starting = True
+        self._logs = {name: Log(LIMITS[name]) for name in LOGS}
+        self._causes = Causes()
+        self._held: set[Address] = set()
+        self._vacant: set[Address] = set()
+        self._due: dict[Address, Arrival] = {}
+        """What this node is elected for, and does not announce yet."""
+        self._elsewhere: dict[Address, Arrival] = {}
+        self._last_election = 0.0
+        self._unexplained: list[tuple[Address, str, float]] = []
+        self._doubts: dict[str, float] = {}
+        """The last sign of life of each member that is doubted, suspected or dead."""
+
+    # The ring and BGP
+
+    def joined(self, now: float) -> None:
+        """The speaker has joined the ring, or runs without one."""
+        if self._joined is None:
+            self._joined = now
+
+    def heard(self, name: str, at: float) -> None:
+        """A member that has missed a heartbeat gave a sign of life at this time."""
+        self._doubts[name] = max(at, self._doubts.get(name, at))
+
+    def member(self, name: str, event: str, by: str, now: float) -> None:
+        """A membership event, by its name in the log. `by` is the accuser, if there is one."""
+        self._causes.member(name, event)
+        if event == "memberDead" and name in self._doubts:
+            self._note("local", self._doubts[name], "lastHeard", name)
+        elif event != "memberSuspect":
+            self._doubts.pop(name, None)
+        # A starting speaker hears all members join.
+        if self._joined is not None and event != "memberUpdated":
+            self._note("members", now, event.removeprefix("member").lower(), name, by)
+
+    def eligibility(self, name: str, now: float, *, full: bool) -> None:
+        """Whether a live member may own every address."""
+        if self._causes.eligibility(name, full=full):
+            self._note("members", now, "restored" if full else "limited", name)
+
+    def session(self, peer: str, event: str, error: str, now: float) -> None:
+        """A BGP session's event, by its name in the log."""
+        self._note("local", now, event, peer, error)
+
+    def stalled(self, what: str, at: float) -> None:
+        """This node stopped answering at this time, because a process did not run."""
+        self._note("local", at, "stalled", self._node, what)
+
+    # Addresses
+
+    def decided(self, decisions: Decisions, now: float) -> None:
+        """Remember why owners have changed, until they announce."""
+        shared: dict[Arrival, Arrival] = {}
+        for change in decisions.owner_changes:
+            address, owner = change.ip, change.owner
+            waiting = self._due.pop(address, None)
+            self._elsewhere.pop(address, None)
+            if self._starting:
+                if owner == self._node:
+                    arrival = Arrival(owner, None, Cause.SPEAKER_JOINED, now)
+                    self._due[address] = shared.setdefault(arrival, arrival)
+                continue
+            cause = self._causes.of(change, self._in_maintenance)
+            # This node never announced an address that it was waiting for.
+            previous = waiting.previous if waiting is not None else change.previous
+            if owner is None:
+                self._vacate(address, previous, cause, now)
+            elif address not in self._held or owner != self._node:
+                arrival = Arrival(owner, previous, cause, now)
+                table = self._due if owner == self._node else self._elsewhere
+                table[address] = shared.setdefault(arrival, arrival)
+            self._last_election = now
+        for address in self._vacant.intersection(decisions.touched) if self._vacant else ():
+            if not self._decider.is_elected(address):
+                self._vacate(address, None, Cause.RELEASED, now)
+            elif self._decider.owner(address) is not None:
+                self._vacant.discard(address)
+        if not self._decider.pending:
+            self._starting = False
+            self._causes.settled(self._in_maintenance)
+
+    def claiming(self, address: Address, reason: str, holder: str, silent: float | None) -> None:
+        """This node's claim has a new `reason`. `holder` has the address on the wire, and has fallen `silent` then."""
+        arrival = self._due.get(address)
+        if arrival is None:
+            return
+        if silent is not None:
+            arrival = arrival._replace(cause=Cause.NODE_DEAD, silent=silent)
+        elif holder:
+            # The wire knows the former owner better than the election, and one that answers is not dead.
+            cause = Cause.UNKNOWN if arrival.cause is Cause.NODE_DEAD else arrival.cause
+            arrival = arrival._replace(previous=holder, cause=cause, silent=None)
+        self._due[address] = arrival._replace(reason=reason)
+
+    def announced(self, address: Address, at: float) -> Arrival | None:
+        """This node has announced an address. Returns why, or None if it did before or no Service has the address."""
+        arrival = self._due.pop(address, None) or Arrival(self._node, None, Cause.UNKNOWN)
+        if address in self._held or not self._decider.users(address):
+            return None
+        self._held.add(address)
+        self._arrived("claims", address, arrival, at)
+        if arrival.previous not in (None, self._node):
+            self.moves[arrival.cause] += 1
+            if arrival.cause is Cause.NODE_DEAD:
+                # Only a member's watchers know its last heartbeat. Others count from the verdict.
+                since = arrival.silent or self._doubts.get(arrival.previous or "") or arrival.elected or at
+                self.takeovers.add(max(0.0, at - since))
+        return arrival
+
+    def withdrawn(self, address: Address, reason: str, at: float) -> None:
+        """This node no longer answers for an address."""
+        if address not in self._held:
+            return
+        self._held.remove(address)
+        self._logs["claims"].add(AddressEntry(self._time(at), "withdrawn", str(address), self._node, reason))
+        if self._decider.owner(address) == self._node:
+            self._due[address] = Arrival(self._node, self._node, INTERRUPTED.get(reason, Cause.TWO_OWNERS))
+
+    def sighted(self, address: Address, node: str, at: float) -> None:
+        """Another node has announced an address."""
+        if not self._explained(address, node, at):
+            self._unexplained.append((address, node, at))
+
+    def tick(self, now: float) -> None:
+        """Record the sightings that have waited, and forget what explains nothing any more."""
+        waiting, self._unexplained = self._unexplained, []
+        for address, node, at in waiting:
+            if self._explained(address, node, at):
+                continue
+            if now - at < SIGHTING_WAITS_S:
+                self._unexplained.append((address, node, at))
+            elif self._decider.users(address):
+                self._arrived("sightings", address, Arrival(node, None, Cause.UNKNOWN), at)
+        if self._last_election and now - self._last_election > ELECTION_KEPT_S:
+            self._last_election = 0.0
+            # A dictionary keeps the memory of its former entries.
+            self._elsewhere, self._due = {}, dict(self._due.items())
+            self._causes.keep(lambda name: self._decider.election.node(name) is not None)
+        if self._doubts:
+            self._doubts = {name: at for name, at in self._doubts.items() if now - at < DOUBT_KEPT_S}
+
+    # /journal
+
+    def page(self, params: Mapping[str, str], instance: str, now: float, wall: float) -> bytes:
+        """The body of /journal. `instance` names this process. Raises ValueError with a line for the client."""
+        starts = {name: start for name in LOGS if (start := _start(name, params.get(name, "0"))) is not None}
+        parts: dict[str, Any] = {name: self._logs[name].read(start) for name, start in starts.items()}
+        missed = "claims" in parts and parts["claims"].first > starts["claims"]
+        page = JournalPage(
+            node=self._node,
+            instance=instance,
+            now=now - self._started,
+            wall=wall,
+            joined=self._time(self._joined) if self._joined is not None else None,
+            held={str(address): self._decider.users(address) for address in self._held} if missed else None,
+            **parts,
+        )
+        return msgspec.json.encode(page)
+
+    # Internals
+
+    def _explained(self, address: Address, node: str, at: float) -> bool:
+        arrival = self._elsewhere.get(address)
+        if arrival is None or arrival.owner != node:
+            return False
+        del self._elsewhere[address]
+        if self._decider.users(address):
+            self._arrived("sightings", address, arrival, at)
+        return True
+
+    def _arrived(self, log: str, address: Address, arrival: Arrival, at: float) -> None:
+        entry = AddressEntry(
+            self._time(at),
+            "announced",
+            str(address),
+            arrival.owner,
+            arrival.reason,
+            self._decider.users(address),
+            arrival.previous,
+            arrival.cause,
+            self._time(arrival.elected) if arrival.elected is not None else None,
+            self._time(arrival.silent) if arrival.silent is not None else None,
+        )
+        self._logs[log].add(entry)
+
+    def _vacate(self, address: Address, previous: str | None, cause: Cause, now: float) -> None:
+        (self._vacant.discard if cause is Cause.RELEASED else self._vacant.add)(address)
+        services = self._decider.users(address)
+        entry = AddressEntry(self._time(now), "vacant", str(address), "", "", services, previous, cause)
+        self._logs["claims" if previous == self._node else "sightings"].add(entry)
+
+    def _note(self, log: str, at: float, event: str, name: str, detail: str = "") -> None:
+        self._logs[log].add(NodeEntry(self._time(at), event, name, detail[:MAX_DETAIL]))
+
+    def _in_maintenance(self, name: str) -> bool:
+        view = self._decider.election.node(name)
+        return view is not None and view.maintenance
+
+    def _time(self, at: float) -> float:
+        return round(at - self._started, 3)
+
+
+def _start(name: str, text: str) -> int | None:
+    if text == OFF:
+        return None
+    if not (text.isascii() and text.isdigit() and len(text) < 20):
+        raise ValueError(f"the parameter {name} is not an entry's number; allowed: 0 or more, or {OFF}")
+    return int(text)

@@ -1,0 +1,65 @@
+"""Turns a responder's reports into entries of the speaker's journal. Sans-IO."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from typing import Final
+
+from announcer.layer2.claims.holders import EMPTY_POLLS, POLL_S
+from announcer.layer2.claims.states import ANSWERING, Reason
+from announcer.layer2.messages import ClaimChanged, LeaseExpired, ResponderEvent, Sighted, Stalled, Withdrawn
+from announcer.layer2.segment.evidence import APART_S, QUESTIONS
+from cluster.address import Address
+from speaker.announcements import Announcements
+from speaker.journal.journal import Journal
+from speaker.layer2.claims import Claims, word_of
+
+Write = Callable[[Journal], None]
+
+_SILENT_S: Final = EMPTY_POLLS * POLL_S + QUESTIONS * APART_S
+"""How long ago a holder last answered when it counts as silent."""
+
+
+class Journaling:
+    """Sees each report before the announcer applies it. Times are monotonic seconds."""
+
+    def __init__(self, claims: Claims, announced: Announcements) -> None:
+        self._claims = claims
+        self._announced = announced
+        self._stalled_at: float | None = None
+
+    def of(self, event: ResponderEvent, now: float) -> Write | None:
+        """What to record of a report. The main loop records this node's own announcements."""
+        match event:
+            case Sighted(address, name, at):
+                return lambda journal: journal.sighted(address, self._claims.name_of(name), at)
+            case ClaimChanged():
+                return lambda journal: self._changed(journal, event, now)
+            # A claim's change follows, and has the reason.
+            case Withdrawn(address) if self._claims.view(address) is None:
+                return lambda journal: journal.withdrawn(address, "notOurs", now)
+            case LeaseExpired(at):
+                addresses = self._announced.addresses()
+                return lambda journal: _expired(journal, addresses, at)
+            case Stalled(at, seconds):
+                self._stalled_at = at - seconds
+                what = f"the responder did not run for {seconds:.2f} s"
+                return lambda journal: journal.stalled(what, at - seconds)
+            case _:
+                return None
+
+    def _changed(self, journal: Journal, event: ClaimChanged, now: float) -> None:
+        reason = word_of(event.reason)
+        if event.state not in ANSWERING:
+            stalled_at = self._stalled_at if event.reason is Reason.FENCED else None
+            journal.withdrawn(event.address, reason, stalled_at or now)
+        # A member that only asks too has never had the address.
+        holder = self._claims.name_of(event.holder) if event.reason is not Reason.OTHER_ASKS else ""
+        silent = now - _SILENT_S if event.reason is Reason.HOLDER_SILENT else None
+        journal.claiming(event.address, reason, holder, silent)
+
+
+def _expired(journal: Journal, addresses: Collection[Address], at: float) -> None:
+    journal.stalled("the speaker did not renew the responder's lease", at)
+    for address in addresses:
+        journal.withdrawn(address, "leaseExpired", at)

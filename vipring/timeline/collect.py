@@ -1,0 +1,139 @@
+"""Fetches the speakers' journals through the API server, and later only what is new. A shell."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Final
+
+import anyio
+
+from speaker.journal.entries import OFF, JournalPage
+from vipring.query.client import AT_ONCE, Where, proxied
+from vipring.query.fanout import WAIT_S, Fanout, Silence
+from vipring.query.pods import RunningPod
+from vipring.serve import JOURNAL
+from vipring.timeline.journals import Journals, Problem, Run, extended, first_run, wanted
+
+if TYPE_CHECKING:
+    from cluster.client import ApiClient
+
+WITNESSES: Final = 5
+"""All speakers witness the same, so only the longest-running ones are asked for that."""
+RUNS_KEPT: Final = 10
+"""Journals of one node that a long-running reader keeps."""
+MAX_PAGES: Final = 20
+"""Answers of one speaker in one poll. A full journal takes nine."""
+PRECISE_S: Final = 0.005
+"""A new speaker whose clock is less certain than this is asked again."""
+SILENT_WAIT_S: Final = 0.25
+PATIENT_EVERY: Final = 5
+"""A speaker that was silent gets the whole wait in one of so many polls, and SILENT_WAIT_S in the others."""
+
+
+class Collector:
+    """Keeps what speakers have told, also after they have died. `revision` increases when a merge would differ."""
+
+    def __init__(self, where: Where, wait_s: float = WAIT_S) -> None:
+        self.revision = 0
+        self._where = where
+        self._wait_s = wait_s
+        self._runs: dict[str, list[Run]] = {}
+        self._problems: dict[str, Problem] = {}
+        self._polls = 0
+
+    def journals(self) -> Journals:
+        """Everything so far."""
+        runs = tuple(run for node in sorted(self._runs) for run in self._runs[node])
+        return Journals(now=time.monotonic(), wall=time.time(), runs=runs, problems=dict(self._problems))
+
+    async def poll(self, client: ApiClient, pods: Iterable[RunningPod]) -> None:
+        """Ask each of these speakers for what is new. One that fails becomes a problem, and raises nothing."""
+        self._polls += 1
+        ordered = sorted(pods, key=lambda pod: (pod.status.phase == "Running", pod.ready))
+        by_node = {pod.spec.node_name: pod for pod in ordered if pod.spec.node_name}
+        for node in (self._runs.keys() | self._problems.keys()) - by_node.keys():
+            self._report(node, Problem("notRunning", "it has no speaker Pod any more"))
+        fanout, turns = Fanout(client), anyio.Semaphore(AT_ONCE)
+        known = {run.instance for runs in self._runs.values() for run in runs}
+        asked = set(by_node) if len(by_node) <= WITNESSES else self._witnesses()
+        async with anyio.create_task_group() as tasks:
+            for node, pod in by_node.items():
+                tasks.start_soon(self._read, fanout, pod, node in asked)
+        async with anyio.create_task_group() as tasks:
+            witnesses = self._witnesses()
+            for node in by_node.keys() - self._problems.keys():
+                if node in witnesses - asked:
+                    tasks.start_soon(self._read, fanout, by_node[node], True)
+                elif self._runs[node][-1].instance not in known:
+                    tasks.start_soon(self._set_clock, client, by_node[node], turns)
+
+    def _witnesses(self) -> set[str]:
+        answering = self._runs.keys() - self._problems.keys()
+        return set(sorted(answering, key=lambda node: self._runs[node][-1].started)[:WITNESSES])
+
+    async def _set_clock(self, client: ApiClient, pod: RunningPod, turns: anyio.Semaphore) -> None:
+        """The first round trip includes a queue and new connections, so a second one is usually much shorter."""
+        node = pod.spec.node_name
+        async with turns:
+            for _ in range(2):
+                before = self._runs[node][-1].uncertainty_s
+                if before > PRECISE_S:
+                    await self._read(Fanout(client), pod, witness=False)
+                if self._runs[node][-1].uncertainty_s > 0.9 * before:
+                    return
+
+    async def _read(self, fanout: Fanout, pod: RunningPod, witness: bool) -> None:
+        node = pod.spec.node_name
+        if pod.status.phase != "Running":
+            self._report(node, Problem("notRunning", f"its speaker Pod is {pod.status.phase or 'new'}"))
+            return
+        path = proxied(self._where, pod.metadata.name, pod.http_port, JOURNAL)
+        hurried = node in self._problems and self._polls % PATIENT_EVERY
+        wait_s = min(self._wait_s, SILENT_WAIT_S) if hurried else self._wait_s
+        for _ in range(MAX_PAGES):
+            run = self._runs[node][-1] if node in self._runs else None
+            sent = time.monotonic()
+            page = await fanout.get(path, JournalPage, wait_s, **_params(run, witness=witness))
+            if isinstance(page, Silence):
+                self._report(node, _problem(page, pod))
+                return
+            if not self._add(node, page, sent, time.monotonic()):
+                self._report(node, None)
+                return
+
+    def _add(self, node: str, page: JournalPage, sent: float, received: float) -> bool:
+        """Keep an answer. Returns whether there is more to fetch."""
+        runs = self._runs.setdefault(node, [])
+        if not runs or runs[-1].instance != page.instance:
+            runs[:] = [*runs[1 - RUNS_KEPT :], first_run(page, sent, received)]
+            self.revision += 1
+            if len(runs) > 1:
+                # The request had the numbers of the former journal.
+                return True
+        parts = [part for part in (page.claims, page.local, page.sightings, page.members) if part is not None]
+        self.revision += any(part.entries for part in parts) or page.joined != runs[-1].joined
+        runs[-1] = extended(runs[-1], page, sent, received)
+        return any(part.more for part in parts)
+
+    def _report(self, node: str, problem: Problem | None) -> None:
+        before = self._problems.pop(node, None)
+        if problem is not None:
+            self._problems[node] = problem
+        self.revision += (before and before.reason) != (problem and problem.reason)
+
+
+def _params(run: Run | None, *, witness: bool) -> dict[str, str]:
+    params = {}
+    if run is not None:
+        numbers = wanted(run.claims), wanted(run.local), wanted(run.sightings), wanted(run.members)
+        params = dict(zip(("claims", "local", "sightings", "members"), map(str, numbers), strict=True))
+    return params if witness else {**params, "sightings": OFF, "members": OFF}
+
+
+def _problem(silence: Silence, pod: RunningPod) -> Problem:
+    # The API server's own 404 quotes the name of a Pod that is gone.
+    if silence.status == 404 and f'"{pod.metadata.name}"' not in silence.why:
+        whose = "MetalLB's" if pod.runs_metallb else "older"
+        return Problem("noJournal", f"its speaker is {whose}, and keeps no journal")
+    return Problem("noAnswer", f"its speaker does not answer: {silence.why}")

@@ -1,0 +1,239 @@
+"""One address's moves and periods, from its tenures. Pure; times are those of sources.py."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
+from math import inf
+from typing import Final, NamedTuple
+
+from speaker.journal.causes import INTERRUPTED, Cause
+from vipring.timeline.members import Departure
+from vipring.timeline.model import Move, Period, Phase
+from vipring.timeline.sources import Span
+from vipring.timeline.tenures import SAME_S, Evidence, Report, Tenure
+
+TAKEOVER_S: Final = 1.5
+"""An address whose owner is gone is reported as unannounced after this long. Until then a takeover is under way."""
+
+_HANDED_OVER: Final = frozenset(Cause) - {
+    Cause.NODE_DEAD,
+    Cause.LINK_LOST,
+    Cause.STALLED,
+    Cause.ASSIGNED,
+    Cause.UNKNOWN,
+}
+"""After these causes, an owner answers until its successor has announced."""
+
+
+class _End(NamedTuple):
+    """When a tenure ended; infinite if it lasts. Unless it is `known`, it may have ended earlier."""
+
+    at: float
+    known: bool = True
+    departure: Departure | None = None
+    silent: float | None = None
+
+
+class History:
+    """`gone` has each node's departures, and `blind` the periods that nobody witnessed, from the beginning of time."""
+
+    def __init__(
+        self,
+        address: str,
+        known: Evidence,
+        tenures: list[Tenure],
+        gone: Mapping[str, Sequence[Departure]],
+        blind: Sequence[Span],
+    ) -> None:
+        self._address = address
+        self.services = tuple(sorted(known.services))
+        self._vacancies = sorted(known.vacancies, key=lambda report: report.at)
+        self._gone = gone
+        self._blind = blind
+        self._tenures = [*self._implied(tenures), *tenures]
+        self._next = [*self._tenures[1:], None][: len(self._tenures)]
+        self._ends = [self._end(*pair) for pair in zip(self._tenures, self._next, strict=True)]
+
+    def _implied(self, tenures: list[Tenure]) -> list[Tenure]:
+        """The former owner that the first report names. It had the address for as long as somebody was watching."""
+        first = tenures[0].report if tenures else None
+        if self._vacancies and (not tenures or self._vacancies[0].at < tenures[0].start):
+            first = self._vacancies[0]
+        if first is None or first.entry.previous is None:
+            return []
+        start = max((span.end for span in self._blind if span.end <= first.at), default=first.at)
+        return [Tenure(first.entry.previous, start, None, start)]
+
+    # When tenures end
+
+    def _end(self, tenure: Tenure, after: Tenure | None) -> _End:
+        successor = after.report if after is not None else None
+        limit = after.start if after is not None else inf
+        vacancy = self._vacancy(tenure.start, limit)
+        departure = self._departure(tenure, min(limit, vacancy.at if vacancy is not None else inf))
+        silent = _silent(tenure, successor if vacancy is None else vacancy, departure)
+        if tenure.reason or tenure.confirmed == inf:
+            end = tenure.confirmed
+            if silent is not None and tenure.reason in INTERRUPTED:
+                end = min(end, silent)
+            elif abs(end - limit) < SAME_S and (end > limit or tenure.reason == "takenOver"):
+                end = limit
+            return _End(end, True, departure, silent)
+        if silent is not None:
+            return _End(silent, True, departure, silent)
+        if vacancy is not None:
+            return _End(vacancy.at, vacancy.entry.cause != Cause.NODE_DEAD, departure)
+        if successor is not None and _handed_over(tenure, successor, departure):
+            return _End(limit, True, departure)
+        if departure is not None:
+            return _End(departure.at, departure.event == "left", departure)
+        return _End(limit, known=False)
+
+    def _vacancy(self, start: float, end: float) -> Report | None:
+        return next((each for each in self._vacancies if start < each.at < end), None)
+
+    def _release(self, start: float, end: float) -> Report | None:
+        released = (each for each in self._vacancies if each.entry.cause == Cause.RELEASED)
+        return next((each for each in released if start < each.at < end), None)
+
+    def _departure(self, tenure: Tenure, limit: float) -> Departure | None:
+        """The owner's last departure within its tenure. One from which it came back before the end is a false one."""
+        during = [each for each in self._gone.get(tenure.node, ()) if tenure.start < each.at < limit + SAME_S]
+        return during[-1] if during and during[-1].back >= limit - TAKEOVER_S * 10 else None
+
+    # Results
+
+    def moves(self, now: float) -> Iterator[Move]:
+        """The moves in order."""
+        for index, tenure in enumerate(self._tenures):
+            if tenure.report is not None:
+                yield self._arrival(index, tenure.report)
+            if (loss := self._loss(index, now)) is not None:
+                yield loss
+
+    def _arrival(self, index: int, report: Report) -> Move:
+        entry, at = report.entry, self._tenures[index].start
+        previous, ownerless, phases = None, None, []
+        if index and self._release(self._tenures[index - 1].start, at) is None:
+            before, end = self._tenures[index - 1], self._ends[index - 1]
+            previous, phases = before.node, _phases(before, end)
+            if end.known:
+                ownerless = max(0.0, at - min(end.at, end.silent or inf))
+            if entry.reason == "toldTo" and entry.previous not in (None, previous):
+                # The owner before it was not witnessed.
+                previous, ownerless, phases = entry.previous, 0.0, []
+        if entry.elected is not None:
+            phases.append(Phase("elected", report.source.started + entry.elected))
+        return self._move(
+            report, at, previous, entry.node, entry.cause, [*phases, Phase("announced", at)], ownerless
+        )
+
+    def _loss(self, index: int, now: float) -> Move | None:
+        """The move to no node, if the address was released or is left without an owner."""
+        tenure, end, after = self._tenures[index], self._ends[index], self._next[index]
+        vacancy = self._vacancy(tenure.start, after.start if after is not None else inf)
+        if end.at == inf or (after is not None and (vacancy is None or after.start <= end.at)):
+            return None
+        if vacancy is None and now - end.at < TAKEOVER_S:
+            return None
+        cause = vacancy.entry.cause if vacancy is not None else _why_silent(tenure, end)
+        return self._move(
+            vacancy or tenure.report, end.at, tenure.node, None, cause, _phases(tenure, end), None
+        )
+
+    def _move(
+        self,
+        report: Report | None,
+        at: float,
+        previous: str | None,
+        owner: str | None,
+        cause: str,
+        phases: list[Phase],
+        ownerless: float | None,
+    ) -> Move:
+        return Move(
+            at=round(at, 3),
+            address=self._address,
+            services=(report.entry.services if report is not None else ()) or self.services,
+            previous=previous,
+            owner=owner,
+            cause=str(cause),
+            phases=tuple(
+                Phase(each.name, round(each.at, 3)) for each in sorted(phases, key=lambda each: each.at)
+            ),
+            ownerless_s=round(ownerless, 3) if ownerless is not None else None,
+            uncertainty_s=round(report.source.run.uncertainty_s, 4) if report is not None else 0.0,
+        )
+
+    def periods(self, period: Span) -> tuple[Period, ...]:
+        """Who answered, within a period."""
+        if not self._tenures:
+            return ()
+        times = [each.start for each in self._tenures] + [each.at for each in self._ends]
+        times += [each.at for each in self._vacancies] + [at for span in self._blind for at in span]
+        cuts = sorted({period.start, period.end, *(at for at in times if period.start < at < period.end)})
+        found: list[Period] = []
+        for start, end in pairwise(cuts):
+            middle = (start + end) / 2
+            if not self._exists(middle):
+                continue
+            owners = self._owners(middle)
+            if found and found[-1].owners == owners and found[-1].end == round(start, 3):
+                start = found.pop().start  # noqa: PLW2901 - the period goes on
+            found.append(Period(round(start, 3), round(end, 3), owners))
+        return tuple(each for each in found if each.start < each.end)
+
+    def _exists(self, at: float) -> bool:
+        started = [each.start for each in self._tenures if each.start <= at]
+        if started:
+            return self._release(started[-1], at) is None
+        first = self._tenures[0].report
+        return first is None or first.entry.cause != Cause.ASSIGNED
+
+    def _owners(self, at: float) -> tuple[str, ...] | None:
+        if at < self._tenures[0].start:
+            return None
+        blind = any(span.start < at < span.end for span in self._blind)
+        owners = {
+            tenure.node
+            for tenure, end in zip(self._tenures, self._ends, strict=True)
+            if tenure.start <= at < (min(end.at, tenure.confirmed) if blind else end.at)
+        }
+        return tuple(sorted(owners)) if owners or not blind else None
+
+
+def _silent(tenure: Tenure, report: Report | None, departure: Departure | None) -> float | None:
+    """When the owner last answered, if `report` says that it died, or no report follows its death."""
+    if report is not None and report.entry.silent is not None:
+        return max(tenure.start, report.source.started + report.entry.silent)
+    if departure is None or departure.heard is None:
+        return None
+    if report is not None and (report.entry.reason == "toldTo" or report.entry.cause == Cause.TWO_OWNERS):
+        return None
+    return max(tenure.start, departure.heard)
+
+
+def _handed_over(tenure: Tenure, successor: Report, departure: Departure | None) -> bool:
+    entry = successor.entry
+    if entry.reason:
+        # The successor's own word. A leaving speaker's responder may have ended before it was asked.
+        return entry.reason == "toldTo"
+    died = departure is not None and departure.event == "dead"
+    return not died and entry.node != tenure.node and entry.cause in _HANDED_OVER
+
+
+def _phases(tenure: Tenure, end: _End) -> list[Phase]:
+    gone = end.departure
+    times = {"lastHeard": end.silent, "withdrawn": tenure.confirmed if tenure.reason else None}
+    if gone is not None:
+        times |= {"suspected": gone.suspected, "declaredDead" if gone.event == "dead" else "left": gone.at}
+    return [Phase(name, at) for name, at in times.items() if at is not None]
+
+
+def _why_silent(tenure: Tenure, end: _End) -> Cause:
+    if tenure.reason in INTERRUPTED:
+        return Cause.STALLED if INTERRUPTED[tenure.reason] is Cause.STALLED else Cause.LINK_LOST
+    if end.departure is None:
+        return Cause.UNKNOWN
+    return Cause.NODE_DEAD if end.departure.event == "dead" else Cause.SPEAKER_LEFT

@@ -1,0 +1,127 @@
+"""The journals that were collected, and how an answer of /journal adds to them. Pure; round-trips through JSON.
+
+Times are monotonic seconds of the machine that asked, except where a docstring says "since the speaker started".
+"""
+
+from __future__ import annotations
+
+from typing import Final, Generic, TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from speaker.journal.entries import AddressEntry, JournalPage, NodeEntry, Part
+
+T = TypeVar("T")
+
+DRIFT: Final = 100e-6
+"""How much two monotonic clocks may differ in speed."""
+MAX_ENTRIES: Final = 50_000
+"""A reader that runs for days fetches a log anew when it has this many entries. A speaker keeps far fewer."""
+
+
+class Copy(msgspec.Struct, Generic[T], frozen=True):
+    """One log, complete from `since` to `until` (seconds since the speaker started). `next` is the entry to ask for."""
+
+    entries: tuple[T, ...] = ()
+    since: float = 0.0
+    until: float = 0.0
+    next: int = 0
+
+
+class Run(msgspec.Struct, frozen=True, kw_only=True):
+    """The journal of one speaker process. The process started between `earliest` and `latest`.
+
+    `answered` is the time of its last answer, and `wall` its wall clock then. `answered` and `joined` count since the
+    speaker started. The other fields are those of `JournalPage`.
+    """
+
+    node: str
+    instance: str
+    earliest: float
+    latest: float
+    answered: float = 0.0
+    wall: float = 0.0
+    joined: float | None = None
+    held: dict[str, tuple[str, ...]] = {}
+    claims: Copy[AddressEntry] = Copy()
+    local: Copy[NodeEntry] = Copy()
+    sightings: Copy[AddressEntry] = Copy()
+    members: Copy[NodeEntry] = Copy()
+
+    @property
+    def started(self) -> float:
+        """The best estimate of the speaker's start."""
+        return (self.earliest + self.latest) / 2
+
+    @property
+    def uncertainty_s(self) -> float:
+        """How far `started` may be off."""
+        return (self.latest - self.earliest) / 2
+
+
+class Problem(msgspec.Struct, frozen=True):
+    """Why a node's journal is missing or outdated. `reason` is one of `Gap`'s, and `text` a clause for the user."""
+
+    reason: str
+    text: str
+
+
+class Journals(msgspec.Struct, frozen=True, kw_only=True):
+    """What the speakers have told. `now` and `wall` (seconds since 1970) are the same moment.
+
+    `runs` are ordered by node and start. `problems` is by node.
+    """
+
+    now: float = 0.0
+    wall: float = 0.0
+    runs: tuple[Run, ...] = ()
+    problems: dict[str, Problem] = {}
+
+
+def first_run(page: JournalPage, sent: float, received: float) -> Run:
+    """The empty journal of a process that has answered for the first time, between these two times."""
+    return Run(
+        node=page.node,
+        instance=page.instance,
+        earliest=sent - page.now,
+        latest=received - page.now,
+        answered=page.now,
+    )
+
+
+def extended(run: Run, page: JournalPage, sent: float, received: float) -> Run:
+    """A journal with one more answer. Each answer bounds the speaker's start, so the quickest one counts."""
+    slack = DRIFT * abs(page.now - run.answered)
+    earliest = max(run.earliest - slack, sent - page.now)
+    latest = min(run.latest + slack, received - page.now)
+    if earliest > latest:
+        # One of the clocks stood still, as on a laptop that was asleep.
+        earliest, latest = sent - page.now, received - page.now
+    return replace(
+        run,
+        earliest=earliest,
+        latest=latest,
+        answered=page.now,
+        wall=page.wall,
+        joined=page.joined,
+        held=page.held if page.held is not None else run.held,
+        claims=_extended(run.claims, page.claims, page.now),
+        local=_extended(run.local, page.local, page.now),
+        sightings=_extended(run.sightings, page.sightings, page.now),
+        members=_extended(run.members, page.members, page.now),
+    )
+
+
+def wanted(copy: Copy[T]) -> int:
+    """The number of the entry to ask for."""
+    return copy.next if len(copy.entries) < MAX_ENTRIES else 0
+
+
+def _extended(copy: Copy[T], part: Part[list[T]] | None, now: float) -> Copy[T]:
+    if part is None:
+        return copy
+    if part.first != copy.next:
+        copy = Copy(since=part.since, until=part.since)
+    entries = (*copy.entries, *part.entries) if part.entries else copy.entries
+    return Copy(entries, copy.since, copy.until if part.more else now, part.first + len(part.entries))

@@ -1,0 +1,94 @@
+"""Merges what the speakers saw of members and BGP sessions. Pure; times are those of sources.py."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from math import inf
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from speaker.journal.entries import NodeEntry
+from vipring.query.timeline import NEWS_S
+from vipring.timeline.model import MemberEvent, SessionEvent
+from vipring.timeline.sources import Source
+
+SUSPICION_S: Final = 60.0
+"""A suspicion or a last sign of life explains a death for this long."""
+
+
+class Departure(NamedTuple):
+    """A member was declared `dead`, or has `left`. `back` is when it joined or started again."""
+
+    event: str
+    at: float
+    heard: float | None
+    suspected: float | None
+    back: float
+
+
+def member_events(sources: Iterable[Source]) -> list[MemberEvent]:
+    """The events in order. The reports of several witnesses become one event."""
+    events: list[MemberEvent] = []
+    reports: list[tuple[float, str, NodeEntry]] = []
+    for run, started, _ in sources:
+        events.append(MemberEvent(at=started, node=run.node, event="started"))
+        events += (
+            MemberEvent(at=started + entry.at, node=run.node, event=entry.event, detail=entry.detail)
+            for entry in run.local.entries
+            if entry.event == "stalled"
+        )
+        reports += ((started + entry.at, run.node, entry) for entry in run.members.entries)
+    last: dict[tuple[str, str], tuple[int, set[str]]] = {}
+    for at, witness, entry in sorted(reports, key=lambda report: report[0]):
+        index, seen_by = last.get((entry.name, entry.event), (0, {witness}))
+        if witness in seen_by or at - events[index].at > NEWS_S:
+            last[entry.name, entry.event] = len(events), {witness}
+            detail = f"declared by {entry.detail}" if entry.detail else ""
+            events.append(MemberEvent(at=at, node=entry.name, event=entry.event, detail=detail))
+        else:
+            seen_by.add(witness)
+            events[index] = replace(events[index], seen_by=len(seen_by))
+    return sorted(events, key=lambda event: event.at)
+
+
+def departures(sources: Iterable[Source], events: Iterable[MemberEvent]) -> dict[str, list[Departure]]:
+    """Each node's departures in order. Of its watchers' last signs of life, the latest counts."""
+    signs: dict[str, list[float]] = {}
+    for run, started, _ in sources:
+        for entry in run.local.entries:
+            if entry.event == "lastHeard":
+                signs.setdefault(entry.name, []).append(started + entry.at)
+    found: dict[str, list[Departure]] = {}
+    suspected: dict[str, float] = {}
+    for event in events:
+        earlier = found.setdefault(event.node, [])
+        if event.event == "suspect":
+            suspected.setdefault(event.node, event.at)
+        elif event.event in ("alive", "joined", "started"):
+            suspected.pop(event.node, None)
+            if earlier and earlier[-1].back == inf:
+                earlier[-1] = earlier[-1]._replace(back=event.at)
+        elif event.event in ("dead", "left"):
+            after = max(event.at - SUSPICION_S, earlier[-1].at if earlier else -inf)
+            heard = max((at for at in signs.get(event.node, ()) if after < at <= event.at), default=None)
+            first = suspected.pop(event.node, -inf)
+            earlier.append(Departure(event.event, event.at, heard, first if first > after else None, inf))
+    return found
+
+
+def session_events(sources: Iterable[Source]) -> list[SessionEvent]:
+    """The events of all BGP sessions in order."""
+    events = (
+        SessionEvent(
+            at=started + entry.at,
+            node=run.node,
+            peer=entry.name,
+            event=entry.event.removeprefix("session").lower(),
+            detail=entry.detail,
+        )
+        for run, started, _ in sources
+        for entry in run.local.entries
+        if entry.event.startswith("session")
+    )
+    return sorted(events, key=lambda event: event.at)

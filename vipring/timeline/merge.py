@@ -1,0 +1,83 @@
+"""Merges the speakers' journals into one timeline. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from ipaddress import ip_address
+from math import inf
+from typing import Final
+
+from msgspec.structs import replace
+
+from speaker.journal.causes import in_words
+from vipring.timeline.history import History
+from vipring.timeline.journals import Journals
+from vipring.timeline.members import departures, member_events, session_events
+from vipring.timeline.model import AddressHistory, Move, Timeline
+from vipring.timeline.sources import Span, gaps, sources_of, witnesses
+from vipring.timeline.tenures import evidence, tenures
+
+GROUP_S: Final = 5.0
+"""Moves with the same cause belong together while no longer pause lies between them."""
+
+
+def merge(journals: Journals, since: float) -> Timeline:
+    """What happened from `since` (seconds since 1970) until the journals were collected."""
+    period = Span(min(since, journals.wall), journals.wall)
+    sources = sources_of(journals)
+    members = member_events(sources)
+    gone = departures(sources, members)
+    missing = gaps(journals, sources, members, Span(-inf, period.end))
+    blind = [Span(gap.start, gap.end) for gap in missing if gap.node is None]
+    covered: dict[str, list[Span]] = {}
+    for source in sources:
+        covered.setdefault(source.run.node, []).append(source.covers(source.run.claims))
+    moves: list[Move] = []
+    addresses = []
+    for address, known in sorted(evidence(sources).items(), key=lambda item: _order(item[0])):
+        history = History(address, known, tenures(known, covered, gone), gone, blind)
+        recent = [move for move in history.moves(period.end) if move.at >= period.start]
+        moves += recent
+        if (periods := history.periods(period)) or recent:
+            addresses.append(AddressHistory(address, history.services, periods))
+    return Timeline(
+        since=round(period.start, 3),
+        until=round(period.end, 3),
+        moves=_grouped(sorted(moves, key=lambda move: move.at)),
+        addresses=tuple(addresses),
+        members=tuple(replace(each, at=round(each.at, 3)) for each in members if each.at >= period.start),
+        sessions=tuple(
+            replace(each, at=round(each.at, 3)) for each in session_events(sources) if each.at >= period.start
+        ),
+        unwitnessed=tuple(
+            replace(gap, start=round(max(gap.start, period.start), 3), end=round(gap.end, 3))
+            for gap in missing
+            if gap.end > period.start
+        ),
+        speakers=witnesses(journals, sources),
+    )
+
+
+def _order(address: str) -> tuple[int, int]:
+    try:
+        parsed = ip_address(address)
+    except ValueError:
+        return 0, 0
+    return parsed.version, int(parsed)
+
+
+def _grouped(moves: Iterable[Move]) -> tuple[Move, ...]:
+    """Number the groups. A cause's words name the node at its root, so equal words mean the same incident."""
+    found = []
+    count = 0
+    groups: dict[tuple[str, bool], tuple[int, float, set[str]]] = {}
+    for move in moves:
+        key = in_words(move.cause, move.previous, move.owner), move.owner is None
+        number, last, addresses = groups.get(key, (0, -inf, set()))
+        if move.at - last > GROUP_S or move.address in addresses:
+            count += 1
+            number, addresses = count, set()
+        addresses.add(move.address)
+        groups[key] = number, move.at, addresses
+        found.append(replace(move, group=number))
+    return tuple(found)

@@ -1,0 +1,205 @@
+"""A timeline for people: one line for each incident, however many addresses or nodes it concerns."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from datetime import datetime, tzinfo
+from itertools import pairwise
+from typing import Final, NamedTuple, TypeVar
+
+from rich.console import Console
+
+from speaker.journal.causes import Cause, in_words
+from vipring.tables import conclude, footnote, say, some
+from vipring.timeline.merge import GROUP_S
+from vipring.timeline.model import Gap, MemberEvent, Move, SessionEvent, Timeline
+
+Event = TypeVar("Event", MemberEvent, SessionEvent)
+
+CLOCK_OFF_S: Final = 1.0
+"""A speaker's wall clock is mentioned when it differs by more, since its log then has other times."""
+UNCERTAIN_S: Final = 0.05
+
+_MEMBERS: Final = {
+    "started": "speaker started",
+    "joined": "joined the ring",
+    "suspect": "suspected",
+    "alive": "refuted the suspicion",
+    "dead": "dead",
+    "left": "left the ring",
+    "stalled": "stalled",
+    "limited": "lost a link or the configuration",
+    "restored": "can announce again",
+}
+_PHASES: Final = {"lastHeard": "last heard", "declaredDead": "declared dead", "left": "left the ring"}
+_BLIND: Final = {
+    "notRunning": "the speakers that ran then are gone, and their journals with them",
+    "dropped": "the journals were full, and have dropped it",
+    "noAnswer": "no speaker answers",
+}
+_STYLES: Final = {"outage": "red", "gap": "yellow", "member": "dim"}
+
+
+class Incident(NamedTuple):
+    """One line. `kind` is move, outage (a move with time without an owner), member, session or gap."""
+
+    at: float
+    kind: str
+    text: str
+    detail: str = ""
+    moves: tuple[Move, ...] = ()
+
+
+def incidents(timeline: Timeline) -> list[Incident]:
+    """The moves by group, the events of members and sessions, and the periods that nobody witnessed, in order."""
+    groups: dict[int, list[Move]] = {}
+    for move in timeline.moves:
+        groups.setdefault(move.group, []).append(move)
+    # The phases of a death have its suspicion.
+    told = {phase.at for move in timeline.moves for phase in move.phases if phase.name == "suspected"}
+    members = [each for each in timeline.members if each.event != "suspect" or each.at not in told]
+    found = [
+        *(_of_gap(gap) for gap in timeline.unwitnessed if gap.node is None),
+        *map(_of_members, _alike(members, lambda each: (each.event,))),
+        *map(_of_sessions, _alike(timeline.sessions, lambda each: (each.peer, each.event, each.detail))),
+        *map(_of_moves, groups.values()),
+        *_two_owners(timeline),
+    ]
+    return sorted(found, key=lambda each: each.at)
+
+
+def _alike(events: Iterable[Event], key: Callable[[Event], tuple[str, ...]]) -> list[list[Event]]:
+    """Events that differ only in the node, and follow each other closely."""
+    found: list[list[Event]] = []
+    last: dict[tuple[str, ...], list[Event]] = {}
+    for event in events:
+        group = last.get(key(event))
+        if group is None or event.at - group[0].at > 1.0 or any(each.node == event.node for each in group):
+            group = last[key(event)] = []
+            found.append(group)
+        group.append(event)
+    return found
+
+
+def _of_members(events: Sequence[MemberEvent]) -> Incident:
+    first = events[0]
+    detail = f" ({first.detail})" if first.detail and len(events) == 1 else ""
+    text = f"{_nodes(each.node for each in events)}: {_MEMBERS.get(first.event, first.event)}{detail}"
+    return Incident(first.at, "member", text)
+
+
+def _of_sessions(events: Sequence[SessionEvent]) -> Incident:
+    first = events[0]
+    why = f": {first.detail}" if first.detail else ""
+    text = f"{_nodes(each.node for each in events)}: BGP session with {first.peer} {first.event}{why}"
+    return Incident(first.at, "session", text)
+
+
+def _of_gap(gap: Gap) -> Incident:
+    why = _BLIND.get(gap.reason, gap.reason)
+    return Incident(gap.start, "gap", f"no witness for {_seconds(gap.end - gap.start)}: {why}")
+
+
+def _of_moves(moves: Sequence[Move]) -> Incident:
+    first = moves[0]
+    what = f"{first.address} ({some(first.services, ', ')})" if first.services else first.address
+    if len(moves) > 1:
+        what = f"{len(moves)} addresses"
+    before, after = _nodes(move.previous for move in moves), _nodes(move.owner for move in moves)
+    if not after:
+        verb = f"withdrawn from {before}" if first.cause == Cause.RELEASED else f"left {before} for no node"
+    elif all(move.previous in (None, move.owner) for move in moves):
+        verb = f"announced{' again' if before else ''} by {after}"
+    else:
+        verb = f"moved from {before} to {after}"
+    text = f"{what} {verb}: {in_words(first.cause, first.previous, first.owner)}"
+    times = sorted(move.ownerless_s for move in moves if move.ownerless_s is not None)
+    if times and times[-1]:
+        text += f"; {' to '.join(dict.fromkeys(map(_seconds, (times[0], times[-1]))))} without an owner"
+    elif before and after:
+        text += "; no gap" if times else "; gap unknown"
+    outage = bool(times and times[-1]) or (not after and first.cause != Cause.RELEASED)
+    return Incident(
+        first.at, "outage" if outage else "move", text, _phases(first) if outage else "", tuple(moves)
+    )
+
+
+def _phases(move: Move) -> str:
+    if len(move.phases) < 2:
+        return ""
+    first, *later = move.phases
+    steps = (f"{_PHASES.get(each.name, each.name)} +{_seconds(each.at - first.at)}" for each in later)
+    return ", ".join([_PHASES.get(first.name, first.name), *steps])
+
+
+def _two_owners(timeline: Timeline) -> Iterator[Incident]:
+    """The periods in which several nodes answered, as after a partition."""
+    periods = sorted(
+        (period.start, period.end, period.owners, each.address)
+        for each in timeline.addresses
+        for period in each.periods
+        if period.owners is not None and len(period.owners) > 1
+    )
+    cuts = [index for index in range(1, len(periods)) if periods[index][0] - periods[index - 1][0] > GROUP_S]
+    for start, end in pairwise([0, *cuts, len(periods)] if periods else []):
+        group = periods[start:end]
+        addresses = {each[3] for each in group}
+        what = f"{len(addresses)} addresses" if len(addresses) > 1 else group[0][3]
+        nodes = _nodes(node for each in group for node in each[2])
+        longest = _seconds(max(each[1] - each[0] for each in group))
+        yield Incident(group[0][0], "outage", f"{what} had two owners for {longest}, among {nodes}")
+
+
+def _nodes(names: Iterable[str | None]) -> str:
+    return some(sorted({name for name in names if name is not None}), ", ")
+
+
+def _seconds(seconds: float) -> str:
+    if seconds < 10:
+        return f"{seconds:.2f} s"
+    if seconds < 120:
+        return f"{seconds:.0f} s"
+    return f"{seconds / 60:.0f} min" if seconds < 7200 else f"{seconds / 3600:.0f} h"
+
+
+def show(console: Console, timeline: Timeline, zone: tzinfo | None = None) -> None:
+    """Print the incidents under their date, in the local time zone unless another is given."""
+    day = ""
+    for incident in incidents(timeline):
+        moment = datetime.fromtimestamp(incident.at).astimezone(zone)
+        if f"{moment:%Y-%m-%d %Z}" != day:
+            day = f"{moment:%Y-%m-%d %Z}"
+            say(console, day, "bold")
+        time = moment.time().isoformat("milliseconds")
+        say(console, f"{time}  {incident.text}", _STYLES.get(incident.kind, ""))
+        if incident.detail:
+            footnote(console, f"{' ' * len(time)}    {incident.detail}")
+    if not timeline.moves:
+        say(console, f"No move was witnessed in the last {_seconds(timeline.until - timeline.since)}.")
+    for each in timeline.addresses if len(timeline.addresses) <= 2 else ():
+        if each.periods and each.periods[-1].end == timeline.until and each.periods[-1].owners is not None:
+            say(
+                console, f"{each.address} is now announced by {_nodes(each.periods[-1].owners) or 'no node'}."
+            )
+    if any(len(each.moves) > 1 for each in incidents(timeline)):
+        footnote(console, "Name a Service or an address to see its moves alone; --json lists all.")
+    conclude(console, list(_notes(timeline)), [])
+
+
+def _notes(timeline: Timeline) -> Iterator[str]:
+    problems: dict[str, list[str]] = {}
+    for each in timeline.speakers:
+        if each.problem:
+            problems.setdefault(each.problem.partition(":")[0], []).append(each.node)
+    for problem, nodes in problems.items():
+        yield f"only witnesses speak for {_nodes(nodes)}: {problem}"
+    wrong = [
+        f"{each.node} by {each.clock_offset_s:+.1f} s"
+        for each in timeline.speakers
+        if each.clock_offset_s is not None
+        and abs(each.clock_offset_s) > CLOCK_OFF_S + (each.uncertainty_s or 0)
+    ]
+    if wrong:
+        yield f"times are by this machine's clock; logs differ on {some(wrong, ', ')}"
+    if (worst := max((each.uncertainty_s or 0.0 for each in timeline.speakers), default=0.0)) > UNCERTAIN_S:
+        yield f"speakers answered slowly, so times may be off by {_seconds(worst)}"

@@ -1,0 +1,123 @@
+"""The journals on one clock: what each of them covers, and which periods none does. Pure.
+
+Times are seconds since 1970 by the clock of the machine that asked. No speaker's wall clock is used.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import pairwise
+from math import inf
+from typing import Final, NamedTuple, TypeVar
+
+from vipring.timeline.journals import Copy, Journals, Run
+from vipring.timeline.model import Gap, MemberEvent, Witness
+
+T = TypeVar("T")
+
+NOTICED_S: Final = 1.0
+"""A lost link is noticed within this time."""
+
+
+class Span(NamedTuple):
+    """A period."""
+
+    start: float
+    end: float
+
+
+class Source(NamedTuple):
+    """One speaker process. Add `started` to its entries' times. A `current` one answered the last request."""
+
+    run: Run
+    started: float
+    current: bool
+
+    def covers(self, copy: Copy[T], *, begins: float = 0.0) -> Span:
+        """The period for which one of its logs is complete. It has no end while the log is being read."""
+        follows = self.current and copy.until == self.run.answered
+        return Span(self.started + max(copy.since, begins), inf if follows else self.started + copy.until)
+
+
+def sources_of(journals: Journals) -> list[Source]:
+    """The processes, ordered by node and start."""
+    last = {run.node: run for run in journals.runs}
+    ahead = journals.wall - journals.now
+    return [
+        Source(run, run.started + ahead, run is last[run.node] and run.node not in journals.problems)
+        for run in journals.runs
+    ]
+
+
+def witnesses(journals: Journals, sources: Iterable[Source]) -> tuple[Witness, ...]:
+    """Each node's speaker as a source."""
+    found = {node: Witness(node=node, problem=problem.text) for node, problem in journals.problems.items()}
+    for run, started, _ in sources:
+        found[run.node] = Witness(
+            node=run.node,
+            started=round(started, 3),
+            clock_offset_s=round(run.wall - started - run.answered, 3) if run.wall else None,
+            uncertainty_s=round(run.uncertainty_s, 4),
+            problem=journals.problems[run.node].text if run.node in journals.problems else "",
+        )
+    return tuple(found[node] for node in sorted(found))
+
+
+def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent], period: Span) -> list[Gap]:
+    """The periods without each node's own journal, and among these the ones that no other speaker witnessed."""
+    by_node: dict[str, list[Source]] = {node: [] for node in journals.problems}
+    for source in sources:
+        by_node.setdefault(source.run.node, []).append(source)
+    own = []
+    for node, runs in sorted(by_node.items()):
+        last = journals.problems[node].reason if node in journals.problems else "noAnswer"
+        for start, end in _uncovered(period, (each.covers(each.run.claims) for each in runs)):
+            later = next((each for each in runs if each.covers(each.run.claims).start >= end), None)
+            reason = last if later is None else "dropped" if later.run.claims.since else "notRunning"
+            own.append(Gap(start=start, end=end, node=node, reason=reason))
+    watching = [each for each in sources if each.run.joined is not None and each.run.sightings.until]
+    cut_off = _cut_off(events)
+    watched = [
+        span
+        for each in watching
+        for span in _uncovered(
+            each.covers(each.run.sightings, begins=each.run.joined or 0.0), cut_off.get(each.run.node, ())
+        )
+    ]
+    complete = _uncovered(period, (Span(gap.start, gap.end) for gap in own)) if by_node else []
+    blind = [
+        Gap(start=start, end=end, node=None, reason=_why_blind(sources, end))
+        for start, end in _uncovered(period, [*watched, *complete])
+    ]
+    return sorted([*blind, *own], key=lambda gap: gap.start)
+
+
+def _cut_off(events: Iterable[MemberEvent]) -> dict[str, list[Span]]:
+    """The periods in which a node may have heard nothing on the segment."""
+    found: dict[str, list[Span]] = {}
+    for event in events:
+        spans = found.setdefault(event.node, [])
+        lasts = bool(spans) and spans[-1].end == inf
+        if event.event in ("dead", "limited") and not lasts:
+            spans.append(Span(event.at - NOTICED_S, inf))
+        elif event.event in ("joined", "restored", "started") and lasts:
+            spans[-1] = Span(spans[-1].start, event.at)
+    return found
+
+
+def _why_blind(sources: list[Source], end: float) -> str:
+    if any(each.started < end <= each.started + each.run.sightings.since for each in sources):
+        return "dropped"
+    return "notRunning" if any(each.started + each.run.answered >= end for each in sources) else "noAnswer"
+
+
+def _uncovered(period: Span, spans: Iterable[Span]) -> list[Span]:
+    """The parts of a period that none of the spans covers."""
+    inside = sorted(span for span in spans if max(span.start, period.start) < min(span.end, period.end))
+    reached = period.start
+    found = []
+    for before, after in pairwise([Span(-inf, period.start), *inside, Span(period.end, inf)]):
+        reached = max(reached, before.end)
+        if reached < after.start:
+            found.append(Span(reached, after.start))
+    return found

@@ -1,0 +1,154 @@
+"""Who announced each address from when: by the owner's own journal, else by the witnesses. Pure; times as in sources.py."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final, NamedTuple
+
+from speaker.journal.causes import Cause
+from speaker.journal.entries import AddressEntry
+from vipring.timeline.members import Departure
+from vipring.timeline.sources import Source, Span
+
+SAME_S: Final = 0.25
+"""Reports that are this close concern the same moment. Frames that cross during a handover are closer."""
+
+
+class Report(NamedTuple):
+    """An entry at its time on the common clock."""
+
+    at: float
+    entry: AddressEntry
+    source: Source
+
+
+@dataclass(slots=True)
+class Tenure:
+    """`node` announced an address from `start` on. Without a `report` it did so before, too.
+
+    It still did at `confirmed`, which is infinite if it does now. With a `reason` it withdrew the address then.
+    """
+
+    node: str
+    start: float
+    report: Report | None
+    confirmed: float
+    reason: str = ""
+
+
+@dataclass(slots=True)
+class Evidence:
+    """All that the journals say of one address."""
+
+    services: set[str] = field(default_factory=set)
+    own: list[Tenure] = field(default_factory=list)
+    sightings: list[Report] = field(default_factory=list)
+    vacancies: list[Report] = field(default_factory=list)
+
+
+def evidence(sources: Iterable[Source]) -> dict[str, Evidence]:
+    """The entries of all journals, by address."""
+    found: defaultdict[str, Evidence] = defaultdict(Evidence)
+    for source in sources:
+        _add_own(found, source)
+        for log in (source.run.claims, source.run.sightings):
+            for entry in log.entries:
+                known = found[entry.address]
+                known.services.update(entry.services)
+                if entry.event == "vacant":
+                    known.vacancies.append(Report(source.started + entry.at, entry, source))
+                elif log is source.run.sightings:
+                    known.sightings.append(Report(source.started + entry.at, entry, source))
+    return found
+
+
+def _add_own(found: Mapping[str, Evidence], source: Source) -> None:
+    run, (since, until) = source.run, source.covers(source.run.claims)
+    last: dict[str, Tenure] = {}
+    for entry in run.claims.entries:
+        at = source.started + entry.at
+        if entry.event == "announced":
+            last[entry.address] = Tenure(run.node, at, Report(at, entry, source), max(at, until))
+            found[entry.address].own.append(last[entry.address])
+        elif entry.event == "withdrawn":
+            if entry.address not in last:
+                last[entry.address] = Tenure(run.node, since, None, until)
+                found[entry.address].own.append(last[entry.address])
+            tenure = last[entry.address]
+            tenure.confirmed, tenure.reason = max(at, tenure.start), entry.reason
+    for address, services in run.held.items():
+        found[address].services.update(services)
+        if address not in last:
+            found[address].own.append(Tenure(run.node, since, None, until))
+
+
+def tenures(
+    known: Evidence, covered: Mapping[str, Sequence[Span]], gone: Mapping[str, Sequence[Departure]]
+) -> list[Tenure]:
+    """One address's tenures in order. `covered` has the periods of each node's own journal.
+
+    A tenure is split where its owner wins against a second owner, so each tenure begins with an announcement.
+    """
+    steps: list[tuple[float, int, Tenure | Report]] = [(each.start, 0, each) for each in known.own]
+    steps += ((each.at, 1, each) for each in known.sightings)
+    steps += ((each.confirmed, 2, each) for each in known.own if each.reason)
+    found: list[Tenure] = []
+    for at, kind, step in sorted(steps, key=lambda each: each[:2]):
+        if isinstance(step, Report):
+            spans = covered.get(step.entry.node, ())
+            if any(start + SAME_S < at < end - SAME_S for start, end in spans):
+                _reclaim(found, step.entry.node, at, step.source, crossing_s=SAME_S)
+            else:
+                _add_sighted(found, step, gone.get(step.entry.node, ()), known.vacancies)
+        elif kind == 0:
+            _add_reported(found, step)
+        elif found and found[-1].node == step.node and found[-1].report is not None:
+            _reclaim(found, None, at, found[-1].report.source, crossing_s=0.0)
+    return found
+
+
+def _add_reported(found: list[Tenure], tenure: Tenure) -> None:
+    """Add a tenure from its owner's journal. A witness may have reported its start already."""
+    last = found[-1] if found else None
+    if last is None or last.node != tenure.node or last.reason:
+        found.append(tenure)
+    elif tenure.report is None:
+        last.confirmed, last.reason = tenure.confirmed, tenure.reason
+    elif tenure.start - last.start < SAME_S:
+        found[-1] = tenure
+    else:
+        found.append(tenure)
+
+
+def _add_sighted(
+    found: list[Tenure], report: Report, gone: Sequence[Departure], vacancies: Sequence[Report]
+) -> None:
+    """Add an announcement that only witnesses report, unless it repeats the last one."""
+    at, node = report.at, report.entry.node
+    last = found[-1] if found else None
+    if last is not None and at - last.start < SAME_S:
+        unexplained = last.report is not None and last.report.entry.cause == Cause.UNKNOWN
+        if last.node == node and unexplained:
+            last.report = report._replace(at=last.start)
+        if last.node == node or (report.entry.cause == Cause.UNKNOWN and found[-2:][0].node == node):
+            return
+    elif last is not None and last.node == node and not (last.reason and last.confirmed < at):
+        breaks = [each.at for each in gone] + [each.at for each in vacancies]
+        if not any(last.start < each < at for each in breaks):
+            last.confirmed = max(last.confirmed, at)
+            return
+    found.append(Tenure(node, at, report, at))
+
+
+def _reclaim(found: list[Tenure], node: str | None, at: float, source: Source, *, crossing_s: float) -> None:
+    """If an earlier owner (`node`, or any) has never let go, hosts are back with it from `at` on."""
+    if not found or found[-1].node == node or at - found[-1].start < crossing_s:
+        return
+    for tenure in reversed(found[:-1]):
+        if node in (None, tenure.node) and tenure.confirmed > at + SAME_S:
+            entry = AddressEntry(0.0, "announced", "", tenure.node, cause=Cause.TWO_OWNERS)
+            found.append(replace(tenure, start=at, report=Report(at, entry, source)))
+            tenure.confirmed, tenure.reason = at, "reclaimed"
+            return
