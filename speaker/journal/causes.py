@@ -62,6 +62,9 @@ _OF_ELECTION: Final = {
 _OF_RING: Final = ("joined", "memberJoined", "memberAlive", "memberUpdated")
 _OF_GONE: Final = {"memberDead": Cause.NODE_DEAD, "memberLeft": Cause.SPEAKER_LEFT}
 
+OF_PREVIOUS: Final = frozenset({Cause.NODE_DEAD, Cause.SPEAKER_LEFT, Cause.LINK_LOST, Cause.MAINTENANCE})
+"""The causes that lie with the former owner. They explain nothing if another node had the address."""
+
 INTERRUPTED: Final = {
     "fenced": Cause.STALLED,
     "leaseExpired": Cause.STALLED,

@@ -12,7 +12,7 @@ import msgspec
 
 from cluster.address import Address
 from speaker.decide.changes import Decisions
-from speaker.journal.causes import INTERRUPTED, Cause, Causes
+from speaker.journal.causes import INTERRUPTED, OF_PREVIOUS, Cause, Causes
 from speaker.journal.entries import LOGS, OFF, AddressEntry, JournalPage, NodeEntry
 from speaker.journal.log import Log
 
@@ -162,7 +162,8 @@ class Journal:
             arrival = arrival._replace(cause=Cause.NODE_DEAD, silent=silent)
         elif holder:
             # The wire knows the former owner better than the election, and one that answers is not dead.
-            cause = Cause.UNKNOWN if arrival.cause is Cause.NODE_DEAD else arrival.cause
+            another = holder != arrival.previous and arrival.cause in OF_PREVIOUS
+            cause = Cause.UNKNOWN if another or arrival.cause is Cause.NODE_DEAD else arrival.cause
             arrival = arrival._replace(previous=holder, cause=cause, silent=None)
         self._due[address] = arrival._replace(reason=reason)
 

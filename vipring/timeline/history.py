@@ -7,7 +7,7 @@ from itertools import pairwise
 from math import inf
 from typing import Final, NamedTuple
 
-from speaker.journal.causes import INTERRUPTED, Cause
+from speaker.journal.causes import INTERRUPTED, OF_PREVIOUS, Cause
 from vipring.timeline.members import Departure
 from vipring.timeline.model import Move, Period, Phase
 from vipring.timeline.sources import Span
@@ -49,6 +49,7 @@ class History:
         self._address = address
         self.services = tuple(sorted(known.services))
         self._vacancies = sorted(known.vacancies, key=lambda report: report.at)
+        self._sightings = known.sightings
         self._gone = gone
         self._blind = blind
         self._tenures = [*self._implied(tenures), *tenures]
@@ -99,7 +100,11 @@ class History:
 
     def _departure(self, tenure: Tenure, limit: float) -> Departure | None:
         """The owner's last departure within its tenure. One from which it came back before the end is a false one."""
-        during = [each for each in self._gone.get(tenure.node, ()) if tenure.start < each.at < limit + SAME_S]
+        during = [
+            each
+            for each in self._gone.get(tenure.node, ())
+            if tenure.start < each.at and (each.heard or each.at) < limit + SAME_S
+        ]
         return during[-1] if during and during[-1].back >= limit - TAKEOVER_S * 10 else None
 
     # Results
@@ -118,7 +123,9 @@ class History:
         if index and self._release(self._tenures[index - 1].start, at) is None:
             before, end = self._tenures[index - 1], self._ends[index - 1]
             previous, phases = before.node, _phases(before, end)
-            if end.known:
+            # An owner that is cut off believes that it still answers.
+            unheard = end.at > at and end.silent is None and not _handed_over(before, report, end.departure)
+            if end.known and not (unheard and entry.reason):
                 ownerless = max(0.0, at - min(end.at, end.silent or inf))
             if entry.reason == "toldTo" and entry.previous not in (None, previous):
                 # The owner before it was not witnessed.
@@ -126,8 +133,29 @@ class History:
         if entry.elected is not None:
             phases.append(Phase("elected", report.source.started + entry.elected))
         return self._move(
-            report, at, previous, entry.node, entry.cause, [*phases, Phase("announced", at)], ownerless
+            report,
+            at,
+            previous,
+            entry.node,
+            self._cause(report, previous),
+            [*phases, Phase("announced", at)],
+            ownerless,
         )
+
+    def _cause(self, report: Report, previous: str | None) -> str:
+        """The new owner's cause, or a witness's where that does not fit the former owner."""
+        node = report.entry.node
+        same = (
+            each.entry
+            for each in self._sightings
+            if each.entry.node == node and abs(each.at - report.at) < SAME_S
+        )
+        for entry in (report.entry, *same):
+            if entry.cause != Cause.UNKNOWN and (
+                entry.cause not in OF_PREVIOUS or entry.previous == previous
+            ):
+                return entry.cause
+        return Cause.UNKNOWN
 
     def _loss(self, index: int, now: float) -> Move | None:
         """The move to no node, if the address was released or is left without an owner."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from math import inf
 from typing import Final, NamedTuple
 
@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from speaker.journal.entries import NodeEntry
 from vipring.query.timeline import NEWS_S
+from vipring.timeline.journals import Run
 from vipring.timeline.model import MemberEvent, SessionEvent
 from vipring.timeline.sources import Source
 
@@ -38,18 +39,27 @@ def member_events(sources: Iterable[Source]) -> list[MemberEvent]:
             for entry in run.local.entries
             if entry.event == "stalled"
         )
-        reports += ((started + entry.at, run.node, entry) for entry in run.members.entries)
+        reports += ((started + entry.at, run.node, entry) for entry in _news(run))
     last: dict[tuple[str, str], tuple[int, set[str]]] = {}
     for at, witness, entry in sorted(reports, key=lambda report: report[0]):
         index, seen_by = last.get((entry.name, entry.event), (0, {witness}))
         if witness in seen_by or at - events[index].at > NEWS_S:
             last[entry.name, entry.event] = len(events), {witness}
-            detail = f"declared by {entry.detail}" if entry.detail else ""
+            detail = f"by {entry.detail}" if entry.detail else ""
             events.append(MemberEvent(at=at, node=entry.name, event=entry.event, detail=detail))
         else:
             seen_by.add(witness)
             events[index] = replace(events[index], seen_by=len(seen_by))
     return sorted(events, key=lambda event: event.at)
+
+
+def _news(run: Run) -> Iterator[NodeEntry]:
+    """A witness's reports. A speaker that has just joined sees the others join, which is no event of theirs."""
+    known: set[str] = set()
+    for entry in run.members.entries:
+        if entry.event != "joined" or entry.name in known or entry.at > (run.joined or 0.0) + NEWS_S:
+            yield entry
+        known.add(entry.name)
 
 
 def departures(sources: Iterable[Source], events: Iterable[MemberEvent]) -> dict[str, list[Departure]]:

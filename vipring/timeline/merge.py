@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from speaker.journal.causes import in_words
+from speaker.journal.causes import Cause, in_words
 from vipring.timeline.history import History
 from vipring.timeline.journals import Journals
 from vipring.timeline.members import departures, member_events, session_events
@@ -70,9 +70,12 @@ def _grouped(moves: Iterable[Move]) -> tuple[Move, ...]:
     """Number the groups. A cause's words name the node at its root, so equal words mean the same incident."""
     found = []
     count = 0
-    groups: dict[tuple[str, bool], tuple[int, float, set[str]]] = {}
+    groups: dict[tuple[str, bool, float], tuple[int, float, set[str]]] = {}
     for move in moves:
-        key = in_words(move.cause, move.previous, move.owner), move.owner is None
+        verdicts = [
+            each.at for each in move.phases if each.name == "declaredDead" and move.cause == Cause.NODE_DEAD
+        ]
+        key = in_words(move.cause, move.previous, move.owner), move.owner is None, max(verdicts, default=0.0)
         number, last, addresses = groups.get(key, (0, -inf, set()))
         if move.at - last > GROUP_S or move.address in addresses:
             count += 1

@@ -33,7 +33,7 @@ _MEMBERS: Final = {
 }
 _PHASES: Final = {"lastHeard": "last heard", "declaredDead": "declared dead", "left": "left the ring"}
 _BLIND: Final = {
-    "notRunning": "the speakers that ran then are gone, and their journals with them",
+    "notRunning": "the speakers started later, or were cut off",
     "dropped": "the journals were full, and have dropped it",
     "noAnswer": "no speaker answers",
 }

@@ -16,6 +16,9 @@ SAME_S: Final = 0.25
 """Reports that are this close concern the same moment. Frames that cross during a handover are closer."""
 
 
+_GAVE_WAY: Final = ("otherAnnounces", "takenOver")
+
+
 class Report(NamedTuple):
     """An entry at its time on the common clock."""
 
@@ -93,7 +96,7 @@ def tenures(
     """
     steps: list[tuple[float, int, Tenure | Report]] = [(each.start, 0, each) for each in known.own]
     steps += ((each.at, 1, each) for each in known.sightings)
-    steps += ((each.confirmed, 2, each) for each in known.own if each.reason)
+    steps += ((each.confirmed, 2, each) for each in known.own if each.reason in _GAVE_WAY)
     found: list[Tenure] = []
     for at, kind, step in sorted(steps, key=lambda each: each[:2]):
         if isinstance(step, Report):
@@ -105,7 +108,11 @@ def tenures(
         elif kind == 0:
             _add_reported(found, step)
         elif found and found[-1].node == step.node and found[-1].report is not None:
-            _reclaim(found, None, at, found[-1].report.source, crossing_s=0.0)
+            # It gave way to an earlier owner, unless a new one began then.
+            starts = [(each.node, each.start) for each in known.own]
+            starts += ((each.entry.node, each.at) for each in known.sightings)
+            if not any(node != step.node and abs(start - at) < SAME_S for node, start in starts):
+                _reclaim(found, None, at, found[-1].report.source, crossing_s=0.0)
     return found
 
 

@@ -13,7 +13,7 @@ from announcer.bgp.wire.notification import Cease
 from announcer.bgp.wire.prefixes import Family
 from cluster.config.model import BgpAdvertisement, LabelRequirement, NodeSelector, Peer
 from speaker.announcements import ServiceAnnounced, ServiceWithdrawn
-from speaker.announcer import Announcer
+from speaker.announcer import Announcer, Witnessed
 from speaker.bgp import announcer as module
 from speaker.bgp import reconcile as routers
 from speaker.bgp.announcer import Bgp
@@ -73,7 +73,8 @@ class Stage:
 
     def emit(self, outputs):
         for each in outputs:
-            (self.lines if isinstance(each, Line) else self.notices).append(each)
+            if not isinstance(each, Witnessed):
+                (self.lines if isinstance(each, Line) else self.notices).append(each)
 
     def configure(self, peers):
         self.decider.set_config(replace(CONFIG, peers=peers))

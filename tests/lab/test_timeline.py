@@ -1,0 +1,86 @@
+"""After a random storm of faults, `vipring timeline` agrees with the packet record, although some clocks are wrong."""
+
+from __future__ import annotations
+
+import copy
+
+import pytest
+
+from tests.lab.storm import WITHIN_S, WRONG_CLOCK_S, Storm, compare, stormy_lab
+from tests.seed import chosen_seed
+
+pytestmark = pytest.mark.alone
+
+HEARTBEAT_S = 0.1
+
+
+def check_deaths(storm: Storm, timeline) -> int:
+    """The time without an owner begins at the last heartbeat before the power-off. Returns how many moves say so."""
+    checked = 0
+    for node, cut in storm.cuts:
+        for move in timeline["moves"]:
+            if (
+                move["from"] == node
+                and cut + 0.2 < move["at"] < cut + 1.0
+                and move["ownerless_s"] is not None
+            ):
+                assert move["cause"] == "nodeDead", move
+                assert move["ownerless_s"] == pytest.approx(move["at"] - cut, abs=HEARTBEAT_S + WITHIN_S), (
+                    move
+                )
+                checked += 1
+    return checked
+
+
+@pytest.mark.timeout(240)
+async def test_after_a_short_storm_no_move_is_missing_or_invented():
+    async with stormy_lab(nodes=4, services=12, seed=chosen_seed()) as storm:
+        # One speaker lives through it all, so nothing is excused.
+        spared, *others = storm.rng.sample(storm.stage.nodes, 4)
+        await storm.play(["power_off"], others[:1])
+        await storm.play(storm.rng.sample(Storm.FAULTS[1:], len(Storm.FAULTS) - 1), others)
+        timeline, wire = await storm.both()
+        text = await storm.timeline()
+        events = (await storm.lab.api.get("/api/v1/namespaces/default/events", dict))["items"]
+    print(text)
+    verdict = compare(timeline, wire)
+    print(f"{len(wire)} moves, off by at most {max(verdict.errors_s) * 1000:.1f} ms; {spared} was spared")
+    assert (verdict.problems, verdict.excused) == ([], 0)
+    assert len(verdict.errors_s) > 20
+    check_deaths(storm, timeline)
+    offsets = {each["node"]: each["clock_offset_s"] for each in timeline["speakers"]}
+    assert offsets["n1"] > WRONG_CLOCK_S - 1
+    assert abs(offsets["n2"]) < WITHIN_S
+    assert f"{others[0]} stopped answering" in text
+    assert any(
+        f'taken over from "{others[0]}": {others[0]} stopped answering' in each["message"] for each in events
+    )
+
+    # The comparison can fail.
+    index = next(index for index, move in enumerate(timeline["moves"]) if move["cause"] == "nodeDead")
+    for word, spoil in (
+        ("missing", lambda moves: moves.pop(index)),
+        ("invented", lambda moves: moves.append(moves[index])),
+        ("missing", lambda moves: moves[index].update(at=moves[index]["at"] + 2 * WITHIN_S)),
+        ("wrong former owner", lambda moves: moves[index].update({"from": "n9"})),
+    ):
+        spoiled = copy.deepcopy(timeline)
+        spoil(spoiled["moves"])
+        assert compare(spoiled, wire).problems[0].startswith(word)
+
+
+@pytest.mark.slow(seconds=240)
+@pytest.mark.timeout(900)
+async def test_after_a_long_storm_on_all_nodes_what_is_missing_is_said_to_be_unwitnessed():
+    async with stormy_lab(nodes=5, services=30, seed=chosen_seed()) as storm:
+        matched, deaths = [], 0
+        for _ in range(6):
+            await storm.play(storm.rng.choices(Storm.FAULTS, k=10), storm.stage.nodes)
+            timeline, wire = await storm.both()
+            verdict = compare(timeline, wire)
+            print(f"{len(wire)} moves: {len(verdict.errors_s)} match, {verdict.excused} unwitnessed")
+            assert verdict.problems == [], await storm.timeline()
+            matched += verdict.errors_s
+            deaths += check_deaths(storm, timeline)
+    print(f"off by at most {max(matched) * 1000:.1f} ms; {deaths} times without an owner checked")
+    assert len(matched) > 300
