@@ -78,7 +78,7 @@ async def ready(stage: Stage) -> bool:
 async def node_assigned(stage: Stage, node: str) -> bool:
     found = await stage.api.get("/api/v1/namespaces/default/events", dict)
     return any(
-        event["reason"] == "nodeAssigned" and event["message"] == f'announcing from node "{node}"'
+        event["reason"] == "nodeAssigned" and event["message"].startswith(f'announcing from node "{node}"')
         for event in found["items"]
     )
 
