@@ -53,6 +53,7 @@ class SpeakerCollector(Collector):
         yield ready
         yield from self._announcements()
         yield from self._unannounced()
+        yield from self._moves()
         yield from _together(metric for announcer in self._state.announcers for metric in announcer.metrics())
         yield from self._kubernetes()
         yield from self._ring()
@@ -101,6 +102,22 @@ class SpeakerCollector(Collector):
             for _, service, _, ip, problem in nsmallest(MAX_UNANNOUNCED, found):
                 named.add_metric([service, str(ip), problem], 1)
         yield named
+
+    def _moves(self) -> Iterator[Metric]:
+        """Only the new owner counts a move, so the sum over all speakers is the cluster's."""
+        journal = self._state.journal
+        moves = CounterMetricFamily(
+            "vipring_moves", "Addresses that this node began to announce.", labels=["cause"]
+        )
+        for cause, count in journal.moves.items():
+            moves.add_metric([str(cause)], count)
+        yield moves
+        yield HistogramMetricFamily(
+            "vipring_takeover_seconds",
+            "From a dead owner's last sign of life, as far as it is known here, to this node's announcement.",
+            buckets=journal.takeovers.buckets(),
+            sum_value=journal.takeovers.sum,
+        )
 
     def _kubernetes(self) -> Iterator[Metric]:
         state = self._state

@@ -152,7 +152,7 @@ prometheus:
     interval: null
     metricRelabelings: []
     relabelings: []
-  # MetalLB's alerts, under their names. docs/metrics.md recommends more, for extraAlerts.
+  # The alerts of files/alerts.yaml: MetalLB's under their names and keys, and vipring's own.
   prometheusRule:
     enabled: false
     additionalLabels: {}
@@ -182,7 +182,24 @@ prometheus:
       enabled: true
       labels:
         severity: critical
+    # The alerts whose names begin with Vipring.
+    vipringAlerts:
+      enabled: true
+      # Added to each of them.
+      labels: {}
+      # Names to leave out, such as VipringNoEndpoints.
+      disabled: []
+    # Where your team can read docs/trouble.md. Each alert links to its entry there. The default leads nowhere.
+    runbookURL: https://vipring.invalid/docs/trouble.md
     extraAlerts: []
+  # A ConfigMap with the Grafana dashboard, for Grafana's sidecar.
+  dashboard:
+    enabled: false
+    # Empty: the release's.
+    namespace: ""
+    labels:
+      grafana_dashboard: "1"
+    annotations: {}
 
 # For the controller. Speakers use the host's network, where no policy applies.
 networkpolicies:

@@ -1,10 +1,12 @@
 """Monitors and alerts keep the names of MetalLB's, and find vipring's Pods and metrics."""
 
+import json
 import re
 
 import pytest
 
-from tests.chart.helm import MANIFESTS, NAMESPACE, Helm, container, of_kind, workload
+from tests.chart.helm import CHART, MANIFESTS, NAMESPACE, Helm, container, of_kind, workload
+from tests.monitoring.files import BOARD, RULES
 
 PARTS = ("speaker", "controller")
 DROP = {"action": "drop", "sourceLabels": ["__name__"], "regex": "python_.*"}
@@ -111,4 +113,64 @@ def test_the_monitors_can_keep_the_metric_names_of_frr_k8s(helm: Helm) -> None:
 
     assert renamed("metallb_bfd_session_up") == "frrk8s_bfd_session_up"
     assert renamed("metallb_speaker_announced") == "metallb_speaker_announced"
-    assert alerts(found)["MetalLBBGPSessionDown"].startswith(renamed("metallb_bgp_session_up") + "{")
+    assert renamed("metallb_bgp_session_up") + "{" in alerts(found)["MetalLBBGPSessionDown"]
+    assert not re.search("metallb_(bgp|bfd)", json.dumps(found["PrometheusRule/metallb"]))
+    assert "frrk8s_bfd_session_up" in rules_of(found)["VipringBfdDown"]["expr"]
+
+
+def rules_of(found: dict[str, dict]) -> dict[str, dict]:
+    groups = found["PrometheusRule/metallb"]["spec"]["groups"]
+    return {rule["alert"]: rule for group in groups for rule in group["rules"]}
+
+
+def with_rules(**values: object) -> dict:
+    return {"prometheus": {"prometheusRule": {"enabled": True, **values}}}
+
+
+def test_the_rules_are_those_of_the_file_for_the_jobs_of_the_release(each_helm: Helm) -> None:
+    found = rules_of(each_helm.render(with_rules()))
+    for rule in found.values():
+        assert rule["annotations"].pop("message") == rule["annotations"]["summary"]
+        rule["expr"] = re.sub(r'job=~"metallb\|.*?"', 'job=~".+"', rule["expr"])
+    assert found == RULES
+
+
+def test_the_values_change_the_rules(helm: Helm) -> None:
+    values = with_rules(
+        staleConfig={"enabled": False},
+        bgpSessionDown={"labels": {"severity": "page", "team": "net"}},
+        addressPoolExhausted={"excludePools": r"one\.ip|dns"},
+        addressPoolUsage={"thresholds": [{"percent": 50, "labels": {"tier": 2}}], "excludePools": "dns"},
+        vipringAlerts={"labels": {"team": "lb"}, "disabled": ["VipringNoEndpoints"]},
+        runbookURL="https://wiki.example/trouble",
+    )
+    found = rules_of(helm.render(values | {"controller": {"enabled": False}}))
+    assert RULES.keys() ^ found.keys() == {
+        "MetalLBStaleConfig",
+        "VipringNoEndpoints",
+        "VipringNoLeader",
+        *(f"MetalLBAddressPoolUsage{percent}Percent" for percent in (50, 75, 85, 95)),
+    }
+    bgp, usage = found["MetalLBBGPSessionDown"], found["MetalLBAddressPoolUsage50Percent"]
+    assert bgp["labels"] == {"severity": "page", "team": "net", "finding": "BgpSessionDown"}
+    assert bgp["annotations"]["runbook_url"] == "https://wiki.example/trouble#bgpsessiondown"
+    assert r'{pool!~"one\\.ip|dns"}' in found["MetalLBAddressPoolExhausted"]["expr"]
+    assert re.search(r'(?s){pool!~"dns"}.* > 50$', usage["expr"])
+    assert usage["labels"] == {"tier": "2", "finding": "PoolAlmostFull"}
+    assert found["VipringRingOff"]["labels"] == RULES["VipringRingOff"]["labels"] | {"team": "lb"}
+
+
+def test_vipring_s_own_alerts_can_be_left_out_but_not_by_a_wrong_name(helm: Helm) -> None:
+    found = rules_of(helm.render(with_rules(vipringAlerts={"enabled": False})))
+    assert list(found) == [alert for alert in RULES if alert.startswith("MetalLB")]
+    said = helm("template", CHART, values=with_rules(vipringAlerts={"disabled": ["RingOff"]}), fails=True)
+    assert 'vipringAlerts.disabled: "RingOff" is not one of' in said
+
+
+def test_the_dashboard_is_a_labelled_configmap(helm: Helm, default: dict[str, dict]) -> None:
+    assert "ConfigMap/metallb-dashboard" not in default
+    values = {"prometheus": {"dashboard": {"enabled": True, "namespace": "grafana"}}}
+    found = helm.render(values)["ConfigMap/metallb-dashboard"]
+    assert found["metadata"]["namespace"] == "grafana"
+    assert found["metadata"]["labels"]["grafana_dashboard"] == "1"
+    assert json.loads(found["data"]["vipring.json"]) == BOARD

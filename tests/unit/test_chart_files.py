@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 import yaml
 
 from tests.chart.helm import CHART, MANIFESTS
@@ -19,9 +20,11 @@ def test_the_defaults_of_the_templates_are_those_of_values_yaml() -> None:
     assert yaml.safe_load((CHART / "files" / "defaults.yaml").read_text()) == VALUES
 
 
-def test_the_crds_are_a_copy_of_the_manifest() -> None:
-    same = (CHART / "files" / "crds.yaml").read_text() == (MANIFESTS / "crds.yaml").read_text()
-    assert same, "run: cp manifests/crds.yaml manifests/chart/files/"
+@pytest.mark.parametrize("name", ["crds.yaml", "monitoring/alerts.yaml", "monitoring/dashboard.json"])
+def test_a_file_of_the_chart_is_a_copy_of_the_manifest(name: str) -> None:
+    original = MANIFESTS / name
+    same = (CHART / "files" / original.name).read_text() == original.read_text()
+    assert same, f"run: cp manifests/{name} manifests/chart/files/"
 
 
 def test_the_schema_has_the_keys_of_the_values() -> None:

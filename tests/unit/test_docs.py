@@ -19,6 +19,7 @@ PAGES = [
     ROOT / "README.md",
     ROOT / "CONTRIBUTING.md",
     ROOT / "manifests/chart/README.md",
+    ROOT / "manifests/monitoring/README.md",
     *sorted(DOCS.rglob("*.md")),
 ]
 SOURCES = [

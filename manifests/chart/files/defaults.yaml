@@ -128,7 +128,18 @@ prometheus:
       enabled: true
       labels:
         severity: critical
+    vipringAlerts:
+      enabled: true
+      labels: {}
+      disabled: []
+    runbookURL: https://vipring.invalid/docs/trouble.md
     extraAlerts: []
+  dashboard:
+    enabled: false
+    namespace: ""
+    labels:
+      grafana_dashboard: "1"
+    annotations: {}
 networkpolicies:
   enabled: false
   defaultDeny: false

@@ -19,19 +19,24 @@ relabelings: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
-{{/* (list NAME EXPRESSION FOR LABELS SUMMARY): one item of a group's rules. */}}
+{{/* (list $ NAME): the text of a file of files/, with the metric names that the monitors give. */}}
+{{- define "vipring.monitoringFile" -}}
+{{- $text := (first .).Files.Get (print "files/" (last .)) -}}
+{{- if (include "vipring.values" (first .) | fromJson).prometheus.frrk8sMetricNames -}}
+  {{- $text = regexReplaceAll "metallb_(bgp|bfd)_" $text "frrk8s_${1}_" -}}
+{{- end -}}
+{{- $text -}}
+{{- end -}}
+
+{{/* (list RULE VALUES RUNBOOK): one item of a group's rules. VALUES may have labels and excludePools. */}}
 {{- define "vipring.alert" -}}
-- alert: {{ first . }}
-  expr: {{ index . 1 | quote }}
-  {{- with index . 2 }}
-  for: {{ . }}
-  {{- end }}
-  {{- with index . 3 }}
-  labels: {{- toYaml . | nindent 4 }}
-  {{- end }}
-  {{- /* MetalLB's alerts have one of the last two, depending on the version, and receivers may print either. */}}
-  annotations:
-    summary: {{ last . | quote }}
-    description: {{ last . | quote }}
-    message: {{ last . | quote }}
+{{- $rule := first . -}}
+{{- $values := index . 1 -}}
+{{- range $key, $value := $values.labels }}{{ $_ := set $rule.labels $key (toString $value) }}{{ end -}}
+{{- with $values.excludePools }}{{ $_ := set $rule "expr" (replace `pool!~""` (printf "pool!~%q" .) $rule.expr) }}{{ end -}}
+{{- $annotations := $rule.annotations -}}
+{{- $_ := set $annotations "runbook_url" (printf "%s#%s" (last .) (splitList "#" $annotations.runbook_url | last)) -}}
+{{- /* Older versions of MetalLB's alerts have this annotation, and receivers may print it. */ -}}
+{{- $_ := set $annotations "message" $annotations.summary -}}
+{{- toYaml (list $rule) -}}
 {{- end -}}

@@ -1,0 +1,231 @@
+# Alerts for vipring, as a rule file of Prometheus. README.md shows how to install it.
+#
+# The label `finding` is the id under which `vipring doctor` reports the same cause.
+# A condition that many speakers report is one alert, and its value is their number.
+# `X and X offset 1m` requires that the same speaker reports it twice. With `for` alone, a rolling update would fire:
+# one speaker after another is starting.
+groups:
+# The alerts of MetalLB's chart. `job` and `pool` match everything here; narrow them if you need to.
+- name: metallb
+  rules:
+  - alert: MetalLBStaleConfig
+    expr: count by (namespace) (metallb_k8s_client_config_stale_bool{job=~".+"} == 1)
+    for: 1m
+    labels: {severity: warning, finding: ConfigRefused}
+    annotations:
+      summary: The stored configuration is not in use.
+      description: "Pods that do not use the stored configuration: {{ $value }}. `vipring plan --live` shows why."
+      runbook_url: https://vipring.invalid/docs/trouble.md#configrefused
+  - alert: MetalLBConfigNotLoaded
+    expr: |-
+      count by (namespace) (
+        metallb_k8s_client_config_loaded_bool{job=~".+"} == 0 and metallb_k8s_client_config_loaded_bool offset 1m == 0
+      )
+    labels: {severity: warning, finding: ConfigMissing}
+    annotations:
+      summary: There is no valid configuration.
+      description: "Pods without a valid configuration: {{ $value }}. `vipring plan --live` shows why."
+      runbook_url: https://vipring.invalid/docs/trouble.md#configmissing
+  - alert: MetalLBAddressPoolExhausted
+    expr: |-
+      max by (namespace, pool) (metallb_allocator_addresses_in_use_total{pool!~""} >= metallb_allocator_addresses_total)
+    for: 1m
+    labels: {severity: critical, finding: PoolExhausted}
+    annotations:
+      summary: The pool {{ $labels.pool }} has no free address.
+      description: All {{ $value }} addresses of the pool {{ $labels.pool }} are in use. New Services get none from it.
+      runbook_url: https://vipring.invalid/docs/trouble.md#poolexhausted
+  - alert: MetalLBAddressPoolUsage75Percent
+    expr: |-
+      max by (namespace, pool) (
+        100 * metallb_allocator_addresses_in_use_total{pool!~""} / metallb_allocator_addresses_total
+      ) > 75
+    labels: {severity: warning, finding: PoolAlmostFull}
+    annotations:
+      summary: More than 75% of the pool {{ $labels.pool }} is in use.
+      description: The pool {{ $labels.pool }} is {{ $value | printf "%.0f" }}% full. Add addresses before it runs out.
+      runbook_url: https://vipring.invalid/docs/trouble.md#poolalmostfull
+  - alert: MetalLBAddressPoolUsage85Percent
+    expr: |-
+      max by (namespace, pool) (
+        100 * metallb_allocator_addresses_in_use_total{pool!~""} / metallb_allocator_addresses_total
+      ) > 85
+    labels: {severity: warning, finding: PoolAlmostFull}
+    annotations:
+      summary: More than 85% of the pool {{ $labels.pool }} is in use.
+      description: The pool {{ $labels.pool }} is {{ $value | printf "%.0f" }}% full. Add addresses before it runs out.
+      runbook_url: https://vipring.invalid/docs/trouble.md#poolalmostfull
+  - alert: MetalLBAddressPoolUsage95Percent
+    expr: |-
+      max by (namespace, pool) (
+        100 * metallb_allocator_addresses_in_use_total{pool!~""} / metallb_allocator_addresses_total
+      ) > 95
+    labels: {severity: critical, finding: PoolAlmostFull}
+    annotations:
+      summary: More than 95% of the pool {{ $labels.pool }} is in use.
+      description: The pool {{ $labels.pool }} is {{ $value | printf "%.0f" }}% full. Add addresses before it runs out.
+      runbook_url: https://vipring.invalid/docs/trouble.md#poolalmostfull
+  - alert: MetalLBBGPSessionDown
+    expr: |-
+      count by (namespace, peer, vrf) (metallb_bgp_session_up{job=~".+"} == 0 and metallb_bgp_session_up offset 1m == 0)
+    labels: {severity: critical, finding: BgpSessionDown}
+    annotations:
+      summary: BGP sessions with {{ $labels.peer }} are down.
+      description: >-
+        Speakers without a session: {{ $value }}, including
+        {{ range printf "topk(3, vipring_speaker_ready and on (instance) metallb_bgp_session_up{peer=%q} == 0)" $labels.peer
+        | query | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring peers` shows why).
+      runbook_url: https://vipring.invalid/docs/trouble.md#bgpsessiondown
+
+- name: vipring
+  rules:
+  - alert: VipringServiceNotAnnounced
+    expr: max by (namespace, service, ip, reason) (vipring_service_unannounced{reason!="noReadyEndpoint"})
+    for: 1m
+    labels: {severity: critical, finding: ServiceNotAnnounced}
+    annotations:
+      summary: No node announces {{ $labels.ip }} of {{ $labels.service }}.
+      description: The reason is {{ $labels.reason }}. `vipring explain {{ $labels.service }}` has the details.
+      runbook_url: https://vipring.invalid/docs/trouble.md#servicenotannounced
+  # Only a warning, because a Service may be scaled to zero on purpose.
+  - alert: VipringNoEndpoints
+    expr: max by (namespace, service) (vipring_service_unannounced{reason="noReadyEndpoint"})
+    for: 5m
+    labels: {severity: warning, finding: NoEndpoints}
+    annotations:
+      summary: No node announces {{ $labels.service }}, because it has no ready endpoint.
+      description: Check the selector and the Pods of {{ $labels.service }}.
+      runbook_url: https://vipring.invalid/docs/trouble.md#noendpoints
+  - alert: VipringAddressConflict
+    expr: max by (namespace, ip) (vipring_address_conflict)
+    for: 15s
+    labels: {severity: critical, finding: AddressConflict}
+    annotations:
+      summary: Another machine answers for {{ $labels.ip }}.
+      description: Clients may reach the wrong machine. `vipring explain {{ $labels.ip }}` shows its MAC.
+      runbook_url: https://vipring.invalid/docs/trouble.md#addressconflict
+  # Counts the scrapes between which one speaker took addresses over. A failover counts once or twice, whatever its size.
+  - alert: VipringAddressFlapping
+    expr: max by (namespace) (changes(vipring_moves_total{cause=~"nodeDead|linkLost|stalled|twoOwners"}[15m])) >= 3
+    labels: {severity: warning, finding: AddressFlapping}
+    annotations:
+      summary: Addresses keep moving.
+      description: One node took addresses over {{ $value }} times in 15 minutes. `vipring timeline` shows why.
+      runbook_url: https://vipring.invalid/docs/trouble.md#addressflapping
+  - alert: VipringServicePending
+    expr: max by (namespace) (vipring_services_pending) > 0
+    for: 5m
+    labels: {severity: warning, finding: ServicePending}
+    annotations:
+      summary: Services get no address.
+      description: "Services without an address: {{ $value }}. `vipring status` shows why."
+      runbook_url: https://vipring.invalid/docs/trouble.md#servicepending
+  # absent() also fires when no controller is left to be scraped.
+  - alert: VipringNoLeader
+    expr: absent(vipring_controller_at_work == 1)
+    for: 2m
+    labels: {severity: warning, finding: NoLeader}
+    annotations:
+      summary: No controller is active, or Prometheus does not scrape it.
+      description: Existing addresses keep working, but new Services get none.
+      runbook_url: https://vipring.invalid/docs/trouble.md#noleader
+  - alert: VipringNoSpeakers
+    expr: absent(vipring_members)
+    for: 2m
+    labels: {severity: critical, finding: SpeakerAbsent}
+    annotations:
+      summary: No speaker runs, or Prometheus scrapes none.
+      description: No address may be announced, and the other alerts on speakers cannot fire. Run `vipring status`.
+      runbook_url: https://vipring.invalid/docs/trouble.md#speakerabsent
+  # A target that was a speaker within the last day, and is down while others answer. A reboot has ten minutes.
+  - alert: VipringSpeakerAbsent
+    expr: |-
+      group by (namespace, node) (
+        last_over_time(vipring_speaker_ready[1d]) and on (job, instance) up == 0
+      ) and on () vipring_members
+    for: 10m
+    labels: {severity: warning, finding: SpeakerAbsent}
+    annotations:
+      summary: The speaker on {{ $labels.node }} does not answer.
+      description: The node or its speaker is down, or Prometheus cannot reach it. Run `vipring status`.
+      runbook_url: https://vipring.invalid/docs/trouble.md#speakerabsent
+  # A missing configuration and a failed link have their own alerts.
+  - alert: VipringSpeakerNotReady
+    expr: |-
+      count by (namespace) (
+        (vipring_speaker_ready == 0 and vipring_speaker_ready offset 4m == 0)
+        unless on (instance) (metallb_k8s_client_config_loaded_bool == 0 or vipring_links_not_proven > 0)
+      )
+    for: 1m
+    labels: {severity: warning, finding: SpeakerNotReady}
+    annotations:
+      summary: Speakers are not ready.
+      description: >-
+        Unready speakers: {{ $value }}, including
+        {{ range query "topk(3, vipring_speaker_ready == 0)"
+        | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring status` shows why).
+      runbook_url: https://vipring.invalid/docs/trouble.md#speakernotready
+  - alert: VipringSpeakerUnreachable
+    expr: count by (namespace) (vipring_speakers_not_reached > 0 and vipring_speakers_not_reached offset 4m > 0)
+    for: 1m
+    labels: {severity: warning, finding: SpeakerUnreachable}
+    annotations:
+      summary: Speakers cannot reach each other.
+      description: "Speakers that miss another: {{ $value }}. `vipring doctor` names the node at fault."
+      runbook_url: https://vipring.invalid/docs/trouble.md#speakerunreachable
+  - alert: VipringRingOff
+    expr: count by (namespace) (vipring_ring_enabled == 0)
+    for: 5m
+    labels: {severity: warning, finding: RingOff}
+    annotations:
+      summary: The ring is off, so speakers do not detect a node's death themselves.
+      description: "Speakers without the ring: {{ $value }}. `vipring doctor` shows what to set."
+      runbook_url: https://vipring.invalid/docs/trouble.md#ringoff
+  - alert: VipringLinkCheckFailed
+    expr: count by (namespace) (vipring_links_not_proven > 0 and vipring_links_not_proven offset 1m > 0)
+    for: 1m
+    labels: {severity: warning, finding: LinkCheckFailed}
+    annotations:
+      summary: Nodes hear nobody on a link.
+      description: >-
+        Nodes with a failed link: {{ $value }}, including
+        {{ range query "topk(3, vipring_speaker_ready and on (instance) vipring_links_not_proven > 0)"
+        | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring status` names the interface).
+      runbook_url: https://vipring.invalid/docs/trouble.md#linkcheckfailed
+  - alert: VipringApiServerUnreachable
+    expr: count by (namespace) (vipring_api_connected == 0 and vipring_api_connected offset 4m == 0)
+    for: 1m
+    labels: {severity: warning, finding: ApiServerUnreachable}
+    annotations:
+      summary: Speakers cannot watch the API server, and miss changes of Services.
+      description: >-
+        Disconnected speakers: {{ $value }}, including
+        {{ range query "topk(3, vipring_speaker_ready and on (instance) vipring_api_connected == 0)"
+        | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(their logs have the error).
+      runbook_url: https://vipring.invalid/docs/trouble.md#apiserverunreachable
+  # If the BGP session is down too, MetalLBBGPSessionDown fires instead.
+  - alert: VipringBfdDown
+    expr: |-
+      count by (namespace, peer, vrf) (
+        metallb_bfd_session_up == 0 and metallb_bfd_session_up offset 1m == 0 and metallb_bgp_session_up == 1
+      )
+    for: 1m
+    labels: {severity: warning, finding: BfdDown}
+    annotations:
+      summary: BFD with {{ $labels.peer }} is down, so the router notices a dead node late.
+      description: >-
+        Speakers without BFD: {{ $value }}, including
+        {{ range printf "topk(3, vipring_speaker_ready and on (instance) metallb_bfd_session_up{peer=%q} == 0)" $labels.peer
+        | query | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring peers` has the states).
+      runbook_url: https://vipring.invalid/docs/trouble.md#bfddown
+  - alert: VipringRelayUnavailable
+    expr: count by (namespace) (vipring_relay_unavailable == 1)
+    for: 15m
+    labels: {severity: info, finding: RelayUnavailable}
+    annotations:
+      summary: The relay cannot work, so a move resets open connections.
+      description: >-
+        Nodes without the relay: {{ $value }}, including
+        {{ range query "topk(3, vipring_speaker_ready and on (instance) vipring_relay_unavailable == 1)"
+        | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring doctor` shows why).
+      runbook_url: https://vipring.invalid/docs/trouble.md#relayunavailable

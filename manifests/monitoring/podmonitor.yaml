@@ -1,0 +1,14 @@
+# Lets the Prometheus Operator scrape the Pods of vipring.yaml. Add the labels that your Prometheus selects.
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: vipring
+  namespace: metallb-system
+  labels: {app: metallb}
+spec:
+  # The job is named metallb, as MetalLB's own alerts expect.
+  jobLabel: app
+  selector:
+    matchLabels: {app: metallb}
+  podMetricsEndpoints:
+  - port: monitoring

@@ -1,0 +1,171 @@
+"""Prometheus scrapes a lab with faults: the shipped alerts evaluate and fire, and every query of the dashboard has data."""
+
+import json
+import re
+import secrets
+import time
+from dataclasses import replace
+
+import msgspec
+import pytest
+import yaml
+
+from chaos import install
+from chaos.lab.lab import Lab
+from chaos.lab.network.switch import SWITCH
+from chaos.lab.plan import NODE_ASN, ROUTED_POOL, ROUTER_ASN, STRANGER
+from chaos.lab.routers.config import Bfd
+from chaos.stage import Stage
+from cluster.objects import Pod
+from tests.lab.bgp_cluster import ROUTER
+from tests.lab.box import SETTINGS, wait
+from tests.lab.test_bgp_resources import resource
+from tests.monitoring.files import ALERTS, BOARD, PANELS, RULES, program
+
+pytestmark = pytest.mark.timeout(300)
+PATIENCE_S = 90
+LISTEN = "127.0.0.1:9090"
+"""In the namespace of the lab's switch."""
+WEB, TAKEN, UNADVERTISED, ROUTED = "198.18.1.0", "198.18.1.1", "198.18.2.0", str(ROUTED_POOL[1])
+VARIABLES = {"$namespace": ".*", "$service": ".*", "$__rate_interval": "10s", "$__range": "5m"}
+METALLB = (
+    'metallb_k8s_client_config_stale_bool{job=~"metallb.*"} == 1',
+    'metallb_k8s_client_config_loaded_bool{job=~"metallb.*"} == 0',
+    "metallb_allocator_addresses_in_use_total >= on(pool) metallb_allocator_addresses_total",
+    "(metallb_allocator_addresses_in_use_total / on(pool) metallb_allocator_addresses_total) * 100 > 75",
+    'metallb_bgp_session_up{job=~"metallb.*"} == 0',
+)
+"""What MetalLB's alerts ask for."""
+
+
+async def ask(lab, path, **params):
+    """The data of an answer of Prometheus's API; None while it does not listen."""
+    fields = [word for name, value in params.items() for word in ("--data-urlencode", f"{name}={value}")]
+    url = f"http://{LISTEN}/api/v1/{path}"
+    code, text = await lab.run(SWITCH, ["curl", "-sG", "--noproxy", "*", *fields, url])
+    if code or not text.startswith("{"):
+        return None
+    answer = json.loads(text)
+    assert answer["status"] == "success", (params, answer)
+    return answer["data"]
+
+
+async def query(lab, expr):
+    return ((await ask(lab, "query", query=expr)) or {}).get("result", [])
+
+
+async def until(lab, expr):
+    return await wait(lab, lambda: query(lab, expr), PATIENCE_S, expr)
+
+
+async def install_with_faults(lab):
+    """Layer 2 and BGP with BFD. Another machine has one address, and nothing advertises another."""
+    router = lab.routers["frr"]
+    (nodes,) = router.config.neighbours
+    await router.reconfigure(replace(router.config, neighbours=(replace(nodes, bfd=Bfd()),)))
+    assert await lab.run(STRANGER.name, ["ip", "addr", "add", f"{TAKEN}/32", "dev", "eth0"]) == (0, "")
+    await lab.apply(install.manifest("namespace.yaml"))
+    await lab.apply(install.manifest("crds.yaml"))
+    services = {"web": [WEB], "taken": [TAKEN], "unadvertised": [UNADVERTISED], "routed": [ROUTED]}
+    await lab.apply(
+        [
+            install.secret(secrets.token_hex(16)),
+            resource("IPAddressPool", "lan", addresses=[f"{WEB}/24"]),
+            resource("IPAddressPool", "full", addresses=[f"{UNADVERTISED}/32"]),
+            resource("IPAddressPool", "wan", addresses=[str(ROUTED_POOL)]),
+            resource("L2Advertisement", "lan", ipAddressPools=["lan"]),
+            resource("BGPAdvertisement", "wan", ipAddressPools=["wan"]),
+            resource("BFDProfile", "bfd"),
+            resource(
+                "BGPPeer", "frr", myASN=NODE_ASN, peerASN=ROUTER_ASN, peerAddress=ROUTER, bfdProfile="bfd"
+            ),
+            *install.echo_objects(lab.nodes, services),
+        ]
+    )
+    await lab.apply(install.manifest("vipring.yaml"))
+    await Stage(lab).ring_is(lab.nodes, PATIENCE_S)
+
+
+async def start_prometheus(lab, directory):
+    """With the target labels that podmonitor.yaml gives. The lab ends it."""
+
+    async def running():
+        pods, _ = await lab.api.list(f"/api/v1/namespaces/{install.NAMESPACE}/pods", Pod)
+        return pods if all(pod.status.pod_ip for pod in pods) else None
+
+    targets = [
+        {
+            "targets": [f"{pod.status.pod_ip}:7472"],
+            "labels": {"namespace": install.NAMESPACE, "pod": pod.metadata.name},
+        }
+        for pod in await wait(lab, running, PATIENCE_S, "all Pods have addresses")
+    ]
+    config = {
+        "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
+        "rule_files": [str(ALERTS)],
+        "scrape_configs": [{"job_name": "metallb", "static_configs": targets}],
+    }
+    (directory / "prometheus.yaml").write_text(yaml.safe_dump(config))
+    flags = {
+        "config.file": directory / "prometheus.yaml",
+        "storage.tsdb.path": directory / "data",
+        "web.listen-address": LISTEN,
+        "log.level": "warn",
+    }
+    await lab.switch_exec([program("prometheus"), *(f"--{name}={value}" for name, value in flags.items())])
+
+
+async def without_data(lab, since):
+    """The dashboard's queries that give no number, asked as Grafana asks them."""
+    empty = []
+    for panel in PANELS:
+        for target in panel["targets"]:
+            expr = re.sub(r"\$\w+", lambda found: VARIABLES[found[0]], target["expr"])
+            if target["instant"]:
+                found = await query(lab, expr)
+            else:
+                span = {"start": since, "end": time.time(), "step": 1}
+                found = (await ask(lab, "query_range", query=expr, **span))["result"]
+            values = {value for each in found for _, value in each.get("values") or [each["value"]]}
+            legend = set(re.findall(r"{{(\w+)}}", target.get("legendFormat", "")))
+            if not values - {"NaN"} or not all(legend <= each["metric"].keys() for each in found):
+                empty.append((panel["title"], expr))
+    for variable in BOARD["templating"]["list"]:
+        if variable["type"] == "query":
+            selector, label = re.fullmatch(r"label_values\((.*), (\w+)\)", variable["query"]).groups()
+            match = {"match[]": selector.replace("$namespace", ".*")}
+            if not await ask(lab, f"label/{label}/values", **match):
+                empty.append((variable["name"], variable["query"]))
+    return empty
+
+
+async def test_alerts_and_dashboard_on_a_lab_with_a_router_and_a_failover(tmp_path):
+    async with Lab(4, settings=msgspec.structs.replace(SETTINGS, routers=("frr",))) as lab:
+        since = time.time()
+        await install_with_faults(lab)
+        await start_prometheus(lab, tmp_path)
+        await until(lab, "count(vipring_speaker_ready == 1) == 4 and sum(metallb_bfd_session_up) == 4")
+        (owner,) = await until(lab, f'metallb_speaker_announced{{ip="{WEB}"}}')
+        (conflict,) = await until(lab, "vipring_address_conflict")
+        assert conflict["metric"]["service"] == "default/taken"
+        (unannounced,) = await until(lab, "vipring_service_unannounced")
+        assert unannounced["metric"]["reason"] == "noMatchingAdvertisement"
+        await until(lab, "sum(vipring_controller_at_work) == 1")
+
+        dead = owner["metric"]["node"]
+        await lab.power_off(dead)
+        await until(lab, f'metallb_speaker_announced{{ip="{WEB}", node!="{dead}"}}')
+        await until(lab, 'sum(vipring_moves_total{cause="nodeDead"}) == 1')
+        await until(lab, "sum(vipring_takeover_seconds_count) == 1")
+        await until(lab, f'ALERTS{{alertname="VipringSpeakerAbsent", node="{dead}"}}')
+
+        await until(lab, f'ALERTS{{alertname="VipringAddressConflict", alertstate="firing", ip="{TAKEN}"}}')
+        await until(lab, 'ALERTS{alertname="VipringServiceNotAnnounced", service="default/unadvertised"}')
+        await until(lab, 'ALERTS{finding="PoolAlmostFull", alertstate="firing", pool="full"}')
+        assert await without_data(lab, since) == []
+
+        rules = [rule for group in (await ask(lab, "rules"))["groups"] for rule in group["rules"]]
+        assert {rule["name"]: rule["health"] for rule in rules} == dict.fromkeys(RULES, "ok")
+        assert not await query(lab, 'ALERTS{finding="AddressFlapping"}')
+        for expr in METALLB:
+            assert await query(lab, re.sub(" (==|>=|>) ", r" \1 bool ", expr)), expr
