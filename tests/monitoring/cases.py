@@ -58,12 +58,12 @@ def usage(percent, *levels):
     return {f"MetalLBAddressPoolUsage{level}Percent": ({"pool": "lan"}, text) for level in levels}
 
 
-def rolling_update():
+def rolling_update(starting):
     """At every scrape for 24 minutes, one speaker is down or starting. Its neighbour takes its addresses."""
     for number, node in enumerate(NODES):
         start = 2 + 2 * number
         yield Change((node,), DOWN, start, start + 1)
-        yield Change((node,), STARTING, start + 1, start + 2)
+        yield Change((node,), starting, start + 1, start + 2)
         yield Change(("n01",), {PLANNED: number + 1}, start)
     yield Change(("c1", "c2"), DOWN, 2, 3)
 
@@ -71,7 +71,7 @@ def rolling_update():
 CASES = {
     "a healthy cluster": Case([], quiet=("MetalLBAddressPoolUsage75Percent", "VipringNoSpeakers")),
     "a rolling update": Case(
-        list(rolling_update()),
+        list(rolling_update(STARTING)),
         quiet=(
             "MetalLBConfigNotLoaded",
             "MetalLBBGPSessionDown",
@@ -79,9 +79,11 @@ CASES = {
             "VipringApiServerUnreachable",
             "VipringLinkCheckFailed",
             "VipringNoLeader",
-            "VipringSpeakerNotReady",
             "VipringSpeakerUnreachable",
         ),
+    ),
+    "a rolling update in which speakers wait for BFD": Case(
+        list(rolling_update({READY: 0, BFD: 0})), quiet=("VipringSpeakerNotReady", "VipringBfdDown")
     ),
     "a failover of many addresses, and the node's return": Case(
         [
