@@ -59,11 +59,11 @@ def usage(percent, *levels):
 
 
 def rolling_update(starting):
-    """At every scrape for 24 minutes, one speaker is down or starting. Its neighbour takes its addresses."""
+    """At every scrape for twelve minutes, some speaker is starting. Its neighbour takes its addresses."""
     for number, node in enumerate(NODES):
-        start = 2 + 2 * number
-        yield Change((node,), DOWN, start, start + 1)
-        yield Change((node,), starting, start + 1, start + 2)
+        start = 2 + number
+        yield Change((node,), DOWN, start - 0.5, start)
+        yield Change((node,), starting, start, start + 1)
         yield Change(("n01",), {PLANNED: number + 1}, start)
     yield Change(("c1", "c2"), DOWN, 2, 3)
 

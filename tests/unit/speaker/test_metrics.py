@@ -9,6 +9,7 @@ from announcer.relay.messages import Counters
 from election.order import Order
 from speaker.decide.decider import Decider
 from speaker.decide.unannounced import POD_START_S
+from speaker.journal.causes import Cause
 from speaker.metrics import MAX_UNANNOUNCED, registry
 from speaker.relay.metrics import relay_metrics
 from speaker.serviceevents import ServiceEvents
@@ -52,6 +53,17 @@ def test_ring_enabled_is_what_status_says():
     for enabled in (True, False):
         made = replace(state(), ring_enabled=enabled)
         assert samples(made)["vipring_ring_enabled", ()] == made.ring_status().enabled == enabled
+
+
+def test_moves_and_takeovers_are_the_journals():
+    made = state()
+    # A series that began with its first move would hide that move from rate() and changes().
+    assert samples(made)["vipring_moves_total", (("cause", "nodeDead"),)] == 0
+    made.journal.moves[Cause.NODE_DEAD] += 2
+    made.journal.takeovers.add(0.4)
+    assert series(made, "vipring_moves_total") == [{"cause": "nodeDead"}]
+    assert samples(made)["vipring_takeover_seconds_sum", ()] == 0.4
+    assert samples(made)["vipring_takeover_seconds_count", ()] == 1
 
 
 def test_a_relay_that_is_switched_off_is_not_unavailable():
