@@ -106,9 +106,7 @@ class SpeakerCollector(Collector):
     def _moves(self) -> Iterator[Metric]:
         """Only the new owner counts a move, so the sum over all speakers is the cluster's."""
         journal = self._state.journal
-        moves = CounterMetricFamily(
-            "vipring_moves", "Addresses that this node took over.", labels=["cause"]
-        )
+        moves = CounterMetricFamily("vipring_moves", "Addresses that this node took over.", labels=["cause"])
         for cause, count in journal.moves.items():
             moves.add_metric([str(cause)], count)
         yield moves
