@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
+
+from msgspec.structs import replace
 
 from cluster.address import Address, by_number
 from cluster.objects import Service
 from gossip.counters import Counters as RingCounters
 from gossip.member import MemberState, MemberView
 from gossip.meta import Meta
-from speaker.announcer import Advertiser, Announcer, Listener, NodeWatcher, Prober, ReadinessCheck
+from speaker.announcer import Advertiser, Announcer, Listener, NodeWatcher, Prober, ReadinessCheck, Spreader
 from speaker.decide.anycast import Alike
 from speaker.decide.changes import ServiceAddress
 from speaker.decide.decider import Decider
 from speaker.decide.diagnosis import is_unserved
 from speaker.decide.protocols import ANYCAST
+from speaker.decide.spreading import planned_shares
 from speaker.decide.views import service_view
 from speaker.journal.journal import Journal
 from speaker.options import DEFAULT_RING_PORT
@@ -38,6 +41,7 @@ from speaker.status import (
     RouteStatus,
     ServiceDiagnosis,
     SpeakerStatus,
+    SpreadStatus,
     VipStatus,
     address_status,
     briefly,
@@ -45,6 +49,7 @@ from speaker.status import (
     service_diagnosis,
     sorted_members,
     vip_status,
+    with_neighbours,
 )
 
 LOOP_DEAD_AFTER_S = 5.0
@@ -276,11 +281,14 @@ class StatusPage:
         self._routes: list[RouteStatus] = []
         self._addresses: list[AddressStatus] = []
         self._unserved: list[ServiceDiagnosis] = []
+        self._spread: dict[Hashable, tuple[SpreadStatus, Collection[str], list[str]]] = {}
+        """For addresses that are treated alike: the status, the nodes that should have a share, and the addresses."""
 
     def fill(self) -> Iterator[None]:
         """Work through the addresses, and yield after each."""
         if self._view == TABLE:
             yield from self._table()
+        yield from self._read_shares()
         state, decider = self._state, self._state.decider
         advertisers = state.advertisers()
         if self._view:
@@ -310,6 +318,35 @@ class StatusPage:
                 self._unserved.append(service_diagnosis(decider.diagnose(key)))
             yield
 
+    def _read_shares(self) -> Iterator[None]:
+        decider = self._state.decider
+        spreader = next((each for each in self._state.announcers if isinstance(each, Spreader)), None)
+        addresses = decider.spread_addresses() if self._key is None else decider.announced_for(self._key)
+        if self._view == BRIEF:
+            addresses = [each for each in addresses if decider.offers(each)]
+        for address, planned in planned_shares(decider, addresses):
+            shares, why = spreader.shares(address) if spreader is not None else ({}, "")
+            announced = bool(decider.offers(address))
+            written = tuple((name, *each.items()) for name, each in shares.items())
+            alike = address.version, announced, why, written, tuple(planned)
+            if alike not in self._spread:
+                copied = {name: dict(each) for name, each in shares.items()}
+                self._spread[alike] = SpreadStatus((), announced, copied, why), planned, []
+            self._spread[alike][2].append(str(address))
+            yield
+
+    def _spread_statuses(self, document: SpeakerStatus) -> Iterator[SpreadStatus]:
+        """The brief view leaves out the addresses that only BGP announces and nothing hinders: every node has those."""
+        owned = {vip.address for vip in document.vips}
+        for status, planned, addresses in self._spread.values():
+            found = replace(status, addresses=tuple(addresses))
+            if document.relay is not None:
+                found = with_neighbours(found, planned, document.node, document.relay)
+            if self._view == BRIEF and found.shares and not (found.not_spread or found.unreached):
+                found = replace(found, addresses=tuple(each for each in addresses if each in owned))
+            if found.addresses:
+                yield found
+
     def document(self, not_ready: str | None, now: float) -> SpeakerStatus:
         """The answer, after `fill`. `not_ready` is what /readyz says."""
         state, decider = self._state, self._state.decider
@@ -335,7 +372,7 @@ class StatusPage:
         )
         for announcer in state.announcers:
             document = announcer.add_status(document, state.wall)
-        return document
+        return replace(document, spread=tuple(self._spread_statuses(document)))
 
 
 def _has_address(service: Service) -> bool:

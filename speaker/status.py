@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
@@ -261,6 +261,20 @@ class RelayStatus(msgspec.Struct, frozen=True):
     connections: int | None = None
 
 
+class SpreadStatus(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Addresses that ask for spreading, and that this node treats alike. `announced`: it receives their packets.
+
+    `shares` and `not_spread` are those of `RelayAddressStatus`. `unreached` are the nodes of its segments that should
+    have a share, but fail its proofs.
+    """
+
+    addresses: tuple[str, ...]
+    announced: bool = False
+    shares: dict[str, dict[str, float]] = {}
+    not_spread: str = ""
+    unreached: tuple[str, ...] = ()
+
+
 class WireStatus(NamedTuple):
     """What an announcer does with one address; `claim` is that of layer 2."""
 
@@ -302,6 +316,7 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
     view: str = ""
     addresses: tuple[AddressStatus, ...] = ()
     unserved: tuple[ServiceDiagnosis, ...] = ()
+    spread: tuple[SpreadStatus, ...] = ()
 
 
 def route_status(address: Address, decider: DecisionState, wires: Sequence[WireStatus]) -> RouteStatus | None:
@@ -366,6 +381,21 @@ def address_status(
         nodes=tuple(heapq.nsmallest(RANKED, nodes)),
         node_count=len(nodes),
     )
+
+
+def with_neighbours(
+    spread: SpreadStatus, planned: Collection[str], node: str, relay: RelayStatus
+) -> SpreadStatus:
+    """Add what the relay's neighbours say about the `planned` nodes, which should have a share."""
+    others = [each for each in relay.neighbours if each.node in planned and each.node != node]
+    if not others:
+        return spread
+    if not any(each.interface for each in relay.neighbours):
+        return msgspec.structs.replace(spread, not_spread="no other Node has an address on the same segment")
+    version = ":" in spread.addresses[0]
+    failing = (each for each in others if each.interface and each.state == "alive")
+    unreached = sorted({each.node for each in failing if (":" in each.address) == version})
+    return msgspec.structs.replace(spread, unreached=tuple(unreached))
 
 
 def service_diagnosis(diagnosis: Diagnosis) -> ServiceDiagnosis:

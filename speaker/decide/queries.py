@@ -281,6 +281,12 @@ class DecisionState:
         routed = self._services_of(address) if self.goes_everywhere(address) else []
         return spread_of(self.election.views(address), routed)
 
+    def spread_addresses(self) -> list[Address]:
+        """The addresses of the Services that ask for spreading, in numerical order."""
+        return sorted(
+            {one for view in self._views.values() if view.spread for one in view.addresses}, key=by_number
+        )
+
     def asks_for_spreading(self, key: str) -> bool:
         """Whether an announced Service, or its pool, has the annotation."""
         return key in self._views and self._views[key].spread

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from cluster.address import Address, by_number
+from cluster.address import Address
 from cluster.annotations import SPREAD, flag
 from cluster.errors import ConfigError
 from cluster.text import few
@@ -13,17 +13,17 @@ from speaker.decide.protocols import RELAYED_PORTS
 from speaker.decide.queries import DecisionState
 
 
-def planned_shares(decider: DecisionState) -> dict[Address, dict[str, float]]:
-    """Each node's fraction of the new connections of each spread address, if the relay reaches all eligible nodes."""
-    eligible, maintenance = decider.eligible_nodes(), decider.maintenance_nodes()
+def planned_shares(
+    decider: DecisionState, addresses: Iterable[Address]
+) -> Iterator[tuple[Address, dict[str, float]]]:
+    """Each node's fraction of the new connections of those addresses that are spread, if the relay reaches all eligible nodes."""
+    eligible, maintenance = frozenset(decider.eligible_nodes()), decider.maintenance_nodes()
     by_rule: dict[SpreadRule, dict[str, float]] = {}
-    found = {}
-    for address in sorted(decider.in_use(), key=by_number):
+    for address in addresses:
         if (spread := decider.spread(address)) is not None:
             if spread.rule not in by_rule:
                 by_rule[spread.rule] = shares(weights(spread.rule, eligible, eligible, maintenance))
-            found[address] = by_rule[spread.rule]
-    return found
+            yield address, by_rule[spread.rule]
 
 
 def spread_notes(decider: DecisionState, key: str) -> Iterator[str]:

@@ -15,6 +15,7 @@ from speaker.status import AddressStatus, ServiceDiagnosis, SpeakerStatus, VipSt
 from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Snapshot, seconds_between
 from vipring.health.speakers import FIRST_S, conditions
+from vipring.health.spreading import shares_by_address
 from vipring.health.words import grouped, named
 from vipring.query.announcements import by_owner
 from vipring.query.findings import ESTABLISHED, missing
@@ -31,7 +32,8 @@ class AddressRow(msgspec.Struct, frozen=True, kw_only=True):
     """One address. `protocol` is layer2, bgp, layer2+bgp, or empty if nothing advertises it.
 
     `state` is announced, moving, conflict, unannounced or unknown; `reason` says why. `owner`, `successor` and `since` are
-    those of layer 2. `node_count` nodes announce it by BGP, and `nodes` are the first few of them.
+    those of layer 2. `node_count` nodes announce it by BGP, and `nodes` are the first few of them. `shares` has each
+    node's fraction of new connections, if the address is spread.
     """
 
     address: str
@@ -45,6 +47,7 @@ class AddressRow(msgspec.Struct, frozen=True, kw_only=True):
     since: str = ""
     nodes: tuple[str, ...] = ()
     node_count: int = 0
+    shares: dict[str, float] = {}
 
 
 class _Words:
@@ -92,13 +95,15 @@ def address_rows(snapshot: Snapshot) -> list[AddressRow]:
         return []
     words = _Words(snapshot)
     unserved = {each.service: each for each in table.unserved if each.problem}
-    rows = []
+    rows, shares = [], shares_by_address(snapshot)
     for each in table.addresses:
         row = _by_layer2(each, words, table) if each.elected else _by_bgp(each, words)
         if problem := next((unserved[key] for key in each.services if key in unserved), None):
             reason = why_nobody(problem.problem, problem.endpoints).partition(";")[0]
             row = msgspec.structs.replace(row, state="unannounced", reason=reason)
-        rows.append(row)
+        rows.append(
+            msgspec.structs.replace(row, shares=shares[row.address]) if row.address in shares else row
+        )
     listed = {row.address for row in rows}
     unlisted = ((address, each.service) for each in unserved.values() for address in each.addresses)
     for address, keys in grouped(pair for pair in unlisted if pair[0] not in listed):

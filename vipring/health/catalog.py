@@ -66,6 +66,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "AddressNotAnnounced": Kind("error"),
     "ConnectionFailed": Kind("error"),
     "AddressFlapping": Kind("warning"),
+    "NotSpread": Kind("warning"),
     "RelayUnavailable": Kind("note"),
     "RelayOff": Kind("note"),
     "CpuLimit": Kind("warning"),

@@ -7,7 +7,7 @@ from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
-from vipring.health import addresses, controllers, installation, sessions, speakers
+from vipring.health import addresses, controllers, installation, sessions, speakers, spreading
 from vipring.health.catalog import CATALOG, SEVERITIES, Finding
 from vipring.health.snapshot import Snapshot
 
@@ -29,6 +29,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     sessions.check_routes,
     addresses.check_addresses,
     addresses.check_services,
+    spreading.check_spreading,
 )
 
 _PLACE: Final = {kind: place for place, kind in enumerate(CATALOG)}

@@ -241,7 +241,8 @@ def plan(
         peers=found.bgp.peers or msgspec.UNSET,
         unannounced=[shown(line, LINE) for line in found.unannounced] or msgspec.UNSET,
         bgp_refused=(core.refusal is not None and core.refusal.bgp_only) or msgspec.UNSET,
-        shares={str(address): each for address, each in planned_shares(decider).items()} or msgspec.UNSET,
+        shares={str(address): each for address, each in planned_shares(decider, decider.spread_addresses())}
+        or msgspec.UNSET,
     )
     result.details.sessions = found.bgp.sessions
     result.details.interfaces = {

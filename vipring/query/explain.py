@@ -8,13 +8,15 @@ from typing import Annotated, Final
 import msgspec
 import typer
 
-from speaker.status import RelayStatus, RouteStatus, ServiceDiagnosis, SpeakerStatus, VipStatus
+from cluster.text import few
+from speaker.status import RelayStatus, RouteStatus, ServiceDiagnosis, SpeakerStatus, SpreadStatus, VipStatus
 from vipring.query import findings, renderexplain
 from vipring.query.allocation import ASKED_FOR
 from vipring.query.announcements import Announcement, Routing, announcement, metallb_nodes, routing
 from vipring.query.client import SourceError, Where, fetch_hindrance, fetch_status, survey
 from vipring.query.installation import locate
-from vipring.query.renderrelay import relay_lines
+from vipring.query.renderrelay import relay_lines, spread_lines
+from vipring.query.spreading import obstacles
 from vipring.tables import say
 from vipring.terminal import (
     Context,
@@ -56,6 +58,8 @@ class ExplainDocument(msgspec.Struct, omit_defaults=True):
     remarks: list[str] = []
     relay: dict[str, RelayStatus] = {}
     """By node, for each speaker that was asked."""
+    spread: dict[str, tuple[SpreadStatus, ...]] = {}
+    """The same, for a Service that asks for spreading."""
 
 
 def explain(
@@ -92,9 +96,16 @@ def explain(
     samples = [_example(route, bgp[route.address], heard, status.node) for route in routes]
     hindrance = _hindrance(where, key, status)
     found = findings.of_service(key, where.namespace, status, heard, layer2, bgp, all_asked=url is None)
+    announcers = {route.address: route.nodes for route in routes}
+    announcers |= {vip.address: (*announcers.get(vip.address, ()), vip.owner) for vip in vips if vip.owner}
+    found.remarks.extend(
+        f"{few(each.addresses)}: spreading leaves out {few(each.nodes)}, because {each.why}"
+        for each in obstacles(heard, status, announcers)
+    )
     found = found.reworded(where.advice)
 
     relays = {name: each.relay for name, each in heard.items() if each.relay is not None}
+    spread = {name: each.spread for name, each in heard.items() if each.spread}
 
     def show() -> None:
         for route, teller in samples:
@@ -102,12 +113,22 @@ def explain(
         renderexplain.explain(console, key, status, vips, layer2)
         # The owner's view counts, because clients' packets arrive there.
         viewer = next((vip.owner for vip in vips if vip.owner in relays), None) or status.node
-        for line in relay_lines(relays, viewer) if vips or routes else ():
+        for line in (*spread_lines(spread), *relay_lines(relays, viewer)) if vips or routes else ():
             say(console, line)
 
     shown = [route for route, _ in samples]
     document = ExplainDocument(
-        status.node, status.service, vips, layer2, hindrance, shown, status.config.unused, bgp, *found, relays
+        status.node,
+        status.service,
+        vips,
+        layer2,
+        hindrance,
+        shown,
+        status.config.unused,
+        bgp,
+        *found,
+        relays,
+        spread,
     )
     try:
         report(document, show, as_json=as_json)

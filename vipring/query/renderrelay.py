@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import product
 from typing import Final
 
 from cluster.text import few
-from speaker.status import RelayStatus
+from speaker.status import RelayStatus, SpreadStatus
 
 LISTED: Final = 8
 """With more nodes, those with equal shares are named together."""
@@ -29,6 +30,18 @@ def shares_line(shares: Mapping[str, float]) -> str:
 
 def _percent(share: float) -> str:
     return f"{100 * share:.3g}%"
+
+
+def spread_lines(spread: Mapping[str, Sequence[SpreadStatus]]) -> Iterator[str]:
+    """The shares of each address, once for all announcing nodes that agree on them."""
+    nodes: dict[tuple[str, str, str], list[str]] = {}
+    for node, found in sorted(spread.items()):
+        for each in found:
+            for address, (interface, shares) in product(each.addresses, each.shares.items()):
+                if each.announced and shares:
+                    nodes.setdefault((address, interface, shares_line(shares)), []).append(node)
+    for (address, interface, line), names in nodes.items():
+        yield f"{address}  spread by {few(names)} on {interface}: {line}"
 
 
 def relay_lines(relays: Mapping[str, RelayStatus], viewer: str) -> Iterator[str]:
