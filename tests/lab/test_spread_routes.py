@@ -44,7 +44,7 @@ async def annotate(lab: Lab, value: str) -> None:
     await lab.api.patch("/api/v1/namespaces/default/services/web", patch, msgspec.Raw)
 
 
-async def test_the_next_hop_follows_the_annotation_the_relay_and_a_death(lab: Lab) -> None:
+async def test_the_next_hop_follows_the_annotation_a_death_and_the_relay(lab: Lab) -> None:
     stage, (hop,) = Stage(lab), Way(lab, Routing()).next_hops
     first, second, last = sorted(lab.nodes, key=lambda node: digest(node, hop))
     web = nginx("web", "server { listen 80; return 200 $remote_addr; }")
@@ -69,12 +69,10 @@ async def test_the_next_hop_follows_the_annotation_the_relay_and_a_death(lab: La
     assert [row["shares"] for row in overview["addresses"] if row["address"] == vip] == [{last: 1.0}]
     assert "NotSpread" not in [each["id"] for each in overview["findings"]]
 
-    code, said = await lab.run(first, ["nft", BLOCK])
-    assert code == 0, said
+    await lab.power_off(first)
     await served_through(second, hop)
 
-    await lab.power_off(second)
-    await served_through(last, hop)
-
-    await annotate(lab, "false")
+    code, said = await lab.run(second, ["nft", BLOCK])
+    assert code == 0, said
     await served_through(last, last)
+    assert f"{vip} has no floating next hop on {last}: " in await vipring(lab, "explain", "web")
