@@ -5,13 +5,14 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Mapping
+from dataclasses import replace
 from itertools import accumulate
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import msgspec
 
 from cluster.address import Address
-from speaker.decide.changes import Decisions
+from speaker.decide.changes import Decisions, OwnerChange
 from speaker.journal.causes import INTERRUPTED, OF_PREVIOUS, Cause, Causes
 from speaker.journal.entries import LOGS, OFF, AddressEntry, JournalPage, NodeEntry
 from speaker.journal.log import Log
@@ -125,18 +126,15 @@ class Journal:
     def decided(self, decisions: Decisions, now: float) -> None:
         """Remember why owners have changed, until they announce."""
         shared: dict[Arrival, Arrival] = {}
-        for change in decisions.owner_changes:
-            address, owner = change.ip, change.owner
-            waiting = self._due.pop(address, None)
-            self._elsewhere.pop(address, None)
+        for elected in decisions.owner_changes:
+            address, owner = elected.ip, elected.owner
+            change = self._on_wire(elected, now)
             if self._starting:
                 if owner == self._node:
                     arrival = Arrival(owner, None, Cause.SPEAKER_JOINED, now)
                     self._due[address] = shared.setdefault(arrival, arrival)
                 continue
-            cause = self._causes.of(change, self._in_maintenance)
-            # This node never announced an address that it was waiting for.
-            previous = waiting.previous if waiting is not None else change.previous
+            previous, cause = change.previous, self._causes.of(change, self._in_maintenance)
             if owner is None:
                 self._vacate(address, previous, cause, now)
             elif address not in self._held or owner != self._node:
@@ -233,6 +231,15 @@ class Journal:
         return msgspec.json.encode(page)
 
     # Internals
+
+    def _on_wire(self, change: OwnerChange, now: float) -> OwnerChange:
+        """The change with the owner on the wire, if the node that was elected before has never announced."""
+        due, elsewhere = self._due.pop(change.ip, None), self._elsewhere.pop(change.ip, None)
+        if elsewhere is not None and now - (elsewhere.elected or now) < ELECTION_KEPT_S:
+            due = elsewhere
+        if due is None:
+            return change
+        return replace(change, previous=due.previous, owned_before=due.cause is not Cause.ASSIGNED)
 
     def _explained(self, address: Address, node: str, at: float) -> bool:
         arrival = self._elsewhere.get(address)

@@ -20,8 +20,8 @@ def check_deaths(storm: Storm, timeline) -> int:
     for node, cut in storm.cuts:
         for move in timeline["moves"]:
             if (
-                move["from"] == node
-                and cut + 0.2 < move["at"] < cut + 1.0
+                move["from"] == node != move["to"]
+                and cut + 0.2 < move["at"] < cut + 3.0
                 and move["ownerless_s"] is not None
             ):
                 assert move["cause"] == "nodeDead", move
@@ -36,7 +36,9 @@ def check_deaths(storm: Storm, timeline) -> int:
 async def test_after_a_short_storm_no_move_is_missing_or_invented():
     async with stormy_lab(nodes=4, services=12, seed=chosen_seed()) as storm:
         # One speaker lives through it all, so nothing is excused.
+        owners = [vip.owner for vip in (await storm.stage.status("n1")).vips]
         spared, *others = storm.rng.sample(storm.stage.nodes, 4)
+        others.sort(key=owners.count, reverse=True)
         await storm.play(["power_off"], others[:1])
         await storm.play(storm.rng.sample(Storm.FAULTS[1:], len(Storm.FAULTS) - 1), others)
         timeline, wire = await storm.both()
@@ -47,7 +49,7 @@ async def test_after_a_short_storm_no_move_is_missing_or_invented():
     print(f"{len(wire)} moves, off by at most {max(verdict.errors_s) * 1000:.1f} ms; {spared} was spared")
     assert (verdict.problems, verdict.excused) == ([], 0)
     assert len(verdict.errors_s) > 20
-    check_deaths(storm, timeline)
+    assert check_deaths(storm, timeline) > 0
     offsets = {each["node"]: each["clock_offset_s"] for each in timeline["speakers"]}
     assert offsets["n1"] > WRONG_CLOCK_S - 1
     assert abs(offsets["n2"]) < WITHIN_S

@@ -25,7 +25,8 @@ RUNS_KEPT: Final = 10
 MAX_PAGES: Final = 20
 """Answers of one speaker in one poll. A full journal takes nine."""
 PRECISE_S: Final = 0.005
-"""A new speaker whose clock is less certain than this is asked again."""
+"""A new speaker whose clock is less certain than this is asked again: CLOCK_TRIES times, or once in a large cluster."""
+CLOCK_TRIES: Final = 4
 SILENT_WAIT_S: Final = 0.25
 PATIENT_EVERY: Final = 5
 """A speaker that was silent gets the whole wait in one of so many polls, and SILENT_WAIT_S in the others."""
@@ -61,11 +62,11 @@ class Collector:
             for node, pod in by_node.items():
                 tasks.start_soon(self._read, fanout, pod, node in asked)
         async with anyio.create_task_group() as tasks:
-            witnesses = self._witnesses()
+            for node in self._witnesses() - asked:
+                tasks.start_soon(self._read, fanout, by_node[node], True)
+        async with anyio.create_task_group() as tasks:
             for node in by_node.keys() - self._problems.keys():
-                if node in witnesses - asked:
-                    tasks.start_soon(self._read, fanout, by_node[node], True)
-                elif self._runs[node][-1].instance not in known:
+                if self._runs[node][-1].instance not in known:
                     tasks.start_soon(self._set_clock, client, by_node[node], turns)
 
     def _witnesses(self) -> set[str]:
@@ -73,15 +74,12 @@ class Collector:
         return set(sorted(answering, key=lambda node: self._runs[node][-1].started)[:WITNESSES])
 
     async def _set_clock(self, client: ApiClient, pod: RunningPod, turns: anyio.Semaphore) -> None:
-        """The first round trip includes a queue and new connections, so a second one is usually much shorter."""
+        """The first round trip includes a queue and new connections, so later ones are usually much shorter."""
         node = pod.spec.node_name
         async with turns:
-            for _ in range(2):
-                before = self._runs[node][-1].uncertainty_s
-                if before > PRECISE_S:
+            for _ in range(CLOCK_TRIES if len(self._runs) <= AT_ONCE else 1):
+                if self._runs[node][-1].uncertainty_s > PRECISE_S and node not in self._problems:
                     await self._read(Fanout(client), pod, witness=False)
-                if self._runs[node][-1].uncertainty_s > 0.9 * before:
-                    return
 
     async def _read(self, fanout: Fanout, pod: RunningPod, witness: bool) -> None:
         node = pod.spec.node_name

@@ -1,29 +1,15 @@
-"""The command `vipring timeline`."""
+"""The options of `vipring timeline`. The rest is imported only when the command runs."""
 
 from __future__ import annotations
 
-import gzip
-import zlib
 from pathlib import Path
 from typing import Annotated, Final
 
-import anyio
-import msgspec
 import typer
 
-from cluster.errors import ClusterError
-from cluster.objects import Service
 from speaker.durations import go_duration
-from vipring.query.client import SourceError, Where
-from vipring.query.installation import locate
-from vipring.query.pods import speakers
-from vipring.terminal import Context, Json, Kubeconfig, Namespace, console, examples, fail, print_json
-from vipring.timeline.collect import Collector
-from vipring.timeline.journals import Journals
-from vipring.timeline.merge import merge
-from vipring.timeline.model import Timeline
-from vipring.timeline.render import show
-from vipring.timeline.select import as_address, of_addresses, select
+from vipring.query.client import Where
+from vipring.terminal import Context, Json, Kubeconfig, Namespace, examples, fail
 
 EXAMPLES: Final = examples(
     "vipring timeline",
@@ -32,12 +18,6 @@ EXAMPLES: Final = examples(
     "vipring timeline node-3 --from bundle.json.gz",
 )
 MAX_SINCE_S: Final = 365 * 24 * 3600
-
-
-class _Bundle(msgspec.Struct):
-    """The part of `doctor --bundle` that this command reads."""
-
-    journals: Journals | None = None
 
 
 def timeline(
@@ -68,79 +48,6 @@ def timeline(
             f"--since: {since!r} is no duration; allowed: a number with s, m or h, such as 1h30m, up to 8760h",
             2,
         )
-    where = None
-    try:
-        if bundle is None:
-            where = locate(Where(kubeconfig=kubeconfig, context=context), namespace)
-            journals = anyio.run(_collect, where)
-        else:
-            journals = _read(bundle)
-        _require_one(journals)
-        found = merge(journals, journals.wall - seconds)
-        if name is not None:
-            found = select(found, name) or _by_services(found, name, where, since)
-    except (SourceError, ClusterError) as error:
-        fail(str(error))
-    if as_json:
-        print_json(found)
-    else:
-        show(console, found)
+    from vipring.timeline.run import run
 
-
-async def _collect(where: Where) -> Journals:
-    collector = Collector(where)
-    async with where.client() as client:
-        pods = await speakers(client, where.namespace)
-        if not pods:
-            raise SourceError(f"no speaker in namespace {where.namespace}: without -n, all are searched")
-        await collector.poll(client, pods)
-    return collector.journals()
-
-
-def _read(path: Path) -> Journals:
-    try:
-        with gzip.open(path) as file:
-            journals = msgspec.json.decode(file.read(), type=_Bundle).journals
-    except (OSError, EOFError, zlib.error, msgspec.DecodeError) as error:
-        why = error.strerror if isinstance(error, OSError) and error.strerror else "it is no such bundle"
-        fail(f"--from {path}: {why}; allowed: a file of `vipring doctor --bundle`", 2)
-    return journals or Journals()
-
-
-def _require_one(journals: Journals) -> None:
-    if not journals.runs:
-        why = "".join(
-            f"; on {node} {problem.text}" for node, problem in sorted(journals.problems.items())[:1]
-        )
-        raise SourceError(
-            f"no speaker's journal can be read{why}; `vipring members --from-logs` reads their logs"
-        )
-
-
-def _by_services(whole: Timeline, name: str, where: Where | None, since: str) -> Timeline:
-    """The part about a Service or address that no journal names, such as one that BGP advertises."""
-    services = anyio.run(_services, where) if where is not None else []
-    key, address = name if "/" in name else f"default/{name}", as_address(name)
-    for service in services:
-        addresses = {each.ip for each in service.status.load_balancer.ingress}
-        if service.metadata.key == key or address in addresses:
-            return of_addresses(whole, {address} if address is not None else addresses)
-    keys = {each for one in whole.addresses for each in one.services} | {
-        each.metadata.key for each in services
-    }
-    alike = sorted(each for each in keys if each.endswith(f"/{name}"))
-    hint = (
-        f"did you mean {alike[0]}?"
-        if alike
-        else "allowed: NAME or NAMESPACE/NAME of a Service, an address, a node"
-    )
-    raise SourceError(f"no Service, address or node {name!r} is known from the last {since}; {hint}")
-
-
-async def _services(where: Where) -> list[Service]:
-    async with where.client() as client:
-        try:
-            return (await client.list("/api/v1/services", Service))[0]
-        except ClusterError:
-            # A user who may read only the speakers' namespace still gets the line about the name.
-            return []
+    run(name, seconds, bundle or Where(kubeconfig=kubeconfig, context=context), namespace, as_json=as_json)

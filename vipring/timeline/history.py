@@ -103,7 +103,7 @@ class History:
         during = [
             each
             for each in self._gone.get(tenure.node, ())
-            if tenure.start < each.at and (each.heard or each.at) < limit + SAME_S
+            if tenure.start < each.at and (each.heard or each.at - SAME_S) < limit
         ]
         return during[-1] if during and during[-1].back >= limit - TAKEOVER_S * 10 else None
 

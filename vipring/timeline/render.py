@@ -23,9 +23,8 @@ UNCERTAIN_S: Final = 0.05
 _MEMBERS: Final = {
     "started": "speaker started",
     "joined": "joined the ring",
-    "suspect": "suspected",
-    "alive": "refuted the suspicion",
-    "dead": "dead",
+    "alive": "was suspected, but is alive",
+    "dead": "declared dead",
     "left": "left the ring",
     "stalled": "stalled",
     "limited": "lost a link or the configuration",
@@ -55,9 +54,8 @@ def incidents(timeline: Timeline) -> list[Incident]:
     groups: dict[int, list[Move]] = {}
     for move in timeline.moves:
         groups.setdefault(move.group, []).append(move)
-    # The phases of a death have its suspicion.
-    told = {phase.at for move in timeline.moves for phase in move.phases if phase.name == "suspected"}
-    members = [each for each in timeline.members if each.event != "suspect" or each.at not in told]
+    # A suspicion ends in a refutation or a death, which has its own line.
+    members = [each for each in timeline.members if each.event != "suspect"]
     found = [
         *(_of_gap(gap) for gap in timeline.unwitnessed if gap.node is None),
         *map(_of_members, _alike(members, lambda each: (each.event,))),

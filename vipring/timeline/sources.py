@@ -77,11 +77,13 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
             own.append(Gap(start=start, end=end, node=node, reason=reason))
     watching = [each for each in sources if each.run.joined is not None and each.run.sightings.until]
     cut_off = _cut_off(events)
+    # A speaker does not witness itself, so its own log must be complete too.
     watched = [
         span
         for each in watching
         for span in _uncovered(
-            each.covers(each.run.sightings, begins=each.run.joined or 0.0), cut_off.get(each.run.node, ())
+            each.covers(each.run.sightings, begins=max(each.run.joined or 0.0, each.run.claims.since)),
+            cut_off.get(each.run.node, ()),
         )
     ]
     complete = _uncovered(period, (Span(gap.start, gap.end) for gap in own)) if by_node else []
@@ -106,7 +108,10 @@ def _cut_off(events: Iterable[MemberEvent]) -> dict[str, list[Span]]:
 
 
 def _why_blind(sources: list[Source], end: float) -> str:
-    if any(each.started < end <= each.started + each.run.sightings.since for each in sources):
+    if any(
+        each.started < end <= each.started + max(each.run.sightings.since, each.run.claims.since)
+        for each in sources
+    ):
         return "dropped"
     return "notRunning" if any(each.started + each.run.answered >= end for each in sources) else "noAnswer"
 

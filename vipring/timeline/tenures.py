@@ -113,6 +113,10 @@ def tenures(
             starts += ((each.entry.node, each.at) for each in known.sightings)
             if not any(node != step.node and abs(start - at) < SAME_S for node, start in starts):
                 _reclaim(found, None, at, found[-1].report.source, crossing_s=0.0)
+    first = found[0].report if found else None
+    if first is not None and first.entry.cause == Cause.UNKNOWN and not first.entry.reason:
+        # A witness that has just started hears the repetitions of an earlier announcement.
+        found[0].report = None
     return found
 
 
@@ -142,7 +146,7 @@ def _add_sighted(
         if last.node == node or (report.entry.cause == Cause.UNKNOWN and found[-2:][0].node == node):
             return
     elif last is not None and last.node == node and not (last.reason and last.confirmed < at):
-        breaks = [each.at for each in gone] + [each.at for each in vacancies]
+        breaks = [each.back - SAME_S for each in gone] + [each.at for each in vacancies]
         if not any(last.start < each < at for each in breaks):
             last.confirmed = max(last.confirmed, at)
             return

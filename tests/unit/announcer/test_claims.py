@@ -116,7 +116,7 @@ def test_a_holder_is_polled_until_it_lets_go() -> None:
     assert bench.asked[-1][1] == OTHER_MAC, "the holder is asked by itself"
     bench.book.answered(VIP, OTHER, bench.now, go=True)
     bench.take()
-    assert (bench.answering(), bench.last().reason) == (True, Reason.TOLD_TO)
+    assert (bench.answering(), bench.last()) == (True, Changed(VIP, State.ANNOUNCING, Reason.TOLD_TO, OTHER))
 
 
 def test_a_holder_that_falls_silent_loses_everything_it_held() -> None:

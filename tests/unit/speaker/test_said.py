@@ -15,7 +15,7 @@ from cluster.events import EventRecorder, ObjectReference
 from speaker.main import Speaker
 from speaker.options import SpeakerOptions
 from speaker.ring.shell import RingKeeper
-from tests.unit.speaker.builders import VIP, elect, service
+from tests.unit.speaker.builders import VIP, elect, node, service
 from tests.unit.speaker.test_claims import Told
 from tests.unit.speaker.test_state import layer2
 
@@ -145,3 +145,23 @@ def test_who_has_no_link_or_no_configuration_owns_no_addresses(speaker: Speaker)
     speaker.state.decider.config = None
     speaker._update_eligibility()
     assert told == [False, True, True, False]
+
+
+def test_the_event_names_the_former_owner_and_the_cause(speaker: Speaker) -> None:
+    recorder, state = Recorder(), speaker.state
+    speaker._events.recorder = cast("EventRecorder", recorder)
+    state.decider.set_node(node("n2"))
+    state.decider.set_members(["n2"], "memberJoined")
+    speaker._perform(state.decider.take(2.0))
+    state.journal.sighted(VIP, "n2", 2.1)
+    state.journal.member("n2", "memberDead", "n1", 3.0)
+    state.decider.set_members(["n1"], "memberDead")
+    speaker._perform(state.decider.take(3.0))
+    layer2(state).heard(Announced(VIP, "eth0", 3.1))
+    layer2(state).heard(ClaimChanged(VIP, State.ASKING, Reason.FENCED, b""))
+    layer2(state).heard(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b""))
+    layer2(state).heard(Announced(VIP, "eth0", 4.0))
+    assert [message for *_, message in recorder.events] == [
+        'announcing from node "n1", taken over from "n2": n2 stopped answering',
+        'announcing from node "n1", resumed: the speaker on n1 had stalled',
+    ]

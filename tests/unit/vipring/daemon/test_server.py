@@ -216,6 +216,25 @@ async def test_the_status_is_shown_to_some_only_and_the_other_pages_to_all(monke
 
 
 @pytest.mark.system
+async def test_the_journal_is_never_kept_and_has_the_limit_of_the_status(monkeypatch):
+    built = []
+
+    async def journal(params):
+        built.append(int(params["claims"]))
+        return b"%d" % len(built)
+
+    async with served(
+        replace(pages(None), journal=journal, status_from=[ip_network("198.18.0.0/24")])
+    ) as client:
+        assert [(await client.get("/journal?claims=7")).json() for _ in range(2)] == [1, 2]
+        assert (await client.get("/journal?claims=x")).status_code == 400
+        monkeypatch.setattr("vipring.daemon.connections.is_own", lambda client, server: False)
+        refused = await client.get("/journal?claims=7")
+    assert (refused.status_code, built) == (403, [7, 7])
+    assert refused.json()["message"].startswith("/journal is not shown to 127.0.0.1")
+
+
+@pytest.mark.system
 async def test_the_status_is_shown_to_the_networks_that_are_named(monkeypatch):
     monkeypatch.setattr("vipring.daemon.connections.is_own", lambda client, server: False)
     async with served(replace(pages(None), status_from=[ip_network("127.0.0.0/8")])) as client:
