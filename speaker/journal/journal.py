@@ -20,7 +20,7 @@ from speaker.journal.log import Log
 if TYPE_CHECKING:
     from speaker.decide.decider import Decider
 
-LIMITS: Final = {"claims": 384 * 1024, "local": 48 * 1024, "sightings": 384 * 1024, "members": 80 * 1024}
+LIMITS: Final = {"claims": 288 * 1024, "local": 32 * 1024, "sightings": 288 * 1024, "members": 64 * 1024}
 """Bytes of each log. They are separate, so that a flood in one drops nothing of the others."""
 ELECTION_KEPT_S: Final = 10.0
 """How long an election explains another node's announcement."""

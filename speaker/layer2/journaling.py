@@ -56,7 +56,8 @@ class Journaling:
         # A member that only asks too has never had the address.
         holder = self._claims.name_of(event.holder) if event.reason is not Reason.OTHER_ASKS else ""
         silent = now - _SILENT_S if event.reason is Reason.HOLDER_SILENT else None
-        journal.claiming(event.address, reason, holder, silent)
+        if holder or silent is not None or event.state in ANSWERING:
+            journal.claiming(event.address, reason, holder, silent)
 
 
 def _expired(journal: Journal, addresses: Collection[Address], at: float) -> None:

@@ -23,7 +23,7 @@ WITNESSES: Final = 5
 RUNS_KEPT: Final = 10
 """Journals of one node that a long-running reader keeps."""
 MAX_PAGES: Final = 20
-"""Answers of one speaker in one poll. A full journal takes nine."""
+"""Answers of one speaker in one poll. A full journal takes six."""
 PRECISE_S: Final = 0.005
 """A new speaker whose clock is less certain than this is asked again: CLOCK_TRIES times, or once in a large cluster."""
 CLOCK_TRIES: Final = 4

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from math import inf
@@ -15,6 +16,9 @@ from vipring.timeline.tenures import SAME_S, Evidence, Report, Tenure
 
 TAKEOVER_S: Final = 1.5
 """An address whose owner is gone is reported as unannounced after this long. Until then a takeover is under way."""
+
+DISAGREE_S: Final = 30.0
+"""How long speakers may differ on who is dead, when only memberlist's timers decide."""
 
 _HANDED_OVER: Final = frozenset(Cause) - {
     Cause.NODE_DEAD,
@@ -48,7 +52,8 @@ class History:
     ) -> None:
         self._address = address
         self.services = tuple(sorted(known.services))
-        self._vacancies = sorted(known.vacancies, key=lambda report: report.at)
+        credible = (each for each in known.vacancies if not _from_cut_off(each, gone))
+        self._vacancies = sorted(credible, key=lambda report: report.at)
         self._sightings = known.sightings
         self._gone = gone
         self._blind = blind
@@ -105,7 +110,7 @@ class History:
             for each in self._gone.get(tenure.node, ())
             if tenure.start < each.at and (each.heard or each.at - SAME_S) < limit
         ]
-        return during[-1] if during and during[-1].back >= limit - TAKEOVER_S * 10 else None
+        return during[-1] if during and during[-1].back >= limit - DISAGREE_S else None
 
     # Results
 
@@ -202,33 +207,39 @@ class History:
         times += [each.at for each in self._vacancies] + [at for span in self._blind for at in span]
         cuts = sorted({period.start, period.end, *(at for at in times if period.start < at < period.end)})
         found: list[Period] = []
+        begun = 0
+        active: list[int] = []
         for start, end in pairwise(cuts):
             middle = (start + end) / 2
-            if not self._exists(middle):
+            before, begun = begun, bisect_right(self._tenures, middle, key=lambda each: each.start)
+            active = [index for index in (*active, *range(before, begun)) if self._ends[index].at > middle]
+            if not self._exists(begun, middle):
                 continue
-            owners = self._owners(middle)
-            if found and found[-1].owners == owners and found[-1].end == round(start, 3):
-                start = found.pop().start  # noqa: PLW2901 - the period goes on
-            found.append(Period(round(start, 3), round(end, 3), owners))
+            owners = self._owners(active, middle) if begun else None
+            goes_on = bool(found) and found[-1].owners == owners and found[-1].end == round(start, 3)
+            found.append(Period(found.pop().start if goes_on else round(start, 3), round(end, 3), owners))
         return tuple(each for each in found if each.start < each.end)
 
-    def _exists(self, at: float) -> bool:
-        started = [each.start for each in self._tenures if each.start <= at]
-        if started:
-            return self._release(started[-1], at) is None
+    def _exists(self, begun: int, at: float) -> bool:
+        """Whether a Service has the address at a time by which so many tenures have begun."""
+        if begun:
+            return self._release(self._tenures[begun - 1].start, at) is None
         first = self._tenures[0].report
         return first is None or first.entry.cause != Cause.ASSIGNED
 
-    def _owners(self, at: float) -> tuple[str, ...] | None:
-        if at < self._tenures[0].start:
-            return None
+    def _owners(self, active: list[int], at: float) -> tuple[str, ...] | None:
+        """While nobody watches, only an owner's own journal counts."""
         blind = any(span.start < at < span.end for span in self._blind)
-        owners = {
-            tenure.node
-            for tenure, end in zip(self._tenures, self._ends, strict=True)
-            if tenure.start <= at < (min(end.at, tenure.confirmed) if blind else end.at)
-        }
+        tenures = (self._tenures[index] for index in active)
+        owners = {each.node for each in tenures if not blind or at < each.confirmed}
         return tuple(sorted(owners)) if owners or not blind else None
+
+
+def _from_cut_off(vacancy: Report, gone: Mapping[str, Sequence[Departure]]) -> bool:
+    """Whether a witness blames a death while its own ring is cut. It then takes all others for dead."""
+    own = gone.get(vacancy.source.run.node, ())
+    cut_off = any(each.event == "dead" and each.at - DISAGREE_S < vacancy.at < each.back for each in own)
+    return cut_off and vacancy.entry.cause == Cause.NODE_DEAD
 
 
 def _silent(tenure: Tenure, report: Report | None, departure: Departure | None) -> float | None:

@@ -1,5 +1,6 @@
 """What routers are told, and what is said of it: the announcer with routers that only listen."""
 
+import json
 import random
 import time
 from dataclasses import replace
@@ -20,6 +21,7 @@ from speaker.bgp.announcer import Bgp
 from speaker.bgp.peer import PeerSession, key_of
 from speaker.bgp.routes import GRACEFUL_SHUTDOWN, Routes
 from speaker.decide.views import MAINTENANCE_LABEL
+from speaker.journal.journal import Journal
 from speaker.logevents import Line
 from tests.unit.speaker.bgp.test_everywhere import VIP, decider, labelled
 from tests.unit.speaker.builders import CONFIG, piece, service
@@ -67,13 +69,16 @@ class Stage:
     def __init__(self, peers=(ONE,), **options):
         self.decider = decider(**options)
         self.notices, self.lines, self.calls = [], [], []
+        self.journal = Journal(self.decider, 0.0)
         loop = replace(LOOP, put=self.calls.append, emit=self.emit)
         self.bgp = Bgp("n1", self.decider, loop, lambda: not self.decider.pending, rng=random.Random(1))
         self.configure(peers)
 
     def emit(self, outputs):
         for each in outputs:
-            if not isinstance(each, Witnessed):
+            if isinstance(each, Witnessed):
+                each.write(self.journal)
+            else:
                 (self.lines if isinstance(each, Line) else self.notices).append(each)
 
     def configure(self, peers):
@@ -186,6 +191,8 @@ def test_a_session_that_ends_takes_its_announcements_along():
     assert stage.said() == [(ServiceAnnounced, "default/web"), (ServiceWithdrawn, "default/web")]
     (line,) = stage.lines
     assert (line.event, line.fields["error"]) == ("sessionDown", "hold time expired")
+    (entry,) = json.loads(stage.journal.page({}, "", 0.0, 0.0))["local"]["entries"]
+    assert entry[1:] == ["sessionDown", line.fields["peer"], "hold time expired"]
 
 
 def test_an_aggregate_that_routers_have_announces_the_next_address_at_once():

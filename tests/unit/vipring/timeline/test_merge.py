@@ -219,10 +219,10 @@ def test_a_full_journal_drops_the_oldest_of_one_log_and_says_so():
     cluster = Cluster(nodes=1, services=2)
     cluster.up["n1"].journal.session("198.18.0.1:179", "sessionUp", "", cluster.up["n1"].boot + 60.0)
     cluster.journals()
-    flap(cluster, vip(0), 4000)
+    flap(cluster, vip(0), 2500)
     journals = cluster.journals()
     (run,) = journals.runs
-    assert run.claims.next == 2 + 8000
+    assert run.claims.next == 2 + 5000
     assert 102.0 < run.claims.since <= run.claims.entries[0].at
     assert msgspec.json.decode(msgspec.json.encode(journals), type=Journals) == journals
     timeline = cluster.timeline()
@@ -233,14 +233,14 @@ def test_a_full_journal_drops_the_oldest_of_one_log_and_says_so():
     assert owners(timeline, vip(1))[-1] == ("n1",), "its announcement was dropped, but it is held"
 
 
-def test_a_full_journal_takes_less_than_a_megabyte():
+def test_a_full_journal_takes_less_than_750_kb():
     cluster = Cluster(nodes=2, services=1)
     address, owner = one_of(cluster)
     process = cluster.up[owner]
     tracemalloc.start()
     try:
-        flap(cluster, address, 3000)
-        for number in range(6000):
+        flap(cluster, address, 2200)
+        for number in range(4000):
             process.journal.sighted(IPv4Address(address), "n9", process.boot + number)
             process.journal.member("n9", "memberSuspect", "n8", process.boot + number)
             process.journal.session("198.18.0.1:179", "sessionDown", "no route", process.boot + number)
@@ -248,7 +248,7 @@ def test_a_full_journal_takes_less_than_a_megabyte():
         used, _ = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
-    assert 0.9 * sum(LIMITS.values()) < used < 1_000_000
+    assert 0.9 * sum(LIMITS.values()) < used < 750_000
 
 
 def test_a_bad_parameter_gets_one_line():
