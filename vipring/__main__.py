@@ -1,11 +1,13 @@
 """Entry point of `vipring` and `kubectl vipring`.
 
-The resident processes are dispatched before typer and rich are imported: they never need them.
+The resident processes are dispatched before typer and rich are imported: they never need them. `status` is dispatched
+before the other commands are, so that it answers within a second.
 """
 
 from __future__ import annotations
 
 import errno
+import gc
 import os
 import sys
 
@@ -21,7 +23,14 @@ def main() -> None:
         from vipring.daemon.entry import controller
 
         sys.exit(controller(argv[1:]))
-    from vipring.cli import app
+    # Imports make no garbage, and looking for some takes a tenth of a short command's time.
+    gc.disable()
+    if argv[:1] == ["status"]:
+        from vipring.health.command import app
+    else:
+        from vipring.cli import app
+    gc.freeze()
+    gc.enable()
 
     try:
         try:

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import importlib
-import sys
 from contextlib import ExitStack
 from datetime import UTC, datetime
 from enum import StrEnum
-from io import TextIOWrapper
 from pathlib import Path
 from typing import Annotated, TextIO
 
@@ -17,8 +15,7 @@ import typer
 from speaker.status import MemberStatus, OutsiderStatus
 from vipring import __version__
 from vipring.drill.command import EXAMPLES, drill
-from vipring.health.command import EXAMPLES as STATUS_EXAMPLES
-from vipring.health.command import status as health_status
+from vipring.health.command import app as status_app
 from vipring.install.command import EXAMPLES as MANIFESTS_EXAMPLES
 from vipring.install.command import manifests
 from vipring.migrate.command import EXAMPLES as MIGRATE_EXAMPLES
@@ -42,6 +39,7 @@ from vipring.terminal import (
     NodeName,
     Url,
     console,
+    escape_output,
     examples,
     fail,
     print_json,
@@ -85,18 +83,13 @@ class MembersDocument(msgspec.Struct):
 def _root(
     version: Annotated[bool, typer.Option("--version", help="Print the version and exit.")] = False,
 ) -> None:
-    for stream in (sys.stdout, sys.stderr):
-        if isinstance(stream, TextIOWrapper):
-            # A terminal without UTF-8 shows a name's escapes rather than a traceback.
-            stream.reconfigure(errors="backslashreplace")
+    escape_output()
     if version:
         typer.echo(f"vipring {__version__}")
         raise typer.Exit
 
 
-app.command("status", short_help="Say whether all is well, and list all addresses.", epilog=STATUS_EXAMPLES)(
-    health_status
-)
+app.registered_commands += status_app.registered_commands
 
 
 @app.command(context_settings=PASS_THROUGH)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Container
+from io import TextIOWrapper
 from typing import Annotated, NoReturn, Protocol
 
 import msgspec
@@ -43,6 +44,13 @@ class Document(Protocol):
 
     errors: list[str]
     remarks: list[str]
+
+
+def escape_output() -> None:
+    """Let a terminal without UTF-8 show a name's escapes rather than a traceback."""
+    for stream in (sys.stdout, sys.stderr):
+        if isinstance(stream, TextIOWrapper):
+            stream.reconfigure(errors="backslashreplace")
 
 
 def examples(*commands: str) -> str:

@@ -34,7 +34,7 @@ from vipring.health.snapshot import (
     Speaker,
 )
 from vipring.query import pods
-from vipring.query.client import AT_ONCE, FORBIDDEN, NO_SERVICE, SourceError, Where, from_url, proxied
+from vipring.query.client import AT_ONCE, FORBIDDEN, NO_SERVICE, SourceError, Where, fetch_status, proxied
 from vipring.query.fanout import Fanout, Silence
 
 if TYPE_CHECKING:
@@ -366,7 +366,7 @@ def one_speaker(where: Where) -> Snapshot:
 
     known = Snapshot(source=without_password(where.url or ""), namespace=where.namespace, by_url=True)
     try:
-        answer = from_url(where, where.url or "", f"?view={TABLE}")
+        answer = fetch_status(where, view=TABLE)
     except SourceError as error:
         return replace(known, taken=_now(), failure=str(error))
     now = _now()

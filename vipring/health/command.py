@@ -7,7 +7,7 @@ from typing import Annotated, Final
 import typer
 
 from vipring.query.client import Where
-from vipring.terminal import Context, Json, Kubeconfig, Namespace, examples, fail
+from vipring.terminal import Context, Json, Kubeconfig, Namespace, escape_output, examples, fail
 
 EXAMPLES: Final = examples(
     "vipring status",
@@ -18,6 +18,12 @@ EXAMPLES: Final = examples(
 )
 
 
+app = typer.Typer(add_completion=False, rich_markup_mode=None, pretty_exceptions_enable=False)
+"""A command line with only this command."""
+app.callback()(escape_output)
+
+
+@app.command(short_help="Say whether all is well, and list all addresses.", epilog=EXAMPLES)
 def status(
     wait: Annotated[
         bool, typer.Option("--wait", help="Wait until all is well and nothing is starting.")

@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
-from urllib.parse import quote
+from urllib.parse import urlencode
 
 import msgspec
 
@@ -84,17 +84,17 @@ class Where:
 
 
 def fetch_status(
-    where: Where, *, service: str | None = None, tell: Callable[[str], None] = lambda _: None
+    where: Where, *, service: str | None = None, tell: Callable[[str], None] = lambda _: None, view: str = ""
 ) -> SpeakerStatus:
     """The status of one speaker, with the diagnosis of `service` ("namespace/name") if given. Raises SourceError.
 
-    `tell` hears a line about each speaker that did not answer, before the next one is asked.
+    `tell` hears a line about each speaker that did not answer, before the next one is asked. `view` asks for a short form.
     """
     if where.url:
-        return from_url(where, where.url, _query(service))
+        return _from_url(where, where.url, service, view)
     import anyio
 
-    return anyio.run(_from_api, where, service, tell)
+    return anyio.run(_from_api, where, service, tell, view)
 
 
 class Survey(NamedTuple):
@@ -118,7 +118,7 @@ def survey(
 ) -> Survey:
     """Ask all speakers that `where` names, or those on `nodes`, side by side. Raises SourceError if none answers."""
     if where.url:
-        status = from_url(where, where.url, _query(service))
+        status = _from_url(where, where.url, service)
         return Survey({status.node: status}, {})
     import anyio
 
@@ -160,19 +160,19 @@ async def _all_from_api(
     return Survey(dict(sorted(heard.items())), dict(sorted(unanswered.items())))
 
 
-def _query(service: str | None) -> str:
-    return f"?service={quote(service, safe='')}" if service else ""
+def _params(service: str | None, view: str) -> dict[str, str]:
+    return {name: value for name, value in (("service", service), ("view", view)) if value}
 
 
-def from_url(where: Where, url: str, query: str) -> SpeakerStatus:
-    """The status of the speaker at `url`; `query` is empty or begins with a question mark. Raises SourceError."""
+def _from_url(where: Where, url: str, service: str | None, view: str = "") -> SpeakerStatus:
     import httpx2
 
     from cluster.client import without_password
 
     base = url if "://" in url else f"http://{url}"
     base = base.rstrip("/")
-    full = (base if base.endswith(STATUS) else base + STATUS) + query
+    query = urlencode(_params(service, view))
+    full = (base if base.endswith(STATUS) else base + STATUS) + (f"?{query}" if query else "")
     named = without_password(full)
     try:
         answer = httpx2.get(full, timeout=where.timeout_s)
@@ -188,10 +188,12 @@ def from_url(where: Where, url: str, query: str) -> SpeakerStatus:
         raise SourceError(f"{named}: not the status of a vipring speaker: {error}") from None
 
 
-async def _from_api(where: Where, service: str | None, tell: Callable[[str], None]) -> SpeakerStatus:
+async def _from_api(
+    where: Where, service: str | None, tell: Callable[[str], None], view: str
+) -> SpeakerStatus:
     try:
         async with where.client() as client:
-            return await ask(client, where, await speakers(client, where.namespace), service, tell)
+            return await ask(client, where, await speakers(client, where.namespace), service, tell, view)
     except ClusterError as error:
         raise SourceError(str(error)) from None
 
@@ -270,11 +272,16 @@ def _by_speaker(error: ApiError) -> bool:
 
 
 async def ask(
-    client: ApiClient, where: Where, among: list[RunningPod], service: str | None, tell: Callable[[str], None]
+    client: ApiClient,
+    where: Where,
+    among: list[RunningPod],
+    service: str | None,
+    tell: Callable[[str], None],
+    view: str = "",
 ) -> SpeakerStatus:
     """The status of the first speaker among these pods that answers in time. Raises SourceError and ClusterError."""
     pods, refusal = _candidates(where, among), ""
-    params = {"service": service} if service else {}
+    params = _params(service, view)
     for pod in pods:
         name = f"speaker {pod.metadata.name} on {pod.spec.node_name}"
         try:

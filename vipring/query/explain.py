@@ -9,7 +9,16 @@ import msgspec
 import typer
 
 from cluster.text import few
-from speaker.status import RelayStatus, RouteStatus, ServiceDiagnosis, SpeakerStatus, SpreadStatus, VipStatus
+from speaker.decide.diagnosis import parse
+from speaker.status import (
+    TABLE,
+    RelayStatus,
+    RouteStatus,
+    ServiceDiagnosis,
+    SpeakerStatus,
+    SpreadStatus,
+    VipStatus,
+)
 from vipring.query import findings, renderexplain
 from vipring.query.allocation import ASKED_FOR
 from vipring.query.announcements import Announcement, Routing, announcement, metallb_nodes, routing
@@ -34,7 +43,9 @@ from vipring.terminal import (
 )
 
 EXAMPLES: Final = examples(
-    "vipring explain default/nginx", "vipring explain nginx --url http://10.0.0.11:7472 --json"
+    "vipring explain default/nginx",
+    "vipring explain 192.168.1.240",
+    "vipring explain nginx --url http://10.0.0.11:7472 --json",
 )
 
 
@@ -64,7 +75,10 @@ class ExplainDocument(msgspec.Struct, omit_defaults=True):
 
 def explain(
     service: Annotated[
-        str, typer.Argument(metavar="[NAMESPACE/]SERVICE", help="The Service; namespace default.")
+        str,
+        typer.Argument(
+            metavar="[NAMESPACE/]SERVICE|ADDRESS", help="The Service (namespace default), or its address."
+        ),
     ],
     url: Url = None,
     kubeconfig: Kubeconfig = None,
@@ -82,9 +96,12 @@ def explain(
     Through the API server every speaker that should announce is asked. With --url, or where one does not answer, that is
     said. It is an error only for an owner without a ring. Where the Service has no address the controller is asked as well.
     """
+    address = parse(service)
     key = service_key(service)
     try:
         where = locate(Where(url=url, kubeconfig=kubeconfig, context=context, node=node), namespace)
+        if address is not None:
+            key = _service_at(where, str(address))
         status = fetch_status(where, service=key, tell=tell)
     except SourceError as error:
         fail(str(error))
@@ -135,6 +152,27 @@ def explain(
     finally:
         if hindrance is not None and not as_json:
             say(console, hindrance)
+
+
+def _service_at(where: Where, address: str) -> str:
+    """The Service to explain for an address. Of several that share it, one that is unserved. Raises SourceError."""
+    table = fetch_status(where, view=TABLE, tell=tell)
+    # A speaker of an earlier version gives its full status.
+    rows = [
+        row.services
+        for each in (table.addresses, table.vips, table.routes)
+        for row in each
+        if row.address == address
+    ]
+    unserved = [each.service for each in table.unserved if address in map(str, map(parse, each.addresses))]
+    keys = [*dict.fromkeys((*unserved, *(key for row in rows for key in row)))]
+    if not keys:
+        what = (
+            f"{address} is a next hop, which belongs to no Service" if rows else f"no Service has {address}"
+        )
+        raise SourceError(where.advice(f"{what}: `vipring status --all` lists the addresses"))
+    tell(f"{address} belongs to {keys[0]}" + (f", which shares it with {few(keys[1:])}" if keys[1:] else ""))
+    return keys[0]
 
 
 def _announcers(
