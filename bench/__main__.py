@@ -28,6 +28,7 @@ ALONE = (
     "controlplane",
     "decide",
     "planning",
+    "status",
     "rest",
     "detection",
     "kills",

@@ -6,7 +6,19 @@ from typing import Final
 
 import msgspec
 
-from bench import arp, bgp, controlplane, decide, frames, new_service, planning, relay, simspeed, speaker_rest
+from bench import (
+    arp,
+    bgp,
+    controlplane,
+    decide,
+    frames,
+    new_service,
+    planning,
+    relay,
+    simspeed,
+    speaker_rest,
+    status,
+)
 from bench.facts import RESULTS, ROOT
 from bench.frames_tap import KINDS
 from bench.pages.marks import Make, filled, short, table
@@ -280,6 +292,30 @@ def planning_table(text: bytes) -> list[str]:
     ]
 
 
+def status_table(text: bytes) -> list[str]:
+    """Time and memory of `vipring status`, and the forms of a speaker's /status."""
+    facts = msgspec.json.decode(text, type=status.Facts)
+    rows = [
+        [
+            one.cluster,
+            extremes(one.wall_s, "{:.2f}"),
+            extremes(one.core_s, "{:.2f}"),
+            f"{max(one.peak_mb):.0f}",
+        ]
+        for one in facts.rows
+    ]
+    pages = [[one.view, one.protocol, f"{one.core_ms:.0f}", f"{one.kilobytes:.0f}"] for one in facts.pages]
+    broken = "; ".join(one.what for one in facts.limits if not one.kept)
+    return [
+        *table(["cluster", "seconds", "CPU seconds", "peak memory, MB"], rows),
+        "",
+        *table(["form of `/status`", "protocol", "the speaker's CPU time, ms", "kB"], pages),
+        "",
+        f"Commit {short(facts.commit)}, load average {facts.load:.1f}, {len(facts.rows[0].wall_s)} runs each.",
+        f"Limits exceeded: {broken or 'none'}.",
+    ]
+
+
 def _of(name: str, make: Callable[[bytes], list[str]]) -> Make:
     return lambda: make((RESULTS / f"{name}.json").read_bytes())
 
@@ -295,6 +331,7 @@ TABLES: Final[Mapping[str, Make]] = {"bench.arp --family ipv6": _of("ndp", ndp_t
         ("new_service", new_service_table),
         ("decide", decide_table),
         ("planning", planning_table),
+        ("status", status_table),
         ("bgp", bgp_table),
         ("simspeed", simspeed_table),
     )

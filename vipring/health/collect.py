@@ -174,7 +174,7 @@ class Collector:
             self._failure = self._unread.get("pods", "")
 
         before = self._questions.get(f"/{kind}")
-        rest_s = REST * before.took_s if before is not None and kind not in self._unread else 0.0
+        rest_s = REST * before.took_s if before is not None and kept_s and kind not in self._unread else 0.0
         return self._start(f"/{kind}", ask, max(kept_s, rest_s))
 
     async def _list_pods(self) -> None:
@@ -269,6 +269,7 @@ class Collector:
     async def _ask_speaker(self, pod: PodFacts) -> None:
         # A speaker of an earlier version knows no views. For a Service that does not exist, it leaves all addresses out.
         answer = await self._fanout.get(self._path(pod), SpeakerStatus, view=BRIEF, service=NO_SERVICE)
+        await self._check_pods(answer, self._speakers.get(pod.name))
         if (before := self._speakers.get(pod.name)) is None:
             return
         known = Speaker(node=before.node, pod=before.pod)
@@ -281,12 +282,18 @@ class Collector:
 
     async def _ask_controller(self, pod: PodFacts) -> None:
         answer = await self._fanout.get(self._path(pod), ControllerStatus)
+        await self._check_pods(answer, self._controllers.get(pod.name))
         if (before := self._controllers.get(pod.name)) is not None:
             self._controllers[pod.name] = (
                 Controller(pod=before.pod, silence=answer.why, refused=answer.status in FORBIDDEN)
                 if isinstance(answer, Silence)
                 else Controller(pod=before.pod, status=answer)
             )
+
+    async def _check_pods(self, answer: object, before: Speaker | Controller | None) -> None:
+        """List the Pods again when one stops answering. If an update has ended it, that is no fault."""
+        if isinstance(answer, Silence) and before is not None and before.status is not None:
+            await self._list("pods", self._list_pods, 0.0).wait()
 
     def _ask_table(self) -> list[anyio.Event]:
         """Ask the best speaker for the table, if that is due. The event is that of a new question."""
@@ -344,11 +351,12 @@ async def collector(where: Where) -> AsyncIterator[Collector]:
         client = where.client()
     except ClusterError as error:
         raise SourceError(str(error)) from None
-    raised: Exception | None = None
+    raised: BaseException | None = None
     async with client, anyio.create_task_group() as tasks:
         try:
             yield Collector(where, client, tasks)
-        except Exception as error:  # noqa: BLE001 - raised below, where the task group cannot wrap it
+        except (Exception, SystemExit, KeyboardInterrupt) as error:  # noqa: BLE001
+            # It is raised below, where the task group cannot wrap it.
             raised = error
         tasks.cancel_scope.cancel()
     if raised is not None:

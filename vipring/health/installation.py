@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
+from cluster.config.reading import MISSING
 from cluster.text import few
 from speaker.status import ServiceDiagnosis
 from vipring.health.catalog import Finding, finding
@@ -12,7 +14,9 @@ from vipring.health.speakers import NO_CONFIG, conditions
 from vipring.health.words import grouped, named
 from vipring.query.findings import missing, refusal
 
-_BY_URL = "ask a speaker with `vipring status --url http://NODE-IP:7472`"
+TABLE_S: Final = 30.0
+"""How long the last table of addresses serves while no speaker gives a new one."""
+_BY_URL: Final = "ask a speaker with `vipring status --url http://NODE-IP:7472`"
 
 
 def check_sight(snapshot: Snapshot) -> Iterator[Finding]:
@@ -46,7 +50,7 @@ def check_sight(snapshot: Snapshot) -> Iterator[Finding]:
             f"none answers through the API server: {why}",
             f"{remedy}, or {_BY_URL}",
         )
-    elif snapshot.table is None and "table" in snapshot.unread:
+    elif "table" in snapshot.unread and snapshot.age_s(snapshot.table_answered) > TABLE_S:
         yield finding("StatusUnavailable", "the addresses", snapshot.unread["table"], "try again")
 
 
@@ -68,9 +72,9 @@ def check_gaps(snapshot: Snapshot) -> Iterator[Finding]:
     if refusing := [each for each in snapshot.speakers if each.refused]:
         what = named("node", [each.node for each in refusing])
         yield finding("NotChecked", what, refusing[0].silence, "add the API servers to --status-from")
-    if snapshot.unread:
-        cause = f"they could not be read: {next(iter(snapshot.unread.values()))}"
-        yield finding("NotChecked", few(snapshot.unread), cause, "check your rights")
+    if unread := {kind: why for kind, why in snapshot.unread.items() if kind != "table"}:
+        cause = f"they could not be listed: {next(iter(unread.values()))}"
+        yield finding("NotChecked", few(unread), cause, "check your rights")
 
 
 def check_api(snapshot: Snapshot) -> Iterator[Finding]:
@@ -97,32 +101,29 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
     heard, leader = snapshot.heard(), snapshot.leader()
     unserved = snapshot.table.unserved if snapshot.table is not None else ()
     waiting = [each.service for each in unserved if each.problem in {"noConfig", "noPools"}]
-    refused = grouped((each.config.error, node) for node, each in heard.items() if each.config.error)
+    errors = {node: each.config.error for node, each in heard.items() if each.config.error}
+    without = [node for node, each in heard.items() if each.not_ready.startswith(NO_CONFIG)]
+    refused = grouped((error, node) for node, error in errors.items() if error != MISSING.error)
     for _, nodes in refused:
-        config = heard[nodes[0]].config
-        what = "the ConfigMap" if config.source == "configmap" else "the metallb.io resources"
-        cause = f"it is refused on {few(nodes)}; {refusal(config)}"
-        if without := [
-            node
-            for node in nodes
-            if heard[node].not_ready.startswith(NO_CONFIG) or not heard[node].config.loaded
-        ]:
-            cause = f"it is refused, so the speaker on {few(without)} is not ready; {refusal(heard[without[0]].config)}"
+        worst = heard[min(nodes, key=lambda node: (heard[node].config.loaded, node not in without))].config
+        unready = [node for node in nodes if node in without]
+        effect = f", so the speaker on {few(unready)} is not ready" if unready else f" on {few(nodes)}"
         yield finding(
             "ConfigRefused",
-            what,
-            cause,
+            "the ConfigMap" if worst.source == "configmap" else "the metallb.io resources",
+            f"it is refused{effect}; {refusal(worst)}",
             "correct it before any Pod restarts; `vipring plan` checks a file",
-            nodes=without or nodes,
+            nodes=unready or nodes,
             services=waiting,
             severity="error" if waiting else None,
         )
     if refused:
         return
-    if leader is not None and leader.config.error and leader.config.stale and leader.config.source:
+    table = snapshot.table
+    if leader is not None and leader.config.error not in {None, MISSING.error} and not errors:
         cause = f"the controller refuses it: {leader.config.error}"
         yield finding("ConfigRefused", "the configuration", cause, "correct it; `vipring plan` checks a file")
-    elif (table := snapshot.table) is not None and table.api.connected and not table.config.pools:
+    elif table is not None and table.api.connected and not table.config.pools:
         diagnosis = ServiceDiagnosis("", "noPools" if table.config.loaded else "noConfig")
         yield finding(
             "ConfigMissing",
@@ -130,11 +131,15 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
             missing(diagnosis, table, snapshot.namespace),
             "create an IPAddressPool and an advertisement (docs/resources.md)",
             services=waiting,
-            severity=None if waiting else "note",
+            severity="error" if waiting else "warning" if without else "note",
         )
-    elif without := [node for node, each in heard.items() if each.not_ready.startswith(NO_CONFIG)]:
-        remedy = "restore the configuration before more Pods restart"
-        cause = f"the speaker is not ready: {heard[without[0]].not_ready}"
+    elif errors or without:
+        effect = f", so the speaker on {few(without)} is not ready" if without else ""
         yield finding(
-            "ConfigMissing", named("node", without), cause, remedy, nodes=without, severity="warning"
+            "ConfigMissing",
+            f"namespace {snapshot.namespace}",
+            f"the configuration is gone{effect}; running speakers keep the last one until they restart",
+            "restore it before any Pod restarts",
+            nodes=without,
+            severity="warning",
         )

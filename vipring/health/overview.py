@@ -108,7 +108,7 @@ def overview(snapshot: Snapshot) -> Overview:
     return Overview(
         verdict=verdict(found),
         summary=_summary(found, speakers, addresses),
-        settled=not any(CATALOG[each.id].passing for each in found),
+        settled=_is_settled(found),
         taken=snapshot.taken,
         source=snapshot.source,
         namespace=snapshot.namespace,
@@ -132,6 +132,10 @@ def verdict(found: Sequence[Finding]) -> Verdict:
     return "affected" if "error" in severities else "atRisk" if "warning" in severities else "well"
 
 
+def _is_settled(found: Sequence[Finding]) -> bool:
+    return not any(CATALOG[each.id].passing for each in found)
+
+
 def _summary(
     found: Sequence[Finding], speakers: Sequence[SpeakerRow], addresses: Sequence[AddressRow]
 ) -> str:
@@ -140,11 +144,12 @@ def _summary(
         return "Cannot tell whether all is well."
     announced = sum(each.state == "announced" for each in addresses)
     ready = sum(each.state in {"ready", "maintenance"} for each in speakers)
-    figures = f"{announced} of {counted(len(addresses), 'address')} announced, {ready} of {counted(len(speakers), 'speaker')} ready"
+    asked = sum(each.state != "notAsked" for each in speakers)
+    figures = f"{announced} of {counted(len(addresses), 'address')} announced, {ready} of {counted(asked, 'speaker')} ready"
     if unknown := sum(each.state == "unknown" for each in addresses):
         figures += f", {counted(unknown, 'address')} not confirmed"
     if judged == "well":
-        return f"All is well: {figures}."
+        return f"All is well{'' if _is_settled(found) else ' so far'}: {figures}."
     if judged == "atRisk":
         return f"Clients are at risk: {figures}."
     affected = len({key for each in found if each.severity == "error" for key in each.services})

@@ -131,17 +131,7 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     def missed(self) -> dict[str, str]:
         """The nodes that most of the other speakers do not see alive: each is suspect, dead, left, or absent from the ring."""
-        answers = [
-            (self.age_s(each.answered), each.status)
-            for each in self.speakers
-            if each.status and not each.late
-        ]
-        newest_s = min((age_s for age_s, _ in answers), default=0.0)
-        witnesses = {
-            each.node: each.ring
-            for age_s, each in answers
-            if age_s <= newest_s + RECENT_S and each.ring.enabled
-        }
+        witnesses = {node: each.ring for node, each in self._recent().items() if each.ring.enabled}
         said: dict[str, Counter[str]] = {}
         for ring in witnesses.values():
             states = dict.fromkeys(ring.missing, "absent") | {each.name: each.state for each in ring.members}
@@ -155,13 +145,24 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         }
 
     def heard(self) -> dict[str, SpeakerStatus]:
-        """The statuses by node. The earlier answer of a late speaker counts only until the others miss it."""
-        missed = self.missed() if any(each.late for each in self.speakers) else {}
+        """The statuses by node. The old answer of a late speaker counts only until the others miss it."""
+        gone = (
+            self.missed().keys() - self._recent().keys()
+            if any(each.late for each in self.speakers)
+            else set()
+        )
         return {
             each.node: each.status
             for each in self.speakers
-            if each.status is not None and not (each.late and each.node in missed)
+            if each.status is not None and not (each.late and each.node in gone)
         }
+
+    def _recent(self) -> dict[str, SpeakerStatus]:
+        answers = [
+            (self.age_s(each.answered), each.node, each.status) for each in self.speakers if each.status
+        ]
+        newest_s = min((age_s for age_s, _, _ in answers), default=0.0)
+        return {node: status for age_s, node, status in answers if age_s <= newest_s + RECENT_S}
 
     def leader(self) -> ControllerStatus | None:
         """The status of the controller that is at work, if it has answered."""

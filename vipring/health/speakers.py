@@ -195,6 +195,8 @@ def check_daemon_sets(snapshot: Snapshot) -> Iterator[Finding]:
             for node, state in snapshot.missed().items()
         )
         if leaving or min(newest_s, snapshot.age_s(each.created)) < WAITING_S:
+            if any(one.state == "starting" for one in conditions(snapshot).values()):
+                continue
             yield finding("PodStarting", f"DaemonSet {each.name}", cause, "wait with `vipring status --wait`")
         else:
             remedy = f"see `kubectl describe daemonset -n {snapshot.namespace} {each.name}`"

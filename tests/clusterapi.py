@@ -1,0 +1,155 @@
+"""An API server on loopback, with TLS and lasting connections, that serves a generated `Cluster`."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections import Counter
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from urllib.parse import parse_qsl, urlsplit
+
+import msgspec
+
+from chaos.lab.apiserver.tls import make_certificate
+from chaos.lab.kubeconfig import kubeconfig_text
+from speaker.status import SpeakerStatus
+from tests.clusters import Cluster
+
+HANG_S = 60.0
+"""Ends a hanging answer should the test not do it."""
+BALLAST = {
+    "managedFields": [{"manager": "kubectl", "fieldsV1": {f"f:field{number}": {} for number in range(80)}}]
+}
+"""Gives an object the size of a real one."""
+
+
+class ClusterApi(ThreadingHTTPServer):
+    """`cluster` may be replaced at any time. The speakers of its dead nodes hang, and so do those in `hanging`.
+
+    `refused` has an HTTP status for the last part of a path. `asked` counts requests by that part, or by node and view.
+    `sent` counts bytes. `edit` may change each status before it is sent.
+    """
+
+    request_queue_size = 512
+
+    def __init__(self, cluster: Cluster, directory: Path):
+        super().__init__(("127.0.0.1", 0), _Handler)
+        certificate = make_certificate(["127.0.0.1"], datetime.now(UTC))
+        self.socket = certificate.context().wrap_socket(
+            self.socket, server_side=True, do_handshake_on_connect=False
+        )
+        self.kubeconfig = str(directory / "kubeconfig")
+        Path(self.kubeconfig).write_text(
+            kubeconfig_text(f"https://127.0.0.1:{self.server_port}", certificate.ca_pem, "none")
+        )
+        self.cluster = cluster
+        self.hanging: set[str] = set()
+        self.refused: dict[str, int] = {}
+        self.asked: Counter[str | tuple[str, str]] = Counter()
+        self.sent = 0
+        self.edit = lambda status: status
+        self.over = threading.Event()
+
+    def handle_error(self, request, client_address):
+        """A client that gives up is no error."""
+
+    def answer(self, path: str, query: dict[str, str]) -> object | None:
+        """The body of an answer; None for one that hangs."""
+        cluster, kind = self.cluster, path.rpartition("/")[2]
+        if kind != "status":
+            self.asked[kind] += 1
+            items = getattr(self, f"_{kind}")(query)
+            start, limit = int(query.get("continue", 0)), int(query["limit"])
+            more = str(start + limit) if start + limit < len(items) else ""
+            return {"metadata": {"continue": more}, "items": items[start : start + limit]}
+        component, _, node = path.split("/")[6].partition(":")[0].partition("-")
+        if component == "controller":
+            return cluster.controller()
+        self.asked[node, query.get("view", "")] += 1
+        if node in cluster.dead or node in self.hanging:
+            return None
+        status: SpeakerStatus = self.edit(cluster.status(node, query.get("view", "")))
+        return status
+
+    def _meta(self, key, **more):
+        namespace, _, name = key.rpartition("/")
+        return {
+            "name": name,
+            "namespace": namespace,
+            "creationTimestamp": self.cluster.ago(7200),
+            **BALLAST,
+            **more,
+        }
+
+    def _pods(self, query):
+        component = query["labelSelector"].partition("app=metallb,component=")[2]
+        nodes = {"speaker": self.cluster.nodes, "controller": self.cluster.alive[:1]}.get(component, ())
+        return [
+            {
+                "metadata": self._meta(f"metallb-system/{component}-{node}"),
+                "spec": {"nodeName": node, "containers": [{"name": component, "args": [component]}]},
+                "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
+            }
+            for node in nodes
+        ]
+
+    def _nodes(self, _query):
+        ready = {"conditions": [{"type": "Ready", "status": "True"}]}
+        return [{"metadata": self._meta(name), "status": ready} for name in self.cluster.nodes]
+
+    def _daemonsets(self, _query):
+        count = len(self.cluster.nodes)
+        status = {"desiredNumberScheduled": count, "currentNumberScheduled": count}
+        return [{"metadata": self._meta("metallb-system/speaker"), "status": status}]
+
+    def _services(self, _query):
+        return [
+            {
+                "metadata": self._meta(row.services[0], annotations={"note": "a password"}),
+                "spec": {"type": "LoadBalancer", "selector": {"app": "web"}, "ports": [{"port": 80}]},
+                "status": {"loadBalancer": {"ingress": [{"ip": row.address}]}},
+            }
+            for row in self.cluster.rows
+        ]
+
+
+class _Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+    server: ClusterApi
+
+    def do_GET(self):
+        url = urlsplit(self.path)
+        code = self.server.refused.get(url.path.rpartition("/")[2], 200)
+        refusal = {"kind": "Status", "reason": "Forbidden", "message": "not you"}
+        answer = self.server.answer(url.path, dict(parse_qsl(url.query))) if code == 200 else refusal
+        if answer is None:
+            self.server.over.wait(HANG_S)
+            self.close_connection = True
+            return
+        body = msgspec.json.encode(answer)
+        self.server.sent += len(body)
+        self.send_response(code)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *args):
+        pass
+
+
+@contextlib.contextmanager
+def served(cluster: Cluster, directory: Path) -> Iterator[ClusterApi]:
+    """Serve the cluster, with its kubeconfig in the directory."""
+    with ClusterApi(cluster, directory) as server:
+        thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
+        thread.start()
+        try:
+            yield server
+        finally:
+            server.over.set()
+            server.shutdown()
+            thread.join()

@@ -1,0 +1,325 @@
+"""One cause is one finding, and what passes by itself is no fault."""
+
+from __future__ import annotations
+
+import re
+from datetime import timedelta
+from ipaddress import ip_network
+from pathlib import Path
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from cluster.config.model import Pool
+from cluster.config.reading import MISSING
+from controller import reasons
+from controller.status import PoolStatus
+from speaker.status import ApiStatus, ClaimStatus, ConfigStatus, RelayStatus, ServiceDiagnosis, SpeakerStatus
+from tests.clusters import NOW, Cluster, snapshot
+from vipring.health.answers import as_brief, as_table, current_pods, teller
+from vipring.health.catalog import CATALOG
+from vipring.health.findings import findings
+from vipring.health.overview import overview
+from vipring.health.snapshot import Controller, DaemonSetFacts, ServiceFacts, Snapshot, Speaker
+from vipring.health.speakers import TOLD_ELSEWHERE
+
+ago = Cluster().ago
+POOL = Pool("a", "layer2", (ip_network("198.18.1.0/24"),))
+ALL = ("n1", "n2", "n3")
+
+
+def told(known: Snapshot) -> list[tuple[str, ...]]:
+    return [(each.severity, each.id, *each.nodes) for each in findings(known)]
+
+
+def speaker(known: Snapshot, *nodes: str, pod=None, **fields) -> Snapshot:
+    """With other fields in the records of these speakers, and of their Pods."""
+    return replace(
+        known,
+        speakers=tuple(
+            replace(each, pod=replace(each.pod, **pod or {}), **fields) if each.node in nodes else each
+            for each in known.speakers
+        ),
+    )
+
+
+def says(known: Snapshot, *nodes: str, **fields) -> Snapshot:
+    """With other fields in the statuses of these speakers. A function gets the former value."""
+
+    def edited(status: SpeakerStatus) -> SpeakerStatus:
+        values = {name: new(getattr(status, name)) if callable(new) else new for name, new in fields.items()}
+        return replace(status, **values) if status.node in nodes else status
+
+    speakers = tuple(replace(each, status=each.status and edited(each.status)) for each in known.speakers)
+    return replace(known, speakers=speakers, table=edited(known.table))
+
+
+def each_of(**fields):
+    return lambda items: tuple(replace(item, **fields) for item in items)
+
+
+def leader_says(known: Snapshot, **fields) -> Snapshot:
+    (one,) = known.controllers
+    return replace(known, controllers=(replace(one, status=replace(one.status, **fields)),))
+
+
+def unserved(known: Snapshot, problem: str, *keys: str, age_s: float = 3600) -> Snapshot:
+    addresses = () if problem in {"noIPAllocated", "noConfig"} else ("198.19.9.9",)
+    found = tuple(ServiceDiagnosis(key, problem, "LoadBalancer", addresses) for key in keys)
+    listed = tuple(ServiceFacts(key=key, created=ago(age_s), selector={"app": "wbe"}) for key in keys)
+    return replace(known, table=replace(known.table, unserved=found), services=known.services + listed)
+
+
+def test_a_healthy_cluster_has_no_finding_and_survives_json() -> None:
+    known = snapshot(5, 20, routed=3)
+    assert msgspec.json.decode(msgspec.json.encode(known), type=Snapshot) == known
+    seen = overview(known)
+    assert (seen.verdict, seen.settled, seen.findings) == ("well", True, ())
+    assert seen.summary == "All is well: 20 of 20 addresses announced, 5 of 5 speakers ready."
+    assert sum(each.addresses for each in seen.speakers) == 13
+    assert all(
+        each.successor not in (None, each.owner) for each in seen.addresses if each.protocol == "layer2"
+    )
+
+
+def test_a_cause_stands_before_what_it_explains() -> None:
+    order = list(CATALOG)
+    assert all(order.index(kind) < order.index(other) for kind in order for other in CATALOG[kind].explains)
+
+
+def test_the_reasons_with_findings_of_their_own_are_real_ones() -> None:
+    page = (Path(__file__).parents[4] / "docs/http.md").read_text()
+    assert all(re.search(rf"^\| `{text}", page, re.MULTILINE) for text in TOLD_ELSEWHERE)
+
+
+def test_a_dead_rack_is_one_finding() -> None:
+    known = snapshot(50, 500, routed=5, dead=["n7", "n8"])
+    assert told(known) == [("warning", "NodeDown", "n7", "n8")]
+    assert {each.state for each in overview(known).addresses} == {"announced"}
+
+
+def test_a_dead_leader_is_part_of_its_node() -> None:
+    cluster = Cluster(dead=["n3"])
+    standby = replace(cluster.controller(), at_work=False, holder="controller-n3", pools=())
+    controllers = (
+        Controller(pod=cluster.pod("controller", "n1"), status=standby),
+        Controller(pod=cluster.pod("controller", "n3"), silence="nothing"),
+    )
+    assert told(replace(cluster.snapshot(), controllers=controllers)) == [("warning", "NodeDown", "n3")]
+
+
+def test_the_last_words_of_a_dead_owner_do_not_count() -> None:
+    known = speaker(
+        snapshot(3, 30, dead=["n2"]),
+        "n2",
+        status=Cluster(3, 30).status("n2"),
+        answered=ago(1),
+        silence="",
+        late=True,
+    )
+    assert told(known) == [("warning", "NodeDown", "n2")]
+    assert "n2" not in {each.owner for each in overview(known).addresses}
+
+
+def test_one_speaker_that_misses_another_is_outvoted() -> None:
+    known = speaker(snapshot(5), "n2", status=None, silence="nothing within 1.5 s")
+    known = says(known, "n5", ring=lambda ring: replace(ring, missing=("n2",)))
+    assert known.missed() == {}
+    assert ("warning", "SpeakerSilent", "n2") in told(known)
+
+
+@pytest.mark.parametrize(
+    ("pod", "expected"),
+    [
+        ({"terminating": True}, ("note", "PodStarting")),
+        ({"created": ago(5), "phase": "Pending", "waiting": "ContainerCreating"}, ("note", "PodStarting")),
+        ({"created": ago(5), "phase": "Pending", "waiting": "ErrImagePull"}, ("warning", "SpeakerAbsent")),
+        ({"created": ago(5), "restarts": 2, "waiting": "CrashLoopBackOff"}, ("warning", "SpeakerAbsent")),
+        ({"created": ago(600), "phase": "Pending"}, ("warning", "SpeakerAbsent")),
+        ({"created": ago(5), "ready": True}, ("warning", "NodeDown")),
+    ],
+)
+def test_a_pod_has_time_to_start_unless_it_fails(pod, expected) -> None:
+    assert told(speaker(snapshot(dead=["n3"]), "n3", pod={"ready": False, **pod})) == [(*expected, "n3")]
+
+
+def test_a_node_without_a_pod() -> None:
+    short = DaemonSetFacts(name="speaker", created=ago(7200), desired=4, scheduled=3)
+    assert told(replace(snapshot(), daemon_sets=(short,))) == [("warning", "SpeakerAbsent")]
+    assert told(replace(snapshot(), daemon_sets=(replace(short, created=ago(1)),))) == [
+        ("note", "PodStarting")
+    ]
+
+
+@pytest.mark.parametrize(
+    ("why", "age_s", "expected"),
+    [
+        ("waiting for the ring", 5, ("note", "PodStarting")),
+        ("waiting for the ring", 60, ("warning", "SpeakerNotReady")),
+        ("leaving", 600, ("note", "PodStarting")),
+        ("nobody is heard on eth0: its link may be cut", 60, ("warning", "LinkCheckFailed")),
+    ],
+)
+def test_a_speaker_that_is_not_ready_says_why(why, age_s, expected) -> None:
+    known = says(snapshot(), "n2", ready=False, not_ready=why, since=ago(age_s))
+    assert told(known) == [(*expected, "n2")]
+    assert why in findings(known)[0].cause
+    assert overview(known).settled == (expected[0] != "note")
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({"maintenance": True}, ("note", "Maintenance")),
+        ({"api": ApiStatus(False, "services: refused")}, ("warning", "ApiServerUnreachable")),
+        ({"ring": lambda ring: replace(ring, enabled=False)}, ("warning", "RingOff")),
+        ({"relay": RelayStatus("auto", "unavailable", "no library")}, ("note", "RelayUnavailable")),
+        ({"relay": RelayStatus("on", "unavailable", "no library")}, ("warning", "RelayUnavailable")),
+        ({"peers": each_of(state="active", error="connection refused")}, ("error", "BgpSessionDown")),
+        ({"peers": each_of(bfd="waiting", error="BFD: the peer is silent")}, ("warning", "BfdDown")),
+        ({"peers": each_of(state="connect", since=ago(1))}, ("note", "PodStarting")),
+    ],
+)
+def test_what_all_speakers_report_is_one_finding(fields, expected) -> None:
+    assert told(says(snapshot(routed=2), *ALL, **fields)) == [(*expected, *ALL)]
+
+
+def test_one_session_down_affects_nobody() -> None:
+    known = says(snapshot(routed=1), "n2", peers=each_of(state="active", error="wrong AS number"))
+    assert told(known) == [("warning", "BgpSessionDown", "n2")]
+    assert "wrong AS number" in findings(known)[0].cause
+
+
+def test_a_refused_configuration_explains_the_speaker_that_restarted() -> None:
+    known = says(snapshot(), *ALL, config=ConfigStatus(True, True, "bad protocol", ("default",)))
+    why = "no configuration could be loaded yet: bad protocol"
+    known = says(known, "n3", config=ConfigStatus(False, True, "bad protocol"), ready=False, not_ready=why)
+    assert told(known) == [("warning", "ConfigRefused", "n3")]
+    assert "bad protocol" in findings(known)[0].cause
+
+
+def test_no_configuration_is_a_fault_only_once_it_is_needed() -> None:
+    fresh = leader_says(says(snapshot(3, 0), *ALL, config=ConfigStatus(False, False)), pools=())
+    assert told(fresh) == [("note", "ConfigMissing")]
+    assert told(unserved(fresh, "noConfig", "a/b")) == [("error", "ConfigMissing")]
+    deleted = says(snapshot(), *ALL, config=ConfigStatus(True, True, MISSING.error, ("default",)))
+    assert told(deleted) == [("warning", "ConfigMissing")]
+
+
+@pytest.mark.parametrize(
+    ("why", "kind"),
+    [
+        (reasons.unknown_pool("x", ["default"]), "UnknownPool"),
+        (reasons.nothing_left([POOL], [6], None, [], "resources"), "ServicePending"),
+        (reasons.nothing_left([POOL], [4], None, [("a", 4)], "resources"), "PoolExhausted"),
+    ],
+)
+def test_many_services_of_one_pool_are_one_finding(why, kind) -> None:
+    keys = [f"shop/web-{number}" for number in range(500)]
+    known = leader_says(unserved(snapshot(), "noIPAllocated", *keys), pending=dict.fromkeys(keys, why))
+    assert told(known) == [("error", kind)]
+    assert overview(known).summary.startswith("Clients of 500 Services are affected")
+
+
+def test_a_pool_that_is_almost_full() -> None:
+    assert told(leader_says(snapshot(), pools=(PoolStatus("a", 20, 19, 19),))) == [("note", "PoolAlmostFull")]
+    assert told(leader_says(snapshot(), pools=(PoolStatus("a", 1, 1, 1),))) == []
+
+
+def test_without_a_controller_clients_are_affected_once_a_service_waits() -> None:
+    known = replace(snapshot(), controllers=())
+    assert told(known) == [("warning", "ControllerAbsent")]
+    assert told(unserved(known, "noIPAllocated", "a/b")) == [("error", "ControllerAbsent")]
+    assert findings(unserved(known, "noIPAllocated", "a/b"))[0].services == ("a/b",)
+
+
+def test_no_leader() -> None:
+    assert told(leader_says(snapshot(), at_work=False, holder="")) == [("warning", "NoLeader", "n1")]
+
+
+@pytest.mark.parametrize(
+    ("problem", "age_s", "expected"),
+    [
+        ("noIPAllocated", 1, ("note", "ServiceStarting")),
+        ("noReadyEndpoint", 1, ("note", "ServiceStarting")),
+        ("noReadyEndpoint", 600, ("error", "NoEndpoints")),
+        ("noMatchingAdvertisement", 600, ("error", "ServiceNotAnnounced")),
+    ],
+)
+def test_a_new_service_has_time_to_start(problem, age_s, expected) -> None:
+    assert told(unserved(snapshot(), problem, "a/b", age_s=age_s)) == [expected]
+
+
+def test_a_typo_in_a_selector_is_shown() -> None:
+    seen = overview(unserved(snapshot(), "noReadyEndpoint", "a/b"))
+    assert "`kubectl get pods -n a -l app=wbe`" in seen.findings[0].remedy
+    assert (seen.addresses[-1].address, seen.addresses[-1].state) == ("198.19.9.9", "unannounced")
+
+
+def test_a_machine_that_answers_for_many_addresses_is_one_finding() -> None:
+    claim = ClaimStatus("announcing", "silence", since=ago(600), mac="02:00:00:00:01:08")
+    known = says(snapshot(3, 30), *ALL, vips=each_of(claim=claim))
+    assert told(known) == [("error", "AddressConflict", *ALL)]
+    assert claim.mac in findings(known)[0].cause
+
+
+@pytest.mark.parametrize("skew_s", [0, 3600, -3600])
+@pytest.mark.parametrize(("age_s", "kind"), [(1, "AddressMoving"), (10, "TwoOwners")])
+def test_two_owners_count_only_after_a_move_whatever_the_clocks(age_s, kind, skew_s) -> None:
+    known, clock = snapshot(3, 30), Cluster(now=NOW + timedelta(seconds=skew_s))
+    claim = ClaimStatus("announcing", "silence", since=clock.ago(age_s))
+    taken = replace(known.heard()["n1"].vips[0], owner="n2", claim=claim)
+    known = says(known, "n2", now=clock.ago(), vips=lambda vips: (*vips, taken))
+    assert [each.id for each in findings(known)] == [kind]
+
+
+@pytest.mark.parametrize(("age_s", "kind"), [(1, "AddressMoving"), (10, "AddressNotAnnounced")])
+def test_an_owner_that_does_not_announce(age_s, kind) -> None:
+    asking = each_of(announcing=False, claim=ClaimStatus("asking", "wanted", since=ago(age_s)))
+    for known in (
+        says(snapshot(3, 30), "n2", vips=asking),
+        says(snapshot(3, 30), "n2", vips=(), last_move=ago(age_s)),
+    ):
+        assert [each.id for each in findings(known)] == [kind]
+
+
+@pytest.mark.parametrize(
+    ("known", "kind"),
+    [
+        (Snapshot(taken=ago(), failure="refused"), "ClusterUnreachable"),
+        (Snapshot(taken=ago()), "NotInstalled"),
+        (speaker(snapshot(), *ALL, status=None, pod={"metallb": True}), "NotInstalled"),
+        (speaker(snapshot(), *ALL, status=None, silence="nothing"), "StatusUnavailable"),
+    ],
+)
+def test_what_cannot_be_told(known, kind) -> None:
+    assert (overview(known).verdict, told(known)) == ("unknown", [("error", kind)])
+
+
+def test_a_speaker_of_the_first_release_is_shown_with_what_it_cannot_tell() -> None:
+    old = msgspec.json.decode((Path(__file__).parents[1] / "status.json").read_bytes(), type=SpeakerStatus)
+    one = Speaker(node=old.node, status=as_brief(old), answered=ago())
+    seen = overview(
+        Snapshot(taken=ago(), by_url=True, speakers=(one,), table=as_table(old), table_answered=ago())
+    )
+    assert (
+        [(row.address, row.owner) for row in seen.addresses]
+        == [(vip.address, vip.owner) for vip in old.vips]
+        != []
+    )
+    assert seen.verdict == "well"
+    assert any("version does not tell" in each.cause for each in seen.findings)
+
+
+def test_the_table_comes_from_a_speaker_of_the_majority() -> None:
+    known = says(snapshot(), "n1", ring=lambda ring: replace(ring, alive=1))
+    assert teller(known, "n1", ()).node == "n2"
+    assert teller(known, "n3", ()).node == "n3"
+    assert teller(known, "n3", {"n3"}).node == "n2"
+
+
+def test_of_two_pods_on_a_node_the_new_one_counts() -> None:
+    old = replace(Cluster().pod("speaker", "n1"), terminating=True)
+    new = replace(old, name="new", terminating=False, phase="Pending")
+    assert current_pods([new, old]) == current_pods([old, new]) == [new]

@@ -1,0 +1,185 @@
+"""The collector and `vipring status` against a served cluster, in which speakers hang and rights are missing."""
+
+from __future__ import annotations
+
+import json
+import signal
+import subprocess
+import sys
+from datetime import UTC, datetime
+
+import anyio
+import msgspec
+import pytest
+from msgspec.structs import replace
+from typer.testing import CliRunner
+
+from speaker.status import BRIEF, TABLE, ApiStatus
+from tests.clusterapi import served
+from tests.clusters import Cluster
+from vipring.cli import app
+from vipring.health.collect import collect, collector
+from vipring.health.findings import findings
+from vipring.health.overview import overview
+from vipring.query.client import Where
+
+pytestmark = pytest.mark.system
+
+
+def cluster(nodes=3, addresses=4, **more):
+    return Cluster(nodes, addresses, now=datetime.now(UTC), **more)
+
+
+def run(api, *arguments):
+    return CliRunner().invoke(app, [*arguments, "--kubeconfig", api.kubeconfig])
+
+
+def test_each_speaker_is_asked_once_and_only_one_for_all_addresses(tmp_path) -> None:
+    with served(cluster(30, 1200), tmp_path) as api:
+        known = collect(Where(kubeconfig=api.kubeconfig))
+    assert (
+        overview(known).summary == "All is well: 1200 of 1200 addresses announced, 30 of 30 speakers ready."
+    )
+    assert [api.asked[node, BRIEF] for node in api.cluster.nodes] == [1] * 30
+    assert sum(api.asked[node, TABLE] for node in api.cluster.nodes) == 1
+    assert len(known.services) == 1200
+    assert b"password" not in msgspec.json.encode(known)
+
+
+@pytest.mark.alone
+def test_many_silent_speakers_take_no_longer_than_one(tmp_path) -> None:
+    async def seconds(count):
+        with served(cluster(100, dead=[f"n{number + 1}" for number in range(count)]), tmp_path) as api:
+            async with collector(Where(kubeconfig=api.kubeconfig)) as opened:
+                began = anyio.current_time()
+                (found,) = findings(await opened.snapshot())
+                assert (found.id, len(found.nodes)) == ("NodeDown", count)
+                return anyio.current_time() - began
+
+    assert anyio.run(seconds, 90) < 1.5 * anyio.run(seconds, 1)
+
+
+@pytest.mark.alone
+def test_a_death_shows_while_the_question_to_the_dead_speaker_hangs(tmp_path) -> None:
+    async def follow(api):
+        async with collector(Where(kubeconfig=api.kubeconfig)) as opened:
+            known = await opened.snapshot()
+            victim = known.table.node
+            api.cluster = cluster(3, 30, dead=[victim])
+            with anyio.fail_after(30):
+                while [each.id for each in findings(known)] != ["NodeDown"]:
+                    await anyio.sleep(0.1)
+                    known = await opened.snapshot()
+            return victim, known
+
+    with served(cluster(3, 30), tmp_path) as api:
+        victim, known = anyio.run(follow, api)
+    assert [(each.node, each.silence) for each in known.speakers if each.node not in known.heard()] == [
+        (victim, "")
+    ]
+    assert {(each.state, each.owner == victim) for each in overview(known).addresses} == {
+        ("announced", False)
+    }
+    assert (api.asked[victim, BRIEF], api.asked["services"], api.asked["nodes"]) == (2, 1, 1)
+
+
+def test_the_speakers_of_a_large_cluster_take_turns(tmp_path) -> None:
+    async def twice(api):
+        async with collector(Where(kubeconfig=api.kubeconfig)) as opened:
+            await opened.snapshot()
+            return await opened.snapshot()
+
+    with served(cluster(60), tmp_path) as api:
+        assert len(anyio.run(twice, api).heard()) == 60
+    assert sum(api.asked[node, BRIEF] for node in api.cluster.nodes) <= 60 + 25
+
+
+def test_a_large_cluster_is_cut_with_trouble_first(tmp_path) -> None:
+    with served(cluster(14, 40, routed=4), tmp_path) as api:
+        api.edit = lambda status: replace(status, maintenance=status.node == "n9")
+        short, long = run(api, "status"), run(api, "status", "--all")
+    assert (short.exit_code, long.exit_code) == (0, 0)
+    lines = short.stdout.splitlines()
+    assert lines[0] == "All is well: 40 of 40 addresses announced, 14 of 14 speakers ready."
+    assert lines[5].split()[::6] == ["n9", "maintenance"]
+    assert "and 30 more addresses (30 announced); --all shows them" in lines
+    assert (short.stdout.count("team-"), long.stdout.count("team-")) == (10, 40)
+
+
+def test_what_a_speaker_says_stays_text(tmp_path) -> None:
+    text = "\x1b[2J[red]x\nerror Forged: y"
+    with served(cluster(), tmp_path) as api:
+        api.edit = lambda status: replace(status, version=text, api=ApiStatus(False, text))
+        shown, waited = run(api, "status"), run(api, "status", "--wait", "--timeout", "1.5")
+    assert (shown.exit_code, waited.exit_code) == (1, 1)
+    assert "gave up waiting after 1.5 s" in waited.stderr
+    for output in (shown.stdout, waited.stdout + waited.stderr):
+        assert "\x1b" not in output
+        assert "\nerror Forged" not in output
+        assert r"\x1b[2J[red]x\nerror Forged" in output
+
+
+@pytest.mark.parametrize(
+    ("refused", "code", "kind"),
+    [("pods", 2, "ClusterUnreachable"), ("status", 2, "StatusUnavailable"), ("nodes", 0, "NotChecked")],
+)
+def test_a_missing_right_is_a_finding(tmp_path, refused, code, kind) -> None:
+    with served(cluster(), tmp_path) as api:
+        api.refused[refused] = 403
+        result = run(api, "status", "--json", "-n", "metallb-system")
+    (found,) = json.loads(result.stdout)["findings"]
+    assert (result.exit_code, found["id"]) == (code, kind)
+    assert "not you" in found["cause"]
+
+
+def test_wait_returns_once_nothing_is_starting(tmp_path) -> None:
+    with served(cluster(), tmp_path) as api:
+
+        def starting(status):
+            first = status.node == "n2" and api.asked["n2", BRIEF] == 1
+            return (
+                replace(status, ready=False, not_ready="waiting for the ring", since=status.now)
+                if first
+                else status
+            )
+
+        api.edit = starting
+        result = run(api, "status", "--wait")
+    assert result.exit_code == 0
+    assert result.stderr.startswith("vipring: waiting: PodStarting: node n2: ")
+    assert result.stdout.startswith("All is well: ")
+
+
+def test_watch_prints_a_line_for_each_change_until_ctrl_c(tmp_path) -> None:
+    with served(cluster(), tmp_path) as api:
+        command = [
+            sys.executable,
+            "-m",
+            "vipring",
+            "status",
+            "--watch",
+            "--json",
+            "--kubeconfig",
+            api.kubeconfig,
+        ]
+        with subprocess.Popen(
+            command,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            preexec_fn=lambda: signal.signal(signal.SIGINT, signal.default_int_handler),  # noqa: PLW1509
+        ) as process:
+            try:
+                assert json.loads(process.stdout.readline())["verdict"] == "well"
+                api.edit = lambda status: replace(status, maintenance=True)
+                assert json.loads(process.stdout.readline())["findings"][0]["id"] == "Maintenance"
+            finally:
+                process.send_signal(signal.SIGINT)
+            assert (process.stderr.read(), process.wait()) == (b"", 0)
+
+
+def test_explain_takes_an_address(tmp_path) -> None:
+    with served(cluster(), tmp_path) as api:
+        known, unknown = run(api, "explain", "198.19.0.2"), run(api, "explain", "198.19.0.99")
+    assert "198.19.0.2 belongs to team-2/web-2" in known.stderr
+    assert unknown.exit_code == 1
+    assert "no Service has 198.19.0.99" in unknown.stderr
