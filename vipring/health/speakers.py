@@ -85,7 +85,9 @@ def _unheard(snapshot: Snapshot, speaker: Speaker, in_ring: str, *, lost: bool) 
         return Condition("down", "Kubernetes hears nothing of the Node")
     if pod.metallb:
         return Condition("metallb")
-    if is_starting(snapshot, pod):
+    # The young Pod of a dead node looks like one that is starting, once Kubernetes calls it unready.
+    died = in_ring == "dead" and not pod.terminating and not stands_still(pod)
+    if is_starting(snapshot, pod) and not died:
         return Condition("starting", "its Pod is ending" if pod.terminating else "its Pod is starting")
     if why := stands_still(pod):
         return Condition("absent", why)

@@ -137,6 +137,7 @@ def test_one_speaker_that_misses_another_is_outvoted() -> None:
         ({"created": ago(5), "phase": "Pending", "waiting": "ErrImagePull"}, ("warning", "SpeakerAbsent")),
         ({"created": ago(5), "restarts": 2, "waiting": "CrashLoopBackOff"}, ("warning", "SpeakerAbsent")),
         ({"created": ago(600), "phase": "Pending"}, ("warning", "SpeakerAbsent")),
+        ({"created": ago(5)}, ("warning", "NodeDown")),
         ({"created": ago(5), "ready": True}, ("warning", "NodeDown")),
     ],
 )
