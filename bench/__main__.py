@@ -24,6 +24,7 @@ ALONE = (
     "frames",
     "speaker_rest",
     "relay",
+    "spread_maps",
     "new_service",
     "controlplane",
     "decide",

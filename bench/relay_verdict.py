@@ -45,7 +45,7 @@ from vipring.daemon.entry import tune_garbage_collector
 
 CLUSTERS: Final = ((4, 4), (50, 3), (200, 3))
 """Nodes, and replicas of each Service."""
-_FIRST_NODE: Final = IPv4Address("198.18.255.1")
+FIRST_NODE: Final = IPv4Address("198.18.255.1")
 _FIRST_POD: Final = IPv4Address("198.19.0.0")
 
 
@@ -74,12 +74,14 @@ class Speaker:
         self._changed_at: float | None = None
         self._dropped = 0
         self._sent, self._applied, self._applied_at = 0, -1, 0.0
+        self.applied: dict[int, float] = {}
+        """When each Commit was applied, by its serial."""
         self.child.send(Commit(0))
         self._run(lambda: True)
         now = time.monotonic()
-        self.core.set_segments([LocalSegment(interface, "eth0", IPv4Interface((_FIRST_NODE, 16)))], now)
+        self.core.set_segments([LocalSegment(interface, "eth0", IPv4Interface((FIRST_NODE, 16)))], now)
         self.core.set_speakers(names, now)
-        self.core.set_members([_member(name, MemberState.ALIVE) for name in names], now)
+        self.core.set_members([member(name, MemberState.ALIVE) for name in names], now)
         for version in (4, 6):
             self.core.set_available(version, True, now)
 
@@ -93,9 +95,9 @@ class Speaker:
     def change(self, number: int, state: MemberState) -> float:
         """A node dies or returns. Milliseconds from the probes' verdict until the last transaction has ended."""
         name, dead = self._names[number], state is MemberState.DEAD
-        self._silent = {(_FIRST_NODE + number).packed} if dead else set()
+        self._silent = {(FIRST_NODE + number).packed} if dead else set()
         self._changed_at, sent = None, self._sent
-        self.core.member_changed(_member(name, state), time.monotonic())
+        self.core.member_changed(member(name, state), time.monotonic())
         self._run(lambda: self._changed_at is not None and self._sent > sent)
         avoided = self.core.avoided_count
         if bool(avoided) != dead or self._dropped != avoided or self._changed_at is None:
@@ -114,6 +116,7 @@ class Speaker:
             for event in self.child.receive():
                 if isinstance(event, Applied):
                     self._applied, self._applied_at = event.serial, time.monotonic()
+                    self.applied[event.serial] = self._applied_at
                 elif isinstance(event, Unavailable):
                     raise SystemExit(f"bench.relay: the relay is unavailable: {event.reason} {event.detail}")
             wait_s = min((self.core.next_deadline() or deadline) - time.monotonic(), 0.1)
@@ -140,14 +143,16 @@ class Speaker:
         self.child.send(*commands)
 
 
-def _member(name: str, state: MemberState) -> MemberView:
+def member(name: str, state: MemberState) -> MemberView:
+    """A member of the ring."""
     return MemberView(name, "", 7946, state, 1, b"", Versions(1, 5, 2, 0, 0, 0), 0.0)
 
 
-def _decider(addresses: int, names: list[str], replicas: int) -> Decider:
+def decider_of(addresses: int, names: list[str], replicas: int) -> Decider:
+    """The first node's Decider, before its first batch."""
     made = Decider(node=names[0], order=Order.CURRENT)
     for number, name in enumerate(names):
-        status = NodeStatus(addresses=[NodeAddress("InternalIP", str(_FIRST_NODE + number))])
+        status = NodeStatus(addresses=[NodeAddress("InternalIP", str(FIRST_NODE + number))])
         made.set_node(Node(ObjectMeta(name=name), status=status))
     made.set_config(Config(pools=(Pool("lan", "layer2", (ip_network("198.18.0.0/17"),)),)))
     ready = EndpointConditions(ready=True, serving=True)
@@ -166,7 +171,7 @@ def _decider(addresses: int, names: list[str], replicas: int) -> Decider:
 def measure(addresses: int, nodes: int, replicas: int, runs: int) -> Row:
     """The other nodes die and return in turn."""
     names = decide.names(nodes)
-    decider = _decider(addresses, names, replicas)
+    decider = decider_of(addresses, names, replicas)
     decisions = decider.take(time.monotonic())
     decide.settle(decider)
     with ExitStack() as stack:

@@ -11,7 +11,9 @@ import struct
 from collections import Counter
 from collections.abc import Container, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
+from itertools import repeat
 from math import log1p
+from operator import gt
 from typing import Final, NamedTuple
 
 from election.model import ServiceView
@@ -22,6 +24,7 @@ PARTS: Final = 32
 """The buckets are computed in so many parts, so that a caller can pause in between."""
 
 _DRAWS: Final = struct.Struct(f">{BUCKETS // PARTS}I")
+_MINUS_UNIT: Final = -(2.0**-32)
 
 
 class Pods(NamedTuple):
@@ -148,38 +151,57 @@ def shares(weights: Mapping[str, int]) -> dict[str, float]:
     return {node: weight / total for node, weight in weights.items()}
 
 
-def buckets(weights: Mapping[str, int], holders: Mapping[str, int], part: int) -> list[Bucket]:
+def buckets(
+    weights: Mapping[str, int], holders: Mapping[str, int], part: int, only_for: str | None = None
+) -> list[Bucket]:
     """The buckets of one of the PARTS. `weights` is not empty, and has only nodes of `holders`.
 
     A group has the LARGE holders that would win the bucket first. Weights choose its members, but never their order.
     So nodes that see different weights or members still relay in one direction.
+
+    With `only_for`, a group is left empty unless that node's `hops` depend on it. That saves most of the time.
     """
     names, counted = sorted(holders), sorted(weights)
     draws = {
         name: _DRAWS.unpack(hashlib.shake_128(f"{name}#{part}".encode()).digest(_DRAWS.size))
         for name in names
     }
-    targets = [counted[row.index(min(row))] for row in _scores(draws, counted, weights)]
-    places = range(len(names))
-    members: Iterable[Iterable[int]] = [places] * len(targets)
-    if len(names) > LARGE:
-        members = (sorted(places, key=row.__getitem__)[:LARGE] for row in _scores(draws, names, holders))
-    return [
-        Bucket(target, tuple([names[place] for place in sorted(chosen, key=row.__getitem__)]))
-        for target, chosen, row in zip(targets, members, zip(*draws.values(), strict=True), strict=True)
-    ]
+    scores = _scores(draws, counted, weights)
+    targets = [counted[row.index(min(row))] for row in scores]
+    alone = {name: Bucket(name, ()) for name in counted}
+    found = [alone[target] for target in targets]
+    if only_for is not None and only_for not in holders:
+        return found
+    wanted: Iterable[int] = range(len(targets))
+    if crowded := len(names) > LARGE:
+        scores = scores if weights == holders else _scores(draws, names, holders)
+        if only_for is not None:
+            own = names.index(only_for)
+            wanted = [
+                index
+                for index, row in enumerate(scores)
+                if targets[index] == only_for or sum(map(gt, repeat(row[own]), row)) < LARGE
+            ]
+    places, columns = range(len(names)), list(draws.values())
+    for index in wanted:
+        members = sorted(places, key=scores[index].__getitem__)[:LARGE] if crowded else places
+        order = sorted([(columns[place][index], names[place]) for place in members])
+        found[index] = Bucket(targets[index], tuple([name for _, name in order]))
+    return found
 
 
 def _scores(
     draws: Mapping[str, Sequence[int]], names: Sequence[str], weights: Mapping[str, int]
-) -> Iterable[tuple[float, ...]]:
+) -> list[tuple[float, ...]]:
     """For each bucket, the scores of these nodes. They are exponentially distributed, with the weight as the rate."""
     if len(set(weights.values())) == 1:
-        return zip(*[draws[name] for name in names], strict=True)  # the same order, without logarithms
+        return list(zip(*[draws[name] for name in names], strict=True))  # the same order, without logarithms
     columns = (
-        [log1p(draw / -(2**32)) / rate for draw in draws[name]] for name in names for rate in [-weights[name]]
+        [log1p(draw * _MINUS_UNIT) / rate for draw in draws[name]]
+        for name in names
+        for rate in [-float(weights[name])]
     )
-    return zip(*columns, strict=True)
+    return list(zip(*columns, strict=True))
 
 
 def hops(bucket: Bucket, node: str) -> tuple[str | None, str | None, str | None]:

@@ -281,9 +281,10 @@ class SpreadPlanner:
             wanted.hops.extend([0] * size)
             return 1
         numbers = dict[str | None, int]([(None, 0), *inputs.numbers.items()])
-        for bucket in spread.buckets(inputs.weights, inputs.holders, len(wanted.hops) // size):
+        part = spread.buckets(inputs.weights, inputs.holders, len(wanted.hops) // size, self._node)
+        packed = {}
+        for bucket in set(part):
             target, first, following = spread.hops(bucket, self._node)
-            wanted.hops.append(
-                numbers[target] | numbers[first] << HOP_BITS | numbers[following] << 2 * HOP_BITS
-            )
+            packed[bucket] = numbers[target] | numbers[first] << HOP_BITS | numbers[following] << 2 * HOP_BITS
+        wanted.hops.extend([packed[bucket] for bucket in part])
         return size * (_BUCKET_WORK + len(inputs.holders) // 4)

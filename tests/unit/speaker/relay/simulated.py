@@ -4,9 +4,21 @@ import random
 from collections import Counter
 from ipaddress import ip_address, ip_interface
 
-from announcer.relay.messages import Avoided, Commit, DeleteFlows, Dropped, NextHop, Segment, ServiceAddress
+from msgspec.structs import replace
+
+from announcer.relay.messages import (
+    Avoided,
+    BucketMap,
+    Commit,
+    DeleteFlows,
+    Dropped,
+    NextHop,
+    Segment,
+    ServiceAddress,
+)
 from announcer.relay.probes import Kind, Probe
 from announcer.relay.segments import LocalSegment
+from cluster.annotations import SPREAD
 from cluster.objects import (
     Endpoint,
     EndpointConditions,
@@ -16,6 +28,7 @@ from cluster.objects import (
     NodeAddress,
     NodeStatus,
     ObjectMeta,
+    ServicePort,
 )
 from election.order import Order
 from gossip.member import MemberState
@@ -76,9 +89,9 @@ class Kernel:
             if command.replace:
                 self.entries = {}
             for entry in self.staged:
-                key = type(entry), entry[:2] if isinstance(entry, NextHop) else entry[:-1]
-                if entry.present:
-                    assert self.entries.get(key) != entry
+                key = type(entry), entry[:2] if isinstance(entry, NextHop | BucketMap) else entry[:-1]
+                if entry.hops if isinstance(entry, BucketMap) else entry.present:
+                    assert self.entries.get(key) != entry or isinstance(entry, BucketMap)
                     self.entries[key] = entry
                 else:
                     del self.entries[key]
@@ -152,8 +165,13 @@ class Cluster:
 
     # Kubernetes
 
-    def set_service(self, name, *addresses, on=(), policy="Cluster"):
-        self.services[name] = service(name, *map(str, addresses), policy=policy)
+    def set_service(self, name, *addresses, on=(), policy="Cluster", spread=False, ports=()):
+        plain = service(name, *map(str, addresses), policy=policy)
+        self.services[name] = replace(
+            plain,
+            metadata=replace(plain.metadata, annotations={SPREAD: "true"} if spread else {}),
+            spec=replace(plain.spec, ports=[ServicePort(*each) for each in ports]),
+        )
         labels = dict([("kubernetes.io/service-name", name), CONTROLLER])
         metadata = ObjectMeta(name=name, namespace="default", labels=labels)
         endpoints = [endpoint(each) if isinstance(each, str) else each for each in on]

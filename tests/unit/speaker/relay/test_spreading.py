@@ -1,0 +1,127 @@
+"""Spreading from Services and verdicts to the entries of the rules, in the simulated cluster."""
+
+from collections import Counter
+from ipaddress import ip_address
+
+import pytest
+
+from announcer.relay.messages import BUCKETS, HOP_BITS, BucketMap, Neighbour, OtherPort, SpreadAddress
+from speaker.decide.views import MAINTENANCE_LABEL
+from speaker.relay import spreading, status
+from tests.unit.speaker.relay.simulated import Cluster, endpoint
+
+VIP = ip_address("198.18.1.1")
+
+
+def entry(machine, address=VIP):
+    return next((each for each in machine.kernel.of(SpreadAddress) if each.address == address.packed), None)
+
+
+def targets(machine, address=VIP):
+    """The node that gets each bucket's new connections, by this node's kernel."""
+    nodes = {each.number: f"n{each.via[-1]}" for each in machine.kernel.of(Neighbour) if len(each.via) == 4}
+    (hops,) = (
+        each.hops for each in machine.kernel.of(BucketMap) if each.number == entry(machine, address).number
+    )
+    return [nodes.get(each % 2**HOP_BITS, machine.name) for each in memoryview(hops).cast("I")]
+
+
+def pods(*nodes):
+    return [endpoint(node, f"198.19.65.{number}") for number, node in enumerate(nodes)]
+
+
+def started(count, **options):
+    cluster = Cluster(count, **options)
+
+    def every_named_map_is_there():
+        for machine in cluster.machines.values():
+            named = {each.number for each in machine.kernel.of(SpreadAddress)} - {0}
+            assert named == {each.number for each in machine.kernel.of(BucketMap)}
+
+    cluster.after_commit = every_named_map_is_there
+    return cluster.start_all()
+
+
+def test_all_nodes_agree_and_a_death_or_a_maintenance_moves_only_that_nodes_buckets():
+    cluster = started(5)
+    cluster.set_service("a", VIP, on=pods("n1", "n2", *["n3"] * 2, *["n4"] * 4), policy="Local", spread=True)
+    cluster.run(1)
+    before = targets(cluster["n1"])
+    assert all(targets(each) == before for each in cluster.running())
+    shares = {"n1": 1 / 8, "n2": 1 / 8, "n3": 1 / 4, "n4": 1 / 2}
+    assert status.of_address(cluster["n5"].core, VIP).shares == {"eth0": shares}
+    assert {node: count / BUCKETS for node, count in Counter(before).items()} == pytest.approx(
+        shares, rel=0.12
+    )
+    assert [entry(each).without_endpoint for each in cluster.running()] == [False] * 4 + [True]
+
+    cluster.power_off("n3")
+    cluster.set_node("n2", {MAINTENANCE_LABEL: "true"})
+    cluster.run(0.01)
+    for machine in cluster.running():
+        after = targets(machine)
+        assert set(after) == {"n1", "n4"}
+        assert {old for old, new in zip(before, after, strict=True) if old != new} == {"n2", "n3"}
+    cluster.start("n3")
+    cluster.set_node("n2")
+    cluster.run(3)
+    assert all(targets(each) == before for each in cluster.running())
+
+
+def test_a_neighbour_that_is_not_proven_gets_no_bucket():
+    cluster = Cluster(3, simulated=["n1"])
+    cluster["n3"].foreign = False
+    cluster.set_service("a", VIP, on=["n3"], spread=True)
+    assert set(targets(cluster.start_all()["n1"])) == {"n1", "n2"}
+
+
+def test_addresses_share_a_map_and_one_beyond_the_limit_waits_for_its_turn(monkeypatch):
+    monkeypatch.setattr(spreading, "MAX_MAPS", 2)
+    cluster = started(4, simulated=["n1"])
+    machine = cluster["n1"]
+
+    def numbers(*changes):
+        for number, nodes in changes:
+            cluster.set_service(f"s{number}", VIP + number, on=nodes, policy="Local", spread=bool(nodes))
+            cluster.run(0.1)
+        return [entry(machine, VIP + number).number for number in range(4)]
+
+    assert numbers((0, ["n2"]), (1, ["n2"]), (2, ["n3"]), (3, ["n4"])) == [1, 1, 2, 0]
+    waiting = status.of_address(machine.core, VIP + 3)
+    assert not waiting.shares
+    assert "maps" in waiting.not_spread
+    assert entry(machine, VIP + 3).without_endpoint
+    assert numbers((2, ["n2", "n3"])) == [1, 1, 2, 0], "a change of Pods keeps the place"
+    assert set(targets(machine, VIP + 2)) == {"n2", "n3"}
+    assert numbers((2, [])) == [1, 1, 0, 2], "a map that only lingers gives way"
+    assert set(targets(machine, VIP + 3)) == {"n4"}
+
+
+def test_without_the_annotation_open_connections_are_searched_for_a_while_and_then_nothing_is_left():
+    cluster = started(2, simulated=["n1"])
+    machine = cluster["n1"]
+    cluster.set_service("a", VIP, on=["n1"])
+    cluster.run(1)
+    plain = dict(machine.kernel.entries)
+    for spread in (True, False):
+        cluster.set_service("a", VIP, on=["n1"], spread=spread)
+        cluster.run(spreading.LINGER_S - 20)
+        assert entry(machine).lingering != spread
+        assert bool(machine.core.shares(VIP)) == spread
+        assert set(targets(machine)) == {"n1", "n2"}
+    cluster.run(40)
+    assert machine.kernel.entries == plain
+
+
+def test_the_ports_of_a_service_that_only_shares_the_address_are_left_alone():
+    cluster = started(2, simulated=["n1"])
+    cluster.set_service("a", VIP, on=["n1"], spread=True, ports=[(80, "TCP")])
+    cluster.set_service("b", VIP, on=["n1"], ports=[(53, "UDP"), (9, "SCTP")])
+    cluster.run(1)
+    assert cluster["n1"].kernel.of(OtherPort) == [OtherPort(VIP.packed, 17, 53)]
+    cluster.remove_service("b")
+    cluster.run(1)
+    assert not cluster["n1"].kernel.of(OtherPort)
+    cluster.remove_service("a")
+    cluster.run(1)
+    assert not any(map(cluster["n1"].kernel.of, (SpreadAddress, BucketMap, Neighbour)))
