@@ -17,6 +17,7 @@ from bench import (
     relay,
     simspeed,
     speaker_rest,
+    spread_maps,
     status,
 )
 from bench.facts import RESULTS, ROOT
@@ -316,6 +317,31 @@ def status_table(text: bytes) -> list[str]:
     ]
 
 
+def spread_maps_table(text: bytes) -> list[str]:
+    """What a death costs with spread addresses."""
+    facts = msgspec.json.decode(text, type=spread_maps.Facts)
+    rows = [
+        [
+            f"{one.addresses}, " + (f"Local on {one.hosts}" if one.hosts else "Cluster"),
+            str(one.nodes),
+            str(one.maps),
+            extremes(one.cut_off_ms, "{:.0f}"),
+            extremes(one.death_ms, "{:.0f}"),
+            f"{100 * median(one.rewritten):.0f} %",
+            *(f"{figure:.0f}" for figure in (one.first_ms, one.slice_ms, one.peak_mb)),
+        ]
+        for one in facts.rows
+    ]
+    head = ["addresses", "nodes", "maps", "cut off, ms", "all maps, ms", "buckets rewritten"]
+    broken = "; ".join(one.what for one in facts.limits() if not one.kept)
+    return [
+        *table([*head, "first rules, ms", "longest slice, ms", "relay's peak RSS, MB"], rows),
+        "",
+        f"Commit {short(facts.commit)}, load average {facts.load:.1f}, {len(facts.rows[0].death_ms)} deaths each."
+        + (f" Limits exceeded: {broken}." if broken else ""),
+    ]
+
+
 def _of(name: str, make: Callable[[bytes], list[str]]) -> Make:
     return lambda: make((RESULTS / f"{name}.json").read_bytes())
 
@@ -325,6 +351,7 @@ TABLES: Final[Mapping[str, Make]] = {"bench.arp --family ipv6": _of("ndp", ndp_t
     for name, make in (
         ("speaker_rest", speaker_rest_table),
         ("relay", relay_table),
+        ("spread_maps", spread_maps_table),
         ("arp", arp_table),
         ("frames", frames_table),
         ("controlplane", controlplane_table),
