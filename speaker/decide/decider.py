@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Collection, Iterable, Mapping
-from itertools import chain, islice
+from itertools import islice
 from typing import Final, NamedTuple
 
 from cluster.address import Address, Network, by_number
@@ -71,6 +71,7 @@ class Decider(DecisionState):
         self._rules = _Rules(order)
         self._recalled: dict[str, tuple[Address, ...]] = {}
         self._warmup = EndpointWarmup(settle_s)
+        self._newly_spread = self._warmup.newly_spread.keys()
         self._now = 0.0
         self._reborn: set[str] = set()
         self._ignore_exclude_label = ignore_exclude_label
@@ -84,8 +85,8 @@ class Decider(DecisionState):
         self._member_causes: dict[str, str] = {}
         self._reports: RelayReports = {}
         self._reports_due = False
-        self._relayed: dict[int, dict[str, list[Address]]] = {4: {}, 6: {}}
-        """The routed addresses of the spread Services under policy Local, by IP version and Service."""
+        self._relayed: dict[int, set[str]] = {4: set(), 6: set()}
+        """By IP version, the spread Services under policy Local that have a routed address."""
         self._reached: dict[int, bool] = {}
         """By IP version, whether the holders of this node's next hops relay to it."""
 
@@ -321,23 +322,23 @@ class Decider(DecisionState):
         return list(self._before)
 
     def _settle_relays(self) -> None:
-        """Rank the holders of next hops by their relays, and touch the routes that gain or lose their floating next hop."""
+        """Rank the holders of next hops by their relays, and queue the Services that gain or lose their floating next hop."""
         self._reports_due = False
         needed = [version for version, services in self._relayed.items() if services]
         self._moved(self._next_hops.set_reports(self._reports, needed), "nextHopsChanged")
         reached = {each: not self._next_hops.why_not_relayed(self.node, each) for each in needed}
         for version in needed:
-            if reached[version] != self._reached.get(version):
-                for address in chain.from_iterable(self._relayed[version].values()):
-                    self._touch(address, self._causes.get(address, "nextHopsChanged"))
+            if version in self._reached and reached[version] != self._reached[version]:
+                for key in sorted(self._relayed[version]):
+                    self._dirty.setdefault(key, "nextHopsChanged")
         self._reached = reached
 
     def _note_relayed(self, key: str, view: ServiceView | None) -> None:
         for services in self._relayed.values():
-            services.pop(key, None)
+            services.discard(key)
         for address in view.addresses if view is not None and view.spread and view.local else ():
             if self._announced_by(address, key) & ANYCAST:
-                self._relayed[address.version].setdefault(key, []).append(address)
+                self._relayed[address.version].add(key)
 
     def _settle_labels(self) -> None:
         """Apply changed node labels to the selectors. For this node it also matters which advertisements select it."""

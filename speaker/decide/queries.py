@@ -62,6 +62,7 @@ class DecisionState:
         self._anycast = AnycastAddresses(self.election, node)
         self._next_hops = NextHops(self.election)
         self._members: Lost | None = None
+        self._newly_spread: AbstractSet[str] = frozenset()
 
     @property
     def table(self) -> frozenset[Address]:
@@ -245,6 +246,8 @@ class DecisionState:
         spread = self.spread(address)
         if spread is None or len(spread.services) < len(views):
             return lambda _: "not all Services of the address are spread"
+        if any(key in self._newly_spread for key in spread.services):
+            return lambda _: "spreading has only just begun"
         services = (self.services[key] for key in spread.services if key in self.services)
         if any(port.protocol not in RELAYED_PORTS for each in services for port in each.spec.ports):
             return lambda _: "the relay carries only TCP and UDP"

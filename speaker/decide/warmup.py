@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import dataclasses
+from itertools import chain
+from typing import Final
 
 from election.model import ServiceView
 
@@ -13,17 +15,26 @@ class EndpointWarmup:
     Their kube-proxy drops the Service's traffic until it has seen the endpoint. For `settle_s` seconds (0: never)
     they therefore rank like nodes with terminating endpoints, and announce only if no other node can. If all of a
     Service's nodes are new, the earliest ones count at once.
+
+    `newly_spread` has the Services that were announced before they became spread and Local, for the same time. The
+    holders of their next hops may not have the relay's rules yet.
     """
 
     def __init__(self, settle_s: float) -> None:
         self._settle_s = settle_s
         self._since: dict[str, dict[str, float]] = {}
+        self.newly_spread: Final[dict[str, float]] = {}
 
     def apply(self, view: ServiceView, before: ServiceView | None, now: float) -> ServiceView:
         """The view to elect with. `before` is the previous result, or None if the Service had no address."""
         since = self._since.pop(view.key, {})
+        spread_at = self.newly_spread.pop(view.key, None)
         if not self._settle_s or before is None or not view.local:
             return view
+        if not (before.spread and before.local):
+            spread_at = now
+        if view.spread and spread_at is not None and now - spread_at < self._settle_s:
+            self.newly_spread[view.key] = spread_at
         ready = _ready(view)
         fresh = {node: since.get(node, now) for node in ready - _ready(before)}
         fresh = {node: at for node, at in fresh.items() if now - at < self._settle_s}
@@ -45,10 +56,14 @@ class EndpointWarmup:
     def forget(self, key: str) -> None:
         """The Service has no address any more."""
         self._since.pop(key, None)
+        self.newly_spread.pop(key, None)
 
     def due(self, now: float) -> list[str]:
-        """The Services for which a node's warm-up has ended."""
-        return [key for key, since in self._since.items() if now - min(since.values()) >= self._settle_s]
+        """The Services for which a warm-up has ended."""
+        began = chain(
+            ((key, min(since.values())) for key, since in self._since.items()), self.newly_spread.items()
+        )
+        return [key for key, at in began if now - at >= self._settle_s]
 
 
 def _ready(view: ServiceView) -> set[str]:

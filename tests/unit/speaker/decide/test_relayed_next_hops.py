@@ -47,16 +47,17 @@ def machine(name, **labels):
     )
 
 
-def settled(made):
+def settled(made, now=1.0):
     """The addresses that the pending batches touch."""
     touched = set()
+    made.tick(now)
     while made.pending:
-        touched.update(made.take(1.0).touched)
+        touched.update(made.take(now).touched)
     return touched
 
 
 def cluster(on="n1", *, spread=True, endpoints=NODES, **reports):
-    made = Decider(node=on, order=Order.CURRENT)
+    made = Decider(node=on, order=Order.CURRENT, settle_s=2.0)
     for name in NODES:
         made.set_node(machine(name))
     made.set_config(Config(pools=(replace(POOL, spread=spread),), peers=(PEER, PEER6)))
@@ -85,6 +86,17 @@ def test_the_annotation_gives_floating_next_hops_and_moves_none():
     assert floating(cluster()) == floating(cluster(), SIX) == list(NODES)
     assert floating(cluster(endpoints=[PARTNER])) == [PARTNER]
     assert holders(cluster()) == holders(cluster(spread=False))
+
+
+def test_a_running_service_waits_until_the_holders_have_their_rules():
+    made = cluster(spread=False)
+    made.set_config(replace(made.config, pools=(POOL,)))
+    settled(made, 10.0)
+    settled(made, 11.9)
+    assert floating(made) == []
+    assert VIP in settled(made, 12.0)
+    assert floating(made) == list(NODES)
+    assert not settled(made, 20.0)
 
 
 def test_a_node_without_a_relay_holds_a_next_hop_only_if_no_service_needs_one():
