@@ -19,6 +19,7 @@ from election.order import Order
 from speaker.decide.advertisements import AdvertisementIndex
 from speaker.decide.changes import Decisions, Offer, OwnerChange
 from speaker.decide.diagnosis import Diagnosis, diagnose, unadvertised, why_withdrawn
+from speaker.decide.nexthops import RelayedRoutes
 from speaker.decide.protocols import ANNOUNCED, ANYCAST, LAYER2
 from speaker.decide.queries import DecisionState, Lost
 from speaker.decide.relayreports import RelayReports
@@ -83,12 +84,7 @@ class Decider(DecisionState):
         self._owned_once: set[Address] = set()
         self._members_due: Lost | None = None
         self._member_causes: dict[str, str] = {}
-        self._reports: RelayReports = {}
-        self._reports_due = False
-        self._relayed: dict[int, set[str]] = {4: set(), 6: set()}
-        """By IP version, the spread Services under policy Local that have a routed address."""
-        self._reached: dict[int, bool] = {}
-        """By IP version, whether the holders of this node's next hops relay to it."""
+        self._relayed = RelayedRoutes(self._next_hops, node)
 
     # Input from Kubernetes
 
@@ -227,8 +223,7 @@ class Decider(DecisionState):
 
     def set_relay_reports(self, reports: RelayReports) -> None:
         """Set what each member, this one included, says about its relay."""
-        self._reports_due |= reports != self._reports and bool(self._next_hops.addresses)
-        self._reports = dict(reports)
+        self._relayed.set_reports(reports)
 
     # Results
 
@@ -238,7 +233,7 @@ class Decider(DecisionState):
         return (
             bool(self._dirty or self._before or self._relabelled)
             or self._next_hops_due
-            or self._reports_due
+            or self._relayed.due
             or self._members != self._members_due
         )
 
@@ -318,27 +313,11 @@ class Decider(DecisionState):
         self._settle_members()
         for key in list(islice(self._dirty, SERVICES_A_BATCH)):
             self._resolve(key, self._dirty.pop(key))
-        self._settle_relays()
+        holders, rerouted = self._relayed.settle()
+        self._moved(holders, "nextHopsChanged")
+        for key in rerouted:
+            self._dirty.setdefault(key, "nextHopsChanged")
         return list(self._before)
-
-    def _settle_relays(self) -> None:
-        """Rank the holders of next hops by their relays, and queue the Services that gain or lose their floating next hop."""
-        self._reports_due = False
-        needed = [version for version, services in self._relayed.items() if services]
-        self._moved(self._next_hops.set_reports(self._reports, needed), "nextHopsChanged")
-        reached = {each: not self._next_hops.why_not_relayed(self.node, each) for each in needed}
-        for version in needed:
-            if version in self._reached and reached[version] != self._reached[version]:
-                for key in sorted(self._relayed[version]):
-                    self._dirty.setdefault(key, "nextHopsChanged")
-        self._reached = reached
-
-    def _note_relayed(self, key: str, view: ServiceView | None) -> None:
-        for services in self._relayed.values():
-            services.discard(key)
-        for address in view.addresses if view is not None and view.spread and view.local else ():
-            if self._announced_by(address, key) & ANYCAST:
-                self._relayed[address.version].add(key)
 
     def _settle_labels(self) -> None:
         """Apply changed node labels to the selectors. For this node it also matters which advertisements select it."""
@@ -399,7 +378,10 @@ class Decider(DecisionState):
     def _resolve(self, key: str, cause: str) -> None:
         old = self._views.get(key)
         view = self._view(key)
-        self._note_relayed(key, view)
+        relayed = view.addresses if view is not None and view.spread and view.local else ()
+        self._relayed.set_service(
+            key, {each.version for each in relayed if self._announced_by(each, key) & ANYCAST}
+        )
         if view is None:
             self._last.forget(key)
             self._warmup.forget(key)

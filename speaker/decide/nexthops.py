@@ -134,6 +134,40 @@ class NextHops:
         return HopSegment(given.network.version, nodes)
 
 
+class RelayedRoutes:
+    """The spread Services under policy Local that BGP announces. Their routes depend on the members' relays."""
+
+    def __init__(self, next_hops: NextHops, node: str) -> None:
+        self.due = False
+        """Whether `settle` has new reports to apply."""
+        self._next_hops = next_hops
+        self._node = node
+        self._reports: RelayReports = {}
+        self._services: dict[int, set[str]] = {4: set(), 6: set()}
+        self._reached: dict[int, bool] = {}
+        """By IP version, whether the holders of this node's next hops relay to it."""
+
+    def set_reports(self, reports: RelayReports) -> None:
+        """Set what each member says about its relay."""
+        self.due |= reports != self._reports and bool(self._next_hops.addresses)
+        self._reports = dict(reports)
+
+    def set_service(self, key: str, versions: Collection[int]) -> None:
+        """Set the IP versions in which a Service has such routes."""
+        for version, keys in self._services.items():
+            (keys.add if version in versions else keys.discard)(key)
+
+    def settle(self) -> tuple[set[Address], list[str]]:
+        """Rank the holders. Returns the next hops that have moved, and the Services whose routes gain or lose theirs."""
+        self.due = False
+        needed = [version for version, keys in self._services.items() if keys]
+        moved = self._next_hops.set_reports(self._reports, needed)
+        before = self._reached
+        self._reached = {each: not self._next_hops.why_not_relayed(self._node, each) for each in needed}
+        changed = (each for each, reached in self._reached.items() if before.get(each, reached) != reached)
+        return moved, [key for version in changed for key in sorted(self._services[version])]
+
+
 def _behind(given: Given, peers: Iterable[Peer], nodes: Iterable[Node]) -> set[str]:
     """The nodes on the segment that speak with one of these peers."""
     return {
