@@ -86,18 +86,17 @@ class SpeakerCollector(Collector):
 
     def _unannounced(self) -> Iterator[Metric]:
         """All speakers see the same, so only one exports it. The Event `notAnnounced` has the same source."""
-        decider = self._state.decider
+        state = self._state
         named = GaugeMetricFamily(
             "vipring_service_unannounced",
             "Addresses of Services that no node announces. One speaker reports them.",
             labels=["service", "ip", "reason"],
         )
-        if self._state.unannounced and decider.speaks_for_all("unannounced"):
+        if state.decider.speaks_for_all("unannounced"):
             # The order keeps the selection stable. Services without Pods may be intended, and must not hide others.
             found = (
                 (problem == "noReadyEndpoint", service, ip.version, ip, problem)
-                for (service, ip), problem in self._state.unannounced.items()
-                if problem is not None
+                for (service, ip), problem in state.unannounced.problems(state.last_turn)
             )
             for _, service, _, ip, problem in nsmallest(MAX_UNANNOUNCED, found):
                 named.add_metric([service, str(ip), problem], 1)

@@ -10,7 +10,6 @@ from cluster.objects import Service
 from speaker.debounce import Debouncer
 from speaker.decide.changes import ServiceAddress
 from speaker.decide.diagnosis import address_problem, in_maintenance, pooled_addresses, why_nobody
-from speaker.decide.unannounced import Unannounced
 from speaker.journal.causes import in_words
 from speaker.journal.journal import Arrival
 from speaker.state import SpeakerState
@@ -27,7 +26,6 @@ class ServiceEvents:
         self._node = node
         self._services = services
         self._unannounced: Debouncer[ServiceAddress] = Debouncer()
-        self._scan = Unannounced()
         self._over_nodes: Debouncer[str] = Debouncer()
         self._inside = False
         """Whether this node was in maintenance at the last tick."""
@@ -75,8 +73,7 @@ class ServiceEvents:
         def maintenance(sentence: str) -> bool:
             return self.record_on_node("Normal", "maintenance", sentence)
 
-        state.unannounced = self._scan.tick(decider, ownerless, now)
-        self._unannounced.tick(state.unannounced, now, unannounced)
+        self._unannounced.tick(state.unannounced.tick(decider, ownerless, now), now, unannounced)
         self._over_nodes.tick(dict.fromkeys(decider.pools_over_nodes().values()), now, over_nodes)
         inside = decider.in_maintenance()
         if self._inside and not inside:

@@ -16,11 +16,11 @@ from gossip.member import MemberState, MemberView
 from gossip.meta import Meta
 from speaker.announcer import Advertiser, Announcer, Listener, NodeWatcher, Prober, ReadinessCheck, Spreader
 from speaker.decide.anycast import Alike
-from speaker.decide.changes import ServiceAddress
 from speaker.decide.decider import Decider
 from speaker.decide.diagnosis import is_unserved
 from speaker.decide.protocols import ANYCAST
 from speaker.decide.spreading import planned_shares
+from speaker.decide.unannounced import Unannounced
 from speaker.decide.views import service_view
 from speaker.journal.journal import Journal
 from speaker.options import DEFAULT_RING_PORT
@@ -110,8 +110,7 @@ class SpeakerState:
     updates: int = 0
     update_errors: int = 0
     owner_changes: int = 0
-    unannounced: Mapping[ServiceAddress, str | None] = field(default_factory=dict)
-    """What no node announced at the last scan, and why."""
+    unannounced: Unannounced = field(default_factory=Unannounced)
     last_owner_change: float | None = None
     membership_events: Counter[str] = field(default_factory=Counter)
     last_events: dict[str, LastEvent] = field(default_factory=dict)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple
 
 from cluster.address import Address
@@ -30,31 +30,30 @@ class Unannounced:
 
     def tick(
         self, decider: DecisionState, ownerless: Collection[Address], now: float
-    ) -> dict[ServiceAddress, str | None]:
-        """Services and addresses, each with its `address_problem`, or None until the scan has come to it.
-
-        Those in `ownerless` were announced before, and count at once. `now` is monotonic seconds.
-        """
+    ) -> dict[ServiceAddress, None]:
+        """Services and addresses. Those in `ownerless` were announced before, and count at once. `now` is monotonic seconds."""
         if not self._to_do and self._batches != decider.batches:
             self._batches = decider.batches
             ours = (key for key, each in decider.services.items() if each.status.load_balancer.ingress)
             self._to_do = list({*ours, *self._found})
         for _ in range(min(SERVICES_PER_TICK, len(self._to_do))):
-            self._check(decider, self._to_do.pop(), now)
-        found: dict[ServiceAddress, str | None] = {
-            ServiceAddress(key, address): None for address in ownerless for key in decider.users(address)
-        }
+            self._check(decider, self._to_do.pop(), ownerless, now)
+        lost = (ServiceAddress(key, address) for address in ownerless for key in decider.users(address))
+        return dict.fromkeys((*lost, *(each for each, _ in self.problems(now))))
+
+    def problems(self, now: float) -> Iterator[tuple[ServiceAddress, str]]:
+        """What the scan has found so far and counts by now, each with its `address_problem`."""
         for key, addresses in self._found.items():
             for address, (start, problem) in addresses.items():
-                if start <= now or address in ownerless:
-                    found[ServiceAddress(key, address)] = problem
-        return found
+                if start <= now:
+                    yield ServiceAddress(key, address), problem
 
-    def _check(self, decider: DecisionState, key: str, now: float) -> None:
+    def _check(self, decider: DecisionState, key: str, ownerless: Collection[Address], now: float) -> None:
         before = self._found.pop(key, {})
         for address in pooled_addresses(decider, key):
             if (problem := address_problem(decider, key, address)) is not None:
-                start = now + POD_START_S if problem == "noReadyEndpoint" else now
+                starting = problem == "noReadyEndpoint" and address not in ownerless
+                start = now + POD_START_S if starting else now
                 if address in before:
                     start = min(start, before[address].counts_from)
                 self._found.setdefault(key, {})[address] = _Found(start, problem)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shlex
 import shutil
@@ -41,6 +42,7 @@ def vipring(plane, tmp_path_factory):
 
     found = python("-c", "from vipring.manifests import path; print(path('crds.yaml'))")
     assert found.stdout.startswith(str(site))
+    assert {"alerts.yaml", "dashboard.json"} <= set(os.listdir(site / "vipring/manifests/monitoring"))
     return lambda *words, **more: python("-m", "vipring", *words, **more)
 
 

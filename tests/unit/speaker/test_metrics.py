@@ -35,6 +35,7 @@ def speaker(name):
 
 
 def settle(made, events, now):
+    made.last_turn = now
     while made.decider.pending:
         made.decider.take(now)
     for _ in range(10):

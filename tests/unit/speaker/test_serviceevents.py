@@ -16,7 +16,7 @@ from cluster.objects import Node, NodeAddress, NodeStatus, ObjectMeta
 from election.order import Order
 from speaker.debounce import SETTLED_S
 from speaker.decide.decider import Decider
-from speaker.decide.unannounced import POD_START_S, SERVICES_PER_TICK
+from speaker.decide.unannounced import POD_START_S, SERVICES_PER_TICK, Unannounced
 from speaker.decide.views import MAINTENANCE_LABEL
 from speaker.serviceevents import MOVED_S, ServiceEvents
 from speaker.state import SpeakerState
@@ -44,13 +44,17 @@ class Cluster:
             decider.set_members(NODES, "joined")
             decider.set_service(service("web", "198.18.1.1"))
             decider.set_slice(piece("web", "node-a"))
+        self.scans = {name: Unannounced() for name in NODES}
         self.hands_over = ""
         self.answering: set[Address] = set()
         self.look(0.0)
 
     def state(self, decider: Decider) -> SpeakerState:
         answering = self.answering if decider.node == self.hands_over else set()
-        return cast("SpeakerState", SimpleNamespace(decider=decider, on_wire=lambda: answering))
+        made = SimpleNamespace(
+            decider=decider, on_wire=lambda: answering, unannounced=self.scans[decider.node]
+        )
+        return cast("SpeakerState", made)
 
     def look(self, now: float) -> None:
         for decider, events in zip(self.deciders, self.events, strict=True):
