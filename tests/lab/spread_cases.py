@@ -139,6 +139,22 @@ def planned_changes_break_nothing():
 
 
 @case
+def more_nodes_than_a_buckets_group():
+    net = Spreading(ttl.LARGE_GROUP + 4)
+    first, second, *others = net.nodes
+    net.move(second)
+    opened = net.open(10)
+    net.move(first)
+    net.spread(local(dict.fromkeys(others[:12], 1) | {first: 1, second: 4}))
+    opened += net.open(40)
+    net.spread(local(dict.fromkeys(others, 1) | {first: 1, second: 4}), maintenance=[first, second])
+    net.move(others[-1])
+    assert nodes_of(net.open(20)).isdisjoint([first, second])
+    assert all_work(opened)
+    assert net.total().unknown == 0
+
+
+@case
 def only_a_dead_owners_own_connections_break():
     net = Spreading(4, group=4)
     a, b, c, d = net.nodes
@@ -220,6 +236,13 @@ def datagrams_and_their_fragments():
                 flow.sendto(bytes(4000), (VIP[version], 80))
                 assert len(node.datagrams.recv(5000)) == 4000
         assert reached == set(net.nodes)
+    for node in net.nodes:
+        node.ip("link set pod mtu 1400")
+    for _ in range(10):
+        with net.client.socket(4, socket.SOCK_DGRAM) as flow:
+            node = net.datagram(flow)
+            flow.sendto(bytes(4000), (VIP[4], 80))
+            assert len(node.datagrams.recv(5000)) == 4000
 
 
 @case

@@ -14,6 +14,7 @@ SLOW = {
     "a_syn_is_dropped_without_a_next_hop": 2,
     "conntrack": 2,
     "many_next_hops": 2,
+    "more_nodes_than_a_buckets_group": 10,
 }
 """Seconds. These wait for the process's checks or for a retransmission, or are large."""
 NEEDS = (
@@ -22,18 +23,19 @@ NEEDS = (
 )
 
 
-@pytest.mark.parametrize(
-    "name",
-    [
+def marked(cases):
+    return [
         pytest.param(name, marks=pytest.mark.slow(seconds=SLOW[name])) if name in SLOW else name
-        for name in relay_cases.CASES
-    ],
-)
+        for name in cases
+    ]
+
+
+@pytest.mark.parametrize("name", marked(relay_cases.CASES))
 def test_case(name: str) -> None:
     run_case(relay_cases, name)
 
 
-@pytest.mark.parametrize("name", spread_cases.CASES)
+@pytest.mark.parametrize("name", marked(spread_cases.CASES))
 def test_spreading(name: str) -> None:
     run_case(spread_cases, name)
 
