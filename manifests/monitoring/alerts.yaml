@@ -6,10 +6,11 @@
 # one speaker after another is starting.
 groups:
 # The alerts of MetalLB's chart. `job` and `pool` match everything here; narrow them if you need to.
+# They keep the label `job`, on which Alertmanager often routes.
 - name: metallb
   rules:
   - alert: MetalLBStaleConfig
-    expr: count by (namespace) (metallb_k8s_client_config_stale_bool{job=~".+"} == 1)
+    expr: count by (job, namespace) (metallb_k8s_client_config_stale_bool{job=~".+"} == 1)
     for: 1m
     labels: {severity: warning, finding: ConfigRefused}
     annotations:
@@ -18,7 +19,7 @@ groups:
       runbook_url: https://vipring.invalid/docs/trouble.md#configrefused
   - alert: MetalLBConfigNotLoaded
     expr: |-
-      count by (namespace) (
+      count by (job, namespace) (
         metallb_k8s_client_config_loaded_bool{job=~".+"} == 0 and metallb_k8s_client_config_loaded_bool offset 1m == 0
       )
     labels: {severity: warning, finding: ConfigMissing}
@@ -28,7 +29,7 @@ groups:
       runbook_url: https://vipring.invalid/docs/trouble.md#configmissing
   - alert: MetalLBAddressPoolExhausted
     expr: |-
-      max by (namespace, pool) (metallb_allocator_addresses_in_use_total{pool!~""} >= metallb_allocator_addresses_total)
+      max by (job, namespace, pool) (metallb_allocator_addresses_in_use_total{pool!~""} >= metallb_allocator_addresses_total)
     for: 1m
     labels: {severity: critical, finding: PoolExhausted}
     annotations:
@@ -37,7 +38,7 @@ groups:
       runbook_url: https://vipring.invalid/docs/trouble.md#poolexhausted
   - alert: MetalLBAddressPoolUsage75Percent
     expr: |-
-      max by (namespace, pool) (
+      max by (job, namespace, pool) (
         100 * metallb_allocator_addresses_in_use_total{pool!~""} / metallb_allocator_addresses_total
       ) > 75
     labels: {severity: warning, finding: PoolAlmostFull}
@@ -47,7 +48,7 @@ groups:
       runbook_url: https://vipring.invalid/docs/trouble.md#poolalmostfull
   - alert: MetalLBAddressPoolUsage85Percent
     expr: |-
-      max by (namespace, pool) (
+      max by (job, namespace, pool) (
         100 * metallb_allocator_addresses_in_use_total{pool!~""} / metallb_allocator_addresses_total
       ) > 85
     labels: {severity: warning, finding: PoolAlmostFull}
@@ -57,7 +58,7 @@ groups:
       runbook_url: https://vipring.invalid/docs/trouble.md#poolalmostfull
   - alert: MetalLBAddressPoolUsage95Percent
     expr: |-
-      max by (namespace, pool) (
+      max by (job, namespace, pool) (
         100 * metallb_allocator_addresses_in_use_total{pool!~""} / metallb_allocator_addresses_total
       ) > 95
     labels: {severity: critical, finding: PoolAlmostFull}
@@ -67,7 +68,7 @@ groups:
       runbook_url: https://vipring.invalid/docs/trouble.md#poolalmostfull
   - alert: MetalLBBGPSessionDown
     expr: |-
-      count by (namespace, peer, vrf) (metallb_bgp_session_up{job=~".+"} == 0 and metallb_bgp_session_up offset 1m == 0)
+      count by (job, namespace, peer, vrf) (metallb_bgp_session_up{job=~".+"} == 0 and metallb_bgp_session_up offset 1m == 0)
     labels: {severity: critical, finding: BgpSessionDown}
     annotations:
       summary: BGP sessions with {{ $labels.peer }} are down.

@@ -17,7 +17,12 @@ from vipring.health.catalog import CATALOG, manual
 def expected(alert, labels, description):
     rule = RULES[alert]
     summary = re.sub(r"{{ \$labels\.(\w+) }}", lambda found: labels[found[1]], rule["annotations"]["summary"])
-    every = {"namespace": "lb", **rule["labels"], **labels}
+    every = {
+        "namespace": "lb",
+        "job": "metallb" if alert.startswith("MetalLB") else "",
+        **rule["labels"],
+        **labels,
+    }
     return {
         "exp_labels": {name: value for name, value in every.items() if value},
         "exp_annotations": rule["annotations"] | {"summary": summary, "description": description},
