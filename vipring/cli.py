@@ -14,6 +14,8 @@ import typer
 
 from speaker.status import MemberStatus, OutsiderStatus
 from vipring import __version__
+from vipring.doctor.command import EXAMPLES as DOCTOR_EXAMPLES
+from vipring.doctor.command import doctor
 from vipring.drill.command import EXAMPLES, drill
 from vipring.health.command import app as status_app
 from vipring.install.command import EXAMPLES as MANIFESTS_EXAMPLES
@@ -200,6 +202,9 @@ def _members_from_logs(names: list[str], at: str | None, *, as_json: bool) -> No
         print_json(told)
     else:
         rendermembers.timeline(console, told)
+
+
+app.command(short_help="Find the cause of a fault, and its node.", epilog=DOCTOR_EXAMPLES)(doctor)
 
 
 app.command(short_help="Say who announces a Service's address, and why.", epilog=EXPLAIN_EXAMPLES)(explain)

@@ -25,6 +25,10 @@ BGP_PASSWORD = secrets.token_hex(8)
 WEB, SHOP, ROUTED = "198.18.1.1", "198.18.1.2", str(ROUTED_POOL[1])
 ADDRESSES = {"web": WEB, "shop": SHOP, "routed": ROUTED}
 PEER = {"myASN": NODE_ASN, "peerASN": ROUTER_ASN, "peerAddress": ROUTER, "password": BGP_PASSWORD}
+POOLS = (
+    resource("IPAddressPool", "lan", addresses=["198.18.1.0/24"]),
+    resource("IPAddressPool", "wan", addresses=[str(ROUTED_POOL)], autoAssign=False),
+)
 
 
 class Output(NamedTuple):
@@ -68,8 +72,7 @@ async def install_vipring(lab):
     await lab.apply(
         [
             install.secret(RING_KEY),
-            resource("IPAddressPool", "lan", addresses=["198.18.1.0/24"]),
-            resource("IPAddressPool", "wan", addresses=[str(ROUTED_POOL)], autoAssign=False),
+            *POOLS,
             resource("L2Advertisement", "lan", ipAddressPools=["lan"]),
             resource("BGPAdvertisement", "wan", ipAddressPools=["wan"]),
             resource("BGPPeer", "frr", **PEER),

@@ -59,7 +59,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "UnknownPool": Kind("error"),
     "PoolExhausted": Kind("error"),
     "ServicePending": Kind("error"),
-    "AddressConflict": Kind("error"),
+    "AddressConflict": Kind("error", ("ConnectionFailed",)),
     "TwoOwners": Kind("error"),
     "NoEndpoints": Kind("error"),
     "ServiceNotAnnounced": Kind("error"),

@@ -7,7 +7,18 @@ from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
-from vipring.health import addresses, controllers, installation, sessions, speakers, spreading
+from vipring.health import (
+    addresses,
+    controllers,
+    datapath,
+    environment,
+    installation,
+    reachability,
+    resilience,
+    sessions,
+    speakers,
+    spreading,
+)
 from vipring.health.catalog import CATALOG, SEVERITIES, Finding
 from vipring.health.snapshot import Snapshot
 
@@ -30,6 +41,11 @@ CHECKS: Final[tuple[Check, ...]] = (
     addresses.check_addresses,
     addresses.check_services,
     spreading.check_spreading,
+    reachability.check_reachability,
+    environment.check_environment,
+    resilience.check_single_nodes,
+    resilience.check_flapping,
+    datapath.check_connections,
 )
 
 _PLACE: Final = {kind: place for place, kind in enumerate(CATALOG)}
@@ -40,11 +56,14 @@ def findings(snapshot: Snapshot) -> list[Finding]:
 
     A finding that another one explains is left out. The cause takes over its Services, and its severity if that is worse.
     """
-    if blind := [*installation.check_sight(snapshot)]:
+    checks = CHECKS
+    if snapshot.inspection is not None and snapshot.inspection.before_install:
+        checks = (environment.check_environment,)
+    elif blind := [*installation.check_sight(snapshot)]:
         return blind
     kept: list[Finding] = []
     for found in sorted(
-        (each for check in CHECKS for each in check(snapshot)), key=lambda each: _PLACE[each.id]
+        (each for check in checks for each in check(snapshot)), key=lambda each: _PLACE[each.id]
     ):
         place = next((place for place, cause in enumerate(kept) if _explains(cause, found)), None)
         if place is None:

@@ -5,16 +5,23 @@ Annotations, arguments and variables stay out, because they can hold secrets.
 
 from __future__ import annotations
 
-from cluster.objects import Node, Object, Service
+from cluster.objects import Node, Object, Service, ServiceSpec
 from speaker.ring.compatibility import speaker_of
 from vipring.health.snapshot import DaemonSetFacts, NodeFacts, PodFacts, PortFacts, ServiceFacts
 from vipring.query.pods import DatedMeta, RunningPod
+
+
+class RangedSpec(ServiceSpec, frozen=True):
+    """Service.spec with the clients that may connect."""
+
+    load_balancer_source_ranges: list[str] | None = None
 
 
 class DatedService(Service, frozen=True):
     """A v1 Service with the time of its creation."""
 
     metadata: DatedMeta = DatedMeta()
+    spec: RangedSpec = RangedSpec()
 
 
 class DaemonSetStatus(Object, frozen=True):
@@ -77,6 +84,7 @@ def service_facts(service: DatedService) -> ServiceFacts:
         addresses=tuple(each.ip for each in service.status.load_balancer.ingress if each.ip),
         ports=tuple(PortFacts(each.port, each.protocol, each.node_port) for each in service.spec.ports),
         local=service.spec.external_traffic_policy == "Local",
+        restricted=bool(service.spec.load_balancer_source_ranges),
         lb_class=service.spec.load_balancer_class,
         selector=service.spec.selector,
     )

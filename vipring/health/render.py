@@ -11,7 +11,7 @@ from rich.console import Console
 
 from vipring import tables
 from vipring.health.catalog import Finding
-from vipring.health.overview import AddressRow, Overview, PeerRow, SpeakerRow
+from vipring.health.overview import AddressRow, Overview, PeerRow, SpeakerRow, Verdict
 from vipring.health.words import counted
 
 T = TypeVar("T")
@@ -25,6 +25,11 @@ _VERDICTS: Final = {
     "affected": "bold red",
     "unknown": "bold red",
 }
+
+
+def show_verdict(console: Console, verdict: Verdict, summary: str) -> None:
+    """The first line."""
+    tables.say(console, summary, _VERDICTS[verdict])
 
 
 def show_finding(console: Console, found: Finding, advice: Callable[[str], str]) -> None:
@@ -42,7 +47,7 @@ def show(
 ) -> None:
     """The verdict, the findings, and the tables."""
     most = None if everything else MOST
-    tables.say(console, known.summary, _VERDICTS[known.verdict])
+    show_verdict(console, known.verdict, known.summary)
     for found in known.findings[:most]:
         show_finding(console, found, advice)
     _rest(console, [each.id for each in known.findings[MOST:] if most], "finding")

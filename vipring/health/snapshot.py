@@ -13,6 +13,7 @@ import msgspec
 
 from controller.status import ControllerStatus
 from speaker.status import SpeakerStatus
+from vipring.health.inspection import Inspection
 from vipring.manifests import NAMESPACE
 
 RECENT_S: Final = 0.5
@@ -91,6 +92,8 @@ class ServiceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     addresses: tuple[str, ...] = ()
     ports: tuple[PortFacts, ...] = ()
     local: bool = False
+    restricted: bool = False
+    """It has loadBalancerSourceRanges."""
     lb_class: str | None = None
     selector: dict[str, str] = {}
 
@@ -128,6 +131,8 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     services_listed: str = ""
     daemon_sets: tuple[DaemonSetFacts, ...] = ()
     unread: dict[str, str] = {}
+    inspection: Inspection | None = None
+    """Only `vipring doctor` adds it."""
 
     def missed(self) -> dict[str, str]:
         """The nodes that most of the other speakers do not see alive: each is suspect, dead, left, or absent from the ring."""

@@ -1,0 +1,217 @@
+"""`vipring doctor` as a user runs it, in one lab whose faults are injected and undone in turn."""
+
+import gzip
+import json
+import secrets
+import sys
+from pathlib import Path
+
+import anyio
+import msgspec
+import pytest
+import yaml
+
+from chaos import install
+from chaos.lab.apiserver.audit import WRITES
+from chaos.lab.tools import run_tool
+from chaos.stage import Stage
+from tests.lab.doctor_faults import (
+    CONTROLLERS,
+    FAULTS,
+    FRR,
+    SPEAKERS,
+    altered_speaker,
+    config_map,
+    created,
+    metallb_webhook,
+    patched,
+    service_lb,
+)
+from tests.lab.doctor_lab import BGP_PASSWORD, RING_KEY, doctor, empty_lab, install_vipring
+from vipring.doctor.run import Wanted, examine
+from vipring.health.findings import findings
+from vipring.migrate.objects import LAST_APPLIED
+from vipring.query.client import Where
+
+pytestmark = pytest.mark.timeout(420)
+WITHIN_S = 60
+
+
+@pytest.fixture(scope="module")
+async def bare():
+    async with empty_lab() as lab:
+        yield lab
+
+
+@pytest.fixture(scope="module")
+async def lab(bare):
+    await install_vipring(bare)
+    return bare
+
+
+async def eventually(ask, holds, pause_s=0.5, within_s=WITHIN_S):
+    answer = None
+    with anyio.move_on_after(within_s):
+        while True:
+            if holds(answer := await ask()):
+                return answer
+            await anyio.sleep(pause_s)
+    raise AssertionError(f"not within {within_s} s; last: {answer}")
+
+
+async def found(lab):
+    """doctor's findings without the start of an interpreter, for waiting."""
+    snapshot, _ = await examine(Where(kubeconfig=str(lab.kubeconfig)), Wanted(), lambda _: None)
+    return findings(snapshot)
+
+
+async def healthy(lab):
+    """Earlier faults may have moved addresses, which is remembered for ten minutes."""
+    await eventually(lambda: found(lab), lambda all_: {each.id for each in all_} <= {"AddressFlapping"})
+
+
+async def test_before_an_installation(bare):
+    config = yaml.safe_dump({"kind": "KubeProxyConfiguration", "mode": "nftables"})
+    async with created(bare, config_map("kube-system", "kube-proxy", **{"config.conf": config})):
+        assert await doctor(bare, "--pre") == (0, "The cluster is ready for vipring.\n", "")
+    async with created(bare, service_lb(), metallb_webhook()):
+        said = await eventually(lambda: doctor(bare, "--pre", "--json"), lambda said: "svclb" in said.text)
+    ids = [each["id"] for each in json.loads(said.text)["findings"]]
+    assert (said.code, ids) == (1, ["OtherLoadBalancer", "LeftoverWebhook", "NotChecked"])
+    said = await doctor(bare)
+    assert (said.code, "NotInstalled" in said.text) == (2, True)
+
+
+async def as_user(lab, name, *rules):
+    """A kubeconfig of a service account with these rights."""
+    account = {"kind": "ServiceAccount", "name": name, "namespace": "default"}
+    rbac = {"apiVersion": "rbac.authorization.k8s.io/v1", "metadata": {"name": name}}
+    role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": name}
+    await lab.apply(
+        [
+            {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": name}},
+            {**rbac, "kind": "ClusterRole", "rules": list(rules)},
+            {**rbac, "kind": "ClusterRoleBinding", "roleRef": role, "subjects": [account]},
+        ]
+    )
+    request = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}
+    token = await lab.api.create(f"/api/v1/namespaces/default/serviceaccounts/{name}/token", request, dict)
+    config = yaml.safe_load(lab.kubeconfig.read_text())
+    config["users"][0]["user"] = {"token": token["status"]["token"]}
+    path = lab.run_dir / f"kubeconfig-{name}"
+    path.write_text(yaml.safe_dump(config))
+    return path
+
+
+async def test_a_healthy_lab_gets_one_line_and_is_not_changed(lab, tmp_path):
+    kubeconfig = await as_user(lab, "almighty", {"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]})
+    await healthy(lab)
+    said = await doctor(lab, kubeconfig=kubeconfig)
+    assert said == (0, "All is well: 3 of 3 addresses announced, 3 of 3 speakers ready.\n", "")
+    said = await doctor(lab, "--connect", f"--bundle={tmp_path}/b", kubeconfig=kubeconfig)
+    assert (said.code, said.text.count("\n"), "3 of 3 connections opened" in said.text) == (0, 1, True), said
+    audit = await lab.api.get("/lab/requests", dict)
+    asked = [each for each in audit["requests"] if each["user"].endswith(":almighty")]
+    assert {"pods/log", "pods/proxy", "deployments.apps"} <= {each["resource"] for each in asked}
+    assert [each for each in asked if each["verb"] in WRITES or each["resource"] == "secrets"] == []
+
+
+async def test_what_the_user_may_not_read_is_said_to_be_unchecked(lab):
+    rule = {
+        "apiGroups": [""],
+        "resources": ["pods", "pods/proxy", "nodes", "services"],
+        "verbs": ["get", "list"],
+    }
+    await healthy(lab)
+    said = await doctor(lab, kubeconfig=await as_user(lab, "humble", rule))
+    assert said.text.startswith("No fault was found, but not everything was checked.\n")
+    for check in (
+        "kube-proxy's strictARP",
+        "other load balancers",
+        "leftover webhooks",
+        "Services on a single node",
+    ):
+        assert f"NotChecked: {check}: 403 Forbidden" in said.text
+
+
+async def test_a_bundle_has_no_secret_and_gives_the_same_findings(lab, tmp_path):
+    planted = {place: secrets.token_hex(8) for place in ("former", "variable", "other", "map", "comment")}
+
+    def change(container):
+        container["env"] += [
+            {"name": "VIPRING_TOKEN", "value": planted["variable"]},
+            {"name": "UNHEARD_OF", "value": planted["other"]},
+        ]
+        container["resources"]["limits"]["cpu"] = "1"
+
+    applied = json.dumps({"spec": {"password": planted["former"]}})
+    annotate, undo = ({"metadata": {"annotations": {LAST_APPLIED: value}}} for value in (applied, None))
+    text = f"# was {planted['comment']}\npeers:\n- {{peer-address: 198.18.0.9, peer-asn: 1, my-asn: 2, password: {planted['map']}}}\naddress-pools: []"
+    path = tmp_path / "report.json.gz"
+    async with (
+        patched(lab, FRR, annotate, undo),
+        created(lab, config_map(install.NAMESPACE, "unused", config=text)),
+        altered_speaker(lab, "n2", change),
+    ):
+        await eventually(lambda: found(lab), lambda all_: [each.id for each in all_] == ["CpuLimit"])
+        live = await doctor(lab, "--json", f"--bundle={path}")
+    assert live.code == 1, live
+    saved = gzip.decompress(path.read_bytes()).decode()
+    token = yaml.safe_load(lab.kubeconfig.read_text())["users"][0]["user"]["token"]
+    secret = {**planted, "ring": RING_KEY, "bgp": BGP_PASSWORD, "token": token}
+    assert [place for place, each in secret.items() if each in saved] == []
+    for kept in ("VIPRING_TOKEN", "UNHEARD_OF", "198.18.0.9", '"peerASN":64500', "serviceAnnounced"):
+        assert kept in saved
+    assert (len(json.loads(saved)["logs"]), json.loads(saved)["left_out"]) == (5, {})
+    read = await doctor(lab, "--json", f"--from={path}", kubeconfig=Path("/nonexistent"))
+    assert (read.code, read.text) == (live.code, live.text)
+    assert "198.18.1.1" in await run_tool([sys.executable, "-m", "vipring", "timeline", f"--from={path}"])
+
+
+async def test_a_rolling_update_raises_no_error(lab):
+    await healthy(lab)
+    stage, seen = Stage(lab), []
+    old = {pod.metadata.name for pod in (await stage.speaker_pods()).values()}
+    template = {"metadata": {"annotations": {"restarted": "now"}}}
+    strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 1}}
+    await lab.api.patch(SPEAKERS, {"spec": {"updateStrategy": strategy, "template": template}}, msgspec.Raw)
+    await lab.api.patch(CONTROLLERS, {"spec": {"template": template}}, msgspec.Raw)
+
+    async def look():
+        said = await doctor(lab, "--json")
+        seen.append((said.code, json.loads(said.text)["findings"]))
+        seen.append((0, msgspec.to_builtins(await found(lab))))
+        pods = await stage.speaker_pods()
+        return (
+            len(pods) == 3 and old.isdisjoint(pod.metadata.name for pod in pods.values()) and not seen[-1][1]
+        )
+
+    await eventually(look, bool, pause_s=0)
+    everything = [each for _, all_ in seen for each in all_]
+    print(f"{len(seen)} looks")
+    assert [each for each in everything if each["severity"] != "note"] == []
+    assert {code for code, _ in seen} == {0}
+    assert "PodStarting" in {each["id"] for each in everything}
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(name, marks=[pytest.mark.slow(seconds=slow)] * bool(slow))
+        for name, (*_, slow) in FAULTS.items()
+    ],
+)
+async def test_the_first_three_lines_name_cause_and_node(lab, name):
+    inject, kind, arguments, slow = FAULTS[name]
+    await healthy(lab)
+    async with inject(lab) as words:
+
+        def named(said):
+            _, cause, remedy = [*said.text.splitlines(), "", "", ""][:3]
+            return f" {kind}: " in cause and all(word in f"{cause}\n{remedy}" for word in words)
+
+        if not arguments:
+            await eventually(lambda: found(lab), lambda all_: all_ and all_[0].id == kind, 1, WITHIN_S + slow)
+        said = await eventually(lambda: doctor(lab, *arguments), named, 2, WITHIN_S + slow)
+    print(said.text)
+    assert (said.code == 0) == said.text.splitlines()[1].startswith("note ")

@@ -1,0 +1,180 @@
+"""From Kubernetes' objects to doctor's findings."""
+
+import msgspec
+import pytest
+import yaml
+from msgspec.structs import replace
+
+from cluster.objects import EndpointSlice
+from speaker.status import RelayStatus
+from tests.clusters import snapshot
+from vipring import manifests
+from vipring.doctor import facts
+from vipring.health.environment import BALANCERS
+from vipring.health.findings import findings
+from vipring.health.inspection import Inspection, KubeProxy, Webhook
+from vipring.health.snapshot import Snapshot
+from vipring.timeline.model import Move, Timeline
+
+CLUSTER = snapshot()
+SERVICE = CLUSTER.services[0].key
+
+
+def ids(cluster=CLUSTER, **seen):
+    return [each.id for each in findings(replace(cluster, inspection=Inspection(**seen)))]
+
+
+def with_status(cluster, node, **changes):
+    speakers = (
+        replace(each, status=replace(each.status, **changes)) if each.node == node else each
+        for each in cluster.speakers
+    )
+    return replace(cluster, speakers=tuple(speakers))
+
+
+def running(*containers, namespace="other", replicas=1):
+    spec = {"template": {"spec": {"containers": list(containers)}}}
+    tree = {"metadata": {"name": "x", "namespace": namespace}, "spec": spec, "status": {"replicas": replicas}}
+    return tuple(facts.balancers("Deployment", [msgspec.convert(tree, facts.Workload)]))
+
+
+def shipped(namespace, *flags):
+    documents = manifests.documents(manifests.path("vipring.yaml").read_text())
+    workloads = [each for each in documents if each["kind"] in {"DaemonSet", "Deployment"}]
+    containers = [each["spec"]["template"]["spec"]["containers"][0] for each in workloads]
+    mirrored = [
+        {**each, "image": "mirror.invalid/lb:1", "args": [*each["args"], *flags]} for each in containers
+    ]
+    return tuple(found for each in mirrored for found in running(each, namespace=namespace))
+
+
+METALLB = running({"image": "quay.invalid/metallb/controller:v0.15.2"})
+ENABLED = {"name": "svc_enable", "value": "true"}
+
+
+@pytest.mark.parametrize(
+    ("balancers", "rival"),
+    [
+        (METALLB, True),
+        (running({"image": "bitnami/metallb-speaker:0.14"}), True),
+        (running({"image": "metallb/speaker", "args": ["--lb-class", "theirs"]}), False),
+        (running({"image": "metallb/controller"}, replicas=0), False),
+        (running({"image": "kube-vip/kube-vip:v1"}), False),
+        (running({"image": "kube-vip/kube-vip:v1", "env": [ENABLED]}), True),
+        (running({"image": "ingress-nginx/controller", "args": ["controller"]}), False),
+        (shipped("second"), True),
+        (shipped("second", "--lb-class=second"), False),
+        (tuple(facts.cilium_pools([{"metadata": {"name": "all"}, "spec": {}}])), True),
+    ],
+)
+def test_only_a_balancer_for_the_same_services_is_a_rival(balancers, rival):
+    own = shipped(CLUSTER.namespace)
+    assert len(own) == 2
+    assert ids(balancers=own + balancers) == ["OtherLoadBalancer"] * rival
+
+
+def test_a_contested_status_needs_no_inspection():
+    (controller,) = CLUSTER.controllers
+    status = replace(controller.status, contested={SERVICE: ["198.18.0.11"]})
+    (found,) = findings(replace(CLUSTER, controllers=(replace(controller, status=status),)))
+    assert (found.id, found.services, "198.18.0.11" in found.cause) == ("OtherLoadBalancer", (SERVICE,), True)
+
+
+def test_before_an_install_metallb_is_to_be_migrated():
+    seen = {"before_install": True, "kube_proxy": KubeProxy()}
+    assert ids(Snapshot(), **seen) == []
+    assert ids(Snapshot(), **seen, balancers=METALLB, webhooks=(Webhook(namespace="other"),)) == [
+        "CannotInstall"
+    ]
+    assert ids(Snapshot(), **seen, obstacles=("too old",)) == ["CannotInstall"]
+
+
+def test_a_webhook_is_left_over_only_if_it_is_known_that_nothing_serves_it():
+    hooks = (Webhook(name="metallb", namespace="other"),)
+    assert ids(webhooks=hooks) == ["LeftoverWebhook"]
+    assert ids(webhooks=hooks, balancers=METALLB) == ["OtherLoadBalancer"]
+    assert ids(webhooks=hooks, unchecked={BALANCERS: "403"}) == ["NotChecked", "NotChecked"]
+
+
+@pytest.mark.parametrize(
+    ("name", "policy", "count"), [("metallb", "Fail", 1), ("metallb", "Ignore", 0), ("kyverno", "Fail", 0)]
+)
+def test_only_metallbs_webhooks_that_can_refuse_count(name, policy, count):
+    hook = {
+        "failurePolicy": policy,
+        "clientConfig": {"service": {"namespace": "a", "name": name}},
+        "rules": [{"apiGroups": ["metallb.io"]}],
+    }
+    assert len([*facts.validating_webhooks([{"metadata": {"name": name}, "webhooks": [hook]}])]) == count
+
+
+@pytest.mark.parametrize(
+    ("settings", "faulty"),
+    [({"mode": "ipvs"}, True), ({"mode": "ipvs", "ipvs": {"strictARP": True}}, False), ({"mode": ""}, False)],
+)
+def test_strict_arp_in_the_config_map(settings, faulty):
+    files = ["{", "kind: Config", yaml.safe_dump({"kind": "KubeProxyConfiguration", **settings})]
+    proxy = facts.configured_proxy("there", files)
+    assert ids(kube_proxy=proxy) == ["StrictArpOff"] * faulty
+    assert ids(snapshot(routed=1), kube_proxy=proxy) == []
+
+
+@pytest.mark.parametrize(
+    ("flags", "expected"),
+    [
+        (["--proxy-mode=ipvs"], (True, False)),
+        (["--ipvs-strict-arp", "--proxy-mode", "ipvs"], (True, True)),
+        (["--proxy-mode=ipvs", "--ipvs-strict-arp=false"], (True, False)),
+        (["--proxy-mode=ipvs", "--config=/etc/file"], None),
+    ],
+)
+def test_strict_arp_in_flags(flags, expected):
+    tree = {"spec": {"containers": [{"command": ["/usr/local/bin/kube-proxy", *flags]}]}}
+    proxy = facts.flagged_proxy(msgspec.convert(tree, facts.Pod))
+    assert (proxy and (proxy.ipvs, proxy.strict_arp)) == expected
+
+
+def test_strict_arp_passes_unread_only_where_the_relay_proves_another_mode():
+    assert ids() == []
+    assert ids(with_status(CLUSTER, "n2", relay=RelayStatus("off", "off"))) == ["RelayOff", "NotChecked"]
+
+
+def test_the_rarer_version_is_named():
+    (found,) = findings(with_status(CLUSTER, "n2", version="0.0.1"))
+    assert (found.id, found.node, "0.0.1 on n2" in found.cause) == ("MixedVersions", "n2", True)
+
+
+@pytest.mark.parametrize(
+    ("endpoints", "single"),
+    [
+        ([("n1", True), ("n1", None)], True),
+        ([("n1", True), ("n2", False)], True),
+        ([("n1", True), ("n2", True)], False),
+        ([("n1", True), (None, True)], False),
+    ],
+)
+def test_ready_pods_on_one_node(endpoints, single):
+    namespace, _, name = SERVICE.partition("/")
+    tree = {
+        "metadata": {"namespace": namespace, "labels": {"kubernetes.io/service-name": name}},
+        "endpoints": [{"nodeName": node, "conditions": {"ready": ready}} for node, ready in endpoints],
+    }
+    nodes = facts.endpoint_nodes([msgspec.convert(tree, EndpointSlice)], {SERVICE})
+    assert ids(endpoint_nodes=nodes) == ["SingleNodeService"] * single
+    assert ids(snapshot(1), endpoint_nodes=nodes) == []
+
+
+def test_an_address_that_only_one_node_can_announce():
+    owner = next(each for each in CLUSTER.speakers if each.status.vips)
+    vips = tuple(replace(vip, ranking=(owner.node,)) for vip in owner.status.vips)
+    (found,) = findings(replace(with_status(CLUSTER, owner.node, vips=vips), inspection=Inspection()))
+    assert (found.id, found.node) == ("SingleNodeService", owner.node)
+
+
+@pytest.mark.parametrize(
+    ("cause", "count", "flaps"), [("nodeDead", 3, True), ("nodeDead", 2, False), ("speakerLeft", 9, False)]
+)
+def test_only_repeated_failures_are_flapping(cause, count, flaps):
+    move = Move(at=1, address="198.19.0.0", services=(SERVICE,), previous="n1", owner="n2", cause=cause)
+    moves = facts.unplanned_moves(Timeline(since=0, until=2, moves=(move,) * count))
+    assert ids(flapping=moves) == ["AddressFlapping"] * flaps

@@ -1,0 +1,58 @@
+"""The options of `vipring doctor`. The rest is imported only when the command runs."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated, Final
+
+import typer
+
+from vipring.query.client import Where
+from vipring.terminal import Context, Json, Kubeconfig, Namespace, examples, fail
+
+EXAMPLES: Final = examples(
+    "vipring doctor",
+    "vipring doctor --connect",
+    "vipring doctor --pre --context staging",
+    "vipring doctor --bundle report.json.gz",
+    "vipring doctor --from report.json.gz --json",
+)
+
+
+def doctor(
+    pre: Annotated[bool, typer.Option("--pre", help="Check a cluster before vipring is installed.")] = False,
+    connect: Annotated[
+        bool,
+        typer.Option(
+            "--connect",
+            help="Open a connection from here to the first TCP port of each Service, and to its NodePort if that fails.",
+        ),
+    ] = False,
+    bundle: Annotated[
+        Path | None,
+        typer.Option("--bundle", metavar="FILE", help="Also save state, journals and logs, without secrets."),
+    ] = None,
+    saved: Annotated[
+        Path | None, typer.Option("--from", metavar="FILE", help="Read a bundle instead of a cluster.")
+    ] = None,
+    kubeconfig: Kubeconfig = None,
+    context: Context = None,
+    namespace: Namespace = None,
+    as_json: Json = False,
+) -> None:
+    """Name each fault's cause, its node and a remedy. This adds slower checks to those of `status`, and changes nothing.
+
+    Exit 0 if all is well, 1 if clients are affected or at risk, and 2 if that cannot be told. A check that you lack the
+    rights for is reported as not checked.
+    """
+    from vipring.doctor import run
+
+    if saved is not None and (pre or connect or bundle):
+        fail("--from reads no cluster, so it excludes --pre, --connect and --bundle", 2)
+    if pre and connect:
+        fail("--pre and --connect exclude each other", 2)
+    where = Where(kubeconfig=kubeconfig, context=context)
+    if saved is not None:
+        raise typer.Exit(run.from_bundle(saved, where, as_json=as_json))
+    wanted = run.Wanted(pre=pre, connect=connect, bundle=bundle)
+    raise typer.Exit(run.from_cluster(where, namespace, wanted, as_json=as_json))

@@ -1,0 +1,58 @@
+"""The document of `vipring doctor --json`. Pure."""
+
+from __future__ import annotations
+
+import msgspec
+
+from vipring.health.catalog import Finding
+from vipring.health.inspection import Connection, Inspection
+from vipring.health.overview import Overview, Verdict, overview
+from vipring.health.snapshot import Snapshot
+from vipring.health.words import counted
+
+
+class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
+    """The fields are those of `status --json`. `connections` is null without --connect."""
+
+    verdict: Verdict
+    summary: str
+    taken: str
+    source: str
+    namespace: str
+    findings: tuple[Finding, ...]
+    connections: tuple[Connection, ...] | None
+
+
+def diagnosis(snapshot: Snapshot) -> Diagnosis:
+    """The verdict and the findings of a snapshot."""
+    known, seen = overview(snapshot), snapshot.inspection or Inspection()
+    verdict, summary = _judged(known, seen)
+    return Diagnosis(
+        verdict=verdict,
+        summary=summary,
+        taken=known.taken,
+        source=known.source,
+        namespace=known.namespace,
+        findings=known.findings,
+        connections=seen.connections,
+    )
+
+
+def _judged(known: Overview, seen: Inspection) -> tuple[Verdict, str]:
+    faults = {(each.id, each.severity) for each in known.findings if each.severity != "note"}
+    if known.verdict == "unknown":
+        return known.verdict, known.summary
+    if faults == {("ConnectionFailed", "warning")}:
+        return "unknown", "Cannot tell whether clients reach all addresses: this machine does not."
+    if not faults and any(each.id == "NotChecked" for each in known.findings):
+        return known.verdict, "No fault was found, but not everything was checked."
+    if seen.before_install:
+        return (
+            known.verdict,
+            "The cluster is not ready for vipring." if faults else "The cluster is ready for vipring.",
+        )
+    if seen.connections is None:
+        return known.verdict, known.summary
+    opened = sum(each.outcome == "connected" for each in seen.connections)
+    total = counted(len(seen.connections), "connection")
+    return known.verdict, f"{known.summary.removesuffix('.')}, {opened} of {total} opened."

@@ -1,0 +1,228 @@
+"""Reduces Kubernetes objects and the timeline to the facts of an inspection. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator
+from itertools import pairwise
+from typing import Final
+
+import msgspec
+import yaml
+
+from cluster.config.resources.kinds import GROUP
+from cluster.objects import EndpointSlice, Object, ObjectMeta
+from speaker.journal.causes import Cause
+from vipring.health.environment import METALLB, SERVICE_LB, VIPRING
+from vipring.health.inspection import Balancer, Flapping, KubeProxy, Webhook
+from vipring.migrate.metallb import webhooks
+from vipring.migrate.objects import WEBHOOKS, Ref, Tree, at
+from vipring.timeline.model import Timeline
+
+_PRODUCTS: Final = {
+    METALLB: r"metallb[/-](speaker|controller)",
+    SERVICE_LB: r"klipper-lb",
+    "kube-vip": r"kube-vip(-iptables)?([:@]|$)",
+    "PureLB": r"purelb/(.*/)?(allocator|lbnodeagent)",
+    "OpenELB": r"openelb",
+    "LoxiLB": r"kube-loxilb",
+}
+"""What the names of their images contain."""
+_OWN_CLASS: Final = {"LoxiLB": "loxilb.io/loxilb", "OpenELB": "openelb"}
+"""These serve only Services that ask for them."""
+_UNPLANNED: Final = frozenset({Cause.NODE_DEAD, Cause.LINK_LOST, Cause.STALLED, Cause.TWO_OWNERS})
+
+
+class _Variable(Object, frozen=True):
+    name: str = ""
+    value: str = ""
+
+
+class _Resources(Object, frozen=True):
+    limits: dict[str, str | float] = msgspec.field(default_factory=dict)
+
+
+class Container(Object, frozen=True):
+    """A container with its variables and limits."""
+
+    name: str = ""
+    image: str = ""
+    command: tuple[str, ...] = ()
+    args: tuple[str, ...] = ()
+    env: list[_Variable] | None = None
+    resources: _Resources = _Resources()
+
+    def flag(self, name: str) -> str | None:
+        """The last value of a flag, in either of its forms. It is `true` without a value, and None if absent."""
+        value = None
+        for word, following in pairwise([*self.command, *self.args, "-"]):
+            given, equals, after = word.partition("=")
+            if given.startswith("-") and given.lstrip("-") == name:
+                value = after if equals else "true" if following.startswith("-") else following
+        return value
+
+    def variable(self, name: str) -> str:
+        """The value of a variable; empty if absent."""
+        return next((each.value for each in self.env or () if each.name == name), "")
+
+
+class _PodSpec(Object, frozen=True):
+    node_name: str = ""
+    containers: tuple[Container, ...] = ()
+
+
+class Pod(Object, frozen=True):
+    """A Pod, or the template of one."""
+
+    metadata: ObjectMeta = ObjectMeta()
+    spec: _PodSpec = _PodSpec()
+
+
+class _WorkloadSpec(Object, frozen=True):
+    template: Pod = Pod()
+
+
+class _WorkloadStatus(Object, frozen=True):
+    replicas: int = 0
+    current_number_scheduled: int = 0
+
+
+class Workload(Object, frozen=True):
+    """A DaemonSet or a Deployment."""
+
+    metadata: ObjectMeta = ObjectMeta()
+    spec: _WorkloadSpec = _WorkloadSpec()
+    status: _WorkloadStatus = _WorkloadStatus()
+
+
+class _Ipvs(msgspec.Struct):
+    strict_arp: bool = msgspec.field(name="strictARP", default=False)
+
+
+class _ProxyConfiguration(msgspec.Struct):
+    mode: str = ""
+    ipvs: _Ipvs | None = None
+
+
+def configured_proxy(source: str, files: Iterable[str]) -> KubeProxy | None:
+    """kube-proxy's settings from the files of its ConfigMap; None if none of them is its configuration."""
+    for text in files:
+        try:
+            tree = yaml.safe_load(text)
+            if isinstance(tree, dict) and tree.get("kind") == "KubeProxyConfiguration":
+                read = msgspec.convert(tree, _ProxyConfiguration)
+                strict = bool(read.ipvs and read.ipvs.strict_arp)
+                return KubeProxy(source=source, ipvs=read.mode.lower() == "ipvs", strict_arp=strict)
+        except (yaml.YAMLError, msgspec.ValidationError):
+            continue
+    return None
+
+
+def flagged_proxy(pod: Pod) -> KubeProxy | None:
+    """kube-proxy's settings from its flags; None where a file overrides them, or a shell hides them."""
+    for each in pod.spec.containers:
+        program = each.command[0] if each.command else each.image
+        if "kube-proxy" in program and each.flag("config") is None:
+            return KubeProxy(
+                source=f"Pod {pod.metadata.key}",
+                ipvs=each.flag("proxy-mode") == "ipvs",
+                strict_arp=(each.flag("ipvs-strict-arp") or "").lower() in {"1", "t", "true"},
+            )
+    return None
+
+
+def balancers(kind: str, workloads: Iterable[Workload]) -> Iterator[Balancer]:
+    """The load balancers among the workloads that have Pods, vipring included."""
+    for workload in workloads:
+        if not workload.status.replicas and not workload.status.current_number_scheduled:
+            continue
+        for container in workload.spec.template.spec.containers:
+            if product := _product(container):
+                yield Balancer(
+                    product=product,
+                    kind=kind,
+                    namespace=workload.metadata.namespace,
+                    name=workload.metadata.name,
+                    lb_class=_class(product, container),
+                )
+                break
+
+
+def _product(container: Container) -> str:
+    """A mirror may give vipring's image any name, so its arguments count. Other programs have a `controller` too."""
+    role = {*container.args[:1], *container.command[1:2]}
+    if ("speaker" in role and any(each.name == "METALLB_NODE_NAME" for each in container.env or ())) or (
+        "controller" in role and (VIPRING in container.image or container.flag("require-lease"))
+    ):
+        return VIPRING
+    product = next((name for name, image in _PRODUCTS.items() if re.search(image, container.image)), "")
+    # Many clusters use kube-vip for the API server's address alone.
+    return "" if product == "kube-vip" and container.variable("svc_enable") != "true" else product
+
+
+def _class(product: str, container: Container) -> str:
+    if container.variable("lb_class_only") == "true":
+        return container.variable("lb_class_name") or "kube-vip.io/kube-vip-class"
+    if container.variable("DEFAULT_ANNOUNCER") not in {"", "PureLB"}:
+        return "purelb.io/purelb"
+    return container.flag("lb-class") or _OWN_CLASS.get(product, "")
+
+
+def cilium_pools(pools: Iterable[Tree]) -> Iterator[Balancer]:
+    """The pools that make Cilium assign addresses to any Service. One with a selector is taken to be kept apart."""
+    for pool in pools:
+        if not at(pool, "spec").get("disabled") and not at(pool, "spec", "serviceSelector"):
+            yield Balancer(product="Cilium", kind="CiliumLoadBalancerIPPool", name=pool["metadata"]["name"])
+
+
+def validating_webhooks(configurations: Iterable[Tree]) -> Iterator[Webhook]:
+    """MetalLB's, as `vipring migrate` recognises them. One whose failure is ignored does no harm."""
+    for tree in configurations:
+        hooks, name = tree.get("webhooks") or [], tree["metadata"]["name"]
+        if any(hook.get("failurePolicy") != "Ignore" for hook in hooks):
+            service = at(hooks[0], "clientConfig", "service")
+            namespace = service.get("namespace", "")
+            # Policy engines check metallb.io too, and serve their webhooks themselves.
+            named = "metallb" in f"{name} {service.get('name')}"
+            if named and webhooks({Ref(WEBHOOKS, "", name): tree}, namespace, GROUP):
+                yield Webhook(name=name, namespace=namespace)
+
+
+def conversion_webhook(crd: Tree) -> Iterator[Webhook]:
+    """The webhook that converts between a CRD's versions, if it has one."""
+    if service := at(crd, "spec", "conversion", "webhook", "clientConfig", "service"):
+        yield Webhook(name=crd["metadata"]["name"], namespace=service.get("namespace", ""), conversion=True)
+
+
+def cpu_limits(pods: Iterable[Pod], containers: dict[str, str]) -> dict[str, str]:
+    """The limits by node. `containers` names the speaker's container in each of its Pods."""
+    return {
+        pod.spec.node_name: str(each.resources.limits["cpu"])
+        for pod in pods
+        for each in pod.spec.containers
+        if each.name == containers.get(pod.metadata.name) and "cpu" in each.resources.limits
+    }
+
+
+def endpoint_nodes(slices: Iterable[EndpointSlice], services: Collection[str]) -> dict[str, tuple[str, ...]]:
+    """Up to two nodes with ready endpoints of each Service. One with an endpoint outside the cluster is left out."""
+    nodes: dict[str, set[str]] = {}
+    for one in slices:
+        if (key := one.service_key) is not None and key in services:
+            ready = (each for each in one.endpoints or () if each.conditions.ready is not False)
+            nodes.setdefault(key, set()).update(each.node_name or "" for each in ready)
+    return {key: tuple(sorted(names)[:2]) for key, names in nodes.items() if "" not in names}
+
+
+def unplanned_moves(timeline: Timeline) -> tuple[Flapping, ...]:
+    """The moves that a failure has caused, by address."""
+    losses: dict[str, list[tuple[str, str]]] = {}
+    services: dict[str, tuple[str, ...]] = {}
+    for move in timeline.moves:
+        if move.previous and move.cause in _UNPLANNED:
+            losses.setdefault(move.address, []).append((move.previous, move.cause))
+            services[move.address] = move.services
+    return tuple(
+        Flapping(address=address, services=services[address], losses=tuple(each))
+        for address, each in losses.items()
+    )

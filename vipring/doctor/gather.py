@@ -1,0 +1,109 @@
+"""Fetches the objects and logs of a bundle. A shell that reads no Secret."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+import anyio
+import msgspec
+
+from cluster.config.resources.kinds import CONFIGURING
+from vipring import __version__
+from vipring.doctor.inspector import failure_of, if_there
+from vipring.doctor.redaction import reduced, secrets_of, without
+from vipring.health.bundle import Bundle
+from vipring.health.snapshot import Snapshot
+from vipring.migrate.objects import Ref, Tree, at
+from vipring.query.client import AT_ONCE
+from vipring.query.pods import RunningPod
+from vipring.timeline.journals import Journals
+
+if TYPE_CHECKING:
+    from cluster.client import ApiClient
+
+LOG_LINES: Final = 200_000
+"""The lines of all logs together. The Pods share them equally."""
+LOG_WAIT_S: Final = 10.0
+
+
+async def gather(
+    client: ApiClient, snapshot: Snapshot, journals: Journals, progress: Callable[[str], None]
+) -> Bundle:
+    """The bundle of a snapshot, without secrets. What cannot be read goes into `left_out`, and nothing is raised."""
+    reader = _Reader(client, snapshot)
+    left_out: dict[str, str] = {}
+    turns = anyio.CapacityLimiter(AT_ONCE)
+
+    async def one(name: str, read: Callable[[], Awaitable[None]], wait_s: float) -> None:
+        async with turns:
+            progress(f"reading {name}")
+            if why := await failure_of(read, wait_s):
+                left_out[name] = why
+
+    async def run(reads: dict[str, Callable[[], Awaitable[None]]], wait_s: float) -> None:
+        async with anyio.create_task_group() as tasks:
+            for name, read in reads.items():
+                tasks.start_soon(one, name, read, wait_s)
+
+    if not snapshot.failure:
+        await run(reader.object_reads(), 3 * LOG_WAIT_S)
+        await run(reader.log_reads(), LOG_WAIT_S)
+    secrets = secrets_of(reader.objects)
+    objects = sorted(map(reduced, reader.objects), key=lambda tree: (tree["kind"], tree["metadata"]["name"]))
+    said = without(msgspec.to_builtins([snapshot, journals, left_out]), secrets, sentences_only=True)
+    return Bundle(
+        written_by=__version__,
+        snapshot=msgspec.convert(said[0], Snapshot),
+        journals=msgspec.convert(said[1], Journals),
+        objects=without(objects, secrets),
+        logs={name: without(text, secrets).splitlines() for name, text in sorted(reader.logs.items())},
+        left_out=dict(sorted(said[2].items())),
+    )
+
+
+class _Reader:
+    def __init__(self, client: ApiClient, snapshot: Snapshot) -> None:
+        self._client = client
+        self._namespace = snapshot.namespace
+        pods = [each.pod for each in snapshot.speakers] + [each.pod for each in snapshot.controllers]
+        self._pods = {pod.name for pod in pods if pod is not None}
+        self.objects: list[Tree] = []
+        self.logs: dict[str, str] = {}
+
+    def object_reads(self) -> dict[str, Callable[[], Awaitable[None]]]:
+        """The reads of the configuration, the Pods and the Services, by kind."""
+        here = self._namespace
+        wanted: dict[Ref, Callable[[Tree], bool]] = {
+            **{Ref(kind.name, here): lambda _: True for kind in CONFIGURING},
+            Ref("ConfigMap", here): lambda tree: (
+                "address-pools" in at(tree, "data").get("config", "") or tree["metadata"]["name"] == "config"
+            ),
+            Ref("Pod", here): lambda tree: tree["metadata"]["name"] in self._pods,
+            Ref("Service"): lambda tree: at(tree, "spec").get("type") == "LoadBalancer",
+        }
+        return {f"{ref.kind} objects": partial(self._list, ref, keep) for ref, keep in wanted.items()}
+
+    async def _list(self, ref: Ref, keep: Callable[[Tree], bool]) -> None:
+        trees, _ = await if_there(self._client.list(ref.path, Tree)) or ([], "")
+        self.objects += [tree | {"kind": ref.kind} for tree in trees if keep(tree)]
+
+    def log_reads(self) -> dict[str, Callable[[], Awaitable[None]]]:
+        """The reads of each listed Pod's log, and of the one before a restart."""
+        pods = [msgspec.convert(tree, RunningPod) for tree in self.objects if tree["kind"] == "Pod"]
+        runs = [(pod, previous) for pod in pods for previous in (False, True) if pod.restarts or not previous]
+        reads: dict[str, Callable[[], Awaitable[None]]] = {}
+        for pod, previous in runs:
+            name = f"{pod.spec.node_name}/{pod.metadata.name}{'/previous' * previous}"
+            reads[f"the log of {name}"] = partial(
+                self._log, name, pod, LOG_LINES // len(runs), previous=previous
+            )
+        return reads
+
+    async def _log(self, name: str, pod: RunningPod, lines: int, *, previous: bool) -> None:
+        names = [each.name for each in pod.spec.containers]
+        container = next((each for each in (pod.speaker_container, "controller") if each in names), names[0])
+        path = f"{Ref('Pod', self._namespace, pod.metadata.name).path}/log"
+        params = {"container": container, "tailLines": str(lines), "previous": str(previous).lower()}
+        self.logs[name] = (await self._client.raw("GET", path, **params)).decode(errors="replace")

@@ -1,0 +1,138 @@
+"""Reads what doctor's slower checks need. A shell that only ever sends GET."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import TYPE_CHECKING, Final, TypeVar
+
+import anyio
+from msgspec.structs import replace
+
+from cluster.config.resources.kinds import GROUP, PEER
+from cluster.errors import ClusterError
+from cluster.objects import ConfigMap, EndpointSlice
+from vipring.doctor import facts
+from vipring.health.environment import BALANCERS, STRICT_ARP, WEBHOOKS_CHECK
+from vipring.health.inspection import Balancer, Inspection, Webhook
+from vipring.health.snapshot import Snapshot
+from vipring.migrate.checks import of_kubernetes
+from vipring.migrate.objects import CRD, WEBHOOKS, Ref, Tree
+from vipring.query.pods import RunningPod
+
+if TYPE_CHECKING:
+    from cluster.client import ApiClient
+
+T = TypeVar("T")
+
+WAIT_S: Final = 30.0
+"""How long the API server may take over the data of one check."""
+_SYSTEM: Final = "kube-system"
+_PROXY_LABELS: Final = ("k8s-app=kube-proxy", "component=kube-proxy")
+
+
+async def inspect(
+    client: ApiClient, snapshot: Snapshot, speakers: Sequence[RunningPod], *, before_install: bool = False
+) -> Inspection:
+    """Read everything side by side. What cannot be read goes into `unchecked`, and nothing is raised."""
+    reader = _Reader(client, Inspection(before_install=before_install))
+    reads: dict[str, Callable[[], Awaitable[None]]] = {
+        STRICT_ARP: reader.kube_proxy,
+        BALANCERS: reader.balancers,
+        WEBHOOKS_CHECK: reader.webhooks,
+    }
+    if before_install:
+        reads["the version of Kubernetes"] = reader.version
+    else:
+        reads["CPU limits"] = lambda: reader.cpu_limits(snapshot.namespace, speakers)
+        reads["Services on a single node"] = lambda: reader.endpoints(
+            {each.key for each in snapshot.services}
+        )
+    unchecked: dict[str, str] = {}
+
+    async def run(check: str) -> None:
+        if why := await failure_of(reads[check]):
+            unchecked[check] = why
+
+    async with anyio.create_task_group() as tasks:
+        for check in reads:
+            tasks.start_soon(run, check)
+    return replace(reader.seen, unchecked=dict(sorted(unchecked.items())))
+
+
+async def failure_of(read: Callable[[], Awaitable[None]], wait_s: float = WAIT_S) -> str:
+    """Read something from the API server. The result says why that failed, and is empty if it did not."""
+    try:
+        with anyio.fail_after(wait_s):
+            await read()
+    except ClusterError as error:
+        return str(error)
+    except TimeoutError:
+        return f"no answer within {wait_s:g} s"
+    return ""
+
+
+async def if_there(answer: Awaitable[T]) -> T | None:
+    """None where the object or its kind does not exist. Raises any other ClusterError."""
+    try:
+        return await answer
+    except ClusterError as error:
+        if error.status == 404:
+            return None
+        raise
+
+
+class _Reader:
+    """Each method adds to `seen` as soon as it has a part, and raises ClusterError."""
+
+    def __init__(self, client: ApiClient, seen: Inspection) -> None:
+        self._client = client
+        self.seen = seen
+
+    async def version(self) -> None:
+        version = await self._client.get("/version", Tree)
+        self.seen = replace(self.seen, obstacles=tuple(of_kubernetes(version)))
+
+    async def kube_proxy(self) -> None:
+        found = None
+        for name in ("kube-proxy", "kube-proxy-config"):
+            there = await if_there(self._client.get(Ref("ConfigMap", _SYSTEM, name).path, ConfigMap))
+            if there is not None and found is None:
+                found = facts.configured_proxy(f"ConfigMap {_SYSTEM}/{name}", (there.data or {}).values())
+        for labels in _PROXY_LABELS:
+            page = await self._client.list_page(
+                Ref("Pod", _SYSTEM).path, facts.Pod, label_selector=labels, limit=1
+            )
+            found = next(filter(None, map(facts.flagged_proxy, page.items)), found)
+        self.seen = replace(self.seen, kube_proxy=found)
+
+    async def balancers(self) -> None:
+        for kind in ("DaemonSet", "Deployment"):
+            workloads, _ = await self._client.list(Ref(kind).path, facts.Workload)
+            self._add_balancers(*facts.balancers(kind, workloads))
+        for version in ("v2", "v2alpha1"):
+            path = f"/apis/cilium.io/{version}/ciliumloadbalancerippools"
+            if listed := await if_there(self._client.list(path, Tree)):
+                self._add_balancers(*facts.cilium_pools(listed[0]))
+                return
+
+    def _add_balancers(self, *found: Balancer) -> None:
+        self.seen = replace(self.seen, balancers=(*self.seen.balancers, *found))
+
+    async def webhooks(self) -> None:
+        configurations, _ = await self._client.list(Ref(WEBHOOKS).path, Tree)
+        self._add_webhooks(*facts.validating_webhooks(configurations))
+        crd = await if_there(self._client.get(Ref(CRD, "", f"{PEER.plural}.{GROUP}").path, Tree))
+        self._add_webhooks(*facts.conversion_webhook(crd or {}))
+
+    def _add_webhooks(self, *found: Webhook) -> None:
+        self.seen = replace(self.seen, webhooks=(*self.seen.webhooks, *found))
+
+    async def cpu_limits(self, namespace: str, speakers: Sequence[RunningPod]) -> None:
+        """Those of the Pods, not of the DaemonSet, because a LimitRange adds one."""
+        pods, _ = await self._client.list(Ref("Pod", namespace).path, facts.Pod)
+        containers = {pod.metadata.name: pod.speaker_container for pod in speakers}
+        self.seen = replace(self.seen, cpu_limits=facts.cpu_limits(pods, containers))
+
+    async def endpoints(self, services: set[str]) -> None:
+        slices, _ = await self._client.list(Ref("EndpointSlice").path, EndpointSlice, limit=1000)
+        self.seen = replace(self.seen, endpoint_nodes=facts.endpoint_nodes(slices, services))

@@ -1,0 +1,136 @@
+"""Runs `vipring doctor`: examines a cluster or reads a bundle, and prints the diagnosis. A shell."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator
+from dataclasses import replace as replace_fields
+from pathlib import Path
+from typing import NamedTuple
+
+import anyio
+from msgspec.structs import replace
+from rich.console import Console
+from rich.text import Text
+
+from cluster.text import few, shown
+from vipring import __version__
+from vipring.doctor import facts
+from vipring.doctor.connect import connect_all
+from vipring.doctor.diagnosis import diagnosis
+from vipring.doctor.gather import gather
+from vipring.doctor.inspector import inspect
+from vipring.health import bundle
+from vipring.health.collect import Collector, collector, failed
+from vipring.health.datapath import wanted_connections
+from vipring.health.inspection import Inspection
+from vipring.health.overview import EXIT_STATUS
+from vipring.health.render import show_finding, show_verdict
+from vipring.health.resilience import FLAPPING_S
+from vipring.health.snapshot import Snapshot
+from vipring.query.client import SourceError, Where
+from vipring.query.installation import locate
+from vipring.terminal import console, fail, print_json, tell
+from vipring.timeline import collect as timeline
+from vipring.timeline.journals import Journals
+from vipring.timeline.merge import merge
+
+Progress = Callable[[str], None]
+
+
+class Wanted(NamedTuple):
+    """The options --pre, --connect and --bundle."""
+
+    pre: bool = False
+    connect: bool = False
+    bundle: Path | None = None
+
+
+def from_bundle(path: Path, where: Where, *, as_json: bool) -> int:
+    """Print the diagnosis of a saved bundle. Returns the exit status."""
+    try:
+        snapshot = bundle.read(path).snapshot
+    except bundle.BundleError as error:
+        fail(f"--from {error}", 2)
+    tell(shown(f"as of {snapshot.taken}"))
+    return _print(snapshot, replace_fields(where, namespace=snapshot.namespace), as_json=as_json)
+
+
+def from_cluster(where: Where, namespace: str | None, wanted: Wanted, *, as_json: bool) -> int:
+    """Print the diagnosis of a cluster, and save its bundle if one is wanted. Returns the exit status."""
+    try:
+        where = locate(where, namespace, assume=tell)
+        with _progress() as progress:
+            snapshot, report = anyio.run(examine, where, wanted, progress)
+    except SourceError as error:
+        snapshot, report = failed(str(error)), None
+    exit_status = _print(snapshot, where, as_json=as_json)
+    if wanted.bundle is not None:
+        _save(wanted.bundle, report or bundle.Bundle(written_by=__version__, snapshot=snapshot))
+    return exit_status
+
+
+async def examine(where: Where, wanted: Wanted, progress: Progress) -> tuple[Snapshot, bundle.Bundle | None]:
+    """A snapshot with its inspection, and the bundle if one is wanted. Raises SourceError."""
+    async with collector(where) as opened:
+        progress("asking the speakers")
+        snapshot, journals = await opened.snapshot(), Journals()
+        if snapshot.failure:
+            return snapshot, None
+        progress("reading the cluster's objects")
+        seen = await inspect(opened.client, snapshot, opened.pods, before_install=wanted.pre)
+        if not wanted.pre:
+            progress("reading the speakers' journals")
+            journals = await _journals(where, opened, snapshot)
+            seen = _with_moves(seen, journals)
+        if wanted.connect:
+            seen = replace(seen, connections=await connect_all(wanted_connections(snapshot), progress))
+        snapshot = replace(snapshot, inspection=seen)
+        return snapshot, await gather(opened.client, snapshot, journals, progress) if wanted.bundle else None
+
+
+async def _journals(where: Where, opened: Collector, snapshot: Snapshot) -> Journals:
+    """A speaker that was silent is not waited for again."""
+    reader, heard = timeline.Collector(where), snapshot.heard()
+    await reader.poll(opened.client, (pod for pod in opened.pods if pod.spec.node_name in heard))
+    return reader.journals()
+
+
+def _with_moves(seen: Inspection, journals: Journals) -> Inspection:
+    if journals.problems and not journals.runs:
+        node, problem = min(journals.problems.items())
+        return replace(
+            seen, unchecked={**seen.unchecked, "addresses that keep moving": f"{node}: {problem.text}"}
+        )
+    return replace(seen, flapping=facts.unplanned_moves(merge(journals, journals.wall - FLAPPING_S)))
+
+
+@contextlib.contextmanager
+def _progress() -> Iterator[Progress]:
+    """One line on a terminal, which is gone at the end."""
+    errors = Console(stderr=True)
+    if not errors.is_terminal:
+        yield lambda _: None
+        return
+    with errors.status("") as line:
+        yield lambda text: line.update(Text(shown(text)))
+
+
+def _print(snapshot: Snapshot, where: Where, *, as_json: bool) -> int:
+    found = diagnosis(snapshot)
+    if as_json:
+        print_json(found)
+    else:
+        show_verdict(console, found.verdict, found.summary)
+        for each in found.findings:
+            show_finding(console, each, where.advice)
+    return EXIT_STATUS[found.verdict]
+
+
+def _save(path: Path, report: bundle.Bundle) -> None:
+    try:
+        bundle.write(path, report)
+    except bundle.BundleError as error:
+        fail(f"--bundle {error}", 2)
+    lacks = f", without {few(report.left_out)}" if report.left_out else ""
+    tell(f"saved {path}{lacks}; it holds names and addresses, but no key or password")

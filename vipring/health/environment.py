@@ -1,0 +1,194 @@
+"""Checks of how vipring is installed, and of what runs beside it. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.text import few
+from vipring.health.catalog import Finding, finding
+from vipring.health.inspection import Balancer, Inspection
+from vipring.health.snapshot import Snapshot
+from vipring.health.words import grouped, named
+
+METALLB: Final = "MetalLB"
+VIPRING: Final = "vipring"
+SERVICE_LB: Final = "k3s ServiceLB"
+STRICT_ARP: Final = "kube-proxy's strictARP"
+BALANCERS: Final = "other load balancers"
+WEBHOOKS_CHECK: Final = "leftover webhooks"
+"""Names of checks in `Inspection.unchecked`."""
+
+
+def check_environment(snapshot: Snapshot) -> Iterator[Finding]:
+    """All checks of this file. Most need an inspection."""
+    seen = snapshot.inspection or Inspection()
+    yield from _obstacles(seen)
+    yield from _other_balancers(snapshot, seen)
+    yield from _webhooks(seen)
+    yield from _cpu_limits(seen)
+    yield from _versions(snapshot)
+    yield from _relay_off(snapshot)
+    if snapshot.inspection is not None:
+        yield from _strict_arp(snapshot, seen)
+    for why, checks in grouped((why, check) for check, why in seen.unchecked.items()):
+        yield not_checked(", ".join(checks), why)
+
+
+def not_checked(
+    what: str, why: str, remedy: str = "run doctor with the right to read that, or check by hand"
+) -> Finding:
+    """The finding of a check that could not be made."""
+    return finding("NotChecked", what, why, remedy)
+
+
+def _obstacles(seen: Inspection) -> Iterator[Finding]:
+    for obstacle in seen.obstacles:
+        yield finding(
+            "CannotInstall", "cluster", obstacle, "upgrade Kubernetes, or configure vipring by its ConfigMap"
+        )
+    if seen.before_install:
+        for namespace in sorted({each.namespace for each in seen.balancers if each.product == METALLB}):
+            yield finding(
+                "CannotInstall",
+                f"namespace {namespace}",
+                "MetalLB runs there, and its speakers use the same ports",
+                f"replace it in place: `vipring migrate -n {namespace} --dry-run` shows how",
+            )
+
+
+def _strict_arp(snapshot: Snapshot, seen: Inspection) -> Iterator[Finding]:
+    answered = [each for each in (snapshot.table.addresses if snapshot.table else ()) if each.elected]
+    if not seen.before_install and not any("." in each.address for each in answered):
+        return
+    if seen.kube_proxy is None:
+        # The relay works only beside kube-proxy's other modes.
+        relays = [each.relay for each in snapshot.heard().values()]
+        if STRICT_ARP not in seen.unchecked and not (
+            relays and all(each and each.state == "active" for each in relays)
+        ):
+            why = "kube-system has no ConfigMap or Pod of kube-proxy"
+            yield not_checked(
+                STRICT_ARP, why, "if kube-proxy runs in IPVS mode, check that strictARP is true"
+            )
+    elif seen.kube_proxy.ipvs and not seen.kube_proxy.strict_arp:
+        yield finding(
+            "StrictArpOff",
+            seen.kube_proxy.source,
+            "kube-proxy runs in IPVS mode without strictARP, so every node answers ARP for every address",
+            "set ipvs.strictARP (--ipvs-strict-arp) to true there, and restart kube-proxy",
+            services=(key for each in answered for key in each.services),
+        )
+
+
+def _rivals(snapshot: Snapshot, seen: Inspection) -> Iterator[Balancer]:
+    """Those that serve the same Services. The MetalLB that vipring is to replace, or is replacing, is none."""
+    own = [each for each in seen.balancers if (each.product, each.namespace) == (VIPRING, snapshot.namespace)]
+    classes = {each.lb_class for each in own} or {""}
+    migrating = any(each.pod and each.pod.metallb for each in snapshot.speakers)
+    for each in seen.balancers:
+        replaced = seen.before_install or (migrating and each.namespace == snapshot.namespace)
+        if each not in own and each.lb_class in classes and not (each.product == METALLB and replaced):
+            yield each
+
+
+def _other_balancers(snapshot: Snapshot, seen: Inspection) -> Iterator[Finding]:
+    leader = snapshot.leader()
+    contested = leader.contested if leader else {}
+    rivals = grouped(
+        (each.product, f"{each.kind} {each.namespace}/{each.name}".replace(" /", " "))
+        for each in _rivals(snapshot, seen)
+    )
+    writes = f"overwrites the status of {few(contested)}"
+    remedy = "disable it, or separate the two by loadBalancerClass"
+    for product, objects in rivals:
+        cause = f"{product} serves the same Services"
+        yield finding(
+            "OtherLoadBalancer",
+            few(objects),
+            f"{cause}, and something {writes}" if contested else cause,
+            "start k3s with --disable=servicelb" if product == SERVICE_LB else remedy,
+            services=contested,
+        )
+    if contested and not rivals:
+        written = few(sorted({address for addresses in contested.values() for address in addresses}))
+        cause = f"another load balancer {writes} with {written or 'nothing'}"
+        yield finding("OtherLoadBalancer", named("Service", [*contested]), cause, remedy, services=contested)
+
+
+def _webhooks(seen: Inspection) -> Iterator[Finding]:
+    served = {each.namespace for each in seen.balancers if each.product == METALLB}
+    for hook in seen.webhooks:
+        if hook.namespace in served:
+            continue
+        if BALANCERS in seen.unchecked:
+            yield not_checked(f"webhook {hook.name}", "whether a MetalLB serves it is unknown")
+            continue
+        if hook.conversion:
+            what, effect = (
+                f"CustomResourceDefinition {hook.name}",
+                "reading or writing these resources can fail",
+            )
+            patch = '{"spec":{"conversion":{"strategy":"None","webhook":null}}}'
+            command = f"kubectl patch crd {hook.name} --type=merge -p '{patch}'"
+        else:
+            what, effect = (
+                f"ValidatingWebhookConfiguration {hook.name}",
+                "changes to metallb.io resources fail",
+            )
+            command = f"kubectl delete validatingwebhookconfiguration {hook.name}"
+        cause = f"it calls MetalLB's webhook in {hook.namespace}, where no MetalLB runs: {effect}"
+        yield finding("LeftoverWebhook", what, cause, f"run `{command}`")
+
+
+def _cpu_limits(seen: Inspection) -> Iterator[Finding]:
+    if nodes := sorted(seen.cpu_limits):
+        limits = few(sorted(set(seen.cpu_limits.values())))
+        yield finding(
+            "CpuLimit",
+            named("node", nodes),
+            f"the speaker has a CPU limit of {limits}: while throttled, it can be taken for dead",
+            "remove resources.limits.cpu from the DaemonSet, or the default from the namespace's LimitRange",
+            nodes=nodes,
+        )
+
+
+def _versions(snapshot: Snapshot) -> Iterator[Finding]:
+    """Builds of one version can differ, so the speakers' images count too."""
+    speakers = [each for each in snapshot.speakers if each.status or (each.pod and each.pod.metallb)]
+    images = len({each.pod.image for each in speakers if each.pod}) > 1
+    groups = grouped(
+        (
+            each.pod.image if each.pod and images else each.status.version if each.status else METALLB,
+            each.node,
+        )
+        for each in speakers
+    )
+    remedy = f"let the update finish; if it has stopped, see `kubectl get pods -n {snapshot.namespace}`"
+    ours = {each.status.version for each in speakers if each.status}
+    if len(groups) > 1:
+        cause = "; ".join(f"{version} on {few(nodes)}" for version, nodes in groups[:3])
+        fewer = [node for _, nodes in groups[1:] for node in nodes]
+        yield finding(
+            "MixedVersions",
+            named("node", fewer),
+            f"the speakers' versions differ: {cause}",
+            remedy,
+            nodes=fewer,
+        )
+    elif ours and (others := {each.status.version for each in snapshot.controllers if each.status} - ours):
+        cause = f"a controller runs {few(sorted(others))}, and the speakers {few(sorted(ours))}"
+        yield finding("MixedVersions", "controller", cause, remedy)
+
+
+def _relay_off(snapshot: Snapshot) -> Iterator[Finding]:
+    if nodes := sorted(
+        node for node, each in snapshot.heard().items() if each.relay and each.relay.state == "off"
+    ):
+        yield finding(
+            "RelayOff",
+            named("node", nodes),
+            "the relay is off, so a move resets open connections",
+            "remove --relay=off or VIPRING_RELAY from the speakers",
+            nodes=nodes,
+        )

@@ -1,0 +1,87 @@
+"""What only `vipring doctor` looks up. Plain data within a snapshot; every field has a default."""
+
+from __future__ import annotations
+
+from typing import Literal, TypeAlias
+
+import msgspec
+
+Outcome: TypeAlias = Literal["connected", "refused", "timeout", "unreachable", "noRoute"]
+"""How a TCP connection ended. With noRoute, the user's machine has sent nothing."""
+
+
+class KubeProxy(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """kube-proxy's settings. `source` is the object that has them."""
+
+    source: str = ""
+    ipvs: bool = False
+    strict_arp: bool = False
+
+
+class Balancer(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """An object of a load balancer that is at work. `lb_class` is empty if it serves the Services without a class."""
+
+    product: str = ""
+    kind: str = ""
+    namespace: str = ""
+    name: str = ""
+    lb_class: str = ""
+
+
+class Webhook(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A webhook for metallb.io that is served from `namespace`.
+
+    `name` is that of its ValidatingWebhookConfiguration, or with `conversion` that of the CRD.
+    """
+
+    name: str = ""
+    namespace: str = ""
+    conversion: bool = False
+
+
+class Flapping(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The recent unplanned moves of an address: for each, the node that lost it, and the cause."""
+
+    address: str = ""
+    services: tuple[str, ...] = ()
+    losses: tuple[tuple[str, str], ...] = ()
+
+
+class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A connection to one address of a Service. `owner` is empty if only BGP announces the address.
+
+    Where it fails, `node_port` is tried on `node`, which is the owner or one of the BGP nodes. `node_outcome` is null if
+    it was not. `restricted`: the Service has loadBalancerSourceRanges.
+    """
+
+    service: str = ""
+    address: str = ""
+    port: int = 0
+    pool: str = ""
+    owner: str = ""
+    restricted: bool = False
+    outcome: Outcome = "timeout"
+    node: str = ""
+    node_address: str = ""
+    node_port: int = 0
+    node_outcome: Outcome | None = None
+
+
+class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The data of doctor's slower checks.
+
+    `before_install` stands for --pre, and `obstacles` are its unmet requirements. `cpu_limits` are the speakers', by node.
+    `endpoint_nodes` has up to two nodes with ready endpoints for each Service. `connections` is null without --connect.
+    `unchecked` says for each check that lacks its data why.
+    """
+
+    before_install: bool = False
+    obstacles: tuple[str, ...] = ()
+    kube_proxy: KubeProxy | None = None
+    balancers: tuple[Balancer, ...] = ()
+    webhooks: tuple[Webhook, ...] = ()
+    cpu_limits: dict[str, str] = {}
+    endpoint_nodes: dict[str, tuple[str, ...]] = {}
+    flapping: tuple[Flapping, ...] = ()
+    connections: tuple[Connection, ...] | None = None
+    unchecked: dict[str, str] = {}
