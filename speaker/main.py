@@ -34,7 +34,6 @@ from cluster.errors import ApiError, ClusterError
 from cluster.events import EventRecorder
 from cluster.recall import contested_addresses
 from election.order import Order
-from gossip.fastlane.watch import WireAnswer
 from speaker.announcements import ServiceAnnounced, ServiceWithdrawn
 from speaker.announcer import (
     AddressClaimed,
@@ -340,8 +339,6 @@ class Speaker:
                 case Witnessed():
                     output.write(self.state.journal)
                 case MemberProbed():
-                    if output.answer is WireAnswer.ANSWERED:
-                        self.state.journal.heard(output.name, time.monotonic())
                     if self._ring is not None:
                         self._ring.wire_evidence(output.name, output.answer, proven=output.link_proven)
                 case LinksChanged():

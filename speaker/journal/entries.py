@@ -37,6 +37,7 @@ class NodeEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
 
     The log `members` has joined, suspect, alive, dead, left, limited and restored. The log `local` has sessionUp,
     sessionDown, sessionFailed, stalled, and lastHeard: the last sign of life of a member that was then declared dead.
+    Between its entries deaf and hearing, this node may have missed other nodes' announcements.
     """
 
     at: float

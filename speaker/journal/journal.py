@@ -28,6 +28,8 @@ SIGHTING_WAITS_S: Final = 0.5
 """How long another node's announcement waits for the election that explains it, which may be later here."""
 DOUBT_KEPT_S: Final = 60.0
 """A doubt that no verdict has followed within this time is forgotten."""
+DEAF_S: Final = 0.4
+"""A probe that proves nothing follows the loss of the link within this time, and the next probe too."""
 MAX_DETAIL: Final = 200
 TAKEOVER_BOUNDS_S: Final = (0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 10.0, 30.0)
 
@@ -85,6 +87,7 @@ class Journal:
         self._unexplained: list[tuple[Address, str, float]] = []
         self._doubts: dict[str, float] = {}
         """The last sign of life of each member that is doubted, suspected or dead."""
+        self._deaf_until: float | None = None
 
     # The ring and BGP
 
@@ -120,6 +123,12 @@ class Journal:
     def stalled(self, what: str, at: float) -> None:
         """This node stopped answering at this time, because a process did not run."""
         self._note("local", at, "stalled", self._node, what)
+
+    def deaf(self, start: float, end: float) -> None:
+        """This node may have missed frames between these times."""
+        if self._deaf_until is None:
+            self._note("local", start - DEAF_S, "deaf", self._node)
+        self._deaf_until = end + DEAF_S
 
     # Addresses
 
@@ -209,6 +218,9 @@ class Journal:
             # A dictionary keeps the memory of its former entries.
             self._elsewhere, self._due = {}, dict(self._due.items())
             self._causes.keep(lambda name: self._decider.election.node(name) is not None)
+        if self._deaf_until is not None and now > self._deaf_until:
+            self._note("local", self._deaf_until, "hearing", self._node)
+            self._deaf_until = None
         if self._doubts:
             self._doubts = {name: at for name, at in self._doubts.items() if now - at < DOUBT_KEPT_S}
 

@@ -7,8 +7,16 @@ from typing import Final
 
 from announcer.layer2.claims.holders import EMPTY_POLLS, POLL_S
 from announcer.layer2.claims.states import ANSWERING, Reason
-from announcer.layer2.messages import ClaimChanged, LeaseExpired, ResponderEvent, Sighted, Stalled, Withdrawn
-from announcer.layer2.segment.evidence import APART_S, QUESTIONS
+from announcer.layer2.messages import (
+    ClaimChanged,
+    LeaseExpired,
+    MemberEvidence,
+    ResponderEvent,
+    Sighted,
+    Stalled,
+    Withdrawn,
+)
+from announcer.layer2.segment.evidence import APART_S, QUESTIONS, Answer
 from cluster.address import Address
 from speaker.announcements import Announcements
 from speaker.journal.journal import Journal
@@ -43,8 +51,11 @@ class Journaling:
                 return lambda journal: _expired(journal, addresses, at)
             case Stalled(at, seconds):
                 self._stalled_at = at - seconds
-                what = f"the responder did not run for {seconds:.2f} s"
-                return lambda journal: journal.stalled(what, at - seconds)
+                return lambda journal: _stalled(journal, at, seconds)
+            case MemberEvidence(name, Answer.ANSWERED):
+                return lambda journal: journal.heard(self._claims.name_of(name), now)
+            case MemberEvidence(_, Answer.SILENT, proven=False):
+                return lambda journal: journal.deaf(now, now)
             case _:
                 return None
 
@@ -58,6 +69,11 @@ class Journaling:
         silent = now - _SILENT_S if event.reason is Reason.HOLDER_SILENT else None
         if holder or silent is not None or event.state in ANSWERING:
             journal.claiming(event.address, reason, holder, silent)
+
+
+def _stalled(journal: Journal, at: float, seconds: float) -> None:
+    journal.stalled(f"the responder did not run for {seconds:.2f} s", at - seconds)
+    journal.deaf(at - seconds, at)
 
 
 def _expired(journal: Journal, addresses: Collection[Address], at: float) -> None:

@@ -216,6 +216,9 @@ def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
                 problems.append(f"wrong former owner: {best}, on the wire {move}")
         elif any(start <= move.at <= end for start, end in blind):
             excused.add(move)
+            # A witness may have heard a repetition later, and then says how much earlier the move may have been.
+            late = [each for each in same if 0 < each["at"] - move.at <= each["uncertainty_s"]]
+            told = [each for each in told if each not in late[:1]]
         elif move.at < until_at:
             problems.append(f"missing: {move}")
     problems += (f"invented: {each}" for each in told if each["from"] != each["to"] and each["at"] < until_at)

@@ -81,7 +81,7 @@ async def test_after_a_long_storm_on_all_nodes_what_is_missing_is_said_to_be_unw
             timeline, wire = await storm.both()
             verdict = compare(timeline, wire)
             print(f"{len(wire)} moves: {len(verdict.errors_s)} match, {verdict.excused} unwitnessed")
-            assert verdict.problems == [], await storm.timeline()
+            assert not verdict.problems, "\n".join([*verdict.problems, await storm.timeline("--since=1m")])
             matched += verdict.errors_s
             deaths += check_deaths(storm, timeline)
     print(f"off by at most {max(matched) * 1000:.1f} ms; {deaths} times without an owner checked")

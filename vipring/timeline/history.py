@@ -17,6 +17,8 @@ from vipring.timeline.tenures import SAME_S, Evidence, Report, Tenure
 TAKEOVER_S: Final = 1.5
 """An address whose owner is gone is reported as unannounced after this long. Until then a takeover is under way."""
 
+REPEATED_S: Final = 5.0
+"""For how long a new owner repeats its announcement."""
 DISAGREE_S: Final = 30.0
 """How long speakers may differ on who is dead, when only memberlist's timers decide."""
 
@@ -125,6 +127,7 @@ class History:
     def _arrival(self, index: int, report: Report) -> Move:
         entry, at = report.entry, self._tenures[index].start
         previous, ownerless, phases = None, None, []
+        uncertainty = report.source.run.uncertainty_s
         if index and self._release(self._tenures[index - 1].start, at) is None:
             before, end = self._tenures[index - 1], self._ends[index - 1]
             previous, phases = before.node, _phases(before, end)
@@ -132,19 +135,29 @@ class History:
             unheard = end.at > at and end.silent is None and not _handed_over(before, report, end.departure)
             if end.known and not (unheard and entry.reason):
                 ownerless = max(0.0, at - min(end.at, end.silent or inf))
-            if entry.reason == "toldTo" and entry.previous not in (None, previous):
+            blind = [span for span in self._blind if before.confirmed < span.end and span.start < at]
+            if entry.previous not in (None, previous) and (blind or entry.reason == "toldTo"):
                 # The owner before it was not witnessed.
-                previous, ownerless, phases = entry.previous, 0.0, []
+                previous, ownerless, phases = entry.previous, 0.0 if entry.reason == "toldTo" else None, []
+            if (
+                blind
+                and not entry.reason
+                and (entry.cause == Cause.UNKNOWN or at - blind[-1].end < REPEATED_S)
+            ):
+                # The witness may have missed the first frame.
+                uncertainty += at - blind[0].start
         if entry.elected is not None:
             phases.append(Phase("elected", report.source.started + entry.elected))
-        return self._move(
-            report,
-            at,
-            previous,
-            entry.node,
-            self._cause(report, previous),
-            [*phases, Phase("announced", at)],
-            ownerless,
+        return Move(
+            at=round(at, 3),
+            address=self._address,
+            services=entry.services or self.services,
+            previous=previous,
+            owner=entry.node,
+            cause=str(self._cause(report, previous)),
+            phases=_ordered([*phases, Phase("announced", at)]),
+            ownerless_s=round(ownerless, 3) if ownerless is not None else None,
+            uncertainty_s=round(uncertainty, 4),
         )
 
     def _cause(self, report: Report, previous: str | None) -> str:
@@ -170,32 +183,15 @@ class History:
             return None
         if vacancy is None and now - end.at < TAKEOVER_S:
             return None
-        cause = vacancy.entry.cause if vacancy is not None else _why_silent(tenure, end)
-        return self._move(
-            vacancy or tenure.report, end.at, tenure.node, None, cause, _phases(tenure, end), None
-        )
-
-    def _move(
-        self,
-        report: Report | None,
-        at: float,
-        previous: str | None,
-        owner: str | None,
-        cause: str,
-        phases: list[Phase],
-        ownerless: float | None,
-    ) -> Move:
+        report = vacancy or tenure.report
         return Move(
-            at=round(at, 3),
+            at=round(end.at, 3),
             address=self._address,
-            services=(report.entry.services if report is not None else ()) or self.services,
-            previous=previous,
-            owner=owner,
-            cause=str(cause),
-            phases=tuple(
-                Phase(each.name, round(each.at, 3)) for each in sorted(phases, key=lambda each: each.at)
-            ),
-            ownerless_s=round(ownerless, 3) if ownerless is not None else None,
+            services=(tenure.report.entry.services if tenure.report is not None else ()) or self.services,
+            previous=tenure.node,
+            owner=None,
+            cause=str(vacancy.entry.cause if vacancy is not None else _why_silent(tenure, end)),
+            phases=_ordered(_phases(tenure, end)),
             uncertainty_s=round(report.source.run.uncertainty_s, 4) if report is not None else 0.0,
         )
 
@@ -268,6 +264,10 @@ def _phases(tenure: Tenure, end: _End) -> list[Phase]:
     if gone is not None:
         times |= {"suspected": gone.suspected, "declaredDead" if gone.event == "dead" else "left": gone.at}
     return [Phase(name, at) for name, at in times.items() if at is not None]
+
+
+def _ordered(phases: list[Phase]) -> tuple[Phase, ...]:
+    return tuple(Phase(each.name, round(each.at, 3)) for each in sorted(phases, key=lambda each: each.at))
 
 
 def _why_silent(tenure: Tenure, end: _End) -> Cause:

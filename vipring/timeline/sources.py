@@ -83,7 +83,7 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
         for each in watching
         for span in _uncovered(
             each.covers(each.run.sightings, begins=max(each.run.joined or 0.0, each.run.claims.since)),
-            cut_off.get(each.run.node, ()),
+            [*cut_off.get(each.run.node, ()), *_deaf(each)],
         )
     ]
     complete = _uncovered(period, (Span(gap.start, gap.end) for gap in own)) if by_node else []
@@ -94,8 +94,19 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
     return sorted([*blind, *own], key=lambda gap: gap.start)
 
 
+def _deaf(source: Source) -> list[Span]:
+    """The periods in which a witness says that it may have missed frames."""
+    spans: list[Span] = []
+    for entry in source.run.local.entries:
+        if entry.event == "deaf":
+            spans.append(Span(source.started + entry.at, inf))
+        elif entry.event == "hearing" and spans:
+            spans[-1] = Span(spans[-1].start, source.started + entry.at)
+    return spans
+
+
 def _cut_off(events: Iterable[MemberEvent]) -> dict[str, list[Span]]:
-    """The periods in which a node may have heard nothing on the segment."""
+    """The periods in which a node was held dead or had lost a link."""
     found: dict[str, list[Span]] = {}
     for event in events:
         spans = found.setdefault(event.node, [])

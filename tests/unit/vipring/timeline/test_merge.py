@@ -103,6 +103,15 @@ def test_witnesses_tell_the_moves_of_speakers_that_were_replaced_or_have_no_jour
     assert blind(timeline) == []
 
 
+def test_a_witness_that_hears_nobody_covers_nothing():
+    cluster = Cluster(nodes=2)
+    witness = cluster.up["n2"]
+    witness.journal.deaf(witness.boot + 60.0, witness.boot + 62.0)
+    witness.journal.tick(witness.boot + 63.0)
+    assert blind(cluster.timeline(old=["n1"])) == [(near(59.6), near(62.4), "notRunning")]
+    assert blind(cluster.timeline()) == [], "both have their own journal"
+
+
 def test_after_all_speakers_have_restarted_the_past_is_unwitnessed():
     cluster = Cluster()
     cluster.up.clear()
