@@ -24,7 +24,8 @@ def check_deaths(storm: Storm, timeline) -> int:
                 and cut + 0.2 < move["at"] < cut + 3.0
                 and move["ownerless_s"] is not None
             ):
-                assert move["cause"] == "nodeDead", move
+                # A speaker that starts just then finds the address free before the verdict.
+                assert move["cause"] in ("nodeDead", "speakerJoined"), move
                 assert move["ownerless_s"] == pytest.approx(move["at"] - cut, abs=HEARTBEAT_S + WITHIN_S), (
                     move
                 )
@@ -71,13 +72,13 @@ async def test_after_a_short_storm_no_move_is_missing_or_invented():
         assert compare(spoiled, wire).problems[0].startswith(word)
 
 
-@pytest.mark.slow(seconds=240)
+@pytest.mark.slow(seconds=180)
 @pytest.mark.timeout(900)
 async def test_after_a_long_storm_on_all_nodes_what_is_missing_is_said_to_be_unwitnessed():
     async with stormy_lab(nodes=5, services=30, seed=chosen_seed()) as storm:
         matched, deaths = [], 0
-        for _ in range(6):
-            await storm.play(storm.rng.choices(Storm.FAULTS, k=10), storm.stage.nodes)
+        for _ in range(8):
+            await storm.play(storm.rng.choices(Storm.FAULTS, k=6), storm.stage.nodes)
             timeline, wire = await storm.both()
             verdict = compare(timeline, wire)
             print(f"{len(wire)} moves: {len(verdict.errors_s)} match, {verdict.excused} unwitnessed")

@@ -11,14 +11,12 @@ from typing import Final, NamedTuple
 from speaker.journal.causes import INTERRUPTED, OF_PREVIOUS, Cause
 from vipring.timeline.members import Departure
 from vipring.timeline.model import Move, Period, Phase
-from vipring.timeline.sources import Span
+from vipring.timeline.sources import REPEATED_S, Span
 from vipring.timeline.tenures import SAME_S, Evidence, Report, Tenure
 
 TAKEOVER_S: Final = 1.5
 """An address whose owner is gone is reported as unannounced after this long. Until then a takeover is under way."""
 
-REPEATED_S: Final = 5.0
-"""For how long a new owner repeats its announcement."""
 DISAGREE_S: Final = 30.0
 """How long speakers may differ on who is dead, when only memberlist's timers decide."""
 
@@ -127,7 +125,7 @@ class History:
     def _arrival(self, index: int, report: Report) -> Move:
         entry, at = report.entry, self._tenures[index].start
         previous, ownerless, phases = None, None, []
-        uncertainty = report.source.run.uncertainty_s
+        uncertainty = report.source.uncertainty_s
         if index and self._release(self._tenures[index - 1].start, at) is None:
             before, end = self._tenures[index - 1], self._ends[index - 1]
             previous, phases = before.node, _phases(before, end)
@@ -145,7 +143,7 @@ class History:
                 and (entry.cause == Cause.UNKNOWN or at - blind[-1].end < REPEATED_S)
             ):
                 # The witness may have missed the first frame.
-                uncertainty += at - blind[0].start
+                uncertainty += at - max(blind[0].start, before.start)
         if entry.elected is not None:
             phases.append(Phase("elected", report.source.started + entry.elected))
         return Move(
@@ -192,7 +190,7 @@ class History:
             owner=None,
             cause=str(vacancy.entry.cause if vacancy is not None else _why_silent(tenure, end)),
             phases=_ordered(_phases(tenure, end)),
-            uncertainty_s=round(report.source.run.uncertainty_s, 4) if report is not None else 0.0,
+            uncertainty_s=round(report.source.uncertainty_s, 4) if report is not None else 0.0,
         )
 
     def periods(self, period: Span) -> tuple[Period, ...]:

@@ -32,7 +32,7 @@ def member_events(sources: Iterable[Source]) -> list[MemberEvent]:
     """The events in order. The reports of several witnesses become one event."""
     events: list[MemberEvent] = []
     reports: list[tuple[float, str, NodeEntry]] = []
-    for run, started, _ in sources:
+    for run, started, *_ in sources:
         events.append(MemberEvent(at=started, node=run.node, event="started"))
         events += (
             MemberEvent(at=started + entry.at, node=run.node, event=entry.event, detail=entry.detail)
@@ -65,7 +65,7 @@ def _news(run: Run) -> Iterator[NodeEntry]:
 def departures(sources: Iterable[Source], events: Iterable[MemberEvent]) -> dict[str, list[Departure]]:
     """Each node's departures in order. Of its watchers' last signs of life, the latest counts."""
     signs: dict[str, list[float]] = {}
-    for run, started, _ in sources:
+    for run, started, *_ in sources:
         for entry in run.local.entries:
             if entry.event == "lastHeard":
                 signs.setdefault(entry.name, []).append(started + entry.at)
@@ -97,7 +97,7 @@ def session_events(sources: Iterable[Source]) -> list[SessionEvent]:
             event=entry.event.removeprefix("session").lower(),
             detail=entry.detail,
         )
-        for run, started, _ in sources
+        for run, started, *_ in sources
         for entry in run.local.entries
         if entry.event.startswith("session")
     )

@@ -88,8 +88,8 @@ class Gap(msgspec.Struct, frozen=True, kw_only=True):
 class Witness(msgspec.Struct, frozen=True, kw_only=True):
     """One speaker as a source. `problem` says why its journal is missing or outdated.
 
-    `clock_offset_s` is its wall clock minus that of the machine that asked. The timeline does not depend on it.
-    `uncertainty_s` is half the shortest round trip: the speaker's times may be off by that much.
+    `clock_offset_s` is its wall clock minus that of the machine that asked. A wrong clock does not harm the timeline.
+    `uncertainty_s` follows from the shortest round trip: the speaker's times may be off by that much.
     """
 
     node: str

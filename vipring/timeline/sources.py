@@ -1,6 +1,6 @@
 """The journals on one clock: what each of them covers, and which periods none does. Pure.
 
-Times are seconds since 1970 by the clock of the machine that asked. No speaker's wall clock is used.
+Times are seconds since 1970 by the clock of the machine that asked.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import pairwise
 from math import inf
+from statistics import median
 from typing import Final, NamedTuple, TypeVar
 
 from vipring.timeline.journals import Copy, Journals, Run
@@ -15,6 +16,8 @@ from vipring.timeline.model import Gap, MemberEvent, Witness
 
 T = TypeVar("T")
 
+REPEATED_S: Final = 5.0
+"""For how long a new owner repeats its announcement. A new witness cannot tell a move from that."""
 NOTICED_S: Final = 1.0
 """A lost link is noticed within this time."""
 
@@ -31,6 +34,7 @@ class Source(NamedTuple):
 
     run: Run
     started: float
+    uncertainty_s: float
     current: bool
 
     def covers(self, copy: Copy[T], *, begins: float = 0.0) -> Span:
@@ -40,24 +44,33 @@ class Source(NamedTuple):
 
 
 def sources_of(journals: Journals) -> list[Source]:
-    """The processes, ordered by node and start."""
+    """The processes, ordered by node and start.
+
+    The round trips bound each start. Within these bounds a wall clock counts that agrees with most others, since NTP
+    is more precise than a slow connection.
+    """
     last = {run.node: run for run in journals.runs}
     ahead = journals.wall - journals.now
-    return [
-        Source(run, run.started + ahead, run is last[run.node] and run.node not in journals.problems)
-        for run in journals.runs
-    ]
+    offsets = [run.wall - run.answered - run.started - ahead for run in journals.runs]
+    right = sum(abs(offset) <= run.uncertainty_s for run, offset in zip(journals.runs, offsets, strict=True))
+    usual = 0.0 if 2 * right >= len(offsets) else median(offsets)
+    found = []
+    for run, offset in zip(journals.runs, offsets, strict=True):
+        shift = offset - usual if abs(offset - usual) <= run.uncertainty_s else 0.0
+        current = run is last[run.node] and run.node not in journals.problems
+        found.append(Source(run, run.started + ahead + shift, run.uncertainty_s + abs(shift), current))
+    return found
 
 
 def witnesses(journals: Journals, sources: Iterable[Source]) -> tuple[Witness, ...]:
     """Each node's speaker as a source."""
     found = {node: Witness(node=node, problem=problem.text) for node, problem in journals.problems.items()}
-    for run, started, _ in sources:
+    for run, started, uncertainty_s, _ in sources:
         found[run.node] = Witness(
             node=run.node,
             started=round(started, 3),
             clock_offset_s=round(run.wall - started - run.answered, 3) if run.wall else None,
-            uncertainty_s=round(run.uncertainty_s, 4),
+            uncertainty_s=round(uncertainty_s, 4),
             problem=journals.problems[run.node].text if run.node in journals.problems else "",
         )
     return tuple(found[node] for node in sorted(found))
@@ -82,7 +95,9 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
         span
         for each in watching
         for span in _uncovered(
-            each.covers(each.run.sightings, begins=max(each.run.joined or 0.0, each.run.claims.since)),
+            each.covers(
+                each.run.sightings, begins=max((each.run.joined or 0.0) + REPEATED_S, each.run.claims.since)
+            ),
             [*cut_off.get(each.run.node, ()), *_deaf(each)],
         )
     ]

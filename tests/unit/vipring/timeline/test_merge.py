@@ -77,6 +77,9 @@ def test_a_death_has_its_phases_and_the_time_without_an_owner_whatever_the_clock
 def test_a_slow_answer_is_uncertain_until_a_quick_one_comes():
     cluster = Cluster()
     cluster.kill(one_of(cluster)[1])
+    assert cluster.timeline(there_s=0.8).moves[0].at - EPOCH == near(100.56), "right clocks help"
+    for process in cluster.up.values():
+        process.wrong_s = process.boot
     slow = cluster.timeline(there_s=0.8).moves[0]
     assert 0.3 < abs(slow.at - EPOCH - 100.56) <= slow.uncertainty_s
     cluster.journals()
@@ -118,7 +121,9 @@ def test_after_all_speakers_have_restarted_the_past_is_unwitnessed():
     for name in cluster.names:
         cluster.start(name)
     timeline = cluster.timeline()
-    assert blind(timeline) == [(near(50.0), near(100.0), "notRunning")]
+    assert blind(timeline) == [(near(50.0), near(100.0 + 2 * PROBE_S), "notRunning")], (
+        "until the last has started"
+    )
     assert (timeline.moves[0].previous, timeline.moves[0].ownerless_s) == (None, None)
     assert owners(timeline, vip(0))[0] is None
 
