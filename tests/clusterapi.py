@@ -30,7 +30,7 @@ class ClusterApi(ThreadingHTTPServer):
     """`cluster` may be replaced at any time. The speakers of its dead nodes hang, and so do those in `hanging`.
 
     `refused` has an HTTP status for the last part of a path. `asked` counts requests by that part, or by node and view.
-    `sent` counts bytes. `edit` may change each status before it is sent.
+    `delay_s` is a round trip, of which a new connection takes four. `edit` may change each status before it is sent.
     """
 
     request_queue_size = 512
@@ -49,7 +49,7 @@ class ClusterApi(ThreadingHTTPServer):
         self.hanging: set[str] = set()
         self.refused: dict[str, int] = {}
         self.asked: Counter[str | tuple[str, str]] = Counter()
-        self.sent = 0
+        self.delay_s = 0.0
         self.edit = lambda status: status
         self.over = threading.Event()
 
@@ -120,8 +120,11 @@ class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
     server: ClusterApi
+    warm = False
 
     def do_GET(self):
+        self.server.over.wait(self.server.delay_s * (1 if self.warm else 4))
+        self.warm = True
         url = urlsplit(self.path)
         code = self.server.refused.get(url.path.rpartition("/")[2], 200)
         refusal = {"kind": "Status", "reason": "Forbidden", "message": "not you"}
@@ -131,7 +134,6 @@ class _Handler(BaseHTTPRequestHandler):
             self.close_connection = True
             return
         body = msgspec.json.encode(answer)
-        self.server.sent += len(body)
         self.send_response(code)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()

@@ -181,7 +181,9 @@ class Collector:
         namespace = self._where.namespace
         speakers = await pods.speakers(self.client, namespace)
         controllers = await pods.controllers(self.client, namespace, speakers)
+        began = anyio.current_time()
         daemon_sets = await self._list_daemon_sets(speakers)
+        self._fanout.round_trip_s = anyio.current_time() - began
         self.pods, self._daemon_sets = speakers, daemon_sets
         self._speakers = {
             pod.name: replace(self._speakers.get(pod.name) or Speaker(), node=pod.node, pod=pod)
@@ -300,17 +302,18 @@ class Collector:
         chosen = self._best()
         if chosen is None or self._is_open(name := f"/table/{chosen.node}"):
             return []
-        before, self._teller = self._questions.get(name), chosen.node
-        # The table of an earlier version has a ranking of all nodes for each address.
-        rows = (
-            len(self._table.addresses) * (1 if self._table.view else len(self._speakers))
-            if self._table
-            else 0
-        )
-        outdated = (
-            before is not None and before.began < self._swept and self._table is not None and self._table.view
-        )
-        return [self._start(name, partial(self._fetch_table, chosen), 0.0 if outdated else rows / ROWS_PER_S)]
+        self._teller = chosen.node
+        return [self._start(name, partial(self._fetch_table, chosen), self._table_kept_s(name))]
+
+    def _table_kept_s(self, name: str) -> float:
+        """A large table is kept for longer, but not beyond a change."""
+        if self._table is None or name not in self._questions:
+            return 0.0
+        kept_s = len(self._table.addresses) / ROWS_PER_S
+        if not self._table.view:
+            # An earlier version ranks all nodes for each address.
+            return kept_s * len(self._speakers)
+        return kept_s if self._questions[name].began >= self._swept else 0.0
 
     def _best(self) -> PodFacts | None:
         chosen = teller(self._assembled(), self._teller, self._no_table)

@@ -35,9 +35,13 @@ class Silence(NamedTuple):
 
 
 class Fanout:
-    """Paces the requests of one client: 200 at once would take so long to open that healthy Pods seem silent."""
+    """Paces the requests of one client: 200 at once would take so long to open that healthy Pods seem silent.
+
+    `round_trip_s` is how long a small request to the API server takes, if the caller knows. A new connection needs several.
+    """
 
     def __init__(self, client: ApiClient) -> None:
+        self.round_trip_s = 0.0
         self._client = client
         self._turns = anyio.Semaphore(AT_ONCE)
         self._took_s = deque([0.0] * _USUAL_OF, maxlen=_USUAL_OF)
@@ -61,7 +65,7 @@ class Fanout:
             async with self._turns:
                 tasks.start_soon(ask)
                 waited_s = await self._wait(done, 0.0, TURN_S)
-            await self._wait(done, waited_s, wait_s)
+            await self._wait(done, waited_s, wait_s + SLOW * self.round_trip_s)
             tasks.cancel_scope.cancel()
         return answer
 

@@ -83,6 +83,12 @@ def test_a_death_shows_while_the_question_to_the_dead_speaker_hangs(tmp_path) ->
     assert (api.asked[victim, BRIEF], api.asked["services"], api.asked["nodes"]) == (2, 1, 1)
 
 
+def test_a_distant_api_server_makes_no_speaker_silent(tmp_path) -> None:
+    with served(cluster(8), tmp_path) as api:
+        api.delay_s = 0.4
+        assert findings(collect(Where(kubeconfig=api.kubeconfig))) == []
+
+
 def test_the_speakers_of_a_large_cluster_take_turns(tmp_path) -> None:
     async def twice(api):
         async with collector(Where(kubeconfig=api.kubeconfig)) as opened:
