@@ -12,10 +12,11 @@ from pathlib import Path
 from urllib.parse import parse_qsl, urlsplit
 
 import msgspec
+from msgspec.structs import replace
 
 from chaos.lab.apiserver.tls import make_certificate
 from chaos.lab.kubeconfig import kubeconfig_text
-from speaker.status import SpeakerStatus
+from speaker.status import TABLE
 from tests.clusters import Cluster
 
 HANG_S = 60.0
@@ -27,7 +28,7 @@ BALLAST = {
 
 
 class ClusterApi(ThreadingHTTPServer):
-    """`cluster` may be replaced at any time. The speakers of its dead nodes hang, and so do those in `hanging`.
+    """`cluster` may be replaced at any time. The speakers of its dead nodes hang.
 
     `refused` has an HTTP status for the last part of a path. `asked` counts requests by that part, or by node and view.
     `delay_s` is a round trip, of which a new connection takes four. `edit` may change each status before it is sent.
@@ -46,10 +47,10 @@ class ClusterApi(ThreadingHTTPServer):
             kubeconfig_text(f"https://127.0.0.1:{self.server_port}", certificate.ca_pem, "none")
         )
         self.cluster = cluster
-        self.hanging: set[str] = set()
         self.refused: dict[str, int] = {}
         self.asked: Counter[str | tuple[str, str]] = Counter()
         self.delay_s = 0.0
+        self.knows_views = True
         self.edit = lambda status: status
         self.over = threading.Event()
 
@@ -69,10 +70,18 @@ class ClusterApi(ThreadingHTTPServer):
         if component == "controller":
             return cluster.controller()
         self.asked[node, query.get("view", "")] += 1
-        if node in cluster.dead or node in self.hanging:
+        if node in cluster.dead:
             return None
-        status: SpeakerStatus = self.edit(cluster.status(node, query.get("view", "")))
-        return status
+        if self.knows_views:
+            return self.edit(cluster.status(node, query.get("view", "")))
+        vips = (replace(vip, announcing=owner == node) for owner, own in cluster.owned.items() for vip in own)
+        return replace(
+            cluster.status(node, TABLE),
+            view="",
+            now="",
+            addresses=(),
+            vips=() if "service" in query else (*vips,),
+        )
 
     def _meta(self, key, **more):
         namespace, _, name = key.rpartition("/")

@@ -16,7 +16,7 @@ from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Snapshot, seconds_between
 from vipring.health.speakers import FIRST_S, conditions
 from vipring.health.spreading import shares_by_address
-from vipring.health.words import grouped, named
+from vipring.health.words import WAIT, grouped, named
 from vipring.query.announcements import by_owner
 from vipring.query.findings import ESTABLISHED, missing
 
@@ -225,9 +225,7 @@ def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
         cause = f"the owner {few(nodes)} does not announce ({why})" if nodes else why
         yield found("AddressNotAnnounced", addresses, cause, f"see `vipring explain {addresses[0]}`", nodes)
     if moving := [address for address, row in rows.items() if row.state == "moving"]:
-        yield found(
-            "AddressMoving", moving, "a new owner is taking over", "wait with `vipring status --wait`", []
-        )
+        yield found("AddressMoving", moving, "a new owner is taking over", WAIT, [])
 
 
 def check_services(snapshot: Snapshot) -> Iterator[Finding]:
@@ -252,7 +250,7 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
         what, first = named("Service", keys), msgspec.structs.replace(services[0], problem=problem)
         if not problem:
             cause = "it is new, and waits for its address or a ready Pod"
-            yield finding("ServiceStarting", what, cause, "wait with `vipring status --wait`", services=keys)
+            yield finding("ServiceStarting", what, cause, WAIT, services=keys)
             continue
         kind = {"noReadyEndpoint": "NoEndpoints", "noIPAllocated": "ServicePending"}.get(
             problem, "ServiceNotAnnounced"

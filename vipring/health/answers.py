@@ -16,8 +16,8 @@ def current_pods(pods: Iterable[PodFacts]) -> list[PodFacts]:
     return sorted({pod.node or pod.name: pod for pod in ordered}.values(), key=lambda pod: pod.node)
 
 
-def as_brief(answer: SpeakerStatus) -> SpeakerStatus:
-    """The brief view of any answer. That of an earlier version keeps its empty `view`."""
+def as_brief(answer: SpeakerStatus, now: str = "") -> SpeakerStatus:
+    """The brief view of any answer. That of an earlier version keeps its empty `view`, and gets `now` as its clock."""
     ring = answer.ring
     members = tuple(each for each in ring.members if each.is_self or each.state != "alive")
     alive = ring.alive if answer.view else sum(each.state == "alive" for each in ring.members)
@@ -25,6 +25,7 @@ def as_brief(answer: SpeakerStatus) -> SpeakerStatus:
         answer,
         ring=replace(ring, members=members, alive=alive),
         vips=tuple(briefly(vip) for vip in answer.vips if vip.announcing or vip.owner == answer.node),
+        now=answer.now or now,
         routes=(),
         service=None,
         addresses=(),

@@ -50,6 +50,8 @@ SWEEP_S: Final = 5.0
 """When a speaker tells of a change, all are asked at once, but at most this often."""
 ROWS_PER_S: Final = 500
 """How many rows of the table a second are fetched again, since they cost the speaker time."""
+SMALL: Final = 2000
+"""Up to this product of speakers and addresses, speakers of an earlier version are asked for their full status."""
 PODS_S: Final = 2.0
 OBJECTS_S: Final = 15.0
 """How long lists are kept: of the Pods, and of the other objects."""
@@ -126,6 +128,8 @@ class Collector:
         await _all([*self._ask_table(), *asked, *lists])
         if (best := self._best()) is not None and best.node != self._teller:
             await _all(self._ask_table())
+        if self._is_small() and any(each.status and not each.status.view for each in self._speakers.values()):
+            await _all(self._ask_pods())
 
     def _assembled(self) -> Snapshot:
         return Snapshot(
@@ -265,12 +269,16 @@ class Collector:
             if place < turns or name not in self._questions
         ]
 
+    def _is_small(self) -> bool:
+        return self._table is not None and len(self._table.addresses) * len(self._speakers) <= SMALL
+
     def _is_open(self, name: str) -> bool:
         return name in self._questions and not self._questions[name].done.is_set()
 
     async def _ask_speaker(self, pod: PodFacts) -> None:
         # A speaker of an earlier version knows no views. For a Service that does not exist, it leaves all addresses out.
-        answer = await self._fanout.get(self._path(pod), SpeakerStatus, view=BRIEF, service=NO_SERVICE)
+        only = {} if self._is_small() else {"service": NO_SERVICE}
+        answer = await self._fanout.get(self._path(pod), SpeakerStatus, view=BRIEF, **only)
         await self._check_pods(answer, self._speakers.get(pod.name))
         if (before := self._speakers.get(pod.name)) is None:
             return
@@ -278,7 +286,7 @@ class Collector:
         if isinstance(answer, Silence):
             self._speakers[pod.name] = replace(known, silence=answer.why, refused=answer.status in FORBIDDEN)
             return
-        self._speakers[pod.name] = replace(known, status=as_brief(answer), answered=_now())
+        self._speakers[pod.name] = replace(known, status=as_brief(answer, _now()), answered=_now())
         self._changed |= before.status is not None and has_changed(before.status, answer)
         self._one_heard.set()
 
@@ -381,7 +389,7 @@ def one_speaker(where: Where) -> Snapshot:
     except SourceError as error:
         return replace(known, taken=_now(), failure=str(error))
     now = _now()
-    speaker = Speaker(node=answer.node, status=as_brief(answer), answered=now)
+    speaker = Speaker(node=answer.node, status=as_brief(answer, now), answered=now)
     return replace(known, taken=now, speakers=(speaker,), table=as_table(answer), table_answered=now)
 
 

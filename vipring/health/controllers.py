@@ -8,7 +8,7 @@ from typing import Final
 from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Controller, Snapshot
 from vipring.health.speakers import WAITING_S, Condition, conditions, is_starting, lost_nodes, stands_still
-from vipring.health.words import counted, grouped, named, pod_commands
+from vipring.health.words import WAIT, counted, grouped, named, pod_commands
 from vipring.query.allocation import why_no_leader
 
 ALMOST_FULL: Final = 0.9
@@ -65,9 +65,10 @@ def check_controllers(snapshot: Snapshot) -> Iterator[Finding]:
         )
     if starting := having("starting"):
         cause = f"it is starting or being replaced: {known[starting[0]].reason}"
-        yield finding(
-            "PodStarting", named("controller", starting), cause, "wait with `vipring status --wait`"
-        )
+        yield finding("PodStarting", named("controller", starting), cause, WAIT)
+    if not pods and any(snapshot.age_s(each.created) < WAITING_S for each in snapshot.daemon_sets):
+        yield finding("PodStarting", "the controller", "it has no Pod yet", WAIT)
+        return
     if not having("leader", "standby", "starting", "silent", "notReady"):
         first = next(iter(pods.values()), None)
         yield finding(
@@ -97,7 +98,7 @@ def _without_leader(snapshot: Snapshot, known: dict[str, Condition]) -> Iterator
     holder = next((each.pod for each in snapshot.controllers if each.pod.name == standby.status.holder), None)
     young = any(snapshot.age_s(each.pod.created) < WAITING_S for each in snapshot.controllers)
     if young and not standby.status.api_errors and (holder is None or known[holder.name].state == "standby"):
-        yield finding("PodStarting", "the controller", cause, "wait with `vipring status --wait`")
+        yield finding("PodStarting", "the controller", cause, WAIT)
         return
     blamed = holder if holder is not None and not standby.status.api_errors else standby.pod
     remedy = f"if this lasts, {pod_commands(snapshot.namespace, standby.pod)}"

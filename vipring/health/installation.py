@@ -61,7 +61,7 @@ def check_gaps(snapshot: Snapshot) -> Iterator[Finding]:
         cause = "only this speaker was asked: not the other speakers, nor the controller"
         yield finding("NotChecked", named("node", [*heard]), cause, "leave --url out")
     if old := [node for node, each in heard.items() if not each.view]:
-        cause = "the speaker's version does not tell whether it announces, or which Services are unserved"
+        cause = "the speaker's version tells less: a Service that nobody announces may be missed"
         yield finding(
             "NotChecked", named("node", old), cause, "upgrade vipring, or ask `vipring explain SERVICE`"
         )

@@ -11,7 +11,7 @@ from vipring.health.addresses import NO_SESSION, address_rows
 from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Snapshot, seconds_between
 from vipring.health.speakers import FIRST_S, has_just_started
-from vipring.health.words import named
+from vipring.health.words import WAIT, named
 from vipring.query.findings import ESTABLISHED
 
 
@@ -49,7 +49,7 @@ def check_sessions(snapshot: Snapshot) -> Iterator[Finding]:
             kind,
             named("peer", routers),
             f"{what} on {few(nodes)}: {error}",
-            "wait with `vipring status --wait`"
+            WAIT
             if kind == "PodStarting"
             else "check the router and the BGPPeer; `vipring peers` lists each session",
             nodes=nodes,

@@ -7,9 +7,9 @@ from typing import Final, NamedTuple
 
 from cluster.text import few
 from speaker.status import SpeakerStatus
-from vipring.health.catalog import Finding, finding
+from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.snapshot import PodFacts, Snapshot, Speaker, seconds_between
-from vipring.health.words import grouped, named, pod_commands
+from vipring.health.words import WAIT, grouped, named, pod_commands
 from vipring.query.findings import WITHOUT_RING, lost_everywhere, why_not_ready
 
 POD_START_S: Final = 120.0
@@ -75,7 +75,8 @@ def _heard(status: SpeakerStatus, pod: PodFacts | None) -> Condition:
     why = why_not_ready(status)
     patience_s = WAITING_S if why.startswith(("waiting for", _NO_SESSION)) else FIRST_S
     starting = has_just_started(status, patience_s) and not why.startswith(NO_CONFIG)
-    ending = why == "leaving" or (pod is not None and pod.terminating)
+    left = any(each.is_self and each.state == "left" for each in status.ring.members)
+    ending = why == "leaving" or left or (pod is not None and pod.terminating)
     return Condition("starting" if starting or ending else "notReady", why)
 
 
@@ -169,9 +170,9 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
             )
     if starting := nodes("starting"):
         cause = f"the speaker is starting or being replaced: {known[starting[0]].reason}"
-        yield finding(
-            "PodStarting", named("node", starting), cause, "wait with `vipring status --wait`", nodes=starting
-        )
+        # While no speaker is ready, nobody may be announcing.
+        severity: Severity = "note" if nodes("ready") or nodes("maintenance") else "warning"
+        yield finding("PodStarting", named("node", starting), cause, WAIT, nodes=starting, severity=severity)
     if spared := nodes("maintenance"):
         yield finding(
             "Maintenance",
@@ -185,7 +186,9 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
 def check_daemon_sets(snapshot: Snapshot) -> Iterator[Finding]:
     """Speakers for which there is not even a Pod."""
     for each in snapshot.daemon_sets:
-        if each.scheduled >= each.desired:
+        if each.scheduled >= each.desired or len(snapshot.speakers) >= sum(
+            one.desired for one in snapshot.daemon_sets
+        ):
             continue
         cause = f"only {each.scheduled} of {each.desired} nodes have a speaker's Pod"
         # Between the end of a Pod and the creation of the next one, nothing else shows an update.
@@ -199,7 +202,7 @@ def check_daemon_sets(snapshot: Snapshot) -> Iterator[Finding]:
         if leaving or min(newest_s, snapshot.age_s(each.created)) < WAITING_S:
             if any(one.state == "starting" for one in conditions(snapshot).values()):
                 continue
-            yield finding("PodStarting", f"DaemonSet {each.name}", cause, "wait with `vipring status --wait`")
+            yield finding("PodStarting", f"DaemonSet {each.name}", cause, WAIT)
         else:
             remedy = f"see `kubectl describe daemonset -n {snapshot.namespace} {each.name}`"
             yield finding("SpeakerAbsent", f"DaemonSet {each.name}", cause, remedy)

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import Final
 
 from cluster.text import few
 from vipring.health.snapshot import PodFacts
+
+WAIT: Final = "wait with `vipring status --wait`"
+"""The remedy for what passes by itself."""
 
 
 def grouped(pairs: Iterable[tuple[str, str]]) -> list[tuple[str, list[str]]]:

@@ -145,6 +145,11 @@ def test_a_pod_has_time_to_start_unless_it_fails(pod, expected) -> None:
     assert told(speaker(snapshot(dead=["n3"]), "n3", pod={"ready": False, **pod})) == [(*expected, "n3")]
 
 
+def test_all_speakers_starting_at_once_is_a_risk() -> None:
+    known = says(snapshot(), *ALL, ready=False, not_ready="waiting for the ring", since=ago(1))
+    assert told(known) == [("warning", "PodStarting", *ALL)]
+
+
 def test_a_node_without_a_pod() -> None:
     short = DaemonSetFacts(name="speaker", created=ago(7200), desired=4, scheduled=3)
     assert told(replace(snapshot(), daemon_sets=(short,))) == [("warning", "SpeakerAbsent")]
@@ -310,7 +315,7 @@ def test_a_speaker_of_the_first_release_is_shown_with_what_it_cannot_tell() -> N
         != []
     )
     assert seen.verdict == "well"
-    assert any("version does not tell" in each.cause for each in seen.findings)
+    assert any("version tells less" in each.cause for each in seen.findings)
 
 
 def test_the_table_comes_from_a_speaker_of_the_majority() -> None:

@@ -100,6 +100,14 @@ def test_the_speakers_of_a_large_cluster_take_turns(tmp_path) -> None:
     assert sum(api.asked[node, BRIEF] for node in api.cluster.nodes) <= 60 + 25
 
 
+def test_speakers_of_an_earlier_version_confirm_their_addresses_in_a_small_cluster(tmp_path) -> None:
+    with served(cluster(), tmp_path) as api:
+        api.knows_views = False
+        seen = overview(collect(Where(kubeconfig=api.kubeconfig)))
+    assert seen.summary == "All is well: 4 of 4 addresses announced, 3 of 3 speakers ready."
+    assert [each.id for each in seen.findings] == ["NotChecked"]
+
+
 def test_a_large_cluster_is_cut_with_trouble_first(tmp_path) -> None:
     with served(cluster(14, 40, routed=4), tmp_path) as api:
         api.edit = lambda status: replace(status, maintenance=status.node == "n9")
