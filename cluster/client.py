@@ -25,7 +25,7 @@ from cluster.credentials import Access, in_cluster_access
 from cluster.errors import ApiError, BadResponseError, ClusterError, UnreachableError
 from cluster.kubeconfig import kubeconfig_access, kubeconfig_paths
 from cluster.pace import Pace
-from cluster.transport import Transport, causes, refusal
+from cluster.transport import KEPT_IDLE, Transport, causes, refusal
 from cluster.wire import MAX_PAGES, Page, decode_page, decode_status, decoded, one_line
 
 T = TypeVar("T")
@@ -76,6 +76,7 @@ class ApiClient:
         user_agent: str = "vipring",
         request_timeout_s: float = _REQUEST_TIMEOUT_S,
         dead_peer_s: int = 30,
+        kept_idle: int = KEPT_IDLE,
     ) -> None:
         self.namespace = access.namespace
         self.server = access.server.rstrip("/")
@@ -89,7 +90,9 @@ class ApiClient:
         self._http = httpx2.AsyncClient(
             headers={"Accept": "application/json", "Accept-Encoding": "identity", "User-Agent": user_agent},
             timeout=httpx2.Timeout(request_timeout_s, connect=_CONNECT_TIMEOUT_S),
-            transport=Transport(access, _keepalive_options(dead_peer_s), lambda: datetime.now(UTC)),
+            transport=Transport(
+                access, _keepalive_options(dead_peer_s), lambda: datetime.now(UTC), kept_idle
+            ),
             trust_env=False,
         )
 
@@ -99,9 +102,13 @@ class ApiClient:
         return cls(in_cluster_access(os.environ))
 
     @classmethod
-    def from_kubeconfig(cls, path: str | None = None, context: str | None = None) -> Self:
+    def from_kubeconfig(
+        cls, path: str | None = None, context: str | None = None, *, kept_idle: int = KEPT_IDLE
+    ) -> Self:
         """A client for a kubeconfig: `path`, else $KUBECONFIG, else ~/.kube/config. Raises CredentialsError."""
-        return cls(kubeconfig_access(kubeconfig_paths(path, os.environ), context, os.environ))
+        return cls(
+            kubeconfig_access(kubeconfig_paths(path, os.environ), context, os.environ), kept_idle=kept_idle
+        )
 
     @classmethod
     def from_env(cls) -> Self:

@@ -14,7 +14,8 @@ from cluster.credentials import Access
 from cluster.errors import CredentialsError
 from cluster.tls import ClientTls
 
-_KEPT_IDLE: Final = 4
+KEPT_IDLE: Final = 4
+"""The idle connections that stay open, unless a client asks for more."""
 _KEPT_S: Final = 60
 
 
@@ -26,11 +27,16 @@ class Transport(httpx2.AsyncBaseTransport):
     """
 
     def __init__(
-        self, access: Access, socket_options: Sequence[tuple[int, int, int]], now: Callable[[], datetime]
+        self,
+        access: Access,
+        socket_options: Sequence[tuple[int, int, int]],
+        now: Callable[[], datetime],
+        kept_idle: int = KEPT_IDLE,
     ) -> None:
         self._access = access
         self._socket_options = socket_options
         self._now = now
+        self._kept_idle = kept_idle
         # Without a context httpx2 would load every CA of the system, for plain http too.
         self._tls = access.tls or ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         self._pools = {context: self._pool(context) for context in self._contexts()}
@@ -110,7 +116,7 @@ class Transport(httpx2.AsyncBaseTransport):
                 verify=context,
                 trust_env=False,
                 limits=httpx2.Limits(
-                    max_connections=None, max_keepalive_connections=_KEPT_IDLE, keepalive_expiry=_KEPT_S
+                    max_connections=None, max_keepalive_connections=self._kept_idle, keepalive_expiry=_KEPT_S
                 ),
                 proxy=self._access.proxy,
                 socket_options=self._socket_options,

@@ -12,6 +12,8 @@ HEALTHZ: Final = "/healthz"
 READYZ: Final = "/readyz"
 STATUS: Final = "/status"
 JOURNAL: Final = "/journal"
+BRIEF: Final = "brief"
+"""`speaker.status.BRIEF`, which the controller must not have to import."""
 NOT_SHOWN: Final = "NotShown"
 """The `reason` of the v1.Status with which a process refuses to show /status."""
 

@@ -27,10 +27,12 @@ from typing_extensions import override
 
 from vipring import __version__
 from vipring.daemon.connections import IDLE_S, Connection, Network, address, may_read
-from vipring.serve import HEALTHZ, JOURNAL, METRICS, NOT_SHOWN, READYZ, STATUS
+from vipring.serve import BRIEF, HEALTHZ, JOURNAL, METRICS, NOT_SHOWN, READYZ, STATUS
 
 KEPT_S: Final = 1.0
 """How long a built page is shown."""
+BRIEF_KEPT_S: Final = 0.25
+"""The same for the brief view of /status."""
 MAX_KEPT: Final = 16
 """Pages kept at once; /status has one for each Service asked for."""
 MAX_KEPT_BYTES: Final = 8 * 2**20
@@ -97,12 +99,14 @@ def application(pages: Pages) -> Starlette:
     routes = [Route(METRICS, metrics), *_probes(pages)]
     if pages.status is not None:
         build = pages.status
+        # The brief view is cheap, and tells of a death. It must not wait behind a large page.
+        briefs = Kept(kept_s=BRIEF_KEPT_S)
 
         async def status(request: Request) -> Response:
             if (refusal := _not_shown(request, STATUS, pages.status_from)) is not None:
                 return refusal
             params = {name: value for name, value in request.query_params.items() if name in STATUS_PARAMS}
-            body = await kept.get(
+            body = await (briefs if params.get("view") == BRIEF else kept).get(
                 f"status?{urlencode(params)}", partial(build, params), request.is_disconnected
             )
             return _Page(body, media_type="application/json")

@@ -6,6 +6,7 @@ import contextlib
 import sys
 import time
 from collections.abc import Callable
+from typing import Final
 
 import anyio
 import anyio.to_thread
@@ -22,8 +23,8 @@ from vipring.query.installation import locate
 from vipring.tables import footnote
 from vipring.terminal import console, print_json, tell
 
-AGAIN_S = 1.0
-"""The pause between two snapshots. A speaker keeps its answer for as long."""
+AGAIN_S: Final = 1.0
+"""The pause between two snapshots."""
 
 
 def once(

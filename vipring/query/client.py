@@ -64,7 +64,7 @@ class Where:
 
         if self.service_account and not self.flags:
             return ApiClient.from_env()
-        return ApiClient.from_kubeconfig(self.kubeconfig, self.context)
+        return ApiClient.from_kubeconfig(self.kubeconfig, self.context, kept_idle=2 * AT_ONCE)
 
     @property
     def flags(self) -> list[str]:

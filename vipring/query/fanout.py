@@ -21,7 +21,7 @@ WAIT_S: Final = 1.5
 TURN_S: Final = 0.05
 """After this long, an open request lets the next one start. All of 200 silent Pods have thus been asked after 0.5 s."""
 SLOW: Final = 3.0
-"""Both times are at least this many times that of a usual answer: a slow API server or link must not make Pods silent."""
+"""A Pod also has this many times as long as a usual answer takes: a slow API server must not make Pods seem silent."""
 _STEP_S: Final = 0.1
 _USUAL_OF: Final = 9
 """A usual answer is the median of the last so many."""
@@ -64,16 +64,16 @@ class Fanout:
         async with anyio.create_task_group() as tasks:
             async with self._turns:
                 tasks.start_soon(ask)
-                waited_s = await self._wait(done, 0.0, TURN_S)
-            await self._wait(done, waited_s, wait_s + SLOW * self.round_trip_s)
+                with anyio.move_on_after(TURN_S):
+                    await done.wait()
+            # Steps are counted, so that time in which this process was busy does not count against the Pod.
+            waited_s = TURN_S
+            while not done.is_set() and waited_s < self._patience_s(wait_s):
+                with anyio.move_on_after(_STEP_S):
+                    await done.wait()
+                waited_s += _STEP_S
             tasks.cancel_scope.cancel()
         return answer
 
-    async def _wait(self, done: anyio.Event, waited_s: float, least_s: float) -> float:
-        """Go on waiting for an answer, and return the sum. It counts steps, so that time in which this process was busy is free."""
-        while not done.is_set() and (left_s := max(least_s, SLOW * median(self._took_s)) - waited_s) > 0:
-            step_s = min(left_s, _STEP_S) + 0.001
-            with anyio.move_on_after(step_s):
-                await done.wait()
-            waited_s += step_s
-        return waited_s
+    def _patience_s(self, wait_s: float) -> float:
+        return max(wait_s + SLOW * self.round_trip_s, SLOW * median(self._took_s))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import io
 import json
 import logging
@@ -19,6 +20,7 @@ import pytest
 import structlog
 from prometheus_client import CollectorRegistry, Gauge
 
+from speaker.status import BRIEF
 from vipring.daemon.connections import MAX_CONNECTIONS, MAX_SLOW, Connection
 from vipring.daemon.logs import configure
 from vipring.daemon.server import MAX_KEPT_BYTES, Kept, Pages, listen, serve
@@ -58,6 +60,26 @@ async def test_probes_say_what_is_missing() -> None:
         ready, healthy = await client.get("/readyz"), await client.get("/healthz")
     assert (ready.status_code, ready.text) == (503, "waiting for the ring\n")
     assert (healthy.status_code, healthy.text) == (200, "ok\n")
+
+
+@pytest.mark.system
+async def test_the_brief_status_does_not_wait_behind_a_large_page() -> None:
+    building = anyio.Event()
+
+    async def status(params: Mapping[str, str]) -> bytes:
+        if params["view"] != BRIEF:
+            building.set()
+            await anyio.sleep_forever()
+        return b"{}"
+
+    async with (
+        served(dataclasses.replace(pages(None), status=status)) as client,
+        anyio.create_task_group() as tasks,
+    ):
+        tasks.start_soon(client.get, "/status?view=table")
+        await building.wait()
+        assert (await client.get("/status", params={"view": BRIEF})).json() == {}
+        tasks.cancel_scope.cancel()
 
 
 @pytest.mark.system
