@@ -1,0 +1,1 @@
+"""`vipring ui`: the documents of `status` and `timeline` as a live page on loopback (docs/status.md)."""

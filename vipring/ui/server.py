@@ -1,0 +1,95 @@
+"""The page's HTTP server: static files and the board's news, for browsers on this machine alone."""
+
+from __future__ import annotations
+
+import errno
+import re
+import socket
+from importlib.resources import files
+from pathlib import PurePath
+from typing import Final
+
+import msgspec
+import uvicorn
+from starlette.requests import Request
+from starlette.responses import PlainTextResponse, Response
+from starlette.types import ASGIApp, Receive, Scope, Send
+
+from vipring.ui.board import Board
+
+HOST: Final = "127.0.0.1"
+PORT: Final = 7480
+NEWS: Final = "/news"
+HEADERS: Final = {
+    # With Trusted Types, the browser refuses to parse any string as markup.
+    "content-security-policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
+    "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+    "require-trusted-types-for 'script'; trusted-types 'none'",
+    "cross-origin-resource-policy": "same-origin",
+    "cross-origin-opener-policy": "same-origin",
+    "x-content-type-options": "nosniff",
+    "referrer-policy": "no-referrer",
+    "cache-control": "no-store",
+}
+_LOCAL: Final = re.compile(r"(localhost|127\.0\.0\.1|\[::1\])(:[0-9]{1,5})?", re.IGNORECASE)
+"""Names that no web site can have, whatever its DNS says. The port may be any, because `ssh -L` changes it."""
+_TYPES: Final = {".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
+
+
+def listen(port: int | None) -> socket.socket:
+    """A listening socket on loopback. Without a `port` it has PORT, or any if that is busy. Raises OSError."""
+    try:
+        return socket.create_server((HOST, PORT if port is None else port))
+    except OSError as error:
+        if port is not None or error.errno != errno.EADDRINUSE:
+            raise
+    return socket.create_server((HOST, 0))
+
+
+def application(board: Board) -> ASGIApp:
+    """The ASGI application."""
+    static = {
+        f"/{file.name}": (file.read_bytes(), kind)
+        for file in (files("vipring.ui") / "static").iterdir()
+        if (kind := _TYPES.get(PurePath(file.name).suffix))
+    }
+    static["/"] = static.pop("/index.html")
+
+    async def answer(request: Request) -> Response:
+        path = request.scope["path"]
+        if not _LOCAL.fullmatch(request.headers.get("host", "")):
+            return PlainTextResponse(f"this page is served only as {HOST} or localhost\n", 403)
+        if request.method != "GET":
+            return PlainTextResponse("this page is read-only\n", 405, {"allow": "GET"})
+        if path in static:
+            body, kind = static[path]
+            return Response(body, media_type=kind)
+        if path != NEWS:
+            return PlainTextResponse("no such page\n", 404)
+        # Another site cannot read the answer, but its requests would keep the pollers at work.
+        if request.headers.get("sec-fetch-site", "none") not in {"same-origin", "none"}:
+            return PlainTextResponse("other sites may not ask\n", 403)
+        news = await board.news(request.query_params)
+        return Response(msgspec.json.encode(news), media_type="application/json")
+
+    async def app(scope: Scope, receive: Receive, send: Send) -> None:
+        response = await answer(Request(scope, receive))
+        response.headers.update(HEADERS)
+        await response(scope, receive, send)
+
+    return app
+
+
+async def serve(board: Board, listener: socket.socket) -> None:
+    """Serve until SIGINT or SIGTERM, which is raised again afterwards."""
+    config = uvicorn.Config(
+        application(board),
+        log_config=None,
+        access_log=False,
+        lifespan="off",
+        ws="none",
+        interface="asgi3",
+        proxy_headers=False,
+        server_header=False,
+    )
+    await uvicorn.Server(config).serve(sockets=[listener])

@@ -1,0 +1,49 @@
+// The addresses, and their pools.
+
+import { h } from "./dom.js";
+import { count, few, number, since } from "./format.js";
+import { empty, filterButton, paged, prose, state, table, title, unwellFirst } from "./parts.js";
+import { filtered, view } from "./view.js";
+
+const TONES = { announced: "good", moving: "warning", conflict: "bad", unannounced: "bad" };
+const PROTOCOLS = { layer2: "layer 2", bgp: "BGP", "layer2+bgp": "layer 2, BGP" };
+
+const tone = (row) => TONES[row.state] ?? "unknown";
+
+export function addresses(overview) {
+  if (!overview.addresses.length) return empty("No Service of type LoadBalancer has an address yet.");
+  const names = (row) => [row.address, ...row.services, row.pool, row.owner, ...row.nodes, row.protocol, row.state];
+  const rows = filtered(overview.addresses, names);
+  if (!rows.length) return empty(`No address matches “${view.filter}”. Esc clears the filter.`);
+  return table("addresses", unwellFirst(rows, tone), {
+    size: 12,
+    key: (row) => row.address,
+    columns: [
+      ["Address", (row) => filterButton(row.address), "address"],
+      ["Service", (row) => few(row.services, 2), "wide"],
+      ["State", (row) => [state(tone(row), row.state), row.reason && h("small", prose(row.reason))]],
+      ["Owner", owner],
+      ["Successor", (row) => row.successor],
+      ["Pool", (row) => [row.pool, " ", h("span.quiet", PROTOCOLS[row.protocol])]],
+      ["Age", (row) => since(row.since, overview.taken), "number"],
+    ],
+  });
+}
+
+function owner(row) {
+  const routed = row.node_count > 0 && h("span", { title: row.nodes.join(", ") }, count(row.node_count, "node"));
+  return [row.owner && filterButton(row.owner), row.owner && routed && " and ", routed];
+}
+
+export function pools(overview) {
+  const [shown, pager] = paged("pools", overview.pools, 6);
+  const pool = ({ name, used, capacity }) =>
+    h(
+      "li",
+      { key: name },
+      filterButton(name),
+      h("span.quiet", `${number(used)} of ${capacity > 1e9 ? capacity.toExponential(1) : number(capacity)} used`),
+      h("span.bar", h("span", { style: `width:${capacity ? (100 * used) / capacity : 0}%` })),
+    );
+  return [title("pools", "Pools"), shown.length ? h("ul", shown.map(pool)) : empty("No pool is known."), pager];
+}

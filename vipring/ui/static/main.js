@@ -1,0 +1,72 @@
+// Puts the documents of `vipring status` and `vipring timeline` on the page. It judges nothing itself.
+
+import { addresses, pools } from "./addresses.js";
+import { h, render } from "./dom.js";
+import { clock, zone } from "./format.js";
+import { follow } from "./news.js";
+import { icon, prose, state } from "./parts.js";
+import { ring } from "./ring.js";
+import { sessions } from "./sessions.js";
+import { timeline } from "./timeline.js";
+import { findings, verdict } from "./verdict.js";
+import { filterBy, knowNames, onChoice, view } from "./view.js";
+
+const byId = (id) => document.getElementById(id);
+const filter = byId("filter");
+let news = { about: null, entries: {}, link: "up" };
+
+/** Why the page does not show the present, as `[word, sentence]`; null if it does. */
+function outdated({ entries: { overview }, link }) {
+  const shown = overview?.document ? ` The page shows the cluster as it was at ${clock(overview.readAt)}.` : "";
+  if (link === "lost") return ["Disconnected", `\`vipring ui\` has ended or does not answer. Start it again.${shown}`];
+  if (link === "paused") return ["Paused", `Updates pause while this tab is hidden.${shown}`];
+  if (overview?.error) return ["No contact", `The cluster cannot be read: ${overview.error}.${shown}`];
+  if (overview?.stale) return ["Stale", `Waiting for the cluster's answer.${shown}`];
+  return null;
+}
+
+function draw() {
+  const { about, entries } = news;
+  const overview = entries.overview?.document;
+  const old = outdated(news);
+  if (filter.value !== view.filter) filter.value = view.filter;
+  document.title = `${old?.[0] ?? overview?.summary ?? "Loading"} · vipring`;
+  document.body.classList.toggle("outdated", Boolean(old));
+  render(byId("source"), about && `${about.source} · ${about.namespace}`);
+  render(byId("link"), old ? state("warning", old[0]) : overview && freshness(about, overview));
+  render(byId("notice"), old && h("p", icon("warning"), h("span", prose(old[1]))));
+  render(byId("verdict"), verdict(overview, old));
+  byId("panels").hidden = !overview?.speakers.length && !overview?.addresses.length;
+  if (!overview) return;
+  knowNames([
+    ...overview.speakers.map((speaker) => speaker.node),
+    ...overview.addresses.flatMap((row) => [row.address, ...row.services]),
+  ]);
+  render(byId("findings"), findings(overview));
+  render(byId("address-list"), addresses(overview));
+  render(byId("timeline"), timeline(entries.timeline, overview));
+  render(byId("ring"), ring(overview));
+  render(byId("pools"), pools(overview));
+  render(byId("sessions"), sessions(overview));
+}
+
+function freshness(about, overview) {
+  const taken = new Date(overview.taken);
+  if (!about.live) return state("info", `Recorded ${taken.toLocaleDateString("sv")} ${clock(taken / 1000)} ${zone()}`);
+  return [h("span.live", "Live"), h("time", ` ${clock(taken / 1000)} ${zone()}`)];
+}
+
+filter.addEventListener("input", () => filterBy(filter.value));
+document.addEventListener("keydown", (event) => {
+  if (event.key === "Escape") filterBy("");
+  if (event.key === "/" && event.target !== filter && !event.ctrlKey && !event.metaKey) {
+    event.preventDefault();
+    filter.focus();
+  }
+});
+onChoice(draw);
+draw();
+follow((latest) => {
+  news = latest;
+  draw();
+});

@@ -1,0 +1,38 @@
+// Keeps asking `vipring ui` for news while the tab is visible. A hidden tab costs the cluster nothing.
+
+const ANSWER_MS = 5000;
+const RETRY_MS = 2000;
+
+const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+const shown = () => new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
+
+/** Call `changed({about, entries, link})` after each answer. `link` is up, lost or paused; `readAt` is added to entries. */
+export async function follow(changed) {
+  let news = { about: null, entries: {} };
+  for (;;) {
+    while (document.hidden) {
+      changed({ ...news, link: "paused" });
+      await shown();
+    }
+    const answer = await ask(news.entries);
+    news = answer ?? news;
+    changed({ ...news, link: answer ? "up" : "lost" });
+    if (!answer) await pause(RETRY_MS);
+  }
+}
+
+async function ask(known) {
+  const revisions = new URLSearchParams(Object.entries(known).map(([name, entry]) => [name, entry.revision]));
+  let news;
+  try {
+    const response = await fetch(`news?${revisions}`, { signal: AbortSignal.timeout(ANSWER_MS) });
+    news = await response.json();
+  } catch {
+    return null;
+  }
+  for (const [name, entry] of Object.entries(news.entries)) {
+    if (entry.revision === known[name]?.revision) entry.document = known[name].document;
+    entry.readAt = Date.now() / 1000 - entry.age_s;
+  }
+  return news;
+}

@@ -1,0 +1,35 @@
+// The verdict and the findings.
+
+import { h } from "./dom.js";
+import { few } from "./format.js";
+import { icon, paged, prose, state } from "./parts.js";
+
+const VERDICTS = { well: "good", atRisk: "warning", affected: "bad" };
+const SEVERITIES = { error: "bad", warning: "warning", note: "info" };
+
+export function verdict(overview, outdated) {
+  if (!overview) return h("h1", icon("unknown"), outdated ? "Nothing is known of the cluster" : "Asking the cluster …");
+  const tone = (!outdated && VERDICTS[overview.verdict]) || "unknown";
+  return h("h1", { "data-verdict": overview.verdict }, icon(tone), h("span", outdated && "Last known: ", overview.summary));
+}
+
+export function findings(overview) {
+  const [shown, pager] = paged("findings", overview.findings, 5);
+  return shown.length > 0 && h("section", { "aria-label": "Findings" }, h("ul", shown.map(finding)), pager);
+}
+
+function finding({ id, severity, object, cause, remedy, manual, services }) {
+  return h(
+    `li.finding.${SEVERITIES[severity]}`,
+    { key: `${id} ${object}` },
+    h("div", h("h2", id), h("p", state(SEVERITIES[severity], severity), h("span.object", object))),
+    h(
+      "dl",
+      h("dt", "Cause"),
+      h("dd", prose(cause)),
+      h("dt", "Remedy"),
+      h("dd", prose(remedy), " ", h("span.manual", manual)),
+      services.length > 0 && [h("dt", "Services"), h("dd", few(services, 6))],
+    ),
+  );
+}
