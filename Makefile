@@ -52,7 +52,7 @@ check-tag:  ## fail unless TAG is v and this checkout's version
 demo: tools $(STAMP)  ## the whole story on this machine: install, announce, kill the node, watch it fail over (JSON=FILE keeps the facts, IMAGE=FILE runs an image)
 	$(BIN)/vipring demo $(if $(JSON),--json $(JSON)) $(if $(IMAGE),--image $(IMAGE))
 
-lab: tools $(STAMP)  ## a cluster in a box, left running: prints KUBECONFIG and how to stop it
+lab: tools $(STAMP)  ## a cluster in a box, left running: prints KUBECONFIG, the address of its page, and how to stop it
 	$(BIN)/vipring lab $(if $(IMAGE),--image $(IMAGE))
 
 # Tests run in stages, by their markers: check, heavy, system, alone (tests/selection.py).

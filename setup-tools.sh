@@ -9,7 +9,7 @@ lab="ip:iproute2 nft:nftables nginx:nginx-light curl:curl openssl:openssl unshar
 case "${1:-}" in
 test) wanted="$lab ping:iputils-ping iptables-legacy:iptables tcpdump:tcpdump kubectl:kubernetes-client serf:serf vtysh:frr bird:bird2 gobgpd:gobgpd"
   wanted="$wanted /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream buildah:buildah newuidmap:uidmap skopeo:skopeo"
-  wanted="$wanted chromium:chromium chromedriver:chromium-driver promtool:prometheus" ;;
+  wanted="$wanted chromium:chromium npm:npm promtool:prometheus" ;;
 image) wanted="buildah:buildah newuidmap:uidmap" ;;
 venv) wanted="" ;;
 base) wanted="mmdebstrap:mmdebstrap" ;;

@@ -49,6 +49,8 @@ from vipring.terminal import (
     tell,
 )
 from vipring.timeline import command as timeline_command
+from vipring.ui.command import EXAMPLES as UI_EXAMPLES
+from vipring.ui.command import ui
 
 app = typer.Typer(
     name="vipring",
@@ -215,6 +217,9 @@ app.command("timeline", short_help="Show when addresses moved, and why.", epilog
 )
 
 
+app.command(short_help="Show status and timeline as a live page in a browser.", epilog=UI_EXAMPLES)(ui)
+
+
 app.command(short_help="List the BGP sessions of all nodes.", epilog=PEERS_EXAMPLES)(peers)
 
 
@@ -326,7 +331,7 @@ def demo(context: typer.Context) -> None:
     epilog=examples("vipring lab", "vipring lab --nodes 5"),
 )
 def lab(context: typer.Context) -> None:
-    """Run a cluster in a box until Ctrl-C; prints KUBECONFIG."""
+    """Run a cluster in a box until Ctrl-C; prints KUBECONFIG and the address of its page."""
     raise typer.Exit(_in_the_lab("chaos.lab.__main__", context.args))
 
 

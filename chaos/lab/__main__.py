@@ -10,6 +10,7 @@ import shlex
 import signal
 import sys
 from collections.abc import Sequence
+from contextlib import AsyncExitStack
 from pathlib import Path
 
 import anyio
@@ -18,6 +19,7 @@ from chaos import install
 from chaos.errors import ChaosError
 from chaos.lab.errors import LabError
 from chaos.lab.lab import Lab
+from chaos.lab.page import page
 from chaos.lab.plan import CLIENT
 from chaos.lab.settings import LabSettings
 from cluster.errors import ClusterError
@@ -53,9 +55,10 @@ async def _serve(nodes: int, with_vipring: bool, image: Path | None) -> int:
 
 
 async def _hold(nodes: int, with_vipring: bool, image: Path | None) -> None:
-    async with Lab(
-        nodes, say=_say, settings=LabSettings(relay=True), archives=install.archives(image)
-    ) as lab:
+    async with (
+        Lab(nodes, say=_say, settings=LabSettings(relay=True), archives=install.archives(image)) as lab,
+        AsyncExitStack() as stack,
+    ):
         if with_vipring:
             await install_vipring(lab)
         print(lab.describe(), end="\n\n")
@@ -63,6 +66,8 @@ async def _hold(nodes: int, with_vipring: bool, image: Path | None) -> None:
         if with_vipring:
             for pod in await _speakers(lab):
                 print(f"kubectl get --raw {status_path(pod)}   # {pod.spec.node_name}")
+            served = page(lab.run_dir / "page.log", "--kubeconfig", str(lab.kubeconfig))
+            print(f"{await stack.enter_async_context(served)}   # the page of vipring ui")
         print(f"{shlex.join(lab.entrance(CLIENT.name))} curl http://ADDRESS   # as the client")
         print(f"stop with Ctrl-C, or kill {os.getpid()}", flush=True)
         await anyio.sleep_forever()

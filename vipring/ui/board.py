@@ -35,7 +35,6 @@ class About(msgspec.Struct, frozen=True, kw_only=True):
 
     source: str
     namespace: str
-    version: str
     live: bool = True
 
 

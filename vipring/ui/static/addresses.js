@@ -21,10 +21,11 @@ export function addresses(overview) {
     columns: [
       ["Address", (row) => filterButton(row.address), "address"],
       ["Service", (row) => few(row.services, 2), "wide"],
-      ["State", (row) => [state(tone(row), row.state), row.reason && h("small", prose(row.reason))]],
+      ["State", (row) => [state(tone(row), row.state), row.reason && h("small", prose(row.reason))], "condition"],
       ["Owner", owner],
       ["Successor", (row) => row.successor],
-      ["Pool", (row) => [row.pool, " ", h("span.quiet", PROTOCOLS[row.protocol])]],
+      ["Pool", (row) => row.pool],
+      ["Protocol", (row) => PROTOCOLS[row.protocol], "word"],
       ["Age", (row) => since(row.since, overview.taken), "number"],
     ],
   });

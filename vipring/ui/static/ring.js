@@ -1,7 +1,7 @@
 // The ring as a picture, and its speakers and the controllers as a table.
 
 import { h } from "./dom.js";
-import { byName, number, words } from "./format.js";
+import { byName, few, number, words } from "./format.js";
 import { filterButton, prose, shape, state, table, title, unwellFirst } from "./parts.js";
 import { filterBy, filtered, view } from "./view.js";
 
@@ -23,10 +23,10 @@ export function ring(overview) {
   const matching = filtered(speakers, (speaker) => [speaker.node]);
   const versions = [...new Set(speakers.map((speaker) => speaker.version).filter(Boolean))];
   return [
-    title("ring", "Ring", h("span.quiet", versions.join(", "))),
+    title("ring", "Ring", versions.length > 0 && h("span.quiet", `version ${few(versions)}`)),
     picture(speakers),
     table("speakers", unwellFirst(matching.length ? matching : speakers, tone), {
-      size: 6,
+      size: 16,
       key: (speaker) => speaker.node,
       columns: [
         ["Speaker", (speaker) => filterButton(speaker.node)],
@@ -52,12 +52,12 @@ function picture(speakers) {
   const angles = new Map(speakers.map(({ node }, index) => [node, (2 * Math.PI * index) / speakers.length]));
   const place = (node, radius = RADIUS) => [radius * Math.sin(angles.get(node)), -radius * Math.cos(angles.get(node))];
   const notable = (speaker) => roomy || tone(speaker) !== "good" || speaker.node === view.filter;
-  const alive = speakers.filter((speaker) => speaker.ring === "alive").length;
+  const alive = new Set(speakers.filter((speaker) => speaker.ring === "alive").map((speaker) => speaker.node));
   const off = speakers.every((speaker) => speaker.ring === "off");
 
   const heartbeats = (speaker) =>
     speaker.watchers
-      .filter((watcher) => angles.has(watcher))
+      .filter((watcher) => alive.has(watcher) && alive.has(speaker.node))
       .map((watcher) => h("path.heartbeat", { d: `M${place(watcher)}L${place(speaker.node)}` }));
 
   const member = (speaker) => {
@@ -83,7 +83,7 @@ function picture(speakers) {
     return h("text", { key: node, x, y: y + 4 + (middle ? Math.sign(y) * 2 : 0), "text-anchor": anchor }, shortened(node));
   };
 
-  const summary = off ? "The ring is off" : `${alive} of ${speakers.length} members are alive`;
+  const summary = off ? "The ring is off" : `${alive.size} of ${speakers.length} members are alive`;
   return h(
     "figure",
     h(
@@ -92,7 +92,7 @@ function picture(speakers) {
       h("circle.orbit", { r: RADIUS }),
       h("g", speakers.filter((speaker) => roomy || speaker.node === view.filter).map(heartbeats)),
       h("circle.hub", { r: 36 }),
-      h("text.count", { y: 3, "text-anchor": "middle" }, off ? "off" : `${alive}/${speakers.length}`),
+      h("text.count", { y: 3, "text-anchor": "middle" }, off ? "off" : `${alive.size}/${speakers.length}`),
       h("text.unit", { y: 19, "text-anchor": "middle" }, off ? "" : "alive"),
       h("g", unwellFirst(speakers, tone).toReversed().map(member)),
       h("g", unwellFirst(speakers.filter(notable), tone).map(label)),

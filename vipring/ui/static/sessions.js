@@ -16,7 +16,7 @@ export function sessions({ peers, taken }) {
     ["Peer", (session) => filterButton(session.peer), "address"],
     ["AS", (session) => session.asn],
     ["Node", (session) => filterButton(session.node)],
-    ["State", (session) => [state(tone(session), session.state), session.error && h("small", session.error)], "wide"],
+    ["State", (session) => [state(tone(session), session.state), session.error && h("small", session.error)], "condition"],
     ["BFD", (session) => session.bfd],
     ["Routes", (session) => number(session.routes), "number"],
     ["Age", (session) => since(session.since, taken), "number"],

@@ -1,0 +1,77 @@
+"""The command `vipring ui`."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+from typing import Annotated, Final
+
+import typer
+
+from vipring.query.client import SourceError, Where
+from vipring.query.installation import locate
+from vipring.terminal import Context, Kubeconfig, Namespace, examples, fail, tell
+
+EXAMPLES: Final = examples(
+    "vipring ui --open",
+    "vipring ui --context staging --port 8080",
+    "ssh -tL 7480:127.0.0.1:7480 bastion vipring ui",
+)
+
+
+def ui(
+    kubeconfig: Kubeconfig = None,
+    context: Context = None,
+    namespace: Namespace = None,
+    port: Annotated[
+        int | None,
+        typer.Option("--port", min=0, max=65535, metavar="N", help="Default: 7480, or any free port if that is busy."),
+    ] = None,
+    browse: Annotated[bool, typer.Option("--open", help="Open the page in a browser.")] = False,
+) -> None:
+    """Serve a live, read-only page of findings, addresses, timeline, ring and BGP sessions, and print its address.
+
+    It listens on 127.0.0.1 until Ctrl-C, and asks the cluster only while a tab shows the page.
+    """
+    import anyio
+
+    from vipring.ui import server
+
+    try:
+        listener = server.listen(port)
+    except OSError as error:
+        fail(f"--port {port or server.PORT}: {error.strerror.partition(' (')[0] if error.strerror else error}; choose another port, or 0 for any", 2)
+    with listener, contextlib.suppress(KeyboardInterrupt):
+        try:
+            where = locate(Where(kubeconfig=kubeconfig, context=context), namespace)
+            anyio.run(_live, where, listener, browse)
+        except SourceError as error:
+            fail(str(error), 2)
+
+
+async def _live(where: Where, listener: socket.socket, browse: bool) -> None:
+    import anyio
+
+    from vipring.health.collect import collector
+    from vipring.ui import pollers, server
+    from vipring.ui.board import About, Board
+
+    async with collector(where) as cluster, anyio.create_task_group() as tasks:
+        board = Board(About(source=where.context or cluster.client.shown, namespace=where.namespace))
+        tasks.start_soon(pollers.poll, board, where, cluster)
+        _announce(listener, browse)
+        await server.serve(board, listener)
+        tasks.cancel_scope.cancel()
+
+
+def _announce(listener: socket.socket, browse: bool) -> None:
+    """Print the page's address, alone on standard output."""
+    import threading
+    import webbrowser
+
+    url = "http://{}:{}/".format(*listener.getsockname())
+    typer.echo(url)
+    tell("the page is served until Ctrl-C")
+    if browse:
+        # Some browsers return only when they end.
+        threading.Thread(target=lambda: webbrowser.open(url) or tell("no browser was found"), daemon=True).start()

@@ -1,0 +1,118 @@
+// The owners of each address over time as a chart, and the events as a list.
+
+import { h } from "./dom.js";
+import { byName, clock, count, duration, few, words } from "./format.js";
+import { empty, paged, title } from "./parts.js";
+import { choose, filtered, view } from "./view.js";
+
+const WINDOWS = [[0, "Auto"], [300, "5 min"], [3600, "1 h"], [86400, "24 h"]];
+// Auto takes the first of these that shows all that is known.
+const SPANS = [30, 60, 120, 300, 900, 1800, 3600];
+const STEPS = [5, 10, 30, 60, 300, 600, 3600, 14400];
+// No red and no amber: those mean trouble.
+const HUES = [255, 165, 305, 115, 210, 340];
+
+export function timeline(entry, overview) {
+  const choice = ([seconds, text]) =>
+    h("button", { "aria-pressed": String(view.window === seconds), onclick: () => choose({ window: seconds }) }, text);
+  const heading = title("timeline", "Timeline", h("div.choices", { role: "group", "aria-label": "Period" }, WINDOWS.map(choice)));
+  const history = entry?.document;
+  if (!history) return [heading, empty(entry?.error || "Asking the speakers for their journals …")];
+  const start = history.until - (view.window || fitting(history));
+  const pools = new Map(overview.addresses.map((row) => [row.address, row.pool]));
+  const names = (item) => [item.address, ...item.services, pools.get(item.address)];
+  const problems = history.speakers.filter((witness) => witness.problem).map((witness) => witness.node);
+  return [
+    heading,
+    entry.stale && empty(`The timeline ends at ${clock(history.until)}. ${entry.error}`),
+    chart(history, start, names, overview),
+    events(history, start, names),
+    problems.length > 0 && h("p.footnote", `No current journal from ${few(problems)}.`),
+  ];
+}
+
+function fitting({ until, addresses }) {
+  const first = addresses.reduce((least, { periods }) => Math.min(least, periods.find((period) => period.owners)?.start ?? until), until);
+  return SPANS.find((span) => span >= until - first) ?? SPANS.at(-1);
+}
+
+function chart(history, start, names, overview) {
+  const span = history.until - start;
+  const percent = (at) => Math.max(0, Math.min(100, (100 * (at - start)) / span));
+  const nodes = overview.speakers.map((speaker) => speaker.node).toSorted(byName);
+  const recent = history.addresses
+    .map((lane) => ({ ...lane, periods: lane.periods.filter((period) => period.end > start) }))
+    .filter((lane) => lane.periods.length);
+  const matching = filtered(recent, (lane) => [...names(lane), ...lane.periods.flatMap((period) => period.owners ?? [])]);
+  if (!matching.length) return empty(`No layer 2 address ${view.filter ? "matches the filter" : "is on record"} in this period.`);
+
+  // Addresses that changed hands come first, the latest on top.
+  const moved = new Map(history.moves.filter((move) => move.from && move.at > start).map((move) => [move.address, move.group]));
+  const rank = (lane) => moved.get(lane.address) ?? -1;
+  const [lanes, pager] = paged("lanes", matching.toSorted((one, other) => rank(other) - rank(one)), 8);
+
+  const bar = (period) => {
+    const [kind, text] = meaning(period);
+    const left = percent(period.start);
+    const hue = HUES[Math.max(0, nodes.indexOf(text)) % HUES.length];
+    const style = `left:min(${left}%,100% - 4px);width:${percent(period.end) - left}%;--hue:${hue}`;
+    const told = `${text}, ${clock(period.start)} to ${clock(period.end)} (${duration(period.end - period.start)})`;
+    return h(`span.period.${kind}`, { style, title: told, role: "img", "aria-label": told }, kind === "owned" && h("span", text));
+  };
+  const lane = ({ address, services, periods }) =>
+    h("div.lane", { key: address }, h("span", { title: [address, ...services].join(" ") }, h("code", address), h("span.quiet", few(services, 1))), h("div.track", periods.map(bar)));
+  const key = (kind, text) => h("li", h(`i.${kind}`), text);
+  return [
+    h("div.chart", h("div.lane.axis", { "aria-hidden": "true" }, h("span"), h("div.track", ticks(start, span, percent))), lanes.map(lane)),
+    h("ul.legend", key("owned", "owner"), key("outage", "no owner"), key("contested", "two owners"), key("unwitnessed", "not witnessed")),
+    pager,
+  ];
+}
+
+function meaning({ owners }) {
+  if (!owners) return ["unwitnessed", "not witnessed"];
+  if (!owners.length) return ["outage", "no owner"];
+  return [owners.length === 1 ? "owned" : "contested", owners.join(" and ")];
+}
+
+function ticks(start, span, percent) {
+  const step = STEPS.find((seconds) => span / seconds <= 6) ?? STEPS.at(-1);
+  const found = [];
+  for (let at = Math.ceil(start / step) * step; percent(at) < 88; at += step) {
+    const kind = (at / step) % 2 ? "odd" : null;
+    found.push(h("span.tick", { key: at, class: kind, style: `left:${percent(at)}%` }, clock(at, { seconds: step < 60 })));
+  }
+  return found;
+}
+
+function events(history, start, names) {
+  const recent = (items, namesOf) => filtered(items.filter((item) => item.at > start), namesOf);
+  const moves = recent(history.moves, (move) => [...names(move), move.from, move.to]);
+  const plain = (subject, { at, event, detail }) => ({ at, key: `${subject} ${event}`, text: [subject, " ", event, detail && h("small", detail)] });
+  const all = [
+    ...[...Map.groupBy(moves, (move) => move.group).values()].map(incident),
+    ...recent(history.members, (event) => [event.node]).map((event) => plain(`Member ${event.node}:`, event)),
+    ...recent(history.sessions, (event) => [event.node, event.peer]).map((event) => plain(`BGP ${event.node} to ${event.peer}:`, event)),
+  ];
+  const [shown, pager] = paged("events", all.sort((one, other) => other.at - one.at), 4);
+  return [h("ol.events", shown.map(({ at, key, text }) => h("li", { key }, h("time", clock(at)), h("span", text)))), pager];
+}
+
+/** The moves that have one cause, in one line. */
+function incident(moves) {
+  const [first] = moves;
+  const nodes = (side) => few([...new Set(moves.map((move) => move[side]).filter(Boolean))].sort(byName));
+  const [from, to] = [nodes("from"), nodes("to")];
+  const ownerless = Math.max(...moves.map((move) => move.ownerless_s ?? 0));
+  const began = first.phases[0]?.at;
+  const phases = first.phases.map(({ name, at }, index) => words(name) + (index ? ` +${duration(at - began)}` : ""));
+  const text = [
+    h("b", moves.length === 1 ? first.address : count(moves.length, "address", "addresses")),
+    from && ` from ${from}`,
+    to && ` to ${to}`,
+    `: ${words(first.cause)}`,
+    ownerless > 0 && [", ", h("b", `${moves.length > 1 ? "up to " : ""}${duration(ownerless)} without an owner`)],
+    phases.length > 1 && h("small", phases.join(" → ")),
+  ];
+  return { at: first.at, key: `${first.address} ${first.cause}`, text };
+}
