@@ -11,10 +11,13 @@ from typing import Final
 import anyio
 import msgspec
 
+OVERVIEW: Final = "overview"
+TIMELINE: Final = "timeline"
+"""The names of the documents."""
 HOLD_S: Final = 1.0
 """How long a request waits for news. Browsers open only six connections to a server, so tabs must take turns."""
 IDLE_S: Final = 2.0
-"""So long after the last request has ended, no tab counts as open."""
+"""If no request follows within this time, no tab counts as open."""
 
 
 class Entry(msgspec.Struct, frozen=True, kw_only=True):
@@ -89,6 +92,11 @@ class Board:
         """Return when a tab is open."""
         while time.monotonic() >= self._wanted_until:
             await self._asked.wait()
+
+    async def unwanted(self) -> None:
+        """Return when no tab is open."""
+        while (left_s := self._wanted_until - time.monotonic()) > 0:  # noqa: ASYNC110 - a deadline that moves
+            await anyio.sleep(left_s)
 
     async def news(self, known: Mapping[str, str]) -> News:
         """What a tab lacks that has the `known` revisions. If it lacks nothing, wait up to HOLD_S for that to change."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import socket
 from typing import Annotated, Final
 
@@ -40,7 +41,8 @@ def ui(
     try:
         listener = server.listen(port)
     except OSError as error:
-        fail(f"--port {port or server.PORT}: {error.strerror.partition(' (')[0] if error.strerror else error}; choose another port, or 0 for any", 2)
+        why = os.strerror(error.errno or 0)
+        fail(f"--port {port or server.PORT}: {why}; choose another port, or 0 for any free one", 2)
     with listener, contextlib.suppress(KeyboardInterrupt):
         try:
             where = locate(Where(kubeconfig=kubeconfig, context=context), namespace)
@@ -52,15 +54,19 @@ def ui(
 async def _live(where: Where, listener: socket.socket, browse: bool) -> None:
     import anyio
 
-    from vipring.health.collect import collector
+    from cluster.errors import ClusterError
     from vipring.ui import pollers, server
     from vipring.ui.board import About, Board
 
-    async with collector(where) as cluster, anyio.create_task_group() as tasks:
-        board = Board(About(source=where.context or cluster.client.shown, namespace=where.namespace))
-        tasks.start_soon(pollers.poll, board, where, cluster)
+    try:
+        async with where.client() as client:
+            board = Board(About(source=where.context or client.shown, namespace=where.namespace))
+    except ClusterError as error:
+        raise SourceError(str(error)) from None
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(pollers.poll, board, where)
         _announce(listener, browse)
-        await server.serve(board, listener)
+        await server.server(board).serve([listener])
         tasks.cancel_scope.cancel()
 
 

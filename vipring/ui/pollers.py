@@ -1,61 +1,75 @@
-"""Fills the board from the cluster, at a pace that neither speakers nor this machine feel."""
+"""Fills the board from the cluster, at a pace that neither the speakers nor this machine feel."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable
 from typing import Final
 
 import anyio
 
-from vipring.health.collect import Collector
+from vipring.health.collect import Collector, collector
 from vipring.health.overview import overview
-from vipring.query.client import Where
-from vipring.timeline import collect as journals
+from vipring.query.client import SourceError, Where
+from vipring.timeline.collect import Collector as JournalCollector
 from vipring.timeline.merge import merge
-from vipring.ui.board import Board
+from vipring.ui.board import OVERVIEW, TIMELINE, Board
 
-OVERVIEW: Final = "overview"
-TIMELINE: Final = "timeline"
 HISTORY_S: Final = 86400.0
 """The longest period that the chart offers."""
-QUESTIONS_PER_S: Final = 25.0
-"""Each of the two pollers asks at most so many speakers in a second, on average."""
-REST: Final = 3.0
-"""After a round, a poller rests at least so many times the CPU time that the round took."""
+OVERVIEW_S: Final = 0.2
+TIMELINE_S: Final = 1.0
+"""The shortest pauses between two rounds."""
+JOURNALS_PER_S: Final = 25.0
+"""So many speakers a second are asked for their journals, on average. The snapshots' collector has a limit of its own."""
+REST: Final = 4.0
+"""A pause is at least so many times as long as the making of the document took."""
 PATIENCE_S: Final = 5.0
-"""How much longer than its pause a poller may take before its document counts as stale."""
+"""How much longer than the pause a round may take before its document counts as stale."""
+RETRY_S: Final = 2.0
 
 
-def pause_s(least_s: float, speakers: int, cpu_s: float) -> float:
-    """The time between two rounds."""
-    return max(least_s, speakers / QUESTIONS_PER_S, REST * cpu_s)
-
-
-async def poll(board: Board, where: Where, cluster: Collector) -> None:
+async def poll(board: Board, where: Where) -> None:
     """Renew both documents while a tab is open. Runs until cancelled."""
-    history = journals.Collector(where)
-    pods_known = anyio.Event()
+    journals = JournalCollector(where)
+    while True:
+        await board.wanted()
+        try:
+            # Each visit has a new collector: one that has been idle would pass off old answers as new.
+            async with collector(where) as cluster, anyio.create_task_group() as tasks:
+                listed = anyio.Event()
+                tasks.start_soon(_overviews, board, cluster, listed)
+                tasks.start_soon(_timelines, board, cluster, listed, journals)
+                await board.unwanted()
+                tasks.cancel_scope.cancel()
+        except SourceError as error:
+            board.fail(OVERVIEW, str(error))
+            await anyio.sleep(RETRY_S)
 
-    async def status() -> object:
+
+async def _overviews(board: Board, cluster: Collector, listed: anyio.Event) -> None:
+    while True:
         snapshot = await cluster.snapshot()
-        pods_known.set()
-        return overview(snapshot)
+        if snapshot.failure:
+            # The last known state tells more than an empty one.
+            board.fail(OVERVIEW, snapshot.failure)
+            await anyio.sleep(RETRY_S)
+            continue
+        listed.set()
+        began = time.process_time()
+        await _post(board, OVERVIEW, overview(snapshot), began, OVERVIEW_S)
 
-    async def timeline() -> object:
-        await pods_known.wait()
-        await history.poll(cluster.client, cluster.pods)
-        return merge(history.journals(), since=time.time() - HISTORY_S)
 
-    async def repeat(name: str, read: Callable[[], Awaitable[object]], least_s: float) -> None:
-        while True:
-            await board.wanted()
-            began = time.process_time()
-            document = await read()
-            pause = pause_s(least_s, len(cluster.pods), time.process_time() - began)
-            board.post(name, document, good_for_s=pause + PATIENCE_S)
-            await anyio.sleep(pause)
+async def _timelines(board: Board, cluster: Collector, listed: anyio.Event, journals: JournalCollector) -> None:
+    await listed.wait()
+    while True:
+        await journals.poll(cluster.client, cluster.pods)
+        began = time.process_time()
+        timeline = merge(journals.journals(), since=time.time() - HISTORY_S)
+        await _post(board, TIMELINE, timeline, began, max(TIMELINE_S, len(cluster.pods) / JOURNALS_PER_S))
 
-    async with anyio.create_task_group() as tasks:
-        tasks.start_soon(repeat, OVERVIEW, status, 0.25)
-        tasks.start_soon(repeat, TIMELINE, timeline, 1.0)
+
+async def _post(board: Board, name: str, document: object, began: float, least_s: float) -> None:
+    """Post a document whose making `began` at this process time, and pause."""
+    pause_s = max(least_s, REST * (time.process_time() - began))
+    board.post(name, document, good_for_s=pause_s + PATIENCE_S)
+    await anyio.sleep(pause_s)

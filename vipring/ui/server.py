@@ -80,8 +80,8 @@ def application(board: Board) -> ASGIApp:
     return app
 
 
-async def serve(board: Board, listener: socket.socket) -> None:
-    """Serve until SIGINT or SIGTERM, which is raised again afterwards."""
+def server(board: Board) -> uvicorn.Server:
+    """A server for a socket from `listen`. It serves until SIGINT or SIGTERM, which it then raises again."""
     config = uvicorn.Config(
         application(board),
         log_config=None,
@@ -92,4 +92,4 @@ async def serve(board: Board, listener: socket.socket) -> None:
         proxy_headers=False,
         server_header=False,
     )
-    await uvicorn.Server(config).serve(sockets=[listener])
+    return uvicorn.Server(config)
