@@ -13,7 +13,7 @@ from contextlib import asynccontextmanager
 from functools import cache as once
 from pathlib import Path
 
-from playwright.async_api import Browser, Page, async_playwright
+from playwright.async_api import Browser, Page, async_playwright, expect
 
 from build_image import cache
 
@@ -26,6 +26,8 @@ FLAGS = [
 WIDE = {"width": 1280, "height": 900}
 NARROW = {"width": 360, "height": 740}
 MARKUP = "<img src=x onerror=console.error(1)><b id=injected>"
+
+expect.set_options(timeout=30_000)
 
 
 @once

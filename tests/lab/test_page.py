@@ -1,0 +1,167 @@
+"""The page in Chromium, served by the real command from a lab with layer 2 and BGP.
+
+VIPRING_SCREENSHOTS=DIRECTORY saves pictures of it. `ui.png` there is docs/figures/ui.png, made with Debian's fonts-inter.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import time
+from collections import Counter
+from contextlib import AsyncExitStack, asynccontextmanager
+from pathlib import Path
+
+import anyio
+import httpx2
+import msgspec
+import pytest
+
+from chaos.lab import page as served
+from chaos.lab.apiserver.faults import Faults
+from chaos.lab.apiserver.server import ADMIN
+from chaos.stage import Stage, until
+from tests.lab import doctor_lab
+from tests.lab.browser import MARKUP, chromium, expect, screenshots, tab, violations
+from tests.lab.doctor_lab import WEB, tcp_service
+from vipring.ui.board import HOLD_S, IDLE_S
+
+pytestmark = [pytest.mark.alone, pytest.mark.timeout(180)]
+
+SHOWS_WITHIN_S = 2.0
+WHEN_SHOWN = """([id, text]) => { window.shown = new Promise((resolve) => {
+    const place = document.getElementById(id);
+    const look = () => place.textContent.includes(text) && resolve(Date.now() / 1000);
+    new MutationObserver(look).observe(place, {subtree: true, childList: true, characterData: true});
+}) }"""
+
+
+@pytest.fixture(scope="module")
+async def lab():
+    async with doctor_lab.empty_lab() as running:
+        await running.apply([tcp_service(name) for name in ("api", "mail")])
+        await doctor_lab.install_vipring(running)
+        yield running
+
+
+def command(lab):
+    return served.page(lab.run_dir / "page.log", "--kubeconfig", str(lab.kubeconfig), "--port", "0")
+
+
+@pytest.fixture(scope="module")
+async def url(lab):
+    async with command(lab) as address:
+        yield address
+
+
+@pytest.fixture(scope="module")
+async def browser():
+    async with chromium() as running:
+        yield running
+
+
+@asynccontextmanager
+async def healthy_tab(browser, url, **more):
+    async with tab(browser, url, **more) as page:
+        await expect(page.locator("body:not(.outdated) h1")).to_have_attribute("data-verdict", "well")
+        yield page
+
+
+async def test_the_page_shows_a_healthy_cluster(lab, url, browser):
+    async with healthy_tab(browser, url) as page:
+        (vip,) = [vip for vip in (await Stage(lab).status("n1")).vips if vip.address == WEB]
+        row = page.locator("#addresses tr", has_text=WEB)
+        await expect(row).to_contain_text(f"default/webannounced{vip.owner}")
+        await expect(page.locator(".lane", has_text=WEB).locator(".period").last).to_have_text(vip.owner)
+        await expect(page.get_by_role("img", name="3 of 3 members are alive")).to_be_visible()
+        await expect(page.locator("#sessions")).to_contain_text("3 of 3 established")
+        await screenshots(page, "3-healthy")
+    async with httpx2.AsyncClient(trust_env=False) as http:
+        assert (await http.get(f"{url}news", headers={"host": "rebound.test"})).status_code == 403
+    assert (lab.run_dir / "page.log").read_text() == "vipring: the page is served until Ctrl-C\n"
+
+
+async def test_tabs_share_one_poll_and_without_a_tab_there_is_none(lab, url, browser):
+    async def asked() -> int:
+        counts = Counter()
+        for line in (await lab.api.get("/lab/requests", dict))["requests"]:
+            counts[line["user"], line["resource"]] += line["count"]
+        return counts[ADMIN, "pods/proxy"]
+
+    async def per_second(seconds: float) -> float:
+        before, began = await asked(), time.monotonic()
+        await anyio.sleep(seconds)  # the time over which requests are counted
+        return (await asked() - before) / (time.monotonic() - began)
+
+    async with AsyncExitStack() as tabs:
+        await tabs.enter_async_context(healthy_tab(browser, url))
+        one = await per_second(2)
+        for _ in range(3):
+            await tabs.enter_async_context(healthy_tab(browser, url))
+        four = await per_second(2)
+    print(f"requests a second: {one:.1f} with one tab, {four:.1f} with four")
+    assert 0 < four < 1.5 * one
+
+    async def quiet() -> bool:
+        return await per_second(1.5) == 0
+
+    await until("the cluster is polled without a tab", quiet, HOLD_S + IDLE_S + 2)
+
+
+async def test_an_annotation_stays_text(lab, url, browser):
+    service = tcp_service("markup")
+    service["metadata"]["annotations"] = {"metallb.io/address-pool": MARKUP}
+    await lab.apply(service)
+    try:
+        async with tab(browser, url) as page:
+            await expect(page.locator("#findings")).to_contain_text(MARKUP)
+            await expect(page.locator("#injected, main img")).to_have_count(0)
+    finally:
+        await lab.api.delete("/api/v1/namespaces/default/services/markup")
+
+
+async def test_the_page_says_when_the_cluster_or_the_command_is_gone(lab, browser):
+    async with AsyncExitStack() as running:
+        url = await running.enter_async_context(command(lab))
+        # Chromium reports every request that fails.
+        async with healthy_tab(browser, url, excused="net::ERR_") as page:
+            alert = page.get_by_role("alert")
+            await lab.api.replace("/lab/faults", Faults(error_code=500, users=(ADMIN,)), msgspec.Raw)
+            try:
+                await expect(alert).to_contain_text(re.compile("cannot be read: .*fault of the lab.* as it was at"))
+                await expect(page.locator("h1")).to_contain_text("Last known")
+                await screenshots(page, "3-no-contact")
+            finally:
+                await lab.api.replace("/lab/faults", Faults(), msgspec.Raw)
+            await expect(alert).to_be_empty()
+            await running.aclose()
+            await expect(alert).to_contain_text("vipring ui has ended")
+            await expect(page).to_have_title(re.compile("^Disconnected"))
+
+
+async def test_a_power_off_shows_within_two_seconds_and_is_the_only_death(lab, url, browser):
+    stage = Stage(lab)
+    (owner,) = [vip.owner for vip in (await stage.status("n1")).vips if vip.address == WEB]
+    async with healthy_tab(browser, url) as page:
+        doubts = [entry for entry in await stage.logs(lab.nodes) if entry.line.event == "memberDead"]
+        assert doubts == []
+        await page.evaluate(WHEN_SHOWN, ["findings", f"NodeDownwarningnode {owner}"])
+        cut = await lab.power_off(owner) + time.time() - time.monotonic()
+        await expect(page.locator("#findings")).to_contain_text("NodeDown")
+        took = await page.evaluate("window.shown") - cut
+        print(f"shown after {took:.2f} s")
+        assert 0 < took < SHOWS_WITHIN_S
+
+        others = [node for node in lab.nodes if node != owner]
+        (heir,) = [vip.owner for vip in (await stage.status(others[0])).vips if vip.address == WEB]
+        await expect(page.locator("#addresses tr", has_text=WEB)).to_contain_text(f"announced{heir}")
+        lane = page.locator(".lane", has_text=WEB)
+        await expect(lane.locator(".outage + .owned").last).to_have_text(heir)
+        await expect(page.locator(".events")).to_contain_text(re.compile(f"from {owner} to .*node dead.*without an owner"))
+        await expect(page.get_by_role("img", name="2 of 3 members are alive")).to_be_visible()
+        assert await violations(page) == []
+        await screenshots(page, "3-dead")
+        if directory := os.environ.get("VIPRING_SCREENSHOTS"):
+            await page.screenshot(path=Path(directory, "ui.png"))
+        dead = {entry.line.member for entry in await stage.logs(others) if entry.line.event == "memberDead"}
+        assert dead == {owner}
