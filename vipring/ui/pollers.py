@@ -16,7 +16,7 @@ from vipring.ui.board import OVERVIEW, TIMELINE, Board
 
 HISTORY_S: Final = 86400.0
 """The longest period that the chart offers."""
-OVERVIEW_S: Final = 0.2
+OVERVIEW_S: Final = 0.25
 TIMELINE_S: Final = 1.0
 """The shortest pauses between two rounds."""
 JOURNALS_PER_S: Final = 25.0

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { byName, few, number, words } from "./format.js";
-import { filterButton, prose, shape, state, table, title, unwellFirst } from "./parts.js";
+import { cut, filterButton, prose, shape, state, table, title, unwellFirst } from "./parts.js";
 import { filterBy, filtered, view } from "./view.js";
 
 const TONES = {
@@ -40,7 +40,7 @@ export function ring(overview) {
         size: 4,
         key: (controller) => controller.pod,
         columns: [
-          ["Controller on", (controller) => h("span", { title: controller.pod }, controller.node || controller.pod)],
+          ["Controller on", (controller) => cut(controller.node || controller.pod)],
           ["State", condition],
         ],
       }),

@@ -1,0 +1,154 @@
+"""The page in Chromium with 100 nodes and 2000 addresses. The server is real, and the cluster is generated."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import asynccontextmanager
+from datetime import timedelta
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from tests import clusters
+from tests.lab.browser import MARKUP, NARROW, chromium, expect, screenshots, scrolls_sideways, tab, violations
+from vipring.health.overview import overview
+from vipring.timeline.model import AddressHistory, MemberEvent, Move, Period, Phase, SessionEvent, Timeline
+from vipring.ui import server
+from vipring.ui.board import OVERVIEW, TIMELINE, About, Board
+
+pytestmark = pytest.mark.timeout(180)
+
+NOW = clusters.NOW.timestamp()
+
+
+def large(*dead, later_s=0):
+    now = clusters.NOW + timedelta(seconds=later_s)
+    return overview(clusters.snapshot(100, 2000, routed=7, dead=dead, now=now))
+
+
+HEALTHY, ONE_DEAD = large(), large("n7")
+
+
+def history(before, after) -> Timeline:
+    """Four minutes in which the owners of `before` gave way to those of `after`."""
+    began, cut, back = NOW - 240, NOW - 40.5, NOW - 40
+    phases = (Phase("lastHeard", cut), Phase("declaredDead", back - 0.06), Phase("announced", back))
+    lanes, moves = [], []
+    for old, new in zip(before.addresses, after.addresses, strict=True):
+        periods = [Period(NOW - 3600, began, None), Period(began, NOW, (old.owner,))]
+        if old.owner != new.owner:
+            periods[1:] = Period(began, cut, (old.owner,)), Period(cut, back, ()), Period(back, NOW, (new.owner,))
+            moved = {"address": old.address, "services": old.services, "previous": old.owner, "owner": new.owner}
+            moves.append(Move(at=back, cause="nodeDead", phases=phases, ownerless_s=0.5, **moved))
+        if old.owner:
+            lanes.append(AddressHistory(old.address, old.services, tuple(periods)))
+    dead = [MemberEvent(at=back - 0.06, node=each.node, event="dead") for each in after.speakers if each.ring == "dead"]
+    return Timeline(since=NOW - 3600, until=NOW, moves=tuple(moves), addresses=tuple(lanes), members=tuple(dead))
+
+
+@pytest.fixture(scope="module")
+async def browser():
+    async with chromium() as running:
+        yield running
+
+
+@asynccontextmanager
+async def showing(browser, document, timeline):
+    """A tab with these documents, and the board on which to post others."""
+    board = Board(About(source=document.source, namespace=document.namespace))
+    board.post(OVERVIEW, document, good_for_s=3600)
+    board.post(TIMELINE, timeline, good_for_s=3600)
+    serving = server.server(board)
+    with server.listen(0) as listener:
+        task = asyncio.create_task(serving.serve([listener]))
+        try:
+            async with tab(browser, f"http://127.0.0.1:{listener.getsockname()[1]}/") as page:
+                await expect(page.locator(".lane .owned").first).to_be_visible()
+                yield page, board
+        finally:
+            # A server that is cancelled leaves its socket in the event loop.
+            serving.should_exit = True
+            await task
+
+
+async def test_a_large_cluster_is_accessible_wide_and_narrow_and_its_dead_node_comes_first(browser):
+    async with showing(browser, HEALTHY, history(HEALTHY, HEALTHY)) as (page, board):
+        await screenshots(page, "100-healthy")
+        board.post(OVERVIEW, ONE_DEAD, good_for_s=3600)
+        board.post(TIMELINE, history(HEALTHY, ONE_DEAD), good_for_s=3600)
+        await expect(page.locator(".speakers tbody tr").first).to_contain_text("n7down")
+        await expect(page.locator("figure text", has_text="n7")).to_be_visible()
+        await expect(page.locator(".lane:not(.axis)").first.locator(".outage")).to_be_visible()
+        assert await page.locator("*").count() < 2000
+        await screenshots(page, "100-dead")
+        assert await violations(page) == []
+        await page.set_viewport_size(NARROW)
+        assert not await scrolls_sideways(page)
+        assert await violations(page) == []
+
+
+async def test_the_keyboard_filters_and_turns_pages(browser):
+    async with showing(browser, ONE_DEAD, history(HEALTHY, ONE_DEAD)) as (page, _):
+        pager = page.locator("#addresses .pager")
+        await page.keyboard.press("/")
+        await page.keyboard.type("n1")
+        # Not those of n10 to n19.
+        wanted = sum("n1" in (row.owner, *row.nodes) for row in ONE_DEAD.addresses)
+        await expect(pager).to_contain_text(f"1–12 of {wanted} addresses")
+        await page.reload()
+        await expect(page.locator("#filter")).to_have_value("n1")
+        await expect(pager).to_contain_text(f"of {wanted} addresses")
+        await page.keyboard.press("Escape")
+        await page.get_by_label("Previous addresses").focus()
+        for key in ("Tab", "Enter", "Enter"):
+            await page.keyboard.press(key)
+        await expect(pager).to_contain_text("25–36 of 2,000 addresses")
+        await page.locator("#addresses .address button").first.press("Enter")
+        await expect(page.locator("#addresses tbody tr")).to_have_count(1)
+        await expect(page.locator(":focus")).to_have_text(ONE_DEAD.addresses[24].address)
+
+
+async def test_an_update_keeps_focus_selection_and_scroll_position(browser):
+    async with showing(browser, HEALTHY, history(HEALTHY, HEALTHY)) as (page, board):
+        # Its row moves to the top, and a finding appears above everything.
+        name = page.locator(".speakers").get_by_role("button", name="n7", exact=True)
+        await name.focus()
+        service = page.locator("#addresses td.wide").nth(5)
+        await service.evaluate("(cell) => { getSelection().selectAllChildren(cell); scrollTo(0, 400); }")
+        before = await service.inner_text(), (await service.bounding_box())["y"]
+        board.post(OVERVIEW, large("n7", later_s=5), good_for_s=3600)
+        await expect(page.locator(".speakers tbody tr").first).to_contain_text("n7down")
+        await expect(name).to_be_focused()
+        selected = await page.evaluate("getSelection().toString()")
+        assert (selected, (await service.bounding_box())["y"]) == (before[0], pytest.approx(before[1], abs=1))
+
+
+async def test_every_name_stays_text_however_long(browser):
+    def hostile(document):
+        text = msgspec.json.encode(document).decode()
+        for name in ("n2", "n3", "default", "team-1/web-1", clusters.ROUTER, clusters.VERSION):
+            text = text.replace(f'"{name}"', f'"{MARKUP}{name}{"x" * 200}"')
+        return msgspec.json.decode(text, type=type(document))
+
+    before, after = (overview(clusters.snapshot(3, 8, routed=4, dead=dead)) for dead in ((), ["n2"]))
+    after = replace(after, findings=(replace(after.findings[0], cause=MARKUP, remedy=f"`{MARKUP}`", object=MARKUP),))
+    failed = SessionEvent(at=NOW - 1, node="n3", peer=MARKUP, event="failed", detail=MARKUP)
+    timeline = replace(history(before, after), sessions=(failed,))
+    async with showing(browser, hostile(after), hostile(timeline)) as (page, _):
+        for section in ("findings", "addresses", "timeline", "ring", "pools", "sessions"):
+            await expect(page.locator(f"#{section}")).to_contain_text(MARKUP)
+        await expect(page.locator("#injected, main img")).to_have_count(0)
+        await screenshots(page, "long-names")
+        assert not await scrolls_sideways(page)
+        await page.set_viewport_size(NARROW)
+        assert not await scrolls_sideways(page)
+
+
+async def test_an_overdue_document_is_called_stale(browser):
+    async with showing(browser, HEALTHY, history(HEALTHY, HEALTHY)) as (page, board):
+        await expect(page.get_by_role("alert")).to_be_empty()
+        board.post(OVERVIEW, HEALTHY, good_for_s=0)
+        await expect(page.get_by_role("alert")).to_contain_text("Waiting for the cluster")
+        await expect(page.locator("h1")).to_contain_text("Last known: All is well")
+        await expect(page.locator("h1 .good")).to_have_count(0)
