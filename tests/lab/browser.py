@@ -71,8 +71,9 @@ async def tab(browser: Browser, url: str, *, excused: str | None = None) -> Asyn
         await page.goto(url)
         try:
             yield page
-        finally:
-            print(*console, sep="\n")
+        except AssertionError:
+            print(*console, await page.locator("body").inner_text(), sep="\n")
+            raise
     assert [line for line in console if not (excused and excused in line)] == []
     assert [other for other in asked if not other.startswith(url)] == []
 

@@ -39,7 +39,7 @@ WHEN_SHOWN = """([id, text]) => { window.shown = new Promise((resolve) => {
 @pytest.fixture(scope="module")
 async def lab():
     async with doctor_lab.empty_lab() as running:
-        await running.apply([tcp_service(name) for name in ("api", "mail")])
+        await running.apply([tcp_service("api", "198.18.1.3"), tcp_service("mail", "198.18.1.4")])
         await doctor_lab.install_vipring(running)
         yield running
 
@@ -157,9 +157,10 @@ async def test_a_power_off_shows_within_two_seconds_and_is_the_only_death(lab, u
         await expect(page.locator("#addresses tr", has_text=WEB)).to_contain_text(f"announced{heir}")
         lane = page.locator(".lane", has_text=WEB)
         await expect(lane.locator(".outage + .owned").last).to_have_text(heir)
-        await expect(page.locator(".events")).to_contain_text(re.compile(f"from {owner} to .*node dead.*without an owner"))
+        await expect(page.locator(".events")).to_contain_text(re.compile(f"from {owner} to .*without an owner"))
         await expect(page.get_by_role("img", name="2 of 3 members are alive")).to_be_visible()
         assert await violations(page) == []
+        await expect(page.locator("#findings code").first).to_contain_text(f"--kubeconfig {lab.kubeconfig}")
         await screenshots(page, "3-dead")
         if directory := os.environ.get("VIPRING_SCREENSHOTS"):
             await page.screenshot(path=Path(directory, "ui.png"))

@@ -16,6 +16,7 @@ from vipring.health.overview import overview
 from vipring.timeline.model import AddressHistory, MemberEvent, Move, Period, Phase, SessionEvent, Timeline
 from vipring.ui import server
 from vipring.ui.board import OVERVIEW, TIMELINE, About, Board
+from vipring.ui.documents import history
 
 pytestmark = pytest.mark.timeout(180)
 
@@ -30,7 +31,7 @@ def large(*dead, later_s=0):
 HEALTHY, ONE_DEAD = large(), large("n7")
 
 
-def history(before, after) -> Timeline:
+def failover(before, after) -> Timeline:
     """Four minutes in which the owners of `before` gave way to those of `after`."""
     began, cut, back = NOW - 240, NOW - 40.5, NOW - 40
     phases = (Phase("lastHeard", cut), Phase("declaredDead", back - 0.06), Phase("announced", back))
@@ -58,7 +59,7 @@ async def showing(browser, document, timeline):
     """A tab with these documents, and the board on which to post others."""
     board = Board(About(source=document.source, namespace=document.namespace))
     board.post(OVERVIEW, document, good_for_s=3600)
-    board.post(TIMELINE, timeline, good_for_s=3600)
+    board.post(TIMELINE, history(timeline), good_for_s=3600)
     serving = server.server(board)
     with server.listen(0) as listener:
         task = asyncio.create_task(serving.serve([listener]))
@@ -73,10 +74,10 @@ async def showing(browser, document, timeline):
 
 
 async def test_a_large_cluster_is_accessible_wide_and_narrow_and_its_dead_node_comes_first(browser):
-    async with showing(browser, HEALTHY, history(HEALTHY, HEALTHY)) as (page, board):
+    async with showing(browser, HEALTHY, failover(HEALTHY, HEALTHY)) as (page, board):
         await screenshots(page, "100-healthy")
         board.post(OVERVIEW, ONE_DEAD, good_for_s=3600)
-        board.post(TIMELINE, history(HEALTHY, ONE_DEAD), good_for_s=3600)
+        board.post(TIMELINE, history(failover(HEALTHY, ONE_DEAD)), good_for_s=3600)
         await expect(page.locator(".speakers tbody tr").first).to_contain_text("n7down")
         await expect(page.locator("figure text", has_text="n7")).to_be_visible()
         await expect(page.locator(".lane:not(.axis)").first.locator(".outage")).to_be_visible()
@@ -89,7 +90,7 @@ async def test_a_large_cluster_is_accessible_wide_and_narrow_and_its_dead_node_c
 
 
 async def test_the_keyboard_filters_and_turns_pages(browser):
-    async with showing(browser, ONE_DEAD, history(HEALTHY, ONE_DEAD)) as (page, _):
+    async with showing(browser, ONE_DEAD, failover(HEALTHY, ONE_DEAD)) as (page, _):
         pager = page.locator("#addresses .pager")
         await page.keyboard.press("/")
         await page.keyboard.type("n1")
@@ -103,14 +104,14 @@ async def test_the_keyboard_filters_and_turns_pages(browser):
         await page.get_by_label("Previous addresses").focus()
         for key in ("Tab", "Enter", "Enter"):
             await page.keyboard.press(key)
-        await expect(pager).to_contain_text("25–36 of 2,000 addresses")
+        await expect(pager).to_contain_text("25–36 of 2000 addresses")
         await page.locator("#addresses .address button").first.press("Enter")
         await expect(page.locator("#addresses tbody tr")).to_have_count(1)
         await expect(page.locator(":focus")).to_have_text(ONE_DEAD.addresses[24].address)
 
 
 async def test_an_update_keeps_focus_selection_and_scroll_position(browser):
-    async with showing(browser, HEALTHY, history(HEALTHY, HEALTHY)) as (page, board):
+    async with showing(browser, HEALTHY, failover(HEALTHY, HEALTHY)) as (page, board):
         # Its row moves to the top, and a finding appears above everything.
         name = page.locator(".speakers").get_by_role("button", name="n7", exact=True)
         await name.focus()
@@ -134,7 +135,7 @@ async def test_every_name_stays_text_however_long(browser):
     before, after = (overview(clusters.snapshot(3, 8, routed=4, dead=dead)) for dead in ((), ["n2"]))
     after = replace(after, findings=(replace(after.findings[0], cause=MARKUP, remedy=f"`{MARKUP}`", object=MARKUP),))
     failed = SessionEvent(at=NOW - 1, node="n3", peer=MARKUP, event="failed", detail=MARKUP)
-    timeline = replace(history(before, after), sessions=(failed,))
+    timeline = replace(failover(before, after), sessions=(failed,))
     async with showing(browser, hostile(after), hostile(timeline)) as (page, _):
         for section in ("findings", "addresses", "timeline", "ring", "pools", "sessions"):
             await expect(page.locator(f"#{section}")).to_contain_text(MARKUP)
@@ -146,7 +147,7 @@ async def test_every_name_stays_text_however_long(browser):
 
 
 async def test_an_overdue_document_is_called_stale(browser):
-    async with showing(browser, HEALTHY, history(HEALTHY, HEALTHY)) as (page, board):
+    async with showing(browser, HEALTHY, failover(HEALTHY, HEALTHY)) as (page, board):
         await expect(page.get_by_role("alert")).to_be_empty()
         board.post(OVERVIEW, HEALTHY, good_for_s=0)
         await expect(page.get_by_role("alert")).to_contain_text("Waiting for the cluster")

@@ -13,9 +13,8 @@ from vipring.query.client import SourceError, Where
 from vipring.timeline.collect import Collector as JournalCollector
 from vipring.timeline.merge import merge
 from vipring.ui.board import OVERVIEW, TIMELINE, Board
+from vipring.ui.documents import HISTORY_S, aimed, history
 
-HISTORY_S: Final = 86400.0
-"""The longest period that the chart offers."""
 OVERVIEW_S: Final = 0.25
 TIMELINE_S: Final = 1.0
 """The shortest pauses between two rounds."""
@@ -37,7 +36,7 @@ async def poll(board: Board, where: Where) -> None:
             # Each visit has a new collector: one that has been idle would pass off old answers as new.
             async with collector(where) as cluster, anyio.create_task_group() as tasks:
                 listed = anyio.Event()
-                tasks.start_soon(_overviews, board, cluster, listed)
+                tasks.start_soon(_overviews, board, cluster, listed, where)
                 tasks.start_soon(_timelines, board, cluster, listed, journals)
                 await board.unwanted()
                 tasks.cancel_scope.cancel()
@@ -46,7 +45,7 @@ async def poll(board: Board, where: Where) -> None:
             await anyio.sleep(RETRY_S)
 
 
-async def _overviews(board: Board, cluster: Collector, listed: anyio.Event) -> None:
+async def _overviews(board: Board, cluster: Collector, listed: anyio.Event, where: Where) -> None:
     while True:
         snapshot = await cluster.snapshot()
         if snapshot.failure:
@@ -56,7 +55,7 @@ async def _overviews(board: Board, cluster: Collector, listed: anyio.Event) -> N
             continue
         listed.set()
         began = time.process_time()
-        await _post(board, OVERVIEW, overview(snapshot), began, OVERVIEW_S)
+        await _post(board, OVERVIEW, aimed(overview(snapshot), where.advice), began, OVERVIEW_S)
 
 
 async def _timelines(board: Board, cluster: Collector, listed: anyio.Event, journals: JournalCollector) -> None:
@@ -64,7 +63,7 @@ async def _timelines(board: Board, cluster: Collector, listed: anyio.Event, jour
     while True:
         await journals.poll(cluster.client, cluster.pods)
         began = time.process_time()
-        timeline = merge(journals.journals(), since=time.time() - HISTORY_S)
+        timeline = history(merge(journals.journals(), since=time.time() - HISTORY_S))
         await _post(board, TIMELINE, timeline, began, max(TIMELINE_S, len(cluster.pods) / JOURNALS_PER_S))
 
 

@@ -1,7 +1,7 @@
 // The addresses, and their pools.
 
 import { h } from "./dom.js";
-import { count, few, number, since } from "./format.js";
+import { count, few, since } from "./format.js";
 import { cut, empty, filterButton, paged, prose, state, table, title, unwellFirst } from "./parts.js";
 import { filtered, view } from "./view.js";
 
@@ -43,7 +43,7 @@ export function pools(overview) {
       "li",
       { key: name },
       filterButton(name),
-      h("span.quiet", `${number(used)} of ${capacity > 1e9 ? capacity.toExponential(1) : number(capacity)} used`),
+      h("span.quiet", `${used} of ${capacity > 1e9 ? capacity.toExponential(1) : capacity} used`),
       h("span.bar", h("span", { style: `width:${capacity ? (100 * used) / capacity : 0}%` })),
     );
   return [title("pools", "Pools"), shown.length ? h("ul", shown.map(pool)) : empty("No pool is known."), pager];

@@ -1,8 +1,6 @@
 // Numbers and times as text.
 
-export const number = (value) => value.toLocaleString("en");
-
-export const count = (value, one, many = `${one}s`) => `${number(value)} ${value === 1 ? one : many}`;
+export const count = (value, noun) => `${value} ${noun}${value === 1 ? "" : "s"}`;
 
 /** An age, in its largest unit. */
 export function age(seconds) {

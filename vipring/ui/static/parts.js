@@ -1,7 +1,6 @@
 // Parts that several sections use.
 
 import { h } from "./dom.js";
-import { number } from "./format.js";
 import { choose, filterBy, view } from "./view.js";
 
 // Each tone has a shape of its own, so that no state depends on colour.
@@ -51,7 +50,7 @@ export function paged(name, items, size) {
     const onclick = () => possible && choose({ pages: { ...view.pages, [name]: to } });
     return h("button", { "aria-label": `${label} ${name}`, "aria-disabled": String(!possible), onclick }, sign);
   };
-  const range = `${number(page * size + 1)}–${number(page * size + shown.length)} of ${number(items.length)} ${name}`;
+  const range = `${page * size + 1}–${page * size + shown.length} of ${items.length} ${name}`;
   return [shown, last > 0 && h("div.pager", { key: name }, range, turn(page - 1, "Previous", "‹"), turn(page + 1, "Next", "›"))];
 }
 

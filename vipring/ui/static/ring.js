@@ -1,8 +1,8 @@
 // The ring as a picture, and its speakers and the controllers as a table.
 
 import { h } from "./dom.js";
-import { byName, few, number, words } from "./format.js";
-import { cut, filterButton, prose, shape, state, table, title, unwellFirst } from "./parts.js";
+import { byName, few, words } from "./format.js";
+import { cut, filterButton, shape, state, table, title, unwellFirst } from "./parts.js";
 import { filterBy, filtered, view } from "./view.js";
 
 const TONES = {
@@ -16,7 +16,8 @@ const RADIUS = 84;
 const ROOMY = 12;
 
 const tone = (row) => TONES[row.state] ?? "unknown";
-const condition = (row) => [state(tone(row), words(row.state)), row.reason && h("small", prose(row.reason))];
+// The findings give the reason in full.
+const condition = (row) => h("span", { title: row.reason }, state(tone(row), words(row.state)));
 
 export function ring(overview) {
   const speakers = overview.speakers.toSorted((one, other) => byName(one.node, other.node));
@@ -26,13 +27,13 @@ export function ring(overview) {
     title("ring", "Ring", versions.length > 0 && h("span.quiet", `version ${few(versions)}`)),
     picture(speakers),
     table("speakers", unwellFirst(matching.length ? matching : speakers, tone), {
-      size: 16,
+      size: 14,
       key: (speaker) => speaker.node,
       columns: [
         ["Speaker", (speaker) => filterButton(speaker.node)],
         ["State", condition],
-        ["Owns", (speaker) => number(speaker.addresses), "number"],
-        ["RTT", (speaker) => speaker.rtt_ms != null && `${speaker.rtt_ms.toFixed(1)} ms`, "number"],
+        ["Owns", (speaker) => speaker.addresses, "number"],
+        ["RTT", (speaker) => speaker.ring === "alive" && speaker.rtt_ms != null && `${speaker.rtt_ms.toFixed(1)} ms`, "number"],
       ],
     }),
     overview.controllers.length > 0 &&

@@ -1,14 +1,16 @@
 // The BGP sessions of all nodes.
 
 import { h } from "./dom.js";
-import { number, since } from "./format.js";
+import { byName, since } from "./format.js";
 import { empty, filterButton, state, table, title, unwellFirst } from "./parts.js";
 import { filtered } from "./view.js";
 
-const tone = (session) => (session.state.toLowerCase() === "established" ? "good" : "bad");
+const tone = (session) => (session.state === "established" ? "good" : "bad");
 
 export function sessions({ peers, taken }) {
-  const all = peers.flatMap(({ peer, asn, sessions }) => sessions.map((session) => ({ ...session, peer, asn })));
+  const all = peers.flatMap(({ peer, asn, sessions }) =>
+    sessions.map((session) => ({ ...session, peer, asn })).sort((one, other) => byName(one.node, other.node)),
+  );
   if (!all.length) return [title("sessions", "BGP sessions"), empty("No speaker reports a BGP peer.")];
   const established = peers.reduce((sum, peer) => sum + peer.established, 0);
   const rows = filtered(all, (session) => [session.peer, session.node, session.state]);
@@ -18,11 +20,11 @@ export function sessions({ peers, taken }) {
     ["Node", (session) => filterButton(session.node)],
     ["State", (session) => [state(tone(session), session.state), session.error && h("small", session.error)], "condition"],
     ["BFD", (session) => session.bfd],
-    ["Routes", (session) => number(session.routes), "number"],
+    ["Routes", (session) => session.routes, "number"],
     ["Age", (session) => since(session.since, taken), "number"],
   ];
   return [
-    title("sessions", "BGP sessions", h("span.quiet", `${number(established)} of ${number(all.length)} established`)),
+    title("sessions", "BGP sessions", h("span.quiet", `${established} of ${all.length} established`)),
     rows.length
       ? table("sessions", unwellFirst(rows, tone), { size: 8, key: ({ peer, node }) => `${peer} ${node}`, columns })
       : empty("No session matches the filter."),

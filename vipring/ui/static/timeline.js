@@ -1,7 +1,7 @@
 // The owners of each address over time as a chart, and the events as a list.
 
 import { h } from "./dom.js";
-import { byName, clock, count, duration, few, words } from "./format.js";
+import { byName, clock, duration, few } from "./format.js";
 import { empty, paged, title } from "./parts.js";
 import { choose, filtered, view } from "./view.js";
 
@@ -20,13 +20,12 @@ export function timeline(entry, overview) {
   if (!history) return [heading, empty(entry?.error || "Asking the speakers for their journals …")];
   const start = history.until - (view.window || fitting(history));
   const pools = new Map(overview.addresses.map((row) => [row.address, row.pool]));
-  const names = (item) => [item.address, ...item.services, pools.get(item.address)];
   const problems = history.speakers.filter((witness) => witness.problem).map((witness) => witness.node);
   return [
     heading,
     entry.stale && empty(`The timeline ends at ${clock(history.until)}. ${entry.error}`),
-    chart(history, start, names, overview),
-    events(history, start, names),
+    chart(history, start, pools, overview),
+    events(history, start, pools),
     problems.length > 0 && h("p.footnote", `No current journal from ${few(problems)}.`),
   ];
 }
@@ -36,18 +35,19 @@ function fitting({ until, addresses }) {
   return SPANS.find((span) => span >= until - first) ?? SPANS.at(-1);
 }
 
-function chart(history, start, names, overview) {
+function chart(history, start, pools, overview) {
   const span = history.until - start;
   const percent = (at) => Math.max(0, Math.min(100, (100 * (at - start)) / span));
   const nodes = overview.speakers.map((speaker) => speaker.node).toSorted(byName);
   const recent = history.addresses
     .map((lane) => ({ ...lane, periods: lane.periods.filter((period) => period.end > start) }))
     .filter((lane) => lane.periods.length);
-  const matching = filtered(recent, (lane) => [...names(lane), ...lane.periods.flatMap((period) => period.owners ?? [])]);
+  const owners = (lane) => lane.periods.flatMap((period) => period.owners ?? []);
+  const matching = filtered(recent, (lane) => [lane.address, ...lane.services, pools.get(lane.address), ...owners(lane)]);
   if (!matching.length) return empty(`No layer 2 address ${view.filter ? "matches the filter" : "is on record"} in this period.`);
 
   // Addresses that changed hands come first, the latest on top.
-  const moved = new Map(history.moves.filter((move) => move.from && move.at > start).map((move) => [move.address, move.group]));
+  const moved = new Map(history.lines.flatMap(({ at, moved }) => (at > start ? moved.map((address) => [address, at]) : [])));
   const rank = (lane) => moved.get(lane.address) ?? -1;
   const [lanes, pager] = paged("lanes", matching.toSorted((one, other) => rank(other) - rank(one)), 8);
 
@@ -85,34 +85,11 @@ function ticks(start, span, percent) {
   return found;
 }
 
-function events(history, start, names) {
-  const recent = (items, namesOf) => filtered(items.filter((item) => item.at > start), namesOf);
-  const moves = recent(history.moves, (move) => [...names(move), move.from, move.to]);
-  const plain = (subject, { at, event, detail }) => ({ at, key: `${subject} ${event}`, text: [subject, " ", event, detail && h("small", detail)] });
-  const all = [
-    ...[...Map.groupBy(moves, (move) => move.group).values()].map(incident),
-    ...recent(history.members, (event) => [event.node]).map((event) => plain(`Member ${event.node}:`, event)),
-    ...recent(history.sessions, (event) => [event.node, event.peer]).map((event) => plain(`BGP ${event.node} to ${event.peer}:`, event)),
-  ];
-  const [shown, pager] = paged("events", all.sort((one, other) => other.at - one.at), 4);
-  return [h("ol.events", shown.map(({ at, key, text }) => h("li", { key }, h("time", clock(at)), h("span", text)))), pager];
-}
-
-/** The moves that have one cause, in one line. */
-function incident(moves) {
-  const [first] = moves;
-  const nodes = (side) => few([...new Set(moves.map((move) => move[side]).filter(Boolean))].sort(byName));
-  const [from, to] = [nodes("from"), nodes("to")];
-  const ownerless = Math.max(...moves.map((move) => move.ownerless_s ?? 0));
-  const began = first.phases[0]?.at;
-  const phases = first.phases.map(({ name, at }, index) => words(name) + (index ? ` +${duration(at - began)}` : ""));
-  const text = [
-    h("b", moves.length === 1 ? first.address : count(moves.length, "address", "addresses")),
-    from && ` from ${from}`,
-    to && ` to ${to}`,
-    `: ${words(first.cause)}`,
-    ownerless > 0 && [", ", h("b", `${moves.length > 1 ? "up to " : ""}${duration(ownerless)} without an owner`)],
-    phases.length > 1 && h("small", phases.join(" → ")),
-  ];
-  return { at: first.at, key: `${first.address} ${first.cause}`, text };
+function events(history, start, pools) {
+  const recent = history.lines.filter((line) => line.at > start).reverse();
+  const matching = filtered(recent, (line) => [...line.names, ...line.names.map((name) => pools.get(name))]);
+  const [lines, pager] = paged("events", matching, 4);
+  const row = ({ at, kind, text, detail }) =>
+    h("li", { key: text.split(/[:;]/)[0], "data-kind": kind }, h("time", clock(at)), h("span", h("span", text), detail && h("small", detail)));
+  return [h("ol.events", lines.map(row)), pager];
 }
