@@ -35,14 +35,18 @@ def axe() -> str:
     """The source of axe-core. Its package is fetched once, and kept in the cache."""
     kept = cache() / f"axe-core-{AXE_SHA256[:12]}.tgz"
     if not kept.exists():
-        assert shutil.which("npm"), f"npm is missing, which fetches {AXE}; install it with: apt-get install npm"
+        assert shutil.which("npm"), (
+            f"npm is missing, which fetches {AXE}; install it with: apt-get install npm"
+        )
         kept.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=kept.parent) as work:
             command = ["npm", "pack", "--ignore-scripts", AXE]
             done = subprocess.run(command, cwd=work, capture_output=True, text=True, check=False)
             assert done.returncode == 0, done.stderr
             (fetched,) = Path(work).iterdir()
-            assert hashlib.sha256(fetched.read_bytes()).hexdigest() == AXE_SHA256, f"{AXE} has another checksum"
+            assert hashlib.sha256(fetched.read_bytes()).hexdigest() == AXE_SHA256, (
+                f"{AXE} has another checksum"
+            )
             os.replace(fetched, kept)
     with tarfile.open(kept) as package:
         return package.extractfile("package/axe.min.js").read().decode()
@@ -52,9 +56,10 @@ def axe() -> str:
 async def chromium() -> AsyncIterator[Browser]:
     program = shutil.which("chromium") or shutil.which("chromium-browser")
     assert program, "chromium is missing; install it with: apt-get install chromium"
-    async with async_playwright() as playwright, await playwright.chromium.launch(
-        executable_path=program, args=FLAGS
-    ) as browser:
+    async with (
+        async_playwright() as playwright,
+        await playwright.chromium.launch(executable_path=program, args=FLAGS) as browser,
+    ):
         yield browser
 
 
@@ -95,14 +100,21 @@ async def violations(page: Page) -> list[str]:
     return found
 
 
-async def scrolls_sideways(page: Page) -> bool:
-    return await page.evaluate("document.documentElement.scrollWidth > document.documentElement.clientWidth")
+async def too_wide(page: Page) -> list[str]:
+    """The sections whose content does not fit, and the page itself."""
+    return await page.locator("html, section").evaluate_all(
+        "(all) => all.filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.id || one.tagName)"
+    )
 
 
 async def screenshots(page: Page, name: str) -> None:
     """Light, dark and narrow, if VIPRING_SCREENSHOTS names a directory."""
     if directory := os.environ.get("VIPRING_SCREENSHOTS"):
-        for look, scheme, size in (("narrow", "light", NARROW), ("dark", "dark", WIDE), ("light", "light", WIDE)):
+        for look, scheme, size in (
+            ("narrow", "light", NARROW),
+            ("dark", "dark", WIDE),
+            ("light", "light", WIDE),
+        ):
             await page.emulate_media(color_scheme=scheme)
             await page.set_viewport_size(size)
             await page.screenshot(path=Path(directory, f"{name}-{look}.png"), full_page=True)

@@ -93,17 +93,24 @@ async def test_tabs_share_one_poll_and_without_a_tab_there_is_none(lab, url, bro
         await anyio.sleep(seconds)  # the time over which requests are counted
         return (await asked() - before) / (time.monotonic() - began)
 
-    async with AsyncExitStack() as tabs:
-        await tabs.enter_async_context(healthy_tab(browser, url))
-        one = await per_second(2)
+    async def like_a_tab() -> None:
+        known = {}
+        async with httpx2.AsyncClient(trust_env=False) as http:
+            while True:
+                entries = (await http.get(f"{url}news", params=known)).json()["entries"]
+                known = {name: entry["revision"] for name, entry in entries.items()}
+
+    async with healthy_tab(browser, url), anyio.create_task_group() as others:
+        one = await per_second(1.5)
         for _ in range(3):
-            await tabs.enter_async_context(healthy_tab(browser, url))
-        four = await per_second(2)
+            others.start_soon(like_a_tab)
+        four = await per_second(1.5)
+        others.cancel_scope.cancel()
     print(f"requests a second: {one:.1f} with one tab, {four:.1f} with four")
-    assert 0 < four < 1.5 * one
+    assert 0 < four < 2 * one
 
     async def quiet() -> bool:
-        return await per_second(1.5) == 0
+        return await per_second(1) == 0
 
     await until("the cluster is polled without a tab", quiet, HOLD_S + IDLE_S + 2)
 
@@ -128,7 +135,9 @@ async def test_the_page_says_when_the_cluster_or_the_command_is_gone(lab, browse
             alert = page.get_by_role("alert")
             await lab.api.replace("/lab/faults", Faults(error_code=500, users=(ADMIN,)), msgspec.Raw)
             try:
-                await expect(alert).to_contain_text(re.compile("cannot be read: .*fault of the lab.* as it was at"))
+                await expect(alert).to_contain_text(
+                    re.compile("cannot be read: .*fault of the lab.* as it was at")
+                )
                 await expect(page.locator("h1")).to_contain_text("Last known")
                 await screenshots(page, "3-no-contact")
             finally:
@@ -141,10 +150,13 @@ async def test_the_page_says_when_the_cluster_or_the_command_is_gone(lab, browse
 
 async def test_a_power_off_shows_within_two_seconds_and_is_the_only_death(lab, url, browser):
     stage = Stage(lab)
+
+    async def declared_dead(by) -> set[str]:
+        return {entry.line.member for entry in await stage.logs(by) if entry.line.event == "memberDead"}
+
     (owner,) = [vip.owner for vip in (await stage.status("n1")).vips if vip.address == WEB]
     async with healthy_tab(browser, url) as page:
-        doubts = [entry for entry in await stage.logs(lab.nodes) if entry.line.event == "memberDead"]
-        assert doubts == []
+        assert await declared_dead(lab.nodes) == set()
         await page.evaluate(WHEN_SHOWN, ["findings", f"NodeDownwarningnode {owner}"])
         cut = await lab.power_off(owner) + time.time() - time.monotonic()
         await expect(page.locator("#findings")).to_contain_text("NodeDown")
@@ -157,12 +169,13 @@ async def test_a_power_off_shows_within_two_seconds_and_is_the_only_death(lab, u
         await expect(page.locator("#addresses tr", has_text=WEB)).to_contain_text(f"announced{heir}")
         lane = page.locator(".lane", has_text=WEB)
         await expect(lane.locator(".outage + .owned").last).to_have_text(heir)
-        await expect(page.locator(".events")).to_contain_text(re.compile(f"from {owner} to .*without an owner"))
+        await expect(page.locator(".events")).to_contain_text(
+            re.compile(f"from {owner} to .*without an owner")
+        )
         await expect(page.get_by_role("img", name="2 of 3 members are alive")).to_be_visible()
         assert await violations(page) == []
         await expect(page.locator("#findings code").first).to_contain_text(f"--kubeconfig {lab.kubeconfig}")
         await screenshots(page, "3-dead")
         if directory := os.environ.get("VIPRING_SCREENSHOTS"):
             await page.screenshot(path=Path(directory, "ui.png"))
-        dead = {entry.line.member for entry in await stage.logs(others) if entry.line.event == "memberDead"}
-        assert dead == {owner}
+        assert await declared_dead(others) == {owner}

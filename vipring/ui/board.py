@@ -107,4 +107,6 @@ class Board:
             while all(slot.revision == known.get(name, "") for name, slot in self._slots.items()):
                 await self._posted.wait()
         now = time.monotonic()
-        return News(self.about, {name: slot.entry(known.get(name), now) for name, slot in self._slots.items()})
+        return News(
+            self.about, {name: slot.entry(known.get(name), now) for name, slot in self._slots.items()}
+        )

@@ -26,7 +26,9 @@ def ui(
     namespace: Namespace = None,
     port: Annotated[
         int | None,
-        typer.Option("--port", min=0, max=65535, metavar="N", help="Default: 7480, or any free port if that is busy."),
+        typer.Option(
+            "--port", min=0, max=65535, metavar="N", help="Default: 7480, or any free port if that is busy."
+        ),
     ] = None,
     browse: Annotated[bool, typer.Option("--open", help="Open the page in a browser.")] = False,
 ) -> None:
@@ -80,4 +82,6 @@ def _announce(listener: socket.socket, browse: bool) -> None:
     tell("the page is served until Ctrl-C")
     if browse:
         # Some browsers return only when they end.
-        threading.Thread(target=lambda: webbrowser.open(url) or tell("no browser was found"), daemon=True).start()
+        threading.Thread(
+            target=lambda: webbrowser.open(url) or tell("no browser was found"), daemon=True
+        ).start()

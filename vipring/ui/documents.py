@@ -38,7 +38,9 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
 
 def aimed(overview: Overview, advice: Callable[[str], str]) -> Overview:
     """The overview with the commands in its findings aimed at the user's cluster, as `status` prints them."""
-    findings = (replace(each, cause=advice(each.cause), remedy=advice(each.remedy)) for each in overview.findings)
+    findings = (
+        replace(each, cause=advice(each.cause), remedy=advice(each.remedy)) for each in overview.findings
+    )
     return replace(overview, findings=tuple(findings))
 
 

@@ -18,6 +18,8 @@ from vipring.ui.documents import HISTORY_S, aimed, history
 OVERVIEW_S: Final = 0.25
 TIMELINE_S: Final = 1.0
 """The shortest pauses between two rounds."""
+ROWS_PER_S: Final = 2000.0
+"""So many addresses a second are sent to a tab, on average."""
 JOURNALS_PER_S: Final = 25.0
 """So many speakers a second are asked for their journals, on average. The snapshots' collector has a limit of its own."""
 REST: Final = 4.0
@@ -55,10 +57,13 @@ async def _overviews(board: Board, cluster: Collector, listed: anyio.Event, wher
             continue
         listed.set()
         began = time.process_time()
-        await _post(board, OVERVIEW, aimed(overview(snapshot), where.advice), began, OVERVIEW_S)
+        known = aimed(overview(snapshot), where.advice)
+        await _post(board, OVERVIEW, known, began, max(OVERVIEW_S, len(known.addresses) / ROWS_PER_S))
 
 
-async def _timelines(board: Board, cluster: Collector, listed: anyio.Event, journals: JournalCollector) -> None:
+async def _timelines(
+    board: Board, cluster: Collector, listed: anyio.Event, journals: JournalCollector
+) -> None:
     await listed.wait()
     while True:
         await journals.poll(cluster.client, cluster.pods)

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { count, few, since } from "./format.js";
-import { cut, empty, filterButton, paged, prose, state, table, title, unwellFirst } from "./parts.js";
+import { empty, filterButton, paged, prose, state, table, title, unwellFirst, word } from "./parts.js";
 import { filtered, view } from "./view.js";
 
 const TONES = { announced: "good", moving: "warning", conflict: "bad", unannounced: "bad" };
@@ -23,8 +23,8 @@ export function addresses(overview) {
       ["Service", (row) => few(row.services, 2), "wide"],
       ["State", (row) => [state(tone(row), row.state), row.reason && h("small", prose(row.reason))], "condition"],
       ["Owner", owner],
-      ["Successor", (row) => cut(row.successor)],
-      ["Pool", (row) => cut(row.pool)],
+      ["Successor", (row) => word(row.successor)],
+      ["Pool", (row) => word(row.pool)],
       ["Protocol", (row) => PROTOCOLS[row.protocol], "word"],
       ["Age", (row) => since(row.since, overview.taken), "number"],
     ],

@@ -30,13 +30,13 @@ export function title(id, text, ...rest) {
   return h("div.title", h("h2", { id: `${id}-title` }, text), rest);
 }
 
-/** A name that may be too long for its column. */
-export const cut = (name) => name && h("span.cut", { title: name }, name);
+/** A name in a table. Only a long one may wrap: a crowded table would break short ones after each letter. */
+export const word = (name) => name && h("span", { class: /^.{0,12}$|^[\d.]+(:\d+)?$/.test(name) ? "word" : "long" }, name);
 
 /** A name that filters the page by itself, or ends that. */
 export function filterButton(name) {
   const pressed = view.filter === name;
-  return h("button.name.cut", { title: name, "aria-pressed": String(pressed), onclick: () => filterBy(pressed ? "" : name) }, name);
+  return h("button.name", { "aria-pressed": String(pressed), onclick: () => filterBy(pressed ? "" : name) }, word(name));
 }
 
 /** The chosen page of a long list, and the buttons that turn it. */

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { byName, few, words } from "./format.js";
-import { cut, filterButton, shape, state, table, title, unwellFirst } from "./parts.js";
+import { filterButton, shape, state, table, title, unwellFirst, word } from "./parts.js";
 import { filterBy, filtered, view } from "./view.js";
 
 const TONES = {
@@ -41,7 +41,7 @@ export function ring(overview) {
         size: 4,
         key: (controller) => controller.pod,
         columns: [
-          ["Controller on", (controller) => cut(controller.node || controller.pod)],
+          ["Controller on", (controller) => word(controller.node || controller.pod)],
           ["State", condition],
         ],
       }),

@@ -16,10 +16,10 @@ export function sessions({ peers, taken }) {
   const rows = filtered(all, (session) => [session.peer, session.node, session.state]);
   const columns = [
     ["Peer", (session) => filterButton(session.peer), "address"],
-    ["AS", (session) => session.asn],
+    ["AS", (session) => session.asn, "word"],
     ["Node", (session) => filterButton(session.node)],
     ["State", (session) => [state(tone(session), session.state), session.error && h("small", session.error)], "condition"],
-    ["BFD", (session) => session.bfd],
+    ["BFD", (session) => session.bfd, "word"],
     ["Routes", (session) => session.routes, "number"],
     ["Age", (session) => since(session.since, taken), "number"],
   ];
