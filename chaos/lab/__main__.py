@@ -66,7 +66,7 @@ async def _hold(nodes: int, with_vipring: bool, image: Path | None) -> None:
         if with_vipring:
             for pod in await _speakers(lab):
                 print(f"kubectl get --raw {status_path(pod)}   # {pod.spec.node_name}")
-            served = page(lab.run_dir / "page.log", "--kubeconfig", str(lab.kubeconfig))
+            served = page(lab.kubeconfig, lab.run_dir / "page.log")
             print(f"{await stack.enter_async_context(served)}   # the page of vipring ui")
         print(f"{shlex.join(lab.entrance(CLIENT.name))} curl http://ADDRESS   # as the client")
         print(f"stop with Ctrl-C, or kill {os.getpid()}", flush=True)

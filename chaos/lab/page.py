@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 from collections.abc import AsyncIterator
@@ -15,13 +16,14 @@ from chaos.lab.errors import LabError
 
 
 @asynccontextmanager
-async def page(log: Path, *flags: str) -> AsyncIterator[str]:
+async def page(kubeconfig: Path, log: Path, *flags: str) -> AsyncIterator[str]:
     """Run `vipring ui` with these flags and its messages in `log`; the page's address. Raises LabError."""
     with log.open("wb") as messages:
         process = await anyio.open_process(
             ["setpriv", "--pdeathsig", "KILL", sys.executable, "-P", "-m", "vipring", "ui", *flags],
             stdin=subprocess.DEVNULL,
             stderr=messages,
+            env={**os.environ, "KUBECONFIG": str(kubeconfig)},
             # Ctrl-C is for the lab alone, so that there is one orderly end.
             start_new_session=True,
         )

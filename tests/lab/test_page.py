@@ -44,8 +44,8 @@ async def lab():
         yield running
 
 
-def command(lab):
-    return served.page(lab.run_dir / "page.log", "--kubeconfig", str(lab.kubeconfig), "--port", "0")
+def command(lab, *flags):
+    return served.page(lab.kubeconfig, lab.run_dir / "page.log", "--port", "0", *flags)
 
 
 @pytest.fixture(scope="module")
@@ -129,7 +129,7 @@ async def test_an_annotation_stays_text(lab, url, browser):
 
 async def test_the_page_says_when_the_cluster_or_the_command_is_gone(lab, browser):
     async with AsyncExitStack() as running:
-        url = await running.enter_async_context(command(lab))
+        url = await running.enter_async_context(command(lab, "--context", "lab"))
         # Chromium reports every request that fails.
         async with healthy_tab(browser, url, excused="net::ERR_") as page:
             alert = page.get_by_role("alert")
@@ -139,6 +139,7 @@ async def test_the_page_says_when_the_cluster_or_the_command_is_gone(lab, browse
                     re.compile("cannot be read: .*fault of the lab.* as it was at")
                 )
                 await expect(page.locator("h1")).to_contain_text("Last known")
+                await expect(alert.locator("code").first).to_contain_text("--context lab")
                 await screenshots(page, "3-no-contact")
             finally:
                 await lab.api.replace("/lab/faults", Faults(), msgspec.Raw)
@@ -174,7 +175,6 @@ async def test_a_power_off_shows_within_two_seconds_and_is_the_only_death(lab, u
         )
         await expect(page.get_by_role("img", name="2 of 3 members are alive")).to_be_visible()
         assert await violations(page) == []
-        await expect(page.locator("#findings code").first).to_contain_text(f"--kubeconfig {lab.kubeconfig}")
         await screenshots(page, "3-dead")
         if directory := os.environ.get("VIPRING_SCREENSHOTS"):
             await page.screenshot(path=Path(directory, "ui.png"))

@@ -170,3 +170,16 @@ async def test_an_overdue_document_is_called_stale(browser):
         await expect(page.get_by_role("alert")).to_contain_text("Waiting for the cluster")
         await expect(page.locator("h1")).to_contain_text("Last known: All is well")
         await expect(page.locator("h1 .good")).to_have_count(0)
+
+
+async def test_a_spread_address_shows_its_shares_and_they_stay_open(browser):
+    def spread(**shares):
+        first, second, *others = HEALTHY.addresses
+        return replace(HEALTHY, addresses=(first, replace(second, shares=shares), *others))
+
+    async with showing(browser, spread(n10=0.75, n2=0.25), failover(HEALTHY, HEALTHY)) as (page, board):
+        await page.get_by_text("spread over 2 nodes").press("Enter")
+        await expect(page.locator("details li:visible")).to_have_text(["n2 25 %", "n10 75 %"])
+        await screenshots(page, "spread")
+        board.post(OVERVIEW, spread(n10=1.0), good_for_s=3600)
+        await expect(page.locator("details li:visible")).to_have_text(["n10 100 %"])

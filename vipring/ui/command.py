@@ -66,7 +66,7 @@ async def _live(where: Where, listener: socket.socket, browse: bool) -> None:
     except ClusterError as error:
         raise SourceError(str(error)) from None
     async with anyio.create_task_group() as tasks:
-        tasks.start_soon(pollers.poll, board, where)
+        tasks.start_soon(pollers.Pollers(board, where).run)
         _announce(listener, browse)
         await server.server(board).serve([listener])
         tasks.cancel_scope.cancel()
@@ -80,8 +80,11 @@ def _announce(listener: socket.socket, browse: bool) -> None:
     url = "http://{}:{}/".format(*listener.getsockname())
     typer.echo(url)
     tell("the page is served until Ctrl-C")
+
+    def show() -> None:
+        if not webbrowser.open(url):
+            tell("no browser was found: open the address yourself")
+
     if browse:
         # Some browsers return only when they end.
-        threading.Thread(
-            target=lambda: webbrowser.open(url) or tell("no browser was found"), daemon=True
-        ).start()
+        threading.Thread(target=show, daemon=True).start()

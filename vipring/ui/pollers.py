@@ -6,9 +6,12 @@ import time
 from typing import Final
 
 import anyio
+from anyio.abc import TaskGroup
 
+from vipring.health.catalog import CATALOG
 from vipring.health.collect import Collector, collector
 from vipring.health.overview import overview
+from vipring.health.snapshot import Snapshot
 from vipring.query.client import SourceError, Where
 from vipring.timeline.collect import Collector as JournalCollector
 from vipring.timeline.merge import merge
@@ -26,54 +29,60 @@ REST: Final = 4.0
 """A pause is at least so many times as long as the making of the document took."""
 PATIENCE_S: Final = 5.0
 """How much longer than the pause a round may take before its document counts as stale."""
-RETRY_S: Final = 2.0
+RETRY_S: Final = 1.0
 
 
-async def poll(board: Board, where: Where) -> None:
-    """Renew both documents while a tab is open. Runs until cancelled."""
-    journals = JournalCollector(where)
-    while True:
-        await board.wanted()
-        try:
-            # Each visit has a new collector: one that has been idle would pass off old answers as new.
-            async with collector(where) as cluster, anyio.create_task_group() as tasks:
-                listed = anyio.Event()
-                tasks.start_soon(_overviews, board, cluster, listed, where)
-                tasks.start_soon(_timelines, board, cluster, listed, journals)
-                await board.unwanted()
-                tasks.cancel_scope.cancel()
-        except SourceError as error:
-            board.fail(OVERVIEW, str(error))
-            await anyio.sleep(RETRY_S)
+class Pollers:
+    """Renews both documents while a tab is open."""
 
+    def __init__(self, board: Board, where: Where) -> None:
+        self._board = board
+        self._where = where
+        self._journals = JournalCollector(where)
+        self._had_verdict = False
 
-async def _overviews(board: Board, cluster: Collector, listed: anyio.Event, where: Where) -> None:
-    while True:
-        snapshot = await cluster.snapshot()
-        if snapshot.failure:
+    async def run(self) -> None:
+        """Runs until cancelled."""
+        while True:
+            await self._board.wanted()
+            try:
+                # Each visit has a new collector: one that has been idle would pass off old answers as new.
+                async with collector(self._where) as cluster, anyio.create_task_group() as tasks:
+                    tasks.start_soon(self._visit, cluster, tasks)
+                    await self._board.unwanted()
+                    tasks.cancel_scope.cancel()
+            except SourceError as error:
+                self._board.fail(OVERVIEW, str(error))
+                await anyio.sleep(RETRY_S)
+
+    async def _visit(self, cluster: Collector, tasks: TaskGroup) -> None:
+        pause_s = self._post_overview(await cluster.snapshot())
+        # The first snapshot has listed the Pods.
+        tasks.start_soon(self._timelines, cluster)
+        while True:
+            await anyio.sleep(pause_s)
+            pause_s = self._post_overview(await cluster.snapshot())
+
+    def _post_overview(self, snapshot: Snapshot) -> float:
+        began = time.process_time()
+        known = aimed(overview(snapshot), self._where.advice)
+        if known.verdict == "unknown" and self._had_verdict:
             # The last known state tells more than an empty one.
-            board.fail(OVERVIEW, snapshot.failure)
-            await anyio.sleep(RETRY_S)
-            continue
-        listed.set()
-        began = time.process_time()
-        known = aimed(overview(snapshot), where.advice)
-        await _post(board, OVERVIEW, known, began, max(OVERVIEW_S, len(known.addresses) / ROWS_PER_S))
+            why = next(each for each in known.findings if CATALOG[each.id].blind)
+            self._board.fail(OVERVIEW, f"{why.cause}; {why.remedy}")
+            return RETRY_S
+        self._had_verdict = known.verdict != "unknown"
+        return self._post(OVERVIEW, known, began, max(OVERVIEW_S, len(known.addresses) / ROWS_PER_S))
 
+    async def _timelines(self, cluster: Collector) -> None:
+        while True:
+            await self._journals.poll(cluster.client, cluster.pods)
+            began = time.process_time()
+            known = history(merge(self._journals.journals(), since=time.time() - HISTORY_S))
+            await anyio.sleep(self._post(TIMELINE, known, began, max(TIMELINE_S, len(cluster.pods) / JOURNALS_PER_S)))
 
-async def _timelines(
-    board: Board, cluster: Collector, listed: anyio.Event, journals: JournalCollector
-) -> None:
-    await listed.wait()
-    while True:
-        await journals.poll(cluster.client, cluster.pods)
-        began = time.process_time()
-        timeline = history(merge(journals.journals(), since=time.time() - HISTORY_S))
-        await _post(board, TIMELINE, timeline, began, max(TIMELINE_S, len(cluster.pods) / JOURNALS_PER_S))
-
-
-async def _post(board: Board, name: str, document: object, began: float, least_s: float) -> None:
-    """Post a document whose making `began` at this process time, and pause."""
-    pause_s = max(least_s, REST * (time.process_time() - began))
-    board.post(name, document, good_for_s=pause_s + PATIENCE_S)
-    await anyio.sleep(pause_s)
+    def _post(self, name: str, document: object, began: float, least_s: float) -> float:
+        """Post a document whose making `began` at this process time. Returns the pause before the next round."""
+        pause_s = max(least_s, REST * (time.process_time() - began))
+        self._board.post(name, document, good_for_s=pause_s + PATIENCE_S)
+        return pause_s

@@ -1,7 +1,7 @@
 // The addresses, and their pools.
 
 import { h } from "./dom.js";
-import { count, few, since } from "./format.js";
+import { byName, count, few, since } from "./format.js";
 import { empty, filterButton, paged, prose, state, table, title, unwellFirst, word } from "./parts.js";
 import { filtered, view } from "./view.js";
 
@@ -12,7 +12,8 @@ const tone = (row) => TONES[row.state] ?? "unknown";
 
 export function addresses(overview) {
   if (!overview.addresses.length) return empty("No Service of type LoadBalancer has an address yet.");
-  const names = (row) => [row.address, ...row.services, row.pool, row.owner, ...row.nodes, row.protocol, row.state];
+  const nodes = (row) => [row.owner, ...row.nodes, ...Object.keys(row.shares)];
+  const names = (row) => [row.address, ...row.services, row.pool, ...nodes(row), row.protocol, row.state];
   const rows = filtered(overview.addresses, names);
   if (!rows.length) return empty(`No address matches “${view.filter}”. Esc clears the filter.`);
   return table("addresses", unwellFirst(rows, tone), {
@@ -21,7 +22,7 @@ export function addresses(overview) {
     columns: [
       ["Address", (row) => filterButton(row.address), "address"],
       ["Service", (row) => few(row.services, 2), "wide"],
-      ["State", (row) => [state(tone(row), row.state), row.reason && h("small", prose(row.reason))], "condition"],
+      ["State", (row) => [state(tone(row), row.state), row.reason && h("small", prose(row.reason)), spread(row)], "condition"],
       ["Owner", owner],
       ["Successor", (row) => word(row.successor)],
       ["Pool", (row) => word(row.pool)],
@@ -29,6 +30,14 @@ export function addresses(overview) {
       ["Age", (row) => since(row.since, overview.taken), "number"],
     ],
   });
+}
+
+/** Each node's share of the new connections to a spread address. */
+function spread({ shares }) {
+  const nodes = Object.keys(shares).sort(byName);
+  const percent = (node) => `${(100 * shares[node]).toFixed(nodes.length > 10 ? 1 : 0)} %`;
+  const share = (node) => h("li", { key: node }, word(node), " ", h("span.word", percent(node)));
+  return nodes.length > 0 && h("details", h("summary", `spread over ${count(nodes.length, "node")}`), h("ul", nodes.map(share)));
 }
 
 function owner(row) {

@@ -19,6 +19,13 @@ export function clock(at, { seconds = true } = {}) {
   return new Date(at * 1000).toTimeString().slice(0, seconds ? 8 : 5);
 }
 
+/** The same with the date, unless that is today's. */
+export function moment(at) {
+  // Swedish dates are those of ISO 8601.
+  const [day, today] = [new Date(at * 1000), new Date()].map((date) => date.toLocaleDateString("sv"));
+  return day === today ? clock(at) : `${day} ${clock(at)}`;
+}
+
 /** The local time zone, such as UTC+1. */
 export function zone() {
   const parts = new Intl.DateTimeFormat("en", { timeZoneName: "shortOffset" }).formatToParts();

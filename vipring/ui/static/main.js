@@ -2,7 +2,7 @@
 
 import { addresses, pools } from "./addresses.js";
 import { h, render } from "./dom.js";
-import { clock, zone } from "./format.js";
+import { moment, zone } from "./format.js";
 import { follow } from "./news.js";
 import { icon, prose, state } from "./parts.js";
 import { ring } from "./ring.js";
@@ -17,7 +17,7 @@ let news = { about: null, entries: {}, link: "up" };
 
 /** Why the page does not show the present, as `[word, sentence]`; null if it does. */
 function outdated({ entries: { overview }, link }) {
-  const shown = overview?.document ? ` The page shows the cluster as it was at ${clock(overview.readAt)}.` : "";
+  const shown = overview?.document ? ` The page shows the cluster as it was at ${moment(overview.readAt)}.` : "";
   if (link === "lost") return ["Disconnected", `\`vipring ui\` has ended or does not answer. Start it again.${shown}`];
   if (link === "paused") return ["Paused", `Updates pause while this tab is hidden.${shown}`];
   if (overview?.error) return ["No contact", `The cluster cannot be read: ${overview.error}.${shown}`];
@@ -51,9 +51,8 @@ function draw() {
 }
 
 function freshness(about, overview) {
-  const taken = new Date(overview.taken);
-  if (!about.live) return state("info", `Recorded ${taken.toLocaleDateString("sv")} ${clock(taken / 1000)} ${zone()}`);
-  return [h("span.live", "Live"), h("time", ` ${clock(taken / 1000)} ${zone()}`)];
+  const taken = `${moment(Date.parse(overview.taken) / 1000)} ${zone()}`;
+  return about.live ? [h("span.live", "Live"), h("time", ` ${taken}`)] : state("info", `Recorded ${taken}`);
 }
 
 filter.addEventListener("input", () => filterBy(filter.value));

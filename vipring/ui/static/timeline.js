@@ -1,7 +1,7 @@
 // The owners of each address over time as a chart, and the events as a list.
 
 import { h } from "./dom.js";
-import { byName, clock, duration, few } from "./format.js";
+import { byName, clock, duration, few, moment } from "./format.js";
 import { empty, paged, title } from "./parts.js";
 import { choose, filtered, view } from "./view.js";
 
@@ -90,6 +90,6 @@ function events(history, start, pools) {
   const matching = filtered(recent, (line) => [...line.names, ...line.names.map((name) => pools.get(name))]);
   const [lines, pager] = paged("events", matching, 4);
   const row = ({ at, kind, text, detail }) =>
-    h("li", { key: text.split(/[:;]/)[0], "data-kind": kind }, h("time", clock(at)), h("span", h("span", text), detail && h("small", detail)));
+    h("li", { key: text.split(/[:;]/)[0], "data-kind": kind }, h("time", moment(at)), h("span", h("span", text), detail && h("small", detail)));
   return [h("ol.events", lines.map(row)), pager];
 }
