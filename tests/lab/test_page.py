@@ -39,7 +39,7 @@ WHEN_SHOWN = """([id, text]) => { window.shown = new Promise((resolve) => {
 @pytest.fixture(scope="module")
 async def lab():
     async with doctor_lab.empty_lab() as running:
-        await running.apply([tcp_service("api", "198.18.1.3"), tcp_service("mail", "198.18.1.4")])
+        await running.apply([tcp_service("api", "198.18.1.6"), tcp_service("mail", "198.18.1.10")])
         await doctor_lab.install_vipring(running)
         yield running
 

@@ -16,7 +16,7 @@ HISTORY_S: Final = 86400.0
 """The longest period that the chart offers."""
 
 
-class Line(msgspec.Struct, frozen=True, kw_only=True):
+class TimelineRow(msgspec.Struct, frozen=True, kw_only=True):
     """One line of `vipring timeline`. `names` are for the filter, and `moved` are the addresses that left a node."""
 
     at: float
@@ -33,7 +33,7 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
     until: float
     addresses: tuple[AddressHistory, ...]
     speakers: tuple[Witness, ...]
-    lines: tuple[Line, ...]
+    lines: tuple[TimelineRow, ...]
 
 
 def aimed(overview: Overview, advice: Callable[[str], str]) -> Overview:
@@ -50,15 +50,15 @@ def history(timeline: Timeline) -> History:
         until=timeline.until,
         addresses=timeline.addresses,
         speakers=timeline.speakers,
-        lines=tuple(map(_line, incidents(timeline))),
+        lines=tuple(map(_row, incidents(timeline))),
     )
 
 
-def _line(incident: Incident) -> Line:
+def _row(incident: Incident) -> TimelineRow:
     names = {word.strip(",:;()") for word in incident.text.split()}
     for move in incident.moves:
         names.update(filter(None, (move.address, *move.services, move.previous, move.owner)))
-    return Line(
+    return TimelineRow(
         at=incident.at,
         kind=incident.kind,
         text=incident.text,
