@@ -10,10 +10,21 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from chaos.lab import page as served
 from tests import clusters
 from tests.lab.browser import MARKUP, NARROW, chromium, expect, screenshots, tab, too_wide, violations
+from vipring.health import bundle
 from vipring.health.overview import overview
-from vipring.timeline.model import AddressHistory, MemberEvent, Move, Period, Phase, SessionEvent, Timeline
+from vipring.timeline.model import (
+    AddressHistory,
+    MemberEvent,
+    Move,
+    Period,
+    Phase,
+    SessionEvent,
+    Timeline,
+    Witness,
+)
 from vipring.ui import server
 from vipring.ui.board import OVERVIEW, TIMELINE, About, Board
 from vipring.ui.documents import history
@@ -59,7 +70,12 @@ def failover(before, after) -> Timeline:
         if each.ring == "dead"
     ]
     return Timeline(
-        since=NOW - 3600, until=NOW, moves=tuple(moves), addresses=tuple(lanes), members=tuple(dead)
+        speakers=(Witness(node="n1"),),
+        since=NOW - 3600,
+        until=NOW,
+        moves=tuple(moves),
+        addresses=tuple(lanes),
+        members=tuple(dead),
     )
 
 
@@ -183,3 +199,17 @@ async def test_a_spread_address_shows_its_shares_and_they_stay_open(browser):
         await screenshots(page, "spread")
         board.post(OVERVIEW, spread(n10=1.0), good_for_s=3600)
         await expect(page.locator("details li:visible")).to_have_text(["n10 100 %"])
+
+
+async def test_a_bundle_is_shown_as_a_record(browser, tmp_path):
+    file = tmp_path / "report.json.gz"
+    bundle.write(file, bundle.Bundle(snapshot=clusters.snapshot(dead=["n2"])))
+    async with (
+        served.page(tmp_path / "no-kubeconfig", tmp_path / "log", "--port", "0", "--from", str(file)) as url,
+        tab(browser, url) as page,
+    ):
+        await expect(page.locator("header")).to_contain_text("report.json.gz")
+        await expect(page.locator("#link")).to_contain_text("Recorded")
+        await expect(page.locator("#findings")).to_contain_text("NodeDown")
+        await expect(page.locator("#timeline")).to_contain_text("no speaker's journal")
+        await expect(page.get_by_role("alert")).to_be_empty()

@@ -79,7 +79,9 @@ class Pollers:
             await self._journals.poll(cluster.client, cluster.pods)
             began = time.process_time()
             known = history(merge(self._journals.journals(), since=time.time() - HISTORY_S))
-            await anyio.sleep(self._post(TIMELINE, known, began, max(TIMELINE_S, len(cluster.pods) / JOURNALS_PER_S)))
+            await anyio.sleep(
+                self._post(TIMELINE, known, began, max(TIMELINE_S, len(cluster.pods) / JOURNALS_PER_S))
+            )
 
     def _post(self, name: str, document: object, began: float, least_s: float) -> float:
         """Post a document whose making `began` at this process time. Returns the pause before the next round."""

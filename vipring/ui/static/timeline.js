@@ -18,6 +18,7 @@ export function timeline(entry, overview) {
   const heading = title("timeline", "Timeline", h("div.choices", { role: "group", "aria-label": "Period" }, WINDOWS.map(choice)));
   const history = entry?.document;
   if (!history) return [heading, empty(entry?.error || "Asking the speakers for their journals …")];
+  if (!history.speakers.length) return [heading, empty("There is no speaker's journal.")];
   const start = history.until - (view.window || fitting(history));
   const pools = new Map(overview.addresses.map((row) => [row.address, row.pool]));
   const problems = history.speakers.filter((witness) => witness.problem).map((witness) => witness.node);

@@ -1,0 +1,60 @@
+"""Serves the page, of a cluster or of a bundle, until a signal ends the process."""
+
+from __future__ import annotations
+
+import math
+import socket
+import threading
+import webbrowser
+from pathlib import Path
+
+import anyio
+import typer
+
+from cluster.errors import ClusterError
+from vipring.health import bundle
+from vipring.health.overview import overview
+from vipring.query.client import SourceError, Where
+from vipring.terminal import tell
+from vipring.timeline.merge import merge
+from vipring.ui.board import OVERVIEW, TIMELINE, About, Board
+from vipring.ui.documents import HISTORY_S, history
+from vipring.ui.pollers import Pollers
+from vipring.ui.server import server
+
+
+async def live(where: Where, listener: socket.socket, browse: bool) -> None:
+    """The page of a cluster. Raises SourceError for credentials that cannot be used."""
+    try:
+        async with where.client() as client:
+            board = Board(About(source=where.context or client.shown, namespace=where.namespace))
+    except ClusterError as error:
+        raise SourceError(str(error)) from None
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(Pollers(board, where).run)
+        await _serve(board, listener, browse)
+        tasks.cancel_scope.cancel()
+
+
+async def recorded(path: Path, listener: socket.socket, browse: bool) -> None:
+    """The page of a bundle. Raises BundleError."""
+    saved = bundle.read(path)
+    board = Board(About(source=path.name, namespace=saved.snapshot.namespace, live=False))
+    board.post(OVERVIEW, overview(saved.snapshot), good_for_s=math.inf)
+    board.post(TIMELINE, history(merge(saved.journals, saved.journals.wall - HISTORY_S)), good_for_s=math.inf)
+    await _serve(board, listener, browse)
+
+
+async def _serve(board: Board, listener: socket.socket, browse: bool) -> None:
+    url = "http://{}:{}/".format(*listener.getsockname())
+    tell("the page is served until Ctrl-C")
+    typer.echo(url)
+    if browse:
+        # Some browsers return only when they end.
+        threading.Thread(target=_open, args=[url], daemon=True).start()
+    await server(board).serve([listener])
+
+
+def _open(url: str) -> None:
+    if not webbrowser.open(url):
+        tell("no browser was found: open the address yourself")
