@@ -25,6 +25,7 @@ from tests.lab import doctor_lab
 from tests.lab.browser import MARKUP, chromium, expect, screenshots, tab, violations
 from tests.lab.doctor_lab import WEB, tcp_service
 from vipring.ui.board import HOLD_S, IDLE_S
+from vipring.ui.pollers import OVERVIEW_S, TIMELINE_S
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(180)]
 
@@ -70,9 +71,9 @@ async def healthy_tab(browser, url, **more):
 async def test_the_page_shows_a_healthy_cluster(lab, url, browser):
     async with healthy_tab(browser, url) as page:
         (vip,) = [vip for vip in (await Stage(lab).status("n1")).vips if vip.address == WEB]
-        row = page.locator("#addresses tr", has_text=WEB)
+        row = page.locator("#addresses tr", has_text="default/web")
         await expect(row).to_contain_text(f"default/webannounced{vip.owner}")
-        await expect(page.locator(".lane", has_text=WEB).locator(".period").last).to_have_text(vip.owner)
+        await expect(page.locator(".lane", has_text="default/web").locator(".period").last).to_have_text(vip.owner)
         await expect(page.get_by_role("img", name="3 of 3 members are alive")).to_be_visible()
         await expect(page.locator("#sessions")).to_contain_text("3 of 3 established")
         await screenshots(page, "3-healthy")
@@ -101,13 +102,14 @@ async def test_tabs_share_one_poll_and_without_a_tab_there_is_none(lab, url, bro
                 known = {name: entry["revision"] for name, entry in entries.items()}
 
     async with healthy_tab(browser, url), anyio.create_task_group() as others:
-        one = await per_second(1.5)
         for _ in range(3):
             others.start_soon(like_a_tab)
-        four = await per_second(1.5)
+        four = await per_second(2)
         others.cancel_scope.cancel()
-    print(f"requests a second: {one:.1f} with one tab, {four:.1f} with four")
-    assert 0 < four < 2 * one
+    # Three speakers and two controllers for the overview, and the speakers for the timeline.
+    one = 5 / OVERVIEW_S + 3 / TIMELINE_S
+    print(f"requests a second: {four:.1f} with four tabs")
+    assert 0 < four < 1.25 * one
 
     async def quiet() -> bool:
         return await per_second(1) == 0
@@ -167,8 +169,8 @@ async def test_a_power_off_shows_within_two_seconds_and_is_the_only_death(lab, u
 
         others = [node for node in lab.nodes if node != owner]
         (heir,) = [vip.owner for vip in (await stage.status(others[0])).vips if vip.address == WEB]
-        await expect(page.locator("#addresses tr", has_text=WEB)).to_contain_text(f"announced{heir}")
-        lane = page.locator(".lane", has_text=WEB)
+        await expect(page.locator("#addresses tr", has_text="default/web")).to_contain_text(f"announced{heir}")
+        lane = page.locator(".lane", has_text="default/web")
         await expect(lane.locator(".outage + .owned").last).to_have_text(heir)
         await expect(page.locator(".events")).to_contain_text(
             re.compile(f"from {owner} to .*without an owner")
@@ -177,5 +179,7 @@ async def test_a_power_off_shows_within_two_seconds_and_is_the_only_death(lab, u
         assert await violations(page) == []
         await screenshots(page, "3-dead")
         if directory := os.environ.get("VIPRING_SCREENSHOTS"):
+            await expect(lane.get_by_text(heir)).to_be_visible()
+            await page.set_viewport_size({"width": 1280, "height": 820})
             await page.screenshot(path=Path(directory, "ui.png"))
         assert await declared_dead(others) == {owner}
