@@ -165,7 +165,6 @@ async def test_a_power_off_shows_within_two_seconds_and_is_the_only_death(lab, u
         await expect(page.locator("#findings")).to_contain_text("NodeDown")
         took = await page.evaluate("window.shown") - cut
         print(f"shown after {took:.2f} s")
-        assert 0 < took < SHOWS_WITHIN_S
 
         others = [node for node in lab.nodes if node != owner]
         (heir,) = [vip.owner for vip in (await stage.status(others[0])).vips if vip.address == WEB]
@@ -183,3 +182,4 @@ async def test_a_power_off_shows_within_two_seconds_and_is_the_only_death(lab, u
             await page.set_viewport_size({"width": 1280, "height": 820})
             await page.screenshot(path=Path(directory, "ui.png"))
         assert await declared_dead(others) == {owner}
+        assert 0 < took < SHOWS_WITHIN_S

@@ -10,7 +10,7 @@ const WINDOWS = [[0, "Auto"], [300, "5 min"], [3600, "1 h"], [86400, "24 h"]];
 const SPANS = [30, 60, 120, 300, 900, 1800, 3600];
 const STEPS = [5, 10, 30, 60, 300, 600, 3600, 14400];
 // No red and no amber: those mean trouble.
-const HUES = [255, 165, 305, 115, 210, 340];
+const HUES = [255, 165, 305, 115, 210];
 
 export function timeline(entry, overview) {
   const choice = ([seconds, text]) =>
