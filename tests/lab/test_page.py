@@ -73,7 +73,9 @@ async def test_the_page_shows_a_healthy_cluster(lab, url, browser):
         (vip,) = [vip for vip in (await Stage(lab).status("n1")).vips if vip.address == WEB]
         row = page.locator("#addresses tr", has_text="default/web")
         await expect(row).to_contain_text(f"default/webannounced{vip.owner}")
-        await expect(page.locator(".lane", has_text="default/web").locator(".period").last).to_have_text(vip.owner)
+        await expect(page.locator(".lane", has_text="default/web").locator(".period").last).to_have_text(
+            vip.owner
+        )
         await expect(page.get_by_role("img", name="3 of 3 members are alive")).to_be_visible()
         await expect(page.locator("#sessions")).to_contain_text("3 of 3 established")
         await screenshots(page, "3-healthy")
@@ -168,7 +170,9 @@ async def test_a_power_off_shows_within_two_seconds_and_is_the_only_death(lab, u
 
         others = [node for node in lab.nodes if node != owner]
         (heir,) = [vip.owner for vip in (await stage.status(others[0])).vips if vip.address == WEB]
-        await expect(page.locator("#addresses tr", has_text="default/web")).to_contain_text(f"announced{heir}")
+        await expect(page.locator("#addresses tr", has_text="default/web")).to_contain_text(
+            f"announced{heir}"
+        )
         lane = page.locator(".lane", has_text="default/web")
         await expect(lane.locator(".outage + .owned").last).to_have_text(heir)
         await expect(page.locator(".events")).to_contain_text(
