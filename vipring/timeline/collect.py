@@ -25,7 +25,7 @@ RUNS_KEPT: Final = 10
 MAX_PAGES: Final = 20
 """Answers of one speaker in one poll. A full journal takes six."""
 PRECISE_S: Final = 0.005
-"""A new speaker whose clock is less certain than this is asked again: CLOCK_TRIES times, or once in a large cluster."""
+"""A new speaker whose clock is less certain than this is asked up to CLOCK_TRIES times more, except in a large cluster."""
 CLOCK_TRIES: Final = 4
 SILENT_WAIT_S: Final = 0.25
 PATIENT_EVERY: Final = 5
@@ -74,12 +74,16 @@ class Collector:
         return set(sorted(answering, key=lambda node: self._runs[node][-1].started)[:WITNESSES])
 
     async def _set_clock(self, client: ApiClient, pod: RunningPod, turns: anyio.Semaphore) -> None:
-        """The first round trip includes a queue and new connections, so later ones are usually much shorter."""
-        node = pod.spec.node_name
+        """The first round trip includes a queue and new connections, so later ones are usually much shorter.
+
+        They also bring what has happened during the wait for a silent speaker.
+        """
+        node, witnesses = pod.spec.node_name, self._witnesses()
         async with turns:
-            for _ in range(CLOCK_TRIES if len(self._runs) <= AT_ONCE else 1):
-                if self._runs[node][-1].uncertainty_s > PRECISE_S and node not in self._problems:
-                    await self._read(Fanout(client), pod, witness=False)
+            for again in range(CLOCK_TRIES if len(self._runs) <= AT_ONCE else 1):
+                precise = self._runs[node][-1].uncertainty_s <= PRECISE_S
+                if node not in self._problems and not (again and precise):
+                    await self._read(Fanout(client), pod, witness=node in witnesses)
 
     async def _read(self, fanout: Fanout, pod: RunningPod, witness: bool) -> None:
         node = pod.spec.node_name

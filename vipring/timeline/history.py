@@ -40,7 +40,7 @@ class _End(NamedTuple):
 
 
 class History:
-    """`gone` has each node's departures, and `blind` the periods that nobody witnessed, from the beginning of time."""
+    """`gone` has each node's departures, `covered` the periods of its own journal, and `blind` those without a witness."""
 
     def __init__(
         self,
@@ -48,6 +48,7 @@ class History:
         known: Evidence,
         tenures: list[Tenure],
         gone: Mapping[str, Sequence[Departure]],
+        covered: Mapping[str, Sequence[Span]],
         blind: Sequence[Span],
     ) -> None:
         self._address = address
@@ -57,16 +58,20 @@ class History:
         self._sightings = known.sightings
         self._gone = gone
         self._blind = blind
-        self._tenures = [*self._implied(tenures), *tenures]
+        self._tenures = [*self._implied(tenures, covered), *tenures]
         self._next = [*self._tenures[1:], None][: len(self._tenures)]
         self._ends = [self._end(*pair) for pair in zip(self._tenures, self._next, strict=True)]
 
-    def _implied(self, tenures: list[Tenure]) -> list[Tenure]:
+    def _implied(self, tenures: list[Tenure], covered: Mapping[str, Sequence[Span]]) -> list[Tenure]:
         """The former owner that the first report names. It had the address for as long as somebody was watching."""
         first = tenures[0].report if tenures else None
         if self._vacancies and (not tenures or self._vacancies[0].at < tenures[0].start):
             first = self._vacancies[0]
         if first is None or first.entry.previous is None:
+            return []
+        own = any(span.start < first.at < span.end for span in covered.get(first.entry.previous, ()))
+        if own and first.entry.cause not in OF_PREVIOUS:
+            # It was elected, but its own journal shows that it never announced.
             return []
         start = max((span.end for span in self._blind if span.end <= first.at), default=first.at)
         return [Tenure(first.entry.previous, start, None, start)]
@@ -152,13 +157,13 @@ class History:
             services=entry.services or self.services,
             previous=previous,
             owner=entry.node,
-            cause=str(self._cause(report, previous)),
+            cause=str(self._cause(report, previous, phases)),
             phases=_ordered([*phases, Phase("announced", at)]),
             ownerless_s=round(ownerless, 3) if ownerless is not None else None,
             uncertainty_s=round(uncertainty, 4),
         )
 
-    def _cause(self, report: Report, previous: str | None) -> str:
+    def _cause(self, report: Report, previous: str | None, phases: list[Phase]) -> str:
         """The new owner's cause, or a witness's where that does not fit the former owner."""
         node = report.entry.node
         same = (
@@ -171,7 +176,7 @@ class History:
                 entry.cause not in OF_PREVIOUS or entry.previous == previous
             ):
                 return entry.cause
-        return Cause.UNKNOWN
+        return Cause.NODE_DEAD if any(each.name == "lastHeard" for each in phases) else Cause.UNKNOWN
 
     def _loss(self, index: int, now: float) -> Move | None:
         """The move to no node, if the address was released or is left without an owner."""

@@ -23,7 +23,7 @@ UNCERTAIN_S: Final = 0.05
 _MEMBERS: Final = {
     "started": "speaker started",
     "joined": "joined the ring",
-    "alive": "was suspected, but is alive",
+    "alive": "suspected, but alive",
     "dead": "declared dead",
     "left": "left the ring",
     "stalled": "stalled",

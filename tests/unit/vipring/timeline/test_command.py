@@ -122,6 +122,9 @@ async def test_the_collector_asks_few_witnesses_and_later_only_for_what_is_new(t
         seen = [len(run.claims.entries) + len(run.sightings.entries) for run in runs if run.sightings.entries]
         assert seen == [800] * WITNESSES, "which takes two answers"
 
+        witnesses = [run for run in runs if run.sightings.entries]
+        assert all(run.sightings.until == run.answered for run in witnesses), "else it counts as silent since"
+
         revision, sizes[:] = collector.revision, []
         await collector.poll(client, pods)
         assert (collector.revision, len(sizes)) == (revision, 8)

@@ -9,13 +9,16 @@ from ipaddress import IPv4Address
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 from rich.console import Console
 
 from cluster.objects import Node, ObjectMeta
+from speaker.journal.entries import AddressEntry
 from speaker.journal.journal import LIMITS
 from tests.unit.speaker.builders import piece
 from tests.unit.vipring.timeline.cluster import EPOCH, PROBE_S, VERDICT_S, Cluster, vip
 from vipring.timeline.journals import Journals
+from vipring.timeline.merge import merge
 from vipring.timeline.render import incidents, show
 from vipring.timeline.select import select
 
@@ -113,6 +116,17 @@ def test_a_witness_that_hears_nobody_covers_nothing():
     witness.journal.tick(witness.boot + 63.0)
     assert blind(cluster.timeline(old=["n1"])) == [(near(59.6), near(62.4), "notRunning")]
     assert blind(cluster.timeline()) == [], "both have their own journal"
+
+
+def test_a_node_that_was_only_elected_is_no_former_owner():
+    cluster = Cluster(services=0)
+    journals = cluster.journals()
+    entry = AddressEntry(60.0, "announced", str(vip(0)), "n9", previous="n2", cause="speakerJoined")
+    witness = replace(journals.runs[0], sightings=replace(journals.runs[0].sightings, entries=(entry,)))
+    assert told(merge(replace(journals, runs=(witness, *journals.runs[1:])), 0.0)) == [
+        (None, "n9", "speakerJoined")
+    ]
+    assert told(merge(replace(journals, runs=(witness,)), 0.0)) == [("n2", "n9", "speakerJoined")]
 
 
 def test_after_all_speakers_have_restarted_the_past_is_unwitnessed():
