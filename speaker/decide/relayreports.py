@@ -13,7 +13,8 @@ from typing import Final, NamedTuple, TypeAlias
 UNPROVEN_S: Final = 0.5
 """How long a neighbour that says it relays may stay unproven before it is reported. Its first proof is still under way."""
 MOST_UNPROVEN: Final = 16
-"""A speaker that fails to prove more neighbours reports no relay at all."""
+"""A speaker that fails to prove more neighbours lists TOO_MANY instead, and counts as a node without a relay."""
+TOO_MANY: Final = frozenset({0})
 
 
 class RelayReport(NamedTuple):
@@ -25,9 +26,13 @@ class RelayReport(NamedTuple):
     versions: frozenset[int] = frozenset()
     unproven: frozenset[int] = frozenset()
 
+    def works(self, version: int) -> bool:
+        """Whether the reporting node counts as one with a relay."""
+        return version in self.versions and self.unproven != TOO_MANY
+
     def reaches(self, node: str, version: int) -> bool:
         """Whether the reporting node relays to another one."""
-        return version in self.versions and name_hash(node) not in self.unproven
+        return self.works(version) and name_hash(node) not in self.unproven
 
 
 NO_RELAY: Final = RelayReport()
@@ -50,7 +55,7 @@ def name_hash(node: str) -> int:
 
 def relays(reports: RelayReports, node: str, version: int) -> bool:
     """Whether a node says that it relays this IP version."""
-    return (report := reports.get(node)) is not None and version in report.versions
+    return (report := reports.get(node)) is not None and report.works(version)
 
 
 class RelayReporter:
@@ -70,9 +75,11 @@ class RelayReporter:
             works[version] = works.get(version, True) and bool(reached)
             if reached:
                 others = set(nodes.values()) - reached - {self._node}
-                unproven.update(name for name in others if relays(reports, name, version))
+                # Only `versions` counts here. It depends on no other report, so reports cannot oscillate.
+                unproven.update(
+                    name for name in others if version in (reports.get(name) or NO_RELAY).versions
+                )
         self._unproven_since = {name: self._unproven_since.get(name, now) for name in unproven}
         lasting = [name for name, since in self._unproven_since.items() if now - since >= UNPROVEN_S]
-        if len(lasting) > MOST_UNPROVEN:
-            return NO_RELAY
-        return RelayReport(frozenset(filter(works.get, works)), frozenset(map(name_hash, lasting)))
+        listed = TOO_MANY if len(lasting) > MOST_UNPROVEN else frozenset(map(name_hash, lasting))
+        return RelayReport(frozenset(filter(works.get, works)), listed)

@@ -185,6 +185,21 @@ def test_a_report_fits_the_metadata(failing):
     reporter.proven = {b"\0"}
     for now in (0.0, UNPROVEN_S):
         report = reporter.report([HopSegment(4, nodes)], reports, now)
-    assert (report == NO_RELAY) == (failing > MOST_UNPROVEN)
+    assert report.works(4) == (failing <= MOST_UNPROVEN)
     said = Meta.decode(meta("0.1.0", eligible=True, relays=report.versions, unproven=report.unproven))
     assert (said.eligible, set(said.relays), set(said.unproven)) == (True, *report)
+
+
+def test_reports_settle_where_two_large_halves_cannot_prove_each_other() -> None:
+    nodes = {bytes([number]): f"n{number}" for number in range(40)}
+    reporters = {name: RelayReporter(name) for name in nodes.values()}
+    for own, name in nodes.items():
+        reporters[name].proven = {other for other in nodes if other != own and other[0] % 2 == own[0] % 2}
+    rounds = [dict.fromkeys(reporters, NO_RELAY)]
+    for second in range(8):
+        said = rounds[-1]
+        rounds.append(
+            {name: each.report([HopSegment(4, nodes)], said, second) for name, each in reporters.items()}
+        )
+    assert all(each == rounds[3] for each in rounds[3:])
+    assert not rounds[-1]["n0"].reaches("n1", 4)
