@@ -29,8 +29,8 @@ from chaos.scenarios.maintenance import label
 from chaos.stage import Stage, until
 
 WITHIN_S = 0.1
-CROSSING_S = 0.05
-"""A former owner's repeated frame may pass its successor's first one by this much."""
+CROSSING_S = 0.25
+"""A responder that waits for the processor may repeat a frame so long after its successor's first. Then it is fenced."""
 WRONG_CLOCK_S = 3600.0
 
 # A network namespace has no wall clock of its own, so the speakers of odd nodes get a wrong one here.
@@ -179,15 +179,21 @@ def wire_moves(record: FrameRecord, nodes: Mapping[str, str], ahead: float) -> l
     assert not record.lost
     moves: list[WireMove] = []
     last: dict[str, WireMove] = {}
+    asked: dict[tuple[str, str], float] = {}
     for frame in record.frames:
+        at = frame.at + ahead
+        if frame.kind == "probe":
+            asked[frame.target, nodes.get(frame.mac, "")] = at
         if frame.kind != "announcement":
             continue
-        before, node, at = last.get(frame.sender), nodes[frame.mac], frame.at + ahead
-        if before is None or not (
-            before.owner == node or (before.previous == node and at - before.at < CROSSING_S)
-        ):
-            last[frame.sender] = WireMove(at, frame.sender, before.owner if before else None, node)
-            moves.append(last[frame.sender])
+        before, node = last.get(frame.sender), nodes[frame.mac]
+        if before is not None:
+            # A node that really takes the address back probes for it first.
+            crossed = before.previous == node and asked.get((frame.sender, node), 0.0) < before.at
+            if before.owner == node or (crossed and at - before.at < CROSSING_S):
+                continue
+        last[frame.sender] = WireMove(at, frame.sender, before.owner if before else None, node)
+        moves.append(last[frame.sender])
     return moves
 
 
