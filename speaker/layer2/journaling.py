@@ -26,6 +26,7 @@ Write = Callable[[Journal], None]
 
 _SILENT_S: Final = EMPTY_POLLS * POLL_S + QUESTIONS * APART_S
 """How long ago a holder last answered when it counts as silent."""
+_AFTER_STALL_S: Final = 1.0
 
 
 class Journaling:
@@ -34,7 +35,7 @@ class Journaling:
     def __init__(self, claims: Claims, announced: Announcements) -> None:
         self._claims = claims
         self._announced = announced
-        self._stalled_at: float | None = None
+        self._stall: Stalled | None = None
 
     def of(self, event: ResponderEvent, now: float) -> Write | None:
         """What to record of a report. The main loop records this node's own announcements."""
@@ -48,9 +49,9 @@ class Journaling:
                 return lambda journal: journal.withdrawn(address, "notOurs", now)
             case LeaseExpired(at):
                 addresses = self._announced.addresses()
-                return lambda journal: _expired(journal, addresses, at)
+                return lambda journal: _expired(journal, addresses, at, self._stalled_since(at))
             case Stalled(at, seconds):
-                self._stalled_at = at - seconds
+                self._stall = event
                 return lambda journal: _stalled(journal, at, seconds)
             case MemberEvidence(name, Answer.ANSWERED):
                 return lambda journal: journal.heard(self._claims.name_of(name), now)
@@ -59,10 +60,15 @@ class Journaling:
             case _:
                 return None
 
+    def _stalled_since(self, now: float) -> float | None:
+        """When the responder's stall began, if one has just ended."""
+        stall = self._stall
+        return stall.at - stall.seconds if stall is not None and now - stall.at < _AFTER_STALL_S else None
+
     def _changed(self, journal: Journal, event: ClaimChanged, now: float) -> None:
         reason = word_of(event.reason)
         if event.state not in ANSWERING:
-            stalled_at = self._stalled_at if event.reason is Reason.FENCED else None
+            stalled_at = self._stalled_since(now) if event.reason is Reason.FENCED else None
             journal.withdrawn(event.address, reason, stalled_at or now)
         # A member that only asks too has never had the address.
         holder = self._claims.name_of(event.holder) if event.reason is not Reason.OTHER_ASKS else ""
@@ -76,7 +82,8 @@ def _stalled(journal: Journal, at: float, seconds: float) -> None:
     journal.deaf(at - seconds, at)
 
 
-def _expired(journal: Journal, addresses: Collection[Address], at: float) -> None:
-    journal.stalled("the speaker did not renew the responder's lease", at)
+def _expired(journal: Journal, addresses: Collection[Address], at: float, stalled: float | None) -> None:
+    if stalled is None:
+        journal.stalled("the speaker did not renew the responder's lease", at)
     for address in addresses:
-        journal.withdrawn(address, "leaseExpired", at)
+        journal.withdrawn(address, "leaseExpired", stalled or at)

@@ -139,7 +139,9 @@ class History:
             if end.known and not (unheard and entry.reason):
                 ownerless = max(0.0, at - min(end.at, end.silent or inf))
             blind = [span for span in self._blind if before.confirmed < span.end and span.start < at]
-            if entry.previous not in (None, previous) and (blind or entry.reason == "toldTo"):
+            # A leaving speaker lets go for whoever asks, also just after another has taken the address.
+            given = entry.reason == "toldTo" and at - before.start > TAKEOVER_S
+            if entry.previous not in (None, previous) and (blind or given):
                 # The owner before it was not witnessed.
                 previous, ownerless, phases = entry.previous, 0.0 if entry.reason == "toldTo" else None, []
             if (

@@ -9,7 +9,7 @@ from typing import Any, cast
 import pytest
 
 from announcer.layer2.claims.states import Reason, State
-from announcer.layer2.messages import Announced, ClaimChanged, ForeignAnswer
+from announcer.layer2.messages import Announced, ClaimChanged, ForeignAnswer, LeaseExpired, Stalled
 from announcer.layer2.process.handle import Responder
 from cluster.events import EventRecorder, ObjectReference
 from speaker.main import Speaker
@@ -165,3 +165,14 @@ def test_the_event_names_the_former_owner_and_the_cause(speaker: Speaker) -> Non
         'announcing from node "n1", taken over from "n2": n2 stopped answering',
         'announcing from node "n1", resumed: the speaker on n1 had stalled',
     ]
+
+
+async def test_a_lease_that_expired_during_a_stall_ended_the_announcement_when_that_began(
+    speaker: Speaker,
+) -> None:
+    started = speaker.state.started
+    layer2(speaker.state).heard(Announced(VIP, "eth0", started + 1.0))
+    layer2(speaker.state).heard(Stalled(started + 5.0, 2.0))
+    layer2(speaker.state).heard(LeaseExpired(started + 5.0, 1))
+    entries = json.loads(await speaker.journal({}))["claims"]["entries"]
+    assert [entry[:2] for entry in entries] == [[1.0, "announced"], [3.0, "withdrawn"]]
