@@ -122,7 +122,8 @@ class Journal:
 
     def stalled(self, what: str, at: float) -> None:
         """This node stopped answering at this time, because a process did not run."""
-        self._note("local", at, "stalled", self._node, what)
+        if self._joined is not None and at > self._joined:
+            self._note("local", at, "stalled", self._node, what)
 
     def deaf(self, start: float, end: float) -> None:
         """This node may have missed frames between these times."""

@@ -31,6 +31,7 @@ from chaos.stage import Stage, until
 WITHIN_S = 0.1
 CROSSING_S = 0.25
 """A responder that waits for the processor may repeat a frame so long after its successor's first. Then it is fenced."""
+DUEL_S = 0.5
 WRONG_CLOCK_S = 3600.0
 
 # A network namespace has no wall clock of its own, so the speakers of odd nodes get a wrong one here.
@@ -205,6 +206,19 @@ class Verdict(NamedTuple):
     excused: int
 
 
+def _is_duel(move: WireMove, wire: Sequence[WireMove], timeline: Mapping[str, Any]) -> bool:
+    """Whether two owners have met, and announced in turn for a moment. The timeline must then show both."""
+    back = (move.address, move.owner, move.previous)
+    undone = any(each[1:] == back and abs(each.at - move.at) < DUEL_S for each in wire)
+    return undone and any(
+        set(period["owners"] or ()) >= {move.previous, move.owner}
+        and period["start"] < move.at < period["end"] + DUEL_S
+        for each in timeline["addresses"]
+        if each["address"] == move.address
+        for period in each["periods"]
+    )
+
+
 def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
     """Match the wire's moves one to one. The last 0.5 s are left out, since the speakers answered earlier."""
     until_at = timeline["until"] - 0.5
@@ -225,7 +239,7 @@ def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
             # A witness may have heard a repetition later, and then says how much earlier the move may have been.
             late = [each for each in same if 0 < each["at"] - move.at <= each["uncertainty_s"]]
             told = [each for each in told if each not in late[:1]]
-        elif move.at < until_at:
+        elif move.at < until_at and not _is_duel(move, wire, timeline):
             problems.append(f"missing: {move}")
     problems += (f"invented: {each}" for each in told if each["from"] != each["to"] and each["at"] < until_at)
     return Verdict(problems, errors, len(excused))

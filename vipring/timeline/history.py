@@ -186,7 +186,8 @@ class History:
         vacancy = self._vacancy(tenure.start, after.start if after is not None else inf)
         if end.at == inf or (after is not None and (vacancy is None or after.start <= end.at)):
             return None
-        if vacancy is None and now - end.at < TAKEOVER_S:
+        second = any(each.at > end.at and each.known for each in self._ends[:index])
+        if vacancy is None and (second or now - end.at < TAKEOVER_S):
             return None
         report = vacancy or tenure.report
         return Move(

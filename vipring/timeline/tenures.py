@@ -108,10 +108,10 @@ def tenures(
         elif kind == 0:
             _add_reported(found, step)
         elif found and found[-1].node == step.node and found[-1].report is not None:
-            # It gave way to an earlier owner, unless a new one began then.
+            # It gave way to an earlier owner, unless another announcement follows at once.
             starts = [(each.node, each.start) for each in known.own]
             starts += ((each.entry.node, each.at) for each in known.sightings)
-            if not any(node != step.node and abs(start - at) < SAME_S for node, start in starts):
+            if not any(node != step.node and 0 <= start - at < SAME_S for node, start in starts):
                 _reclaim(found, None, at, found[-1].report.source, crossing_s=0.0)
     first = found[0].report if found else None
     if first is not None and first.entry.cause == Cause.UNKNOWN and not first.entry.reason:
