@@ -13,7 +13,6 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from itertools import repeat
 from math import log1p
-from operator import gt
 from typing import Final, NamedTuple
 
 from election.model import ServiceView
@@ -151,43 +150,29 @@ def shares(weights: Mapping[str, int]) -> dict[str, float]:
     return {node: weight / total for node, weight in weights.items()}
 
 
-def buckets(
-    weights: Mapping[str, int], holders: Mapping[str, int], part: int, only_for: str | None = None
-) -> list[Bucket]:
-    """The buckets of one of the PARTS. `weights` is not empty, and has only nodes of `holders`.
+def buckets(weights: Mapping[str, int], holders: Mapping[str, int], part: int, node: str) -> list[Bucket]:
+    """The buckets of one of the PARTS, as `node` sees them. `weights` is not empty, and has only nodes of `holders`.
 
     A group has the LARGE holders that would win the bucket first. Weights choose its members, but never their order.
-    So nodes that see different weights or members still relay in one direction.
-
-    With `only_for`, a group is left empty unless that node's `hops` depend on it. That saves most of the time.
+    `node` always has its place in it, since others may count it. So nodes that disagree still relay in one direction.
     """
     names, counted = sorted(holders), sorted(weights)
+    everyone = names if node in holders else [*names, node]
     draws = {
         name: _DRAWS.unpack(hashlib.shake_128(f"{name}#{part}".encode()).digest(_DRAWS.size))
-        for name in names
+        for name in everyone
     }
     scores = _scores(draws, counted, weights)
     targets = [counted[row.index(min(row))] for row in scores]
-    alone = {name: Bucket(name, ()) for name in counted}
-    found = [alone[target] for target in targets]
-    if only_for is not None and only_for not in holders:
-        return found
-    wanted: Iterable[int] = range(len(targets))
-    if crowded := len(names) > LARGE:
+    members: Iterable[Iterable[int]] = repeat(range(len(everyone)))
+    if len(names) > LARGE:
         scores = scores if weights == holders else _scores(draws, names, holders)
-        if only_for is not None:
-            own = names.index(only_for)
-            wanted = [
-                index
-                for index, row in enumerate(scores)
-                if targets[index] == only_for or sum(map(gt, repeat(row[own]), row)) < LARGE
-            ]
-    places, columns = range(len(names)), list(draws.values())
-    for index in wanted:
-        members = sorted(places, key=scores[index].__getitem__)[:LARGE] if crowded else places
-        order = sorted([(columns[place][index], names[place]) for place in members])
-        found[index] = Bucket(targets[index], tuple([name for _, name in order]))
-    return found
+        places, own = range(len(names)), everyone.index(node)
+        members = ({own, *sorted(places, key=row.__getitem__)[:LARGE]} for row in scores)
+    return [
+        Bucket(target, tuple([everyone[place] for place in sorted(chosen, key=row.__getitem__)]))
+        for target, chosen, row in zip(targets, members, zip(*draws.values(), strict=True), strict=False)
+    ]
 
 
 def _scores(
@@ -212,5 +197,5 @@ def hops(bucket: Bucket, node: str) -> tuple[str | None, str | None, str | None]
     """
     target, group = bucket
     if node != target:
-        return target, None, next_hop(group, node) if node in group else target
+        return target, None, next_hop(group, node)
     return None, group[0] if group[0] != node else None, next_hop(group, node)

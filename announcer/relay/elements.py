@@ -25,6 +25,7 @@ SPREADING_SETS: Final = (
     "by_client",
     "without_endpoint",
     "lingering",
+    "awaiting_map",
     "other_ports",
     "map_of",
     "neighbours",
@@ -81,7 +82,7 @@ class Entries:
             key = _index(entry.interface) + entry.address
             staged["spread"][key] = value
             staged[JUMPS][key] = map_chain(entry.number).encode() if entry.present and entry.number else None
-            for flag in ("by_client", "without_endpoint", "lingering"):
+            for flag in ("by_client", "without_endpoint", "lingering", "awaiting_map"):
                 staged[flag][key] = value if getattr(entry, flag) else None
         elif isinstance(entry, OtherPort):
             staged["other_ports"][entry.address + struct.pack("!B3xH2x", entry.protocol, entry.port)] = value

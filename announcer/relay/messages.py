@@ -75,6 +75,8 @@ class SpreadAddress(NamedTuple):
     """This node's kube-proxy would drop a new connection, so it is always passed on."""
     lingering: bool = False
     """New connections are no longer spread, but open ones are still searched."""
+    awaiting_map: bool = False
+    """The map is being computed. Packets of unknown connections are dropped meanwhile, instead of causing a reset."""
     present: bool = True
 
 

@@ -21,7 +21,7 @@ _TARGET, _FIRST, _NEXT = (
 _MAPS: Final = range(1, MAX_MAPS + 1)
 _OBJECTS: Final = {
     "map": ("map_of", "buckets", "neighbours"),
-    "set": ("spread", "by_client", "without_endpoint", "lingering", "other_ports"),
+    "set": ("spread", "by_client", "without_endpoint", "lingering", "awaiting_map", "other_ports"),
     "counter": ("spread",),
 }
 _CHAINS: Final = (CHAIN, "spread_new", "pass_on", "search", "choose_in_bucket", "look_up", "hash", "sent")
@@ -69,6 +69,7 @@ def text(words: Words, unknown: list[str]) -> str:
     set by_client {{ type {place}; }}
     set without_endpoint {{ type {place}; }}
     set lingering {{ type {place}; }}
+    set awaiting_map {{ type {place}; }}
     set other_ports {{ type {address} . inet_proto . inet_service; }}
     map map_of {{ type {place} : verdict; }}
     map buckets {{ type classid : classid; }}
@@ -90,10 +91,12 @@ def text(words: Words, unknown: list[str]) -> str:
     }}
     chain pass_on {{
         {ttl} > {SECOND_CHOICE.top} {ttl} set {SECOND_CHOICE.top}
-        {ttl} > {SECOND_CHOICE.floor} {send(_TARGET, "spread")}
+        {ttl} {SECOND_CHOICE.top} {send(_TARGET, "spread")}
+        {ttl} > {SECOND_CHOICE.floor} {send(_NEXT, "spread")}
         {ttl} > {SECOND_CHANCE_LARGE.floor} dup to {key} map @next_hops counter name spread drop
     }}
     chain search {{
+        {key} @awaiting_map drop
         jump look_up
         {to_target}
         {ttl} > {BUCKET_SEARCH.top} {ttl} set {BUCKET_SEARCH.top}

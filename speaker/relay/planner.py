@@ -24,6 +24,8 @@ from speaker.relay.topology import Link, link_of
 
 WORK_A_SLICE: Final = 10_000
 """In units of one hash, which takes about a microsecond."""
+START_SLICES: Final = 40
+"""The first Commit waits for so many slices of spreading's maps. The other maps follow it."""
 _READ_WORK: Final = 40
 _VISIT_WORK: Final = 3
 _AVOID_WORK: Final = 5
@@ -90,6 +92,7 @@ class Planner:
         self._commands: list[Command] = []
         self._uncommitted = True
         self._serial = 0
+        self._start_slices = 0
 
     # Input
 
@@ -145,10 +148,8 @@ class Planner:
 
     @property
     def pending(self) -> bool:
-        """Whether `step` has work to do before a Commit."""
-        return bool(
-            self._to_read or self._to_regroup or self._to_avoid or self._commands or self._spreading.pending
-        )
+        """Whether `step` has work to do. The first maps do not count: they wait until a Commit is allowed."""
+        return self._pending(maps=self.committed)
 
     @property
     def committed(self) -> bool:
@@ -160,7 +161,7 @@ class Planner:
 
         A verdict goes first, and does not wait for the addresses that are still to be read. All its groups change in one
         Commit. Its avoided endpoints follow with a Commit for each slice, so that the kernel works while this plans.
-        The maps of spreading have a slice of their own, and a Commit follows each one.
+        The maps of spreading have a slice of their own, and a Commit follows each one. Only the first Commit waits for them.
         """
         work = 0
         while self._to_regroup and work < WORK_A_SLICE:
@@ -168,15 +169,19 @@ class Planner:
         while self._to_avoid and work < WORK_A_SLICE:
             work += self._avoid(self._to_avoid.popitem()[0])
         urgent = self.committed and work > 0 and not self._to_regroup
-        while self._to_read and work < WORK_A_SLICE and not urgent and self._spreading.consistent:
+        while self._to_read and work < WORK_A_SLICE and not urgent:
             work += self._read(self._to_read.popitem()[0])
-        if self._spreading.step(WORK_A_SLICE):
-            urgent = self.committed and not self._to_regroup
+        if self.committed:
+            urgent |= self._spreading.step(WORK_A_SLICE) and not self._to_regroup
+        elif may_commit and not (self._to_regroup or self._to_avoid or self._to_read):
+            self._spreading.step(WORK_A_SLICE)
+            self._start_slices += 1
+            urgent = self._start_slices >= START_SLICES
         self._commands += self._spreading.take_commands()
         # Only neighbours of one type share a frame. Entries of different types do not depend on each other.
         commands, self._commands = sorted(self._commands, key=lambda each: type(each).__name__), []
         self._uncommitted |= bool(commands)
-        if may_commit and self._uncommitted and self._spreading.consistent and (urgent or not self.pending):
+        if may_commit and self._uncommitted and (urgent or not self._pending(maps=not self.committed)):
             self._serial += 1
             self._uncommitted = False
             commands.append(Commit(self._serial, replace=self._serial == 1))
@@ -221,6 +226,10 @@ class Planner:
         return len(self._avoidance)
 
     # Internals
+
+    def _pending(self, *, maps: bool) -> bool:
+        work = self._to_read or self._to_regroup or self._to_avoid or self._commands
+        return bool(work) or (maps and self._spreading.pending)
 
     def _settle_members(self) -> None:
         for link, members in self._links.items():

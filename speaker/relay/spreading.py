@@ -47,7 +47,11 @@ class _Map:
     link: Link
     rule: SpreadRule
     number: int = 0
-    users: dict[Address, None] = field(default_factory=dict)
+    wanted_by: set[Address] = field(default_factory=set)
+    used_by: set[Address] = field(default_factory=set)
+    """The addresses whose entries name it. An address keeps its map until the one that it wants is ready."""
+    ready: bool = False
+    """Whether `written` is for this rule."""
     written: _Inputs | None = None
     computing: _Inputs | None = None
     hops: array[int] = field(default_factory=lambda: array("I"))
@@ -60,12 +64,16 @@ class _Spread:
 
     how: Spread
     other_ports: frozenset[OtherPort] = frozenset()
-    maps: tuple[_Map, ...] = ()
+    wanted: dict[Link, _Map] = field(default_factory=dict)
+    used: dict[Link, _Map] = field(default_factory=dict)
     entries: frozenset[SpreadAddress | OtherPort] = frozenset()
 
 
 class SpreadPlanner:
-    """Part of the planner. The inputs queue work, `step` does it, and `take_commands` has the entries."""
+    """Part of the planner. The inputs queue work, `step` does it, and `take_commands` has the entries.
+
+    The entries may be committed at any time.
+    """
 
     def __init__(self, node: str) -> None:
         self._node = node
@@ -79,6 +87,8 @@ class SpreadPlanner:
         """Until when, the earliest first."""
         self._maps: dict[tuple[Link, SpreadRule], _Map] = {}
         self._free = {version: list(range(MAX_MAPS, 0, -1)) for version in (4, 6)}
+        self._numbered: dict[_Map, None] = {}
+        self._waiting: dict[_Map, None] = {}
         self._new: dict[_Map, None] = {}
         self._stale: dict[_Map, None] = {}
         self._commands: list[Command] = []
@@ -123,17 +133,19 @@ class SpreadPlanner:
             self._lingering.pop(address, None)
         known.how, known.other_ports = how or known.how, other_ports
         had_maps = bool(self._maps)
-        # Releasing comes first. A map that only this address used is then rewritten in place.
-        for each in known.maps:
-            if each.link not in links or each.rule != known.how.rule:
-                self._release(each, address)
-        known.maps = tuple(self._acquire(link, known.how.rule, address) for link in links)
+        before, known.wanted = known.wanted, {link: self._map(link, known.how.rule) for link in links}
+        for each in before.values():
+            each.wanted_by.remove(address)
+        for each in known.wanted.values():
+            each.wanted_by.add(address)
+        for each in before.values():
+            self._drop_if_unused(each)
         self._write(address)
         if not links:
             del self._addresses[address]
         if had_maps != bool(self._maps):
             self._number_neighbours()
-        self._admit_waiting(address.version)
+        self._admit_waiting()
 
     # Results
 
@@ -146,11 +158,6 @@ class SpreadPlanner:
         """Whether `step` or `take_commands` has work to do."""
         return bool(self._new or self._stale or self._commands)
 
-    @property
-    def consistent(self) -> bool:
-        """Whether the entries so far may be committed: every map that they name is among them."""
-        return not self._new
-
     def step(self, allowed: int) -> bool:
         """Compute maps, new ones first, for about so much work. Returns whether one was finished."""
         work, finished = 0, False
@@ -159,16 +166,22 @@ class SpreadPlanner:
             if each.computing is None:
                 inputs = self._inputs(each)
                 work += len(inputs.holders)
-                if inputs == each.written:
-                    del queue[each]
-                    continue
                 each.computing = inputs
-            work += self._compute_part(each, each.computing)
-            if len(each.hops) == spread.BUCKETS:
+            if each.computing != each.written:
+                work += self._compute_part(each, each.computing)
+                if len(each.hops) < spread.BUCKETS:
+                    continue
                 self._commands.append(BucketMap(each.link.version, each.number, each.hops.tobytes()))
-                each.written, each.computing, each.hops, finished = each.computing, None, array("I"), True
-                del queue[each]
-                self._stale[each] = None  # The nodes may have changed meanwhile.
+                finished = True
+            each.written, each.computing, each.hops = each.computing, None, array("I")
+            del queue[each]
+            if each.written != self._inputs(each):
+                self._stale[each] = None
+            if not each.ready:
+                each.ready = finished = True
+                for address in each.wanted_by:
+                    self._write(address)
+                self._admit_waiting()
         return finished
 
     def take_commands(self) -> list[Command]:
@@ -179,66 +192,108 @@ class SpreadPlanner:
     def shares(self, address: Address) -> dict[Link, dict[str, float]]:
         """Each node's fraction of the address's new connections, on each link where it has a map."""
         known = self._addresses.get(address) if address not in self._lingering else None
-        maps = known.maps if known is not None else ()
+        maps = known.used.values() if known is not None else ()
         return {each.link: spread.shares(each.written.weights) for each in maps if each.written is not None}
 
     def lacks_map(self, address: Address) -> bool:
-        """Whether the address asks for spreading, but is beyond the limit on maps."""
+        """Whether the map that the address asks for is beyond the limit. It may still have an outdated one."""
         known = self._addresses.get(address) if address not in self._lingering else None
-        return known is not None and not all(each.number for each in known.maps)
+        return known is not None and not all(each.number for each in known.wanted.values())
 
     # Internals
 
-    def _acquire(self, link: Link, rule: SpreadRule, address: Address) -> _Map:
-        found = self._maps.get((link, rule))
-        if found is None:
-            found = self._maps[link, rule] = _Map(link, rule)
-            self._admit(found)
-        found.users[address] = None
-        return found
+    def _map(self, link: Link, rule: SpreadRule) -> _Map:
+        if (link, rule) not in self._maps:
+            self._maps[link, rule] = _Map(link, rule)
+            self._waiting[self._maps[link, rule]] = None
+        return self._maps[link, rule]
 
-    def _release(self, used: _Map, address: Address) -> None:
-        del used.users[address]
-        if not used.users:
-            del self._maps[used.link, used.rule]
-            self._take_number(used)
+    def _drop_if_unused(self, each: _Map) -> None:
+        if not each.wanted_by and not each.used_by:
+            self._take_number(each)
+            self._waiting.pop(each, None)
+            self._maps.pop((each.link, each.rule), None)
 
-    def _admit(self, waiting: _Map) -> None:
-        if free := self._free[waiting.link.version]:
-            waiting.number = free.pop()
-            self._new[waiting] = None
-            for address in waiting.users:
-                self._write(address)
+    def _take_number(self, each: _Map) -> None:
+        if each.number:
+            if each.written is not None:
+                self._commands.append(BucketMap(each.link.version, each.number))
+            self._free[each.link.version].append(each.number)
+            self._waiting[each] = None
+            for queue in (self._numbered, self._new, self._stale):
+                queue.pop(each, None)
+            each.number, each.ready, each.written, each.computing, each.hops = (
+                0,
+                False,
+                None,
+                None,
+                array("I"),
+            )
 
-    def _take_number(self, used: _Map) -> None:
-        if used.number:
-            self._commands.append(BucketMap(used.link.version, used.number))
-            self._free[used.link.version].append(used.number)
-            self._new.pop(used, None)
-            self._stale.pop(used, None)
-            used.number, used.written, used.computing, used.hops = 0, None, None, array("I")
+    def _give_number(self, waiting: _Map, number: int) -> None:
+        del self._waiting[waiting]
+        waiting.number = number
+        self._numbered[waiting] = self._new[waiting] = None
 
-    def _admit_waiting(self, version: int) -> None:
-        """Give free numbers to the maps that have waited longest. A map that only lingers gives way."""
-        if len(self._maps) == sum(MAX_MAPS - len(free) for free in self._free.values()):
+    def _admit_waiting(self) -> None:
+        """Give numbers to the maps that have waited longest. A map that only lingers gives way."""
+        if not self._waiting:
             return
-        if not self._free[version] and not self._lingering:
+        for outdated in [each for each in self._numbered if not each.wanted_by]:
+            if outdated.used_by:
+                self._rewrite_in_place(outdated)
+        for version, free in self._free.items():
+            if not free and not self._lingering:
+                continue
+            spare = [each for each in self._numbered if each.link.version == version and self._lingers(each)]
+            for waiting in [each for each in self._waiting if each.link.version == version]:
+                if not free and spare and not self._lingers(waiting):
+                    self._take_number(given := spare.pop())
+                    for address in list(given.used_by | given.wanted_by):
+                        self._write(address)
+                if free:
+                    self._give_number(waiting, free.pop())
+                    for address in waiting.wanted_by:
+                        self._write(address)
+
+    def _lingers(self, each: _Map) -> bool:
+        return all(
+            address in self._lingering for users in (each.wanted_by, each.used_by) for address in users
+        )
+
+    def _rewrite_in_place(self, outdated: _Map) -> None:
+        """If all its addresses wait for the same map, that takes over its number. Then only the differences are written."""
+        link = outdated.link
+        successor = self._addresses[next(iter(outdated.used_by))].wanted[link]
+        if successor.number or not outdated.used_by <= successor.wanted_by:
             return
-        maps = [each for each in self._maps.values() if each.link.version == version]
-        idle = [each for each in maps if each.users.keys() <= self._lingering.keys()]
-        spare = [each for each in idle if each.number]
-        for waiting in (each for each in maps if not each.number and each not in idle):
-            if not self._free[version] and spare:
-                self._take_number(given := spare.pop())
-                for address in given.users:
-                    self._write(address)
-            self._admit(waiting)
+        self._give_number(successor, outdated.number)
+        successor.written, successor.used_by = outdated.written, outdated.used_by
+        del self._maps[link, outdated.rule]
+        for queue in (self._numbered, self._new, self._stale):
+            queue.pop(outdated, None)
+        for address in successor.used_by:
+            self._addresses[address].used[link] = successor
+        for address in successor.wanted_by:
+            self._write(address)
 
     def _write(self, address: Address) -> None:
+        """Switch the address to those of its maps that are ready, and bring its entries up to date."""
         known, lingering = self._addresses[address], address in self._lingering
+        before = known.used
+        known.used = {link: each for link, each in before.items() if link in known.wanted and each.number}
+        known.used.update((link, each) for link, each in known.wanted.items() if each.ready)
+        for each in before.values():
+            each.used_by.remove(address)
+        for each in known.used.values():
+            each.used_by.add(address)
+        for each in before.values():
+            self._drop_if_unused(each)
         flags = known.how.by_client, not known.how.rule.serves(self._node), lingering
         entries = known.other_ports.union(
-            SpreadAddress(each.link.interface, address.packed, each.number, *flags) for each in known.maps
+            SpreadAddress(link.interface, address.packed, number, *flags, bool(wanted.number and not number))
+            for link, wanted in known.wanted.items()
+            for number in [known.used[link].number if link in known.used else 0]
         )
         self._commands += [each._replace(present=False) for each in known.entries - entries]
         self._commands += entries - known.entries
@@ -260,7 +315,7 @@ class SpreadPlanner:
                 self._commands.append(self._neighbours[key])
 
     def _look_again(self) -> None:
-        self._stale.update((each, None) for each in self._maps.values() if each.number)
+        self._stale.update(self._numbered)
 
     def _inputs(self, wanted: _Map) -> _Inputs:
         link = wanted.link

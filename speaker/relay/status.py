@@ -16,7 +16,8 @@ def of_shares(
     if shares and cannot_spread:
         return {}, cannot_spread
     if core.lacks_map(address):
-        return shares, f"the relay already has {MAX_MAPS} maps for other sets of nodes and weights"
+        why = f"the relay already has {MAX_MAPS} maps for other sets of nodes and weights"
+        return shares, f"{why}, so the earlier shares stay" if shares else why
     return shares, ""
 
 

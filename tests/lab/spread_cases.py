@@ -20,6 +20,7 @@ from tests.lab.relay_hosts import (
     CLIENTS,
     IP,
     PATIENCE_S,
+    QUIET_S,
     VERSIONS,
     VIP,
     Network,
@@ -184,6 +185,32 @@ def a_node_without_an_endpoint_passes_everything_on():
     net.spread(local({a: 1, b: 1}), on=[a, b, c])
     opened = net.open(10)
     assert nodes_of(opened) == {a, b}
+    assert all_work(opened)
+
+
+@case
+def a_node_that_does_not_count_itself_keeps_the_order():
+    net = Spreading(5)
+    a, b, c, d, e = net.nodes
+    net.spread(local({a: 1, b: 1, c: 1, d: 1}))
+    opened = net.open(60)
+    net.spread(local({a: 4, b: 4, c: 1, d: 1, e: 1}), on=[a, b, c, d])
+    assert all_work(opened)
+
+
+@case
+def connections_wait_for_a_starting_speakers_map():
+    net = Spreading(3)
+    a, _, c = net.nodes
+    net.spread(local({c: 1}))
+    (each,) = opened = [net.connect(4)]
+    planner = net.planners[a] = SpreadPlanner(name(a))
+    planner.set_address(ip_address(VIP[4]), [Link(a.eth0, 4)], local({c: 1}))
+    a.commit(*a.state(net.nodes[1]), *planner.take_commands(), replace=True)
+    each.client.sendall(b"?")
+    assert not readable([each.client, each.server], QUIET_S)
+    net.spread(local({c: 1}), on=[a])
+    assert each.server.recv(1) == b"?"
     assert all_work(opened)
 
 

@@ -1,6 +1,7 @@
 """The buckets of spreading, and a model of the rules that follow them. tests/lab/spread_cases.py uses the kernel."""
 
 from collections import Counter
+from functools import cache
 from itertools import islice
 
 import pytest
@@ -38,7 +39,7 @@ def weighted(most=None):
 
 
 def targets(counts, part):
-    return [each.target for each in buckets(counts, counts, part, only_for="")]
+    return [each.target for each in buckets(counts, counts, part, min(counts))]
 
 
 def test_the_rules_have_as_many_buckets():
@@ -47,7 +48,7 @@ def test_the_rules_have_as_many_buckets():
 
 def test_every_release_computes_the_same_buckets():
     """Speakers of different releases share a ring."""
-    found = buckets({"a": 1, "b": 2, "c": 4}, {"a": 1, "b": 2, "c": 4, "d": 1}, 7)[:6]
+    found = buckets({"a": 1, "b": 2, "c": 4}, {"a": 1, "b": 2, "c": 4, "d": 1}, 7, "a")[:6]
     assert [f"{each.target}:{''.join(each.group)}" for each in found] == [
         "c:dcab",
         "a:acbd",
@@ -80,76 +81,79 @@ def test_a_change_of_one_node_moves_buckets_only_from_it_or_only_to_it(before, n
 @few
 @given(weighted(), weighted(), parts)
 def test_groups_have_one_order_whatever_the_weights_and_members(one, other, part):
-    for first, second in zip(buckets(one, one, part), buckets(other, other, part), strict=True):
-        assert len(first.group) == min(len(one), LARGE)
-        assert first.target in first.group
+    for first, second in zip(buckets(one, one, part, "x"), buckets(other, other, part, "x"), strict=True):
+        assert len(first.group) == 1 + min(len(one), LARGE)
+        assert {"x", first.target} <= set(first.group)
         assert [n for n in first.group if n in second.group] == [n for n in second.group if n in first.group]
 
 
-@few
-@given(weighted(), st.sets(names), names, parts)
-def test_the_shortcut_for_one_node_changes_none_of_its_hops(held, spared, node, part):
-    counts = {name: 1 for name in held if name not in spared} or held
-    whole, short = (buckets(counts, held, part, only_for) for only_for in (None, node))
-    assert [hops(each, node) for each in whole] == [hops(each, node) for each in short]
+def searches(owner, view_of, part, left=64):
+    """For each bucket, the nodes that a packet without SYN reaches before its address's own group, if none keeps it.
 
+    `view_of` gives the weights and the holders that a node believes in.
+    """
+    seen_by = cache(lambda node: buckets(*view_of(node), part, node))
 
-def search(node, left, bucket_of):
-    """Each node that a packet without SYN reaches before its address's own group, if none keeps it."""
-    while True:
-        yield node
-        target, first, following = hops(bucket_of(node), node)
-        if left > ttl.SPREADING.floor and target:
-            node, left = target, ttl.SPREADING.top - 1
-            continue
-        left = min(left, ttl.BUCKET_SEARCH.top)
-        node = (first if left == ttl.BUCKET_SEARCH.top else None) or following
-        if left <= ttl.BUCKET_SEARCH.floor or not node:
-            return
-        left -= 1
+    def search(index, node, left):
+        while True:
+            yield node
+            target, first, following = hops(seen_by(node)[index], node)
+            if left > ttl.SPREADING.floor and target:
+                node, left = target, ttl.SPREADING.top - 1
+                continue
+            left = min(left, ttl.BUCKET_SEARCH.top)
+            node = (first if left == ttl.BUCKET_SEARCH.top else None) or following
+            if left <= ttl.BUCKET_SEARCH.floor or not node:
+                return
+            left -= 1
+
+    return [list(islice(search(index, owner, left), 300)) for index in range(BUCKETS // PARTS)]
 
 
 @few
 @given(weighted(), st.sets(names), names, parts)
 def test_a_packet_visits_its_target_first_and_then_the_whole_group(held, spared, owner, part):
     counts = {name: count for name, count in held.items() if name not in spared} or held
-    for bucket in buckets(counts, held, part):
-        visited = list(search(owner, 64, lambda _, bucket=bucket: bucket))
+    paths = searches(owner, lambda _: (counts, held), part)
+    for bucket, visited in zip(buckets(counts, held, part, "x"), paths, strict=True):
         assert visited[owner != bucket.target] == bucket.target
-        assert set(bucket.group) <= set(visited)
+        assert set(bucket.group) - {"x"} <= set(visited)
 
 
 @few
 @given(st.lists(weighted(), min_size=2, max_size=3), st.randoms(), names, st.integers(1, 255), parts)
 def test_no_packet_is_relayed_without_end_whatever_the_nodes_believe(views, rng, owner, left, part):
-    believes = {name: rng.randrange(len(views)) for name in NAMES}
-    for seen in zip(*(buckets(view, view, part) for view in views), strict=True):
-        path = search(owner, left, lambda node, seen=seen: seen[believes[node]])
-        assert len(list(islice(path, 300))) <= 2 + LARGE
+    believes = {name: rng.choice(views) for name in NAMES}
+    assert max(map(len, searches(owner, lambda node: (believes[node],) * 2, part, left))) <= 2 + LARGE
 
 
 @few
 @given(weighted(LARGE), st.randoms(), names, parts)
-def test_nodes_that_disagree_on_weights_and_maintenance_still_find_every_holder(held, rng, owner, part):
-    views = [
-        {name: rng.randint(1, 5) for name in rng.sample(sorted(held), rng.randint(1, len(held)))}
-        for _ in "ab"
-    ]
-    believes = {name: rng.randrange(2) for name in NAMES}
-    for seen in zip(*(buckets(view, held | view, part) for view in views), strict=True):
-        assert held.keys() <= set(search(owner, 64, lambda node, seen=seen: seen[believes[node]]))
+def test_nodes_that_disagree_on_weights_and_members_find_every_node_that_all_count(held, rng, owner, part):
+    agreed = rng.sample(sorted(held), rng.randint(1, len(held)))
+
+    def view():
+        members = {name: rng.randint(1, 5) for name in held if name in agreed or rng.random() < 0.5}
+        return {
+            name: rng.randint(1, 5) for name in rng.sample(sorted(members), rng.randint(1, len(members)))
+        }, members
+
+    believes = {name: view() for name in NAMES}
+    assert all(set(agreed) <= set(visited) for visited in searches(owner, believes.get, part))
 
 
 def test_with_fifty_nodes_planned_changes_leave_the_former_target_a_few_hops_away():
     before = {f"n{number}": 1 + number % 3 for number in range(50)}
     maintenance = {name: count for name, count in before.items() if name not in {"n1", "n2", "n3"}}
     grown = before | {f"n{number}": 2 for number in range(45, 65)}
-    for counts, held in ((maintenance, before), (grown, grown)):
+    for view in ((maintenance, before), (grown, grown)):
         distances = [
-            list(search(new.target, 64, lambda _, new=new: new)).index(old)
-            for part in range(8)
-            for old, new in zip(targets(before, part), buckets(counts, held, part), strict=True)
-            if old != new.target
+            visited.index(old) - 1
+            for part in range(2)
+            for old, visited in zip(
+                targets(before, part), searches("x", lambda _, v=view: v, part), strict=True
+            )
+            if old != visited[1]
         ]
         assert sum(distances) / len(distances) < 3
 

@@ -1,5 +1,6 @@
 """Spreading from Services and verdicts to the entries of the rules, in the simulated cluster."""
 
+import random
 from collections import Counter
 from ipaddress import ip_address
 
@@ -7,7 +8,8 @@ import pytest
 
 from announcer.relay.messages import BUCKETS, HOP_BITS, BucketMap, Neighbour, OtherPort, SpreadAddress
 from speaker.decide.views import MAINTENANCE_LABEL
-from speaker.relay import spreading, status
+from speaker.relay import planner, spreading, status
+from tests.property.test_relay_groups import SEED
 from tests.unit.speaker.relay.simulated import Cluster, endpoint
 
 VIP = ip_address("198.18.1.1")
@@ -36,7 +38,7 @@ def started(count, **options):
     def every_named_map_is_there():
         for machine in cluster.machines.values():
             named = {each.number for each in machine.kernel.of(SpreadAddress)} - {0}
-            assert named == {each.number for each in machine.kernel.of(BucketMap)}
+            assert named <= {each.number for each in machine.kernel.of(BucketMap)}
 
     cluster.after_commit = every_named_map_is_there
     return cluster.start_all()
@@ -95,6 +97,71 @@ def test_addresses_share_a_map_and_one_beyond_the_limit_waits_for_its_turn(monke
     assert set(targets(machine, VIP + 2)) == {"n2", "n3"}
     assert numbers((2, [])) == [1, 1, 0, 2], "a map that only lingers gives way"
     assert set(targets(machine, VIP + 3)) == {"n4"}
+
+
+def test_at_the_limit_a_service_that_shared_a_map_keeps_it_until_another_is_free(monkeypatch):
+    monkeypatch.setattr(spreading, "MAX_MAPS", 1)
+    cluster = started(3, simulated=["n1"])
+    machine = cluster["n1"]
+    for name, address, nodes in (("a", VIP, ["n2"]), ("b", VIP + 1, ["n2"]), ("a", VIP, ["n2", "n3"])):
+        cluster.set_service(name, address, on=nodes, policy="Local", spread=True)
+        cluster.run(0.1)
+    assert set(targets(machine)) == {"n2"}
+    assert "earlier shares" in status.of_address(machine.core, VIP).not_spread
+    cluster.remove_service("b")
+    cluster.run(0.1)
+    assert set(targets(machine)) == {"n2", "n3"}
+
+
+def test_other_services_do_not_wait_for_maps(monkeypatch):
+    monkeypatch.setattr(planner, "START_SLICES", 3)
+    cluster = Cluster(3, simulated=["n1"])
+    machine, commits = cluster["n1"], []
+    cluster.after_commit = lambda: commits.append(
+        (len(machine.kernel.served), sum(each.awaiting_map for each in machine.kernel.of(SpreadAddress)))
+    )
+    for number in range(1, 9):
+        cluster.set_service(
+            f"s{number}", VIP + number, on=pods("n2", *["n3"] * number), policy="Local", spread=True
+        )
+    cluster.set_service("plain", VIP, on=["n2"])
+    cluster.start_all()
+    assert commits[0] in {(9, 6), (9, 7)}
+    assert commits[-1] == (9, 0)
+    commits.clear()
+    cluster.set_service("other", VIP + 20, on=["n2"])
+    for number in range(9, 13):
+        cluster.set_service(
+            f"s{number}", VIP + number, on=pods("n2", *["n3"] * number), policy="Local", spread=True
+        )
+    cluster.run(0.1)
+    assert (commits[0], commits[-1]) == ((14, 4), (14, 0))
+
+
+def test_after_any_history_each_address_has_its_own_map_or_the_limit_is_reached(monkeypatch):
+    print(f"VIPRING_SEED={SEED}")
+    monkeypatch.setattr(spreading, "MAX_MAPS", 3)
+    rng, cluster, placed = random.Random(SEED), started(4, simulated=["n1"]), {}
+    machine = cluster["n1"]
+    for _ in range(80):
+        for number in rng.sample(range(5), rng.randint(1, 3)):
+            nodes, wanted = rng.sample(["n2", "n3", "n4"], rng.randint(1, 2)), rng.random() < 0.8
+            if number in placed and rng.random() < 0.2:
+                cluster.remove_service(f"s{number}")
+                del placed[number]
+            else:
+                cluster.set_service(f"s{number}", VIP + number, on=nodes, policy="Local", spread=wanted)
+                placed[number] = set(nodes) if wanted else None
+            for _ in range(rng.randint(0, 3)):
+                cluster._turn(machine)
+        cluster.run(0.01)
+        used = {each.number for each in machine.kernel.of(SpreadAddress)} - {0}
+        assert used == {each.number for each in machine.kernel.of(BucketMap)}
+        for number, nodes in placed.items():
+            if machine.core.lacks_map(VIP + number):
+                assert len(used) == 3
+            elif nodes:
+                assert set(targets(machine, VIP + number)) == nodes
 
 
 def test_without_the_annotation_open_connections_are_searched_for_a_while_and_then_nothing_is_left():
