@@ -60,6 +60,12 @@ async def empty_lab(nodes=3):
         SETTINGS, routers=("frr",), relay=True, ipv6=False, node_grace_s=10.0, restart_backoff_max_s=1.0
     )
     async with Lab(nodes, settings=settings) as lab, reachable_api(lab):
+        # The router is on the nodes' segment, and would redirect the client past itself.
+        await run(
+            lab,
+            "frr",
+            ["sysctl", "-qw", *(f"net.ipv4.conf.{each}.send_redirects=0" for each in ("all", "eth0"))],
+        )
         await run(lab, "client", ["ip", "route", "add", str(ROUTED_POOL), "via", ROUTER])
         yield lab
 

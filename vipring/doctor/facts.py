@@ -23,13 +23,9 @@ _PRODUCTS: Final = {
     METALLB: r"metallb[/-](speaker|controller)",
     SERVICE_LB: r"klipper-lb",
     "kube-vip": r"kube-vip(-iptables)?([:@]|$)",
-    "PureLB": r"purelb/(.*/)?(allocator|lbnodeagent)",
-    "OpenELB": r"openelb",
-    "LoxiLB": r"kube-loxilb",
+    "PureLB": r"purelb/(.*/)?allocator",
 }
 """What the names of their images contain."""
-_OWN_CLASS: Final = {"LoxiLB": "loxilb.io/loxilb", "OpenELB": "openelb"}
-"""These serve only Services that ask for them."""
 _UNPLANNED: Final = frozenset({Cause.NODE_DEAD, Cause.LINK_LOST, Cause.STALLED, Cause.TWO_OWNERS})
 
 
@@ -143,7 +139,7 @@ def balancers(kind: str, workloads: Iterable[Workload]) -> Iterator[Balancer]:
                     kind=kind,
                     namespace=workload.metadata.namespace,
                     name=workload.metadata.name,
-                    lb_class=_class(product, container),
+                    lb_class=_class(container),
                 )
                 break
 
@@ -160,12 +156,12 @@ def _product(container: Container) -> str:
     return "" if product == "kube-vip" and container.variable("svc_enable") != "true" else product
 
 
-def _class(product: str, container: Container) -> str:
+def _class(container: Container) -> str:
     if container.variable("lb_class_only") == "true":
         return container.variable("lb_class_name") or "kube-vip.io/kube-vip-class"
     if container.variable("DEFAULT_ANNOUNCER") not in {"", "PureLB"}:
         return "purelb.io/purelb"
-    return container.flag("lb-class") or _OWN_CLASS.get(product, "")
+    return container.flag("lb-class") or ""
 
 
 def cilium_pools(pools: Iterable[Tree]) -> Iterator[Balancer]:

@@ -21,7 +21,7 @@ _WORDS: Final = {
     "refused": "refused",
     "timeout": "timed out",
     "unreachable": "host unreachable",
-    "noRoute": "no route",
+    "noRoute": "not sent",
 }
 
 
