@@ -279,6 +279,7 @@ class StatusPage:
         self._vips: list[VipStatus] = []
         self._routes: list[RouteStatus] = []
         self._addresses: list[AddressStatus] = []
+        self._node_sets: dict[frozenset[str], int] = {}
         self._unserved: list[ServiceDiagnosis] = []
         self._spread: dict[Hashable, tuple[SpreadStatus, Collection[str], list[str]]] = {}
         """For addresses that are treated alike: the status, the nodes that should have a share, and the addresses."""
@@ -310,7 +311,9 @@ class StatusPage:
         known: Alike = {}
         for address in sorted({*decider.in_use(), *decider.addresses()}, key=by_number):
             if decider.is_elected(address) or address in decider.in_use():
-                self._addresses.append(address_status(address, decider, known, self._state.wall))
+                self._addresses.append(
+                    address_status(address, decider, known, self._node_sets, self._state.wall)
+                )
             yield
         for key in sorted(decider.services):
             if is_unserved(decider, key):
@@ -368,6 +371,7 @@ class StatusPage:
             view=self._view,
             addresses=tuple(self._addresses),
             unserved=tuple(self._unserved),
+            node_sets=tuple(tuple(sorted(each)) for each in self._node_sets),
         )
         for announcer in state.announcers:
             document = announcer.add_status(document, state.wall)

@@ -138,7 +138,8 @@ class RouteStatus(msgspec.Struct, frozen=True):
 class AddressStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     """One address in the view `table`. `elected`: one node announces it on layer 2, namely `owner`, since `since`.
 
-    `routed`: it is advertised by BGP. `node_count` nodes should announce it so, and `nodes` are the first few of them.
+    `routed`: it is advertised by BGP. `node_count` nodes have a peer for it, and `nodes` are the first few of them.
+    If there are more, `node_set` is the place of all of them in the document's `node_sets`.
     """
 
     address: str
@@ -150,6 +151,7 @@ class AddressStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     routed: bool = False
     nodes: tuple[str, ...] = ()
     node_count: int = 0
+    node_set: int | None = None
 
 
 class PeerStatus(msgspec.Struct, frozen=True):
@@ -316,6 +318,9 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
     view: str = ""
     addresses: tuple[AddressStatus, ...] = ()
     unserved: tuple[ServiceDiagnosis, ...] = ()
+    node_sets: tuple[tuple[str, ...], ...] = ()
+    routed_versions: tuple[int, ...] | None = None
+    """The IP versions whose routes an established session carries."""
     spread: tuple[SpreadStatus, ...] = ()
 
 
@@ -361,9 +366,16 @@ def briefly(vip: VipStatus) -> VipStatus:
 
 
 def address_status(
-    address: Address, decider: DecisionState, known: Alike, wall: Callable[[float], str]
+    address: Address,
+    decider: DecisionState,
+    known: Alike,
+    node_sets: dict[frozenset[str], int],
+    wall: Callable[[float], str],
 ) -> AddressStatus:
-    """One row of the view `table`. It costs no hash, however many nodes there are. `known` as for `announcing`."""
+    """One row of the view `table`. It costs no hash, however many nodes there are. `known` as for `announcing`.
+
+    `node_sets` collects the large sets of nodes, each with its place.
+    """
     pool, elected, routed = (
         decider.pool_of(address),
         decider.is_elected(address),
@@ -380,6 +392,7 @@ def address_status(
         routed=routed,
         nodes=tuple(heapq.nsmallest(RANKED, nodes)),
         node_count=len(nodes),
+        node_set=node_sets.setdefault(nodes, len(node_sets)) if len(nodes) > RANKED else None,
     )
 
 

@@ -67,7 +67,9 @@ class Cluster:
         if self.routed and number % self.routed == 0:
             first = tuple(sorted(self.alive)[:RANKED])
             self.rows.append(
-                AddressStatus(address, keys, "default", routed=True, nodes=first, node_count=len(self.alive))
+                AddressStatus(
+                    address, keys, "default", routed=True, nodes=first, node_count=len(self.alive), node_set=0
+                )
             )
             return
         names = list(self.nodes)
@@ -123,6 +125,7 @@ class Cluster:
             now=self.ago(),
             last_move=self.ago(20 if self.dead else 3600),
             view=view,
+            node_sets=(tuple(sorted(self.alive)),) if view == TABLE else (),
             addresses=tuple(self.rows) if view == TABLE else (),
         )
 

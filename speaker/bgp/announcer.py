@@ -234,8 +234,9 @@ class Bgp(Announcer, Advertiser):
 
     @override
     def add_status(self, document: SpeakerStatus, wall: Callable[[float], str]) -> SpeakerStatus:
-        """The sessions, as `peers`."""
-        return msgspec.structs.replace(document, peers=tuple(self.peers(wall)))
+        """The sessions, as `peers`, and the IP versions that they carry."""
+        versions = tuple(each for each in (4, 6) if any(one.carries(each) for one in self.routers.values()))
+        return msgspec.structs.replace(document, peers=tuple(self.peers(wall)), routed_versions=versions)
 
     @override
     def metrics(self) -> Iterator[Metric]:

@@ -210,6 +210,13 @@ class PeerSession:
             bfd=bfd,
         )
 
+    def carries(self, version: int) -> bool:
+        """Whether the session is established, and can carry routes of this IP version."""
+        if self.state is not State.ESTABLISHED or not self.config.gets(version):
+            return False
+        refused = any(prefix.version == version for prefix in self.untold)
+        return not refused or any(prefix.version == version for prefix in self.told)
+
     def route_status(self, prefix: Prefix) -> PeerRoute:
         """Whether the router has been told of a prefix, and why not."""
         peer, path = self.name, self.told.get(prefix)

@@ -65,7 +65,7 @@ class AnycastAddresses:
         return tuple(self._looked_up if node == self._node else self._depending)
 
     def announcing(self, address: Address, services: Iterable[ServiceView], known: Alike) -> frozenset[str]:
-        """The eligible nodes that announce the address. `known` keeps the results, which most Services share."""
+        """The nodes that announce the address and have a peer for it. `known` keeps the results, which most Services share."""
         found: list[frozenset[str]] = []
         for service in services:
             rule = rule_of([service], Order.CURRENT)
@@ -78,7 +78,9 @@ class AnycastAddresses:
             if alike not in known:
                 answer, eligible = announces(self._election, service, address), self._election.eligible
                 admitted = eligible if rule.nodes is None else eligible & rule.nodes
-                known[alike] = frozenset(node for node in admitted if answer(node).refusal is None)
+                known[alike] = frozenset(
+                    node for node in admitted & service.routed if answer(node).refusal is None
+                )
             found.append(known[alike])
         return found[0] if len(found) == 1 else frozenset().union(*found)
 

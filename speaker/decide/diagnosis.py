@@ -127,7 +127,8 @@ def is_unserved(decider: DecisionState, key: str) -> bool:
     if service is None or service.spec.type != "LoadBalancer" or service.spec.load_balancer_class is not None:
         return False
     addresses = decider.announced_for(key)
-    if not addresses or any(address_problem(decider, key, address) for address in addresses):
+    shown_ips = sum(bool(entry.ip) for entry in ingress(service))
+    if len(addresses) < max(shown_ips, 1) or any(address_problem(decider, key, each) for each in addresses):
         return True
     return bool(_announced_for_others(decider, key))
 

@@ -157,7 +157,7 @@ class DecisionState:
         return self._anycast.nodes(address, self._services_of(address))
 
     def announcing(self, address: Address, known: Alike) -> frozenset[str]:
-        """The nodes that `everywhere` has without a reason. With the same `known`, it is cheap for many addresses."""
+        """The nodes that announce an anycast address to a peer. With the same `known`, it is cheap for many addresses."""
         return self._anycast.announcing(address, self._services_of(address), known)
 
     def goes_everywhere(self, address: Address) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 import msgspec
@@ -24,6 +24,8 @@ MOVE_S: Final = 3.0
 """For this long after a move, two speakers may contradict each other: each answer may have been cached for a second."""
 NO_SESSION: Final = "no BGP session"
 _NO_OWNER: Final = "no node may announce it"
+_NO_PEER: Final = "no node that may announce it has a BGP peer for it"
+_NO_SPEAKER: Final = "no speaker runs"
 _TWO_OWNERS: Final = "two owners"
 _STRANGER: Final = "another machine answers"
 
@@ -68,10 +70,29 @@ class _Words:
         if snapshot.table is not None:
             moves.append(self._table_s + seconds_between(snapshot.table.last_move, snapshot.table.now))
         self._move_s = min(moves, default=math.inf)
-        self.routing = {
-            node for node, each in self.heard.items() if any(one.state == ESTABLISHED for one in each.peers)
-        }
+        self._routed: dict[tuple[int | tuple[str, ...], int], tuple[str, str]] = {}
         self.unheard = len(snapshot.speakers) > len(self.heard.keys() | self.gone) or snapshot.by_url
+
+    def routed(self, row: AddressStatus, table: SpeakerStatus) -> tuple[str, str]:
+        """The state and reason of a BGP address. Most addresses share them."""
+        alike = row.nodes if row.node_set is None else row.node_set, 6 if ":" in row.address else 4
+        if alike not in self._routed:
+            self._routed[alike] = self._by_sessions(routing_nodes(row, table), alike[1])
+        return self._routed[alike]
+
+    def _by_sessions(self, nodes: Sequence[str], version: int) -> tuple[str, str]:
+        heard = [self.heard[node] for node in nodes if node in self.heard]
+        if not nodes:
+            return "unannounced", _NO_PEER
+        if any(_carries(each, version) for each in heard):
+            return "announced", ""
+        if not heard and self.gone.issuperset(nodes):
+            return "moving", ""
+        if any(node not in self.heard and node not in self.gone for node in nodes):
+            return "unknown", "no node has confirmed a session"
+        if any(session.state != ESTABLISHED for each in heard for session in each.peers):
+            return "unannounced", NO_SESSION
+        return "unannounced", f"no router takes IPv{version} routes"
 
     def _age_s(self, node: str, moment: str) -> float:
         return self._answer_s[node] + seconds_between(moment, self.heard[node].now)
@@ -88,16 +109,43 @@ class _Words:
         return self._move_s - max(self._answer_s[node], self._table_s) >= MOVE_S
 
 
+def routing_nodes(row: AddressStatus, table: SpeakerStatus) -> tuple[str, ...]:
+    """All nodes that should announce an address by BGP."""
+    return row.nodes if row.node_set is None else table.node_sets[row.node_set]
+
+
+def _carries(status: SpeakerStatus, version: int) -> bool:
+    if status.routed_versions is None:
+        return any(each.state == ESTABLISHED for each in status.peers)
+    return version in status.routed_versions
+
+
+def _without_speakers(snapshot: Snapshot) -> list[AddressRow]:
+    """No speaker answers, and a table is from before that. What Kubernetes knows of addresses is all there is."""
+    ours = {key for row in (snapshot.table.addresses if snapshot.table else ()) for key in row.services}
+    services = (each for each in snapshot.services if each.lb_class is None or each.key in ours)
+    hidden = any(each.state in {"silent", "down", "metallb"} for each in conditions(snapshot).values())
+    state, reason = (
+        ("unknown", "no speaker answers") if hidden or snapshot.failure else ("unannounced", _NO_SPEAKER)
+    )
+    return [
+        AddressRow(address=address, services=tuple(keys), protocol="", state=state, reason=reason)
+        for address, keys in grouped((address, each.key) for each in services for address in each.addresses)
+    ]
+
+
 def address_rows(snapshot: Snapshot) -> list[AddressRow]:
     """Every address of the table, and those of Services that nothing advertises."""
     table = snapshot.table
+    if not snapshot.heard():
+        return _without_speakers(snapshot)
     if table is None:
         return []
     words = _Words(snapshot)
     unserved = {each.service: each for each in table.unserved if each.problem}
     rows, shares = [], shares_by_address(snapshot)
     for each in table.addresses:
-        row = _by_layer2(each, words, table) if each.elected else _by_bgp(each, words)
+        row = _by_layer2(each, words, table) if each.elected else _by_bgp(each, words, table)
         if problem := next((unserved[key] for key in each.services if key in unserved), None):
             reason = why_nobody(problem.problem, problem.endpoints).partition(";")[0]
             row = msgspec.structs.replace(row, state="unannounced", reason=reason)
@@ -105,7 +153,7 @@ def address_rows(snapshot: Snapshot) -> list[AddressRow]:
             msgspec.structs.replace(row, shares=shares[row.address]) if row.address in shares else row
         )
     listed = {row.address for row in rows}
-    unlisted = ((address, each.service) for each in unserved.values() for address in each.addresses)
+    unlisted = ((address, each.service) for each in table.unserved for address in each.addresses)
     for address, keys in grouped(pair for pair in unlisted if pair[0] not in listed):
         rows.append(
             AddressRow(
@@ -168,17 +216,8 @@ def _state(owner: str | None, view: VipStatus | None, words: _Words, *, ring: bo
     return "unannounced", known.reason + detail
 
 
-def _by_bgp(row: AddressStatus, words: _Words) -> AddressRow:
-    """Only the first few nodes are known. Where there are more, any node with a session counts."""
-    all_named = row.node_count <= len(row.nodes)
-    if not row.node_count:
-        state, reason = "unannounced", _NO_OWNER
-    elif not words.routing.isdisjoint(row.nodes) if all_named else words.routing:
-        state, reason = "announced", ""
-    elif any(node not in words.heard for node in row.nodes) if all_named else words.unheard:
-        state, reason = "unknown", "no node has confirmed a session"
-    else:
-        state, reason = "unannounced", NO_SESSION
+def _by_bgp(row: AddressStatus, words: _Words, table: SpeakerStatus) -> AddressRow:
+    state, reason = words.routed(row, table) if row.routed else ("unannounced", _NO_OWNER)
     return AddressRow(
         address=row.address,
         services=row.services,
@@ -194,7 +233,17 @@ def _by_bgp(row: AddressStatus, words: _Words) -> AddressRow:
 def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
     """Conflicts, two owners, owners that do not announce, and moves."""
     rows = {row.address: row for row in address_rows(snapshot) if row.state not in {"announced", "unknown"}}
-    if not rows or snapshot.table is None:
+    if not rows:
+        return
+    if snapshot.table is None or not snapshot.heard():
+        yield finding(
+            "AddressNotAnnounced",
+            named("address", [*rows]),
+            _NO_SPEAKER,
+            f"see `kubectl get pods -n {snapshot.namespace}`",
+            nodes=(each.node for each in snapshot.speakers),
+            services=(key for row in rows.values() for key in row.services),
+        )
         return
     views, unserved = _Words(snapshot).of, {each.service for each in snapshot.table.unserved if each.problem}
 
@@ -231,7 +280,7 @@ def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
 def check_services(snapshot: Snapshot) -> Iterator[Finding]:
     """Services that nobody announces, unless the controller or the configuration has a finding for them."""
     table, leader = snapshot.table, snapshot.leader()
-    if table is None or not table.unserved:
+    if table is None or not table.unserved or not snapshot.heard():
         return
     created = {each.key: each.created for each in snapshot.services}
     # One that the list lacks is newer than the list.

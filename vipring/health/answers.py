@@ -13,7 +13,7 @@ from vipring.health.snapshot import PodFacts, Snapshot, Speaker
 def current_pods(pods: Iterable[PodFacts]) -> list[PodFacts]:
     """One speaker for each node, by the node's name. The new one counts where an update has left two."""
     ordered = sorted(pods, key=lambda pod: (not pod.terminating, pod.phase == "Running", pod.created))
-    return sorted({pod.node or pod.name: pod for pod in ordered}.values(), key=lambda pod: pod.node)
+    return sorted({pod.node: pod for pod in ordered}.values(), key=lambda pod: pod.node)
 
 
 def as_brief(answer: SpeakerStatus, now: str = "") -> SpeakerStatus:
@@ -30,6 +30,7 @@ def as_brief(answer: SpeakerStatus, now: str = "") -> SpeakerStatus:
         service=None,
         addresses=(),
         unserved=(),
+        node_sets=(),
     )
 
 
@@ -41,12 +42,23 @@ def as_table(answer: SpeakerStatus) -> SpeakerStatus:
         vip.address: AddressStatus(vip.address, vip.services, elected=True, owner=vip.owner, since=vip.since)
         for vip in answer.vips
     }
+    node_sets: dict[tuple[str, ...], int] = {}
     for route in answer.routes:
         row = rows.get(route.address) or AddressStatus(route.address, route.services)
         rows[route.address] = replace(
-            row, routed=True, nodes=route.nodes[:RANKED], node_count=len(route.nodes)
+            row,
+            routed=True,
+            nodes=route.nodes[:RANKED],
+            node_count=len(route.nodes),
+            node_set=node_sets.setdefault(route.nodes, len(node_sets)),
         )
-    return replace(answer, vips=as_brief(answer).vips, routes=(), addresses=tuple(rows.values()))
+    return replace(
+        answer,
+        vips=as_brief(answer).vips,
+        routes=(),
+        addresses=tuple(rows.values()),
+        node_sets=tuple(node_sets),
+    )
 
 
 def has_changed(before: SpeakerStatus, after: SpeakerStatus) -> bool:

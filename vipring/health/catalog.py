@@ -19,7 +19,7 @@ class Kind(NamedTuple):
     """One kind of finding, with its usual severity.
 
     `explains` are the ids of its consequences. Such a finding is left out if the two share a node, or the cause names
-    none. `passing`: it ends by itself, and `status --wait` waits for that. `blind`: nothing can be told of the cluster.
+    none. `passing`: it ends by itself, and `status --wait` waits for that. `blind`: the cluster, or a part of it, cannot be seen.
     """
 
     severity: Severity

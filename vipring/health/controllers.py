@@ -2,12 +2,21 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Final
 
 from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Controller, Snapshot
-from vipring.health.speakers import WAITING_S, Condition, conditions, is_starting, lost_nodes, stands_still
+from vipring.health.speakers import (
+    WAITING_S,
+    Condition,
+    conditions,
+    is_ending,
+    is_starting,
+    lost_nodes,
+    stands_still,
+)
 from vipring.health.words import WAIT, counted, grouped, named, pod_commands
 from vipring.query.allocation import why_no_leader
 
@@ -16,10 +25,14 @@ ALMOST_FULL: Final = 0.9
 _NO_ADDRESS: Final = "no new Service gets an address"
 _PENDING: Final = (
     ("unknown pool", "UnknownPool", "correct the annotation metallb.io/address-pool, or create the pool"),
-    ("address is left", "PoolExhausted", "extend the pool, or free an address"),
+    (
+        r"^no available IPs(?!:| in pool \S+:)|address is left",
+        "PoolExhausted",
+        "extend the pool, or free an address",
+    ),
     ("", "ServicePending", "see `vipring explain {}`"),
 )
-"""A part of the controller's reason (controller/reasons.py), and the finding and remedy for it."""
+"""A pattern in the controller's reason (controller/reasons.py), and the finding and remedy for it."""
 
 
 def controller_conditions(snapshot: Snapshot) -> dict[str, Condition]:
@@ -37,7 +50,7 @@ def _condition(snapshot: Snapshot, controller: Controller, *, down: bool) -> Con
     if status is not None:
         if status.ready:
             return Condition("leader" if status.at_work else "standby")
-        starting = pod.terminating or snapshot.age_s(pod.changed) < WAITING_S
+        starting = is_ending(snapshot, pod) or snapshot.age_s(pod.changed) < WAITING_S
         return Condition("starting" if starting else "notReady", "it has not read everything yet")
     if down:
         return Condition("down", f"its node {pod.node} is down")
@@ -115,7 +128,7 @@ def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
         return
     exhausted = False
     for why, keys in grouped((why, key) for key, why in leader.pending.items()):
-        kind, remedy = next((kind, remedy) for part, kind, remedy in _PENDING if part in why)
+        kind, remedy = next((kind, remedy) for part, kind, remedy in _PENDING if re.search(part, why))
         exhausted |= kind == "PoolExhausted"
         yield finding(
             kind, named("Service", keys), f"no address: {why}", remedy.format(keys[0]), services=keys

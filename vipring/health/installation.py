@@ -36,8 +36,8 @@ def check_sight(snapshot: Snapshot) -> Iterator[Finding]:
     elif states == {"metallb"}:
         remedy = f"replace it with `vipring migrate -n {snapshot.namespace}`"
         yield finding("NotInstalled", f"namespace {snapshot.namespace}", "its speakers are MetalLB's", remedy)
-    elif "silent" in states and not snapshot.heard():
-        why = next(each.reason for each in known.values() if each.state == "silent")
+    elif states & {"silent", "down"} and not snapshot.heard():
+        why = next(each.reason for each in known.values() if each.state in {"silent", "down"})
         refused = any(each.refused for each in snapshot.speakers)
         remedy = (
             "get the right to `pods/proxy`, and check --status-from"
@@ -71,7 +71,8 @@ def check_gaps(snapshot: Snapshot) -> Iterator[Finding]:
         )
     if refusing := [each for each in snapshot.speakers if each.refused]:
         what = named("node", [each.node for each in refusing])
-        yield finding("NotChecked", what, refusing[0].silence, "add the API servers to --status-from")
+        remedy = "add the API servers to --status-from"
+        yield finding("StatusUnavailable", what, refusing[0].silence, remedy, severity="warning")
     if unread := {kind: why for kind, why in snapshot.unread.items() if kind != "table"}:
         cause = f"they could not be listed: {next(iter(unread.values()))}"
         yield finding("NotChecked", few(unread), cause, "check your rights")
@@ -112,7 +113,7 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
             "ConfigRefused",
             "the ConfigMap" if worst.source == "configmap" else "the metallb.io resources",
             f"it is refused{effect}; {refusal(worst)}",
-            "correct it before any Pod restarts; `vipring plan` checks a file",
+            "correct it before any Pod restarts",
             nodes=unready or nodes,
             services=waiting,
             severity="error" if waiting else None,
@@ -122,7 +123,7 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
     table = snapshot.table
     if leader is not None and leader.config.error not in {None, MISSING.error} and not errors:
         cause = f"the controller refuses it: {leader.config.error}"
-        yield finding("ConfigRefused", "the configuration", cause, "correct it; `vipring plan` checks a file")
+        yield finding("ConfigRefused", "the configuration", cause, "correct it")
     elif table is not None and table.api.connected and not table.config.pools:
         diagnosis = ServiceDiagnosis("", "noPools" if table.config.loaded else "noConfig")
         yield finding(

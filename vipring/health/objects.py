@@ -46,19 +46,27 @@ def pod_facts(pod: RunningPod, *, speaker: bool) -> PodFacts:
     changes = (each.last_transition_time for each in pod.status.conditions or () if each.type == "Ready")
     return PodFacts(
         name=pod.metadata.name,
-        node=pod.spec.node_name,
+        node=pod.spec.node_name or (_meant_for(pod) if speaker else ""),
         address=pod.status.pod_ip,
         phase=pod.status.phase,
         ready=pod.ready,
         terminating=pod.metadata.deletion_timestamp is not None,
         created=created,
         changed=next(changes, None) or created,
+        deleted=pod.metadata.deletion_timestamp or "",
         restarts=pod.restarts,
         waiting=_waiting(pod, container.name if container is not None else ""),
         image=container.image if container is not None else "",
         metallb=speaker and pod.runs_metallb,
         port=pod.http_port,
     )
+
+
+def _meant_for(pod: RunningPod) -> str:
+    """The node of a DaemonSet's Pod that is not scheduled. Its affinity names it, or else the Pod's name has to do."""
+    required = pod.spec.affinity.node_affinity.required_during_scheduling_ignored_during_execution
+    fields = (each for term in required.node_selector_terms for each in term.match_fields)
+    return next((name for each in fields if each.operator == "In" for name in each.values), pod.metadata.name)
 
 
 def _waiting(pod: RunningPod, container: str) -> str:

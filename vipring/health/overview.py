@@ -125,11 +125,13 @@ def overview(snapshot: Snapshot) -> Overview:
 
 
 def verdict(found: Sequence[Finding]) -> Verdict:
-    """What findings amount to."""
-    severities = {each.severity for each in found}
-    if any(CATALOG[each.id].blind for each in found):
-        return "unknown"
-    return "affected" if "error" in severities else "atRisk" if "warning" in severities else "well"
+    """What findings amount to. A fault that was seen counts for more than a part that could not be seen."""
+    severities = {each.severity for each in found if not CATALOG[each.id].blind}
+    if "error" in severities:
+        return "affected"
+    if "warning" in severities:
+        return "atRisk"
+    return "unknown" if any(CATALOG[each.id].blind for each in found) else "well"
 
 
 def _is_settled(found: Sequence[Finding]) -> bool:

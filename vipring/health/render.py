@@ -51,7 +51,7 @@ def show(
     for found in known.findings[:most]:
         show_finding(console, found, advice)
     _rest(console, [each.id for each in known.findings[MOST:] if most], "finding")
-    if known.verdict == "unknown":
+    if known.verdict == "unknown" and known.findings[0].severity == "error":
         return
     now = datetime.fromisoformat(known.taken[:19]).replace(tzinfo=UTC)
 

@@ -4,15 +4,22 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
+from typing import Final
 
 from cluster.text import few
 from speaker.status import PeerStatus, SpeakerStatus
-from vipring.health.addresses import NO_SESSION, address_rows
+from vipring.health.addresses import NO_SESSION, address_rows, routing_nodes
 from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Snapshot, seconds_between
 from vipring.health.speakers import FIRST_S, has_just_started
 from vipring.health.words import WAIT, named
 from vipring.query.findings import ESTABLISHED
+
+_REMEDIES: Final = {
+    "PodStarting": WAIT,
+    "BfdDown": "open UDP port 3784 (4784 for multihop), and enable BFD for the node on the router",
+    "BgpSessionDown": "check the router and the BGPPeer; `vipring peers` lists each session",
+}
 
 
 def router_of(session: PeerStatus) -> str:
@@ -30,11 +37,11 @@ def check_sessions(snapshot: Snapshot) -> Iterator[Finding]:
     for node, status in heard.items():
         for session in status.peers:
             if kind := _trouble(status, session, reached=router_of(session) in reached):
-                troubled.setdefault((kind, router_of(session)), {})[node] = session.error or session.state
+                troubled.setdefault((kind, router_of(session)), {})[node] = _why(session)
     alike: dict[tuple[str, tuple[str, ...]], list[str]] = {}
     for (kind, router), errors in troubled.items():
         alike.setdefault((kind, tuple(errors)), []).append(router)
-    cut_off = [row for row in address_rows(snapshot) if row.reason == NO_SESSION] if alike else []
+    cut_off = _cut_off(snapshot) if alike else {}
     for (kind, nodes), routers in alike.items():
         error = Counter(troubled[kind, routers[0]].values()).most_common(1)[0][0]
         what = (
@@ -43,19 +50,36 @@ def check_sessions(snapshot: Snapshot) -> Iterator[Finding]:
             else "no BGP session" + (" yet" if kind == "PodStarting" else "")
         )
         lost = [
-            row for row in cut_off if row.node_count > len(row.nodes) or not set(nodes).isdisjoint(row.nodes)
+            key for routing, keys in cut_off.items() if not set(nodes).isdisjoint(routing) for key in keys
         ]
         yield finding(
             kind,
             named("peer", routers),
             f"{what} on {few(nodes)}: {error}",
-            WAIT
-            if kind == "PodStarting"
-            else "check the router and the BGPPeer; `vipring peers` lists each session",
+            _REMEDIES[kind],
             nodes=nodes,
-            services=(key for row in lost for key in row.services),
+            services=lost,
             severity="error" if lost and kind != "PodStarting" else None,
         )
+
+
+def _cut_off(snapshot: Snapshot) -> dict[tuple[str, ...], list[str]]:
+    """The Services with an address that lacks a session, by the nodes that should announce it."""
+    addresses = {row.address for row in address_rows(snapshot) if row.reason == NO_SESSION}
+    table = snapshot.table
+    found: dict[tuple[str, ...], list[str]] = {}
+    if table is not None:
+        for row in table.addresses:
+            if row.address in addresses:
+                found.setdefault(routing_nodes(row, table), []).extend(row.services)
+    return found
+
+
+def _why(session: PeerStatus) -> str:
+    """The error of an established session is from an earlier one, unless it is BFD's."""
+    if session.state != ESTABLISHED or session.error.startswith("BFD:"):
+        return session.error or session.state
+    return f"BGP is established, but BFD's state is {session.bfd}"
 
 
 def _trouble(status: SpeakerStatus, session: PeerStatus, *, reached: bool) -> str:

@@ -23,7 +23,8 @@ RECENT_S: Final = 0.5
 class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What Kubernetes says of a speaker's or controller's Pod.
 
-    `changed` is when it was created, or last became ready or unready. `waiting` is why its container does not run, such
+    `changed` is when it was created, or last became ready or unready; `deleted` is the end of its grace period.
+    `waiting` is why its container does not run, such
     as ImagePullBackOff. `metallb`: it runs MetalLB's speaker, which has no /status.
     """
 
@@ -35,6 +36,7 @@ class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     terminating: bool = False
     created: str = ""
     changed: str = ""
+    deleted: str = ""
     restarts: int = 0
     waiting: str = ""
     image: str = ""

@@ -13,9 +13,9 @@ from vipring.health.words import WAIT, grouped, named, pod_commands
 from vipring.query.findings import WITHOUT_RING, lost_everywhere, why_not_ready
 
 POD_START_S: Final = 120.0
-"""How long a Pod may take to start or end, which includes pulling its image."""
+"""How long a Pod may take to start, which includes pulling its image."""
 WAITING_S: Final = 30.0
-"""How long a speaker that has started may wait for the API server, the ring and its routers."""
+"""How long a speaker that has started may wait for the API server, the ring and its routers. A Pod may outlive its grace period as long."""
 FIRST_S: Final = 10.0
 """How long it may lack anything else, such as a neighbour's answer."""
 
@@ -39,7 +39,7 @@ def conditions(snapshot: Snapshot) -> dict[str, Condition]:
     """The condition of each speaker, by node."""
     heard, missed, lost = snapshot.heard(), snapshot.missed(), lost_nodes(snapshot)
     return {
-        each.node: _heard(heard[each.node], each.pod)
+        each.node: _heard(snapshot, heard[each.node], each.pod)
         if each.node in heard
         else _unheard(snapshot, each, missed.get(each.node, ""), lost=each.node in lost)
         for each in snapshot.speakers
@@ -51,16 +51,23 @@ def lost_nodes(snapshot: Snapshot) -> set[str]:
     return {each.name for each in snapshot.nodes if each.ready == "Unknown"}
 
 
+def is_ending(snapshot: Snapshot, pod: PodFacts) -> bool:
+    """Whether a Pod is terminating, and not stuck in that."""
+    return pod.terminating and snapshot.age_s(pod.deleted or pod.changed) < WAITING_S
+
+
 def is_starting(snapshot: Snapshot, pod: PodFacts) -> bool:
     """Whether a Pod that does not answer is being started or ended, and nothing has gone wrong so far."""
     if pod.terminating:
-        return True
+        return is_ending(snapshot, pod)
     untroubled = not pod.ready and not pod.restarts and pod.waiting in _CREATING and pod.phase != "Failed"
     return untroubled and snapshot.age_s(pod.created) < POD_START_S
 
 
 def stands_still(pod: PodFacts) -> str:
-    """Why a Pod has no process; empty if Kubernetes believes that it runs."""
+    """Why a Pod that is not starting has no process; empty if Kubernetes believes that it runs."""
+    if pod.terminating:
+        return "it is stuck in Terminating"
     return pod.waiting or ("" if pod.phase == "Running" else pod.phase or "Pending")
 
 
@@ -69,14 +76,14 @@ def has_just_started(status: SpeakerStatus, within_s: float = WAITING_S) -> bool
     return seconds_between(status.since, status.now) < within_s
 
 
-def _heard(status: SpeakerStatus, pod: PodFacts | None) -> Condition:
+def _heard(snapshot: Snapshot, status: SpeakerStatus, pod: PodFacts | None) -> Condition:
     if status.ready:
         return Condition("maintenance" if status.maintenance else "ready")
     why = why_not_ready(status)
     patience_s = WAITING_S if why.startswith(("waiting for", _NO_SESSION)) else FIRST_S
     starting = has_just_started(status, patience_s) and not why.startswith(NO_CONFIG)
     left = any(each.is_self and each.state == "left" for each in status.ring.members)
-    ending = why == "leaving" or left or (pod is not None and pod.terminating)
+    ending = is_ending(snapshot, pod) if pod is not None and pod.terminating else why == "leaving" or left
     return Condition("starting" if starting or ending else "notReady", why)
 
 
@@ -185,6 +192,18 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
 
 def check_daemon_sets(snapshot: Snapshot) -> Iterator[Finding]:
     """Speakers for which there is not even a Pod."""
+    if not snapshot.speakers and not any(each.desired for each in snapshot.daemon_sets):
+        for each in snapshot.daemon_sets:
+            new = snapshot.age_s(each.created) < FIRST_S
+            remedy = f"check the nodeSelector and tolerations in `kubectl describe daemonset -n {snapshot.namespace} {each.name}`"
+            kind, remedy = ("PodStarting", WAIT) if new else ("SpeakerAbsent", remedy)
+            yield finding(
+                kind,
+                f"DaemonSet {each.name}",
+                "it selects no node, so no speaker runs",
+                remedy,
+                severity="warning",
+            )
     for each in snapshot.daemon_sets:
         if each.scheduled >= each.desired or len(snapshot.speakers) >= sum(
             one.desired for one in snapshot.daemon_sets

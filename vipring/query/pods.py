@@ -32,10 +32,42 @@ class RunningContainer(Container, frozen=True):
     env: list[Variable] | None = None
 
 
+class FieldRequirement(Object, frozen=True):
+    """One entry of matchFields. The only field of a Node that it can have is the name."""
+
+    operator: str = ""
+    values: tuple[str, ...] = ()
+
+
+class NodeTerm(Object, frozen=True):
+    """One entry of nodeSelectorTerms."""
+
+    match_fields: tuple[FieldRequirement, ...] = ()
+
+
+class RequiredNodes(Object, frozen=True):
+    """The nodes on which a Pod may run."""
+
+    node_selector_terms: tuple[NodeTerm, ...] = ()
+
+
+class NodeAffinity(Object, frozen=True):
+    """Pod.spec.affinity.nodeAffinity."""
+
+    required_during_scheduling_ignored_during_execution: RequiredNodes = RequiredNodes()
+
+
+class Affinity(Object, frozen=True):
+    """Pod.spec.affinity."""
+
+    node_affinity: NodeAffinity = NodeAffinity()
+
+
 class RunningSpec(PodSpec, frozen=True):
     """Pod.spec with such containers."""
 
     containers: tuple[RunningContainer, ...] = ()  # type: ignore[assignment]  # a list cannot be narrowed
+    affinity: Affinity = Affinity()
 
 
 class PodCondition(Object, frozen=True):

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_network
 
-from cluster.config.model import Peer
+from cluster.config.model import Peer, Pool
 from speaker.state import SpeakerState, StatusPage
 from speaker.status import BRIEF, RANKED, TABLE, DoubtStatus, SpeakerStatus
 from tests.unit.speaker.builders import CONFIG, node, piece, pod, service, view
@@ -20,7 +20,9 @@ def busy() -> SpeakerState:
         state(), members=lambda: MEMBERS | {"n3": view("n3", "198.18.0.13")}, doubts=lambda: {"n3": 4.0}
     )
     decider = made.decider
-    decider.set_config(replace(CONFIG, peers=(Peer(64512, 64513, ip_address("198.18.0.1")),)))
+    decider.set_config(
+        replace(CONFIG, peers=(Peer(64512, 64513, ip_address("198.18.0.1"), both_families=False),))
+    )
     for name in NODES:
         decider.set_node(node(name))
     decider.set_members(NODES, "joined")
@@ -74,6 +76,27 @@ def test_the_table_has_the_owners_routes_and_problems_of_the_full_form() -> None
         each for each in diagnoses if each.problem not in (None, "notLoadBalancer")
     ]
     assert {each.problem for each in table.unserved} == {"noIPAllocated", "noReadyEndpoint"}
+
+
+def test_the_table_has_all_nodes_of_a_route_and_none_without_a_peer() -> None:
+    made = busy()
+    six = Pool("six", "bgp", (ip_network("2001:2::/64"),))
+    made.decider.set_config(replace(made.decider.config, pools=(CONFIG.pools[0], CONFIG.pools[2], six)))
+    for name, second in (("both", "2001:2::1"), ("poolless", "2001:2:1::1")):
+        made.decider.set_service(service(name, f"198.18.2.{len(name) + 100}", second))
+        made.decider.set_slice(piece(name, "n1"))
+    while made.decider.pending:
+        made.decider.take(3.0)
+    full, table = answer(made), answer(made, view=TABLE)
+    large = {
+        row.address: table.node_sets[row.node_set] for row in table.addresses if row.node_set is not None
+    }
+    assert large == {
+        each.address: each.nodes for each in full.routes if len(each.nodes) > RANKED and "." in each.address
+    }
+    assert len(table.node_sets) == len(set(large.values())) > 1
+    assert [row.node_count for row in table.addresses if row.services == ("default/both",)] == [6, 0]
+    assert {"default/both", "default/poolless"} <= {each.service for each in table.unserved}
 
 
 def test_an_unknown_view_gives_the_full_form() -> None:

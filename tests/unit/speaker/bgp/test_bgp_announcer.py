@@ -50,6 +50,7 @@ class Listener(PeerSession):
 
     state = State.ESTABLISHED
     wanted = property(lambda self: self.outgoing.wanted)
+    untold = property(lambda self: self.outgoing.untold)
     told = property(lambda self: self.outgoing.told)
 
     def start(self):
@@ -101,6 +102,18 @@ class Stage:
 @pytest.fixture(autouse=True)
 def _routers(monkeypatch):
     monkeypatch.setattr(routers, "PeerSession", Listener)
+
+
+def test_a_session_carries_the_versions_that_it_is_meant_and_able_to():
+    (only_ipv4,) = Stage(peers=(replace(ONE, both_families=False),)).bgp.routers.values()
+    assert (only_ipv4.carries(4), only_ipv4.carries(6)) == (True, False)
+    (router,) = Stage().bgp.routers.values()
+    assert router.carries(6)
+    # The node has no IPv6 address to offer as next hop.
+    router.change({ip_network("2001:2::1/128"): router.wanted[PREFIX]})
+    assert (router.carries(4), router.carries(6)) == (True, False)
+    router.state = State.ACTIVE
+    assert not router.carries(4)
 
 
 def test_an_address_counts_as_announced_once_a_router_was_told():

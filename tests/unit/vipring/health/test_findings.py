@@ -15,14 +15,24 @@ from cluster.config.model import Pool
 from cluster.config.reading import MISSING
 from controller import reasons
 from controller.status import PoolStatus
-from speaker.status import ApiStatus, ClaimStatus, ConfigStatus, RelayStatus, ServiceDiagnosis, SpeakerStatus
+from speaker.status import (
+    AddressStatus,
+    ApiStatus,
+    ClaimStatus,
+    ConfigStatus,
+    RelayStatus,
+    ServiceDiagnosis,
+    SpeakerStatus,
+)
 from tests.clusters import NOW, Cluster, snapshot
 from vipring.health.answers import as_brief, as_table, current_pods, teller
 from vipring.health.catalog import CATALOG
 from vipring.health.findings import findings
+from vipring.health.objects import pod_facts
 from vipring.health.overview import overview
 from vipring.health.snapshot import Controller, DaemonSetFacts, ServiceFacts, Snapshot, Speaker
 from vipring.health.speakers import TOLD_ELSEWHERE
+from vipring.query.pods import RunningPod
 
 ago = Cluster().ago
 POOL = Pool("a", "layer2", (ip_network("198.18.1.0/24"),))
@@ -132,7 +142,8 @@ def test_one_speaker_that_misses_another_is_outvoted() -> None:
 @pytest.mark.parametrize(
     ("pod", "expected"),
     [
-        ({"terminating": True}, ("note", "PodStarting")),
+        ({"terminating": True, "deleted": ago(5)}, ("note", "PodStarting")),
+        ({"terminating": True, "deleted": ago(600)}, ("warning", "SpeakerAbsent")),
         ({"created": ago(5), "phase": "Pending", "waiting": "ContainerCreating"}, ("note", "PodStarting")),
         ({"created": ago(5), "phase": "Pending", "waiting": "ErrImagePull"}, ("warning", "SpeakerAbsent")),
         ({"created": ago(5), "restarts": 2, "waiting": "CrashLoopBackOff"}, ("warning", "SpeakerAbsent")),
@@ -219,6 +230,12 @@ def test_no_configuration_is_a_fault_only_once_it_is_needed() -> None:
         (reasons.unknown_pool("x", ["default"]), "UnknownPool"),
         (reasons.nothing_left([POOL], [6], None, [], "resources"), "ServicePending"),
         (reasons.nothing_left([POOL], [4], None, [("a", 4)], "resources"), "PoolExhausted"),
+        (reasons.nothing_left([POOL], [4], None, [], "configmap"), "PoolExhausted"),
+        (
+            reasons.nothing_left([POOL], [4], "a", [], "resources") + reasons.kept_for_others(["b"]),
+            "PoolExhausted",
+        ),
+        (reasons.nothing_left([POOL], [6], "a", [], "configmap"), "ServicePending"),
     ],
 )
 def test_many_services_of_one_pool_are_one_finding(why, kind) -> None:
@@ -329,3 +346,83 @@ def test_of_two_pods_on_a_node_the_new_one_counts() -> None:
     old = replace(Cluster().pod("speaker", "n1"), terminating=True)
     new = replace(old, name="new", terminating=False, phase="Pending")
     assert current_pods([new, old]) == current_pods([old, new]) == [new]
+
+
+def test_a_daemon_set_that_selects_no_node_affects_every_service() -> None:
+    nowhere = DaemonSetFacts(name="speaker", created=ago(600))
+    known = replace(snapshot(3, 12), speakers=(), table=None, daemon_sets=(nowhere,))
+    assert told(known) == [("error", "SpeakerAbsent")]
+    assert overview(known).summary.startswith("Clients of 12 Services are affected: 0 of 12 addresses")
+    assert told(replace(known, services=())) == [("warning", "SpeakerAbsent")]
+
+
+@pytest.mark.parametrize("old_table", [False, True])
+def test_all_speakers_crashing_affects_every_service(old_table) -> None:
+    known = speaker(
+        snapshot(3, 12), *ALL, status=None, pod={"ready": False, "restarts": 5, "waiting": "CrashLoopBackOff"}
+    )
+    seen = overview(known if old_table else replace(known, table=None))
+    assert [(each.severity, each.id, len(each.services)) for each in seen.findings] == [
+        ("error", "SpeakerAbsent", 12)
+    ]
+    assert [each.state for each in seen.addresses] == ["unannounced"] * 12
+
+
+def routed(known: Snapshot, *rows: AddressStatus, **fields) -> Snapshot:
+    return replace(known, table=replace(known.table, addresses=rows, **fields))
+
+
+def test_one_family_of_a_service_may_be_dead() -> None:
+    four = AddressStatus("198.19.0.1", ("a/b",), routed=True, nodes=ALL, node_count=3)
+    six = replace(four, address="2001:2::1")
+    known = says(snapshot(routed=1), *ALL, routed_versions=(4,))
+    partly = (ServiceDiagnosis("a/b", addresses=(four.address, six.address), ready_endpoints=1),)
+    for each in (
+        routed(known, four, six),
+        routed(known, four, replace(six, nodes=(), node_count=0), unserved=partly),
+        routed(known, four, unserved=partly),
+    ):
+        seen = overview(each)
+        assert [row.state for row in seen.addresses] == ["announced", "unannounced"]
+        assert [(one.id, one.object, one.services) for one in seen.findings] == [
+            ("AddressNotAnnounced", "address 2001:2::1", ("a/b",))
+        ]
+
+
+def test_a_session_of_another_node_does_not_serve_a_local_service() -> None:
+    ingress = ("n1", "n2", "n3", "n4")
+    local = AddressStatus("198.19.0.1", ("a/local",), routed=True, nodes=ALL, node_count=4, node_set=0)
+    anywhere = AddressStatus("198.19.0.2", ("a/any",), routed=True, nodes=ALL, node_count=5, node_set=1)
+    known = says(snapshot(5, routed=1), *ingress, peers=each_of(state="active", error="refused"))
+    known = routed(known, local, anywhere, node_sets=(ingress, (*ingress, "n5")))
+    assert told(known) == [("error", "BgpSessionDown", *ingress)]
+    assert findings(known)[0].services == ("a/local",)
+
+
+def test_bfd_that_never_came_up_names_its_state_and_port() -> None:
+    (found,) = findings(says(snapshot(routed=1), "n1", peers=each_of(bfd="waiting")))
+    assert "BFD's state is waiting" in found.cause
+    assert "3784" in found.remedy
+
+
+def test_speakers_that_refuse_to_answer_leave_the_verdict_open_unless_a_fault_is_seen() -> None:
+    known = speaker(snapshot(3, 12), "n2", "n3", status=None, silence="not shown", refused=True)
+    assert (overview(known).verdict, told(known)) == ("unknown", [("warning", "StatusUnavailable")])
+    assert overview(unserved(known, "noReadyEndpoint", "a/b")).verdict == "affected"
+
+
+def test_a_controller_that_is_stuck_in_terminating() -> None:
+    pod = replace(Cluster().pod("controller", "n1"), ready=False, terminating=True, deleted=ago(600))
+    known = replace(snapshot(), controllers=(Controller(pod=pod, silence="refused"),))
+    assert told(known) == [("warning", "ControllerAbsent")]
+
+
+def test_a_pod_that_is_not_scheduled_has_the_node_of_its_affinity() -> None:
+    term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n7"]}]}
+    required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
+    listed = [
+        {"metadata": {"name": "speaker-x"}, "spec": spec}
+        for spec in ({"affinity": {"nodeAffinity": required}}, {})
+    ]
+    pods = current_pods(pod_facts(each, speaker=True) for each in msgspec.convert(listed, list[RunningPod]))
+    assert [each.node for each in pods] == ["n7", "speaker-x"]
