@@ -143,7 +143,8 @@ def _add_sighted(
         unexplained = last.report is not None and last.report.entry.cause == Cause.UNKNOWN
         if last.node == node and unexplained:
             last.report = report._replace(at=last.start)
-        if last.node == node or (report.entry.cause == Cause.UNKNOWN and found[-2:][0].node == node):
+        former = found[-2:][0].node, last.report.entry.previous if last.report is not None else None
+        if last.node == node or (report.entry.cause == Cause.UNKNOWN and node in former):
             return
     elif last is not None and last.node == node and not (last.reason and last.confirmed < at):
         breaks = [each.back - SAME_S for each in gone] + [each.at for each in vacancies]
