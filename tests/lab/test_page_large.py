@@ -213,3 +213,17 @@ async def test_a_bundle_is_shown_as_a_record(browser, tmp_path):
         await expect(page.locator("#findings")).to_contain_text("NodeDown")
         await expect(page.locator("#timeline")).to_contain_text("no speaker's journal")
         await expect(page.get_by_role("alert")).to_be_empty()
+
+
+async def test_a_hidden_tab_lets_the_pollers_rest(browser):
+    # Headless Chromium has no hidden tabs.
+    hide = """(value) => {
+        Object.defineProperty(document, "hidden", {value, configurable: true});
+        document.dispatchEvent(new Event("visibilitychange"));
+    }"""
+    async with showing(browser, HEALTHY, failover(HEALTHY, HEALTHY)) as (page, board):
+        await page.evaluate(hide, True)
+        await asyncio.wait_for(board.unwanted(), 30)
+        await expect(page).to_have_title("Paused · vipring")
+        await page.evaluate(hide, False)
+        await expect(page.locator("#link")).to_contain_text("Live")

@@ -22,7 +22,11 @@ export function addresses(overview) {
     columns: [
       ["Address", (row) => filterButton(row.address), "address"],
       ["Service", (row) => few(row.services, 2), "wide"],
-      ["State", (row) => [state(tone(row), row.state), row.reason && h("small", prose(row.reason)), spread(row)], "condition"],
+      [
+        "State",
+        (row) => [state(tone(row), row.state), row.reason && h("small", prose(row.reason)), spread(row)],
+        "condition",
+      ],
       ["Owner", owner],
       ["Successor", (row) => word(row.successor)],
       ["Pool", (row) => word(row.pool)],
@@ -37,11 +41,15 @@ function spread({ shares }) {
   const nodes = Object.keys(shares).sort(byName);
   const percent = (node) => `${(100 * shares[node]).toFixed(nodes.length > 10 ? 1 : 0)} %`;
   const share = (node) => h("li", { key: node }, word(node), " ", h("span.word", percent(node)));
-  return nodes.length > 0 && h("details", h("summary", `spread over ${count(nodes.length, "node")}`), h("ul", nodes.map(share)));
+  return (
+    nodes.length > 0 &&
+    h("details", h("summary", `spread over ${count(nodes.length, "node")}`), h("ul", nodes.map(share)))
+  );
 }
 
 function owner(row) {
-  const routed = row.node_count > 0 && h("span", { title: row.nodes.join(", ") }, count(row.node_count, "node"));
+  const routed =
+    row.node_count > 0 && h("span", { title: row.nodes.join(", ") }, count(row.node_count, "node"));
   return [row.owner && filterButton(row.owner), row.owner && routed && " and ", routed];
 }
 
@@ -55,5 +63,9 @@ export function pools(overview) {
       h("span.quiet", `${used} of ${capacity > 1e9 ? capacity.toExponential(1) : capacity} used`),
       h("span.bar", h("span", { style: `width:${capacity ? (100 * used) / capacity : 0}%` })),
     );
-  return [title("pools", "Pools"), shown.length ? h("ul", shown.map(pool)) : empty("No pool is known."), pager];
+  return [
+    title("pools", "Pools"),
+    shown.length ? h("ul", shown.map(pool)) : empty("No pool is known."),
+    pager,
+  ];
 }

@@ -34,7 +34,9 @@ export function zone() {
 
 /** The first of many names, and how many follow. */
 export function few(names, most = 3) {
-  return names.length <= most ? names.join(", ") : `${names.slice(0, most).join(", ")} and ${names.length - most} more`;
+  return names.length <= most
+    ? names.join(", ")
+    : `${names.slice(0, most).join(", ")} and ${names.length - most} more`;
 }
 
 /** `declaredDead` as "declared dead". */

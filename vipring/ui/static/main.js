@@ -17,12 +17,19 @@ let news = { about: null, entries: {}, link: "up" };
 
 /** Why the page does not show the present, as `[word, sentence]`; null if it does. */
 function outdated({ entries: { overview }, link }) {
-  const shown = overview?.document ? ` The page shows the cluster as it was at ${moment(overview.readAt)}.` : "";
-  if (link === "lost") return ["Disconnected", `\`vipring ui\` has ended or does not answer. Start it again.${shown}`];
+  const shown = overview?.document
+    ? ` The page shows the cluster as it was at ${moment(overview.readAt)}.`
+    : "";
+  if (link === "lost")
+    return ["Disconnected", `\`vipring ui\` has ended or does not answer. Start it again.${shown}`];
   if (link === "paused") return ["Paused", `Updates pause while this tab is hidden.${shown}`];
   if (overview?.error) return ["No contact", `The cluster cannot be read: ${overview.error}.${shown}`];
   if (overview?.stale) return ["Stale", `Waiting for the cluster's answer.${shown}`];
   return null;
+}
+
+function notice(text) {
+  render(byId("notice"), text && h("p", icon("warning"), h("span", prose(text))));
 }
 
 function draw() {
@@ -34,7 +41,7 @@ function draw() {
   document.body.classList.toggle("outdated", Boolean(old));
   render(byId("source"), about && `${about.source} · ${about.namespace}`);
   render(byId("link"), old ? state("warning", old[0]) : overview && freshness(about, overview));
-  render(byId("notice"), old && h("p", icon("warning"), h("span", prose(old[1]))));
+  notice(old?.[1]);
   render(byId("verdict"), verdict(overview, old));
   byId("panels").hidden = !overview?.speakers.length && !overview?.addresses.length;
   if (!overview) return;
@@ -67,5 +74,11 @@ onChoice(draw);
 draw();
 follow((latest) => {
   news = latest;
-  draw();
+  try {
+    draw();
+  } catch (error) {
+    // A page that stood still would look like a calm cluster.
+    notice(`The page is incomplete because of a bug: ${error}. Use \`vipring status\`.`);
+    reportError(error);
+  }
 });

@@ -4,7 +4,8 @@ const ANSWER_MS = 5000;
 const RETRY_MS = 2000;
 
 const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
-const shown = () => new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
+const shown = () =>
+  new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
 
 /** Call `changed({about, entries, link})` after each answer. `link` is up, lost or paused; `readAt` is added to entries. */
 export async function follow(changed) {

@@ -17,7 +17,8 @@ export function shape(tone) {
   return [h("path.outline", { d: outline }), h("path.mark", { d: mark })];
 }
 
-export const icon = (tone) => h(`svg.icon.${tone}`, { viewBox: "0 0 16 16", "aria-hidden": "true" }, shape(tone));
+export const icon = (tone) =>
+  h(`svg.icon.${tone}`, { viewBox: "0 0 16 16", "aria-hidden": "true" }, shape(tone));
 
 export const state = (tone, text) => h(`span.state.${tone}`, icon(tone), text);
 
@@ -31,12 +32,17 @@ export function title(id, text, ...rest) {
 }
 
 /** A name in a table. Only a long one may wrap: a crowded table would break short ones after each letter. */
-export const word = (name) => name && h("span", { class: /^.{0,12}$|^[\d.]+(:\d+)?$/.test(name) ? "word" : "long" }, name);
+export const word = (name) =>
+  name && h("span", { class: /^.{0,12}$|^[\d.]+(:\d+)?$/.test(name) ? "word" : "long" }, name);
 
 /** A name that filters the page by itself, or ends that. */
 export function filterButton(name) {
   const pressed = view.filter === name;
-  return h("button.name", { "aria-pressed": String(pressed), onclick: () => filterBy(pressed ? "" : name) }, word(name));
+  return h(
+    "button.name",
+    { "aria-pressed": String(pressed), onclick: () => filterBy(pressed ? "" : name) },
+    word(name),
+  );
 }
 
 /** The chosen page of a long list, and the buttons that turn it. */
@@ -48,22 +54,40 @@ export function paged(name, items, size) {
   const turn = (to, label, sign) => {
     const possible = to >= 0 && to <= last;
     const onclick = () => possible && choose({ pages: { ...view.pages, [name]: to } });
-    return h("button", { "aria-label": `${label} ${name}`, "aria-disabled": String(!possible), onclick }, sign);
+    return h(
+      "button",
+      { "aria-label": `${label} ${name}`, "aria-disabled": String(!possible), onclick },
+      sign,
+    );
   };
   const range = `${page * size + 1}–${page * size + shown.length} of ${items.length} ${name}`;
-  return [shown, last > 0 && h("div.pager", { key: name }, range, turn(page - 1, "Previous", "‹"), turn(page + 1, "Next", "›"))];
+  return [
+    shown,
+    last > 0 &&
+      h("div.pager", { key: name }, range, turn(page - 1, "Previous", "‹"), turn(page + 1, "Next", "›")),
+  ];
 }
 
 /** A paged table. A column is `[heading, cell(item), class]`; narrow screens show the headings beside the cells. */
 export function table(name, items, { size, key, columns }) {
   const [shown, pager] = paged(name, items, size);
   const row = (item) =>
-    h("tr", { key: key(item) }, columns.map(([heading, cell, kind]) => h("td", { class: kind, "data-label": heading }, cell(item))));
+    h(
+      "tr",
+      { key: key(item) },
+      columns.map(([heading, cell, kind]) => h("td", { class: kind, "data-label": heading }, cell(item))),
+    );
   return [
     h(
       `table.${name}`,
       { "aria-label": name },
-      h("thead", h("tr", columns.map(([heading, , kind]) => h("th", { scope: "col", class: kind }, heading)))),
+      h(
+        "thead",
+        h(
+          "tr",
+          columns.map(([heading, , kind]) => h("th", { scope: "col", class: kind }, heading)),
+        ),
+      ),
       h("tbody", shown.map(row)),
     ),
     pager,

@@ -6,10 +6,16 @@ import { filterButton, shape, state, table, title, unwellFirst, word } from "./p
 import { filterBy, filtered, view } from "./view.js";
 
 const TONES = {
-  ready: "good", leader: "good", standby: "good",
-  maintenance: "info", starting: "info", metallb: "info",
-  notReady: "warning", silent: "warning",
-  down: "bad", absent: "bad",
+  ready: "good",
+  leader: "good",
+  standby: "good",
+  maintenance: "info",
+  starting: "info",
+  metallb: "info",
+  notReady: "warning",
+  silent: "warning",
+  down: "bad",
+  absent: "bad",
 };
 const RADIUS = 84;
 // Up to so many nodes, the picture has room for all names and all heartbeats.
@@ -33,7 +39,12 @@ export function ring(overview) {
         ["Speaker", (speaker) => filterButton(speaker.node)],
         ["State", condition],
         ["Owns", (speaker) => speaker.addresses, "number"],
-        ["RTT", (speaker) => speaker.ring === "alive" && speaker.rtt_ms != null && `${speaker.rtt_ms.toFixed(1)} ms`, "number"],
+        [
+          "RTT",
+          (speaker) =>
+            speaker.ring === "alive" && speaker.rtt_ms != null && `${speaker.rtt_ms.toFixed(1)} ms`,
+          "number",
+        ],
       ],
     }),
     overview.controllers.length > 0 &&
@@ -51,9 +62,14 @@ export function ring(overview) {
 function picture(speakers) {
   const roomy = speakers.length <= ROOMY;
   const angles = new Map(speakers.map(({ node }, index) => [node, (2 * Math.PI * index) / speakers.length]));
-  const place = (node, radius = RADIUS) => [radius * Math.sin(angles.get(node)), -radius * Math.cos(angles.get(node))];
+  const place = (node, radius = RADIUS) => [
+    radius * Math.sin(angles.get(node)),
+    -radius * Math.cos(angles.get(node)),
+  ];
   const notable = (speaker) => roomy || tone(speaker) !== "good" || speaker.node === view.filter;
-  const alive = new Set(speakers.filter((speaker) => speaker.ring === "alive").map((speaker) => speaker.node));
+  const alive = new Set(
+    speakers.filter((speaker) => speaker.ring === "alive").map((speaker) => speaker.node),
+  );
   const off = speakers.every((speaker) => speaker.ring === "off");
 
   const heartbeats = (speaker) =>
@@ -62,7 +78,11 @@ function picture(speakers) {
       .map((watcher) => h("path.heartbeat", { d: `M${place(watcher)}L${place(speaker.node)}` }));
 
   const member = (speaker) => {
-    const size = roomy ? 22 : notable(speaker) ? 16 : Math.min(12, (1.5 * Math.PI * RADIUS) / speakers.length);
+    const size = roomy
+      ? 22
+      : notable(speaker)
+        ? 16
+        : Math.min(12, (1.5 * Math.PI * RADIUS) / speakers.length);
     const [x, y] = place(speaker.node);
     const transform = `translate(${x - size / 2} ${y - size / 2}) scale(${size / 16})`;
     return h(
@@ -81,7 +101,11 @@ function picture(speakers) {
     if (taken.some(([u, v]) => Math.abs(v - y) < 13 && (u * x > 0 || middle || Math.abs(u) < 8))) return null;
     taken.push([x, y]);
     const anchor = middle ? "middle" : x > 0 ? "start" : "end";
-    return h("text", { key: node, x, y: y + 4 + (middle ? Math.sign(y) * 2 : 0), "text-anchor": anchor }, shortened(node));
+    return h(
+      "text",
+      { key: node, x, y: y + 4 + (middle ? Math.sign(y) * 2 : 0), "text-anchor": anchor },
+      shortened(node),
+    );
   };
 
   const summary = off ? "The ring is off" : `${alive.size} of ${speakers.length} members are alive`;

@@ -18,7 +18,11 @@ export function sessions({ peers, taken }) {
     ["Peer", (session) => filterButton(session.peer), "address"],
     ["AS", (session) => session.asn, "word"],
     ["Node", (session) => filterButton(session.node)],
-    ["State", (session) => [state(tone(session), session.state), session.error && h("small", session.error)], "condition"],
+    [
+      "State",
+      (session) => [state(tone(session), session.state), session.error && h("small", session.error)],
+      "condition",
+    ],
     ["BFD", (session) => session.bfd, "word"],
     ["Routes", (session) => session.routes, "number"],
     ["Age", (session) => since(session.since, taken), "number"],
@@ -26,7 +30,11 @@ export function sessions({ peers, taken }) {
   return [
     title("sessions", "BGP sessions", h("span.quiet", `${established} of ${all.length} established`)),
     rows.length
-      ? table("sessions", unwellFirst(rows, tone), { size: 8, key: ({ peer, node }) => `${peer} ${node}`, columns })
+      ? table("sessions", unwellFirst(rows, tone), {
+          size: 8,
+          key: ({ peer, node }) => `${peer} ${node}`,
+          columns,
+        })
       : empty("No session matches the filter."),
   ];
 }

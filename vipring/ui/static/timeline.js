@@ -5,8 +5,12 @@ import { byName, clock, duration, few, moment } from "./format.js";
 import { empty, paged, title } from "./parts.js";
 import { choose, filtered, view } from "./view.js";
 
-const WINDOWS = [[0, "Auto"], [300, "5 min"], [3600, "1 h"], [86400, "24 h"]];
-// Auto takes the first of these that shows all that is known.
+const WINDOWS = [
+  [0, "Auto"],
+  [300, "5 min"],
+  [3600, "1 h"],
+  [86400, "24 h"],
+];
 const SPANS = [30, 60, 120, 300, 900, 1800, 3600];
 const STEPS = [5, 10, 30, 60, 300, 600, 3600, 14400];
 // No red and no amber: those mean trouble.
@@ -14,26 +18,38 @@ const HUES = [255, 165, 305, 115, 210];
 
 export function timeline(entry, overview) {
   const choice = ([seconds, text]) =>
-    h("button", { "aria-pressed": String(view.window === seconds), onclick: () => choose({ window: seconds }) }, text);
-  const heading = title("timeline", "Timeline", h("div.choices", { role: "group", "aria-label": "Period" }, WINDOWS.map(choice)));
+    h(
+      "button",
+      { "aria-pressed": String(view.window === seconds), onclick: () => choose({ window: seconds }) },
+      text,
+    );
+  const heading = title(
+    "timeline",
+    "Timeline",
+    h("div.choices", { role: "group", "aria-label": "Period" }, WINDOWS.map(choice)),
+  );
   const history = entry?.document;
-  if (!history) return [heading, empty(entry?.error || "Asking the speakers for their journals …")];
+  if (!history) return [heading, empty("Asking the speakers for their journals …")];
   if (!history.speakers.length) return [heading, empty("There is no speaker's journal.")];
   const start = history.until - (view.window || fitting(history));
   const pools = new Map(overview.addresses.map((row) => [row.address, row.pool]));
   const problems = history.speakers.filter((witness) => witness.problem).map((witness) => witness.node);
   return [
     heading,
-    entry.stale && empty(`The timeline ends at ${clock(history.until)}. ${entry.error}`),
+    entry.stale && empty(`The timeline ends at ${moment(history.until)}.`),
     chart(history, start, pools, overview),
     events(history, start, pools),
     problems.length > 0 && h("p.footnote", `No current journal from ${few(problems)}.`),
   ];
 }
 
-function fitting({ until, addresses }) {
-  const first = addresses.reduce((least, { periods }) => Math.min(least, periods.find((period) => period.owners)?.start ?? until), until);
-  return SPANS.find((span) => span >= until - first) ?? SPANS.at(-1);
+/** The period of Auto: all that is known, up to an hour, but so short that the last move stands clear of the edge. */
+function fitting({ until, addresses, lines }) {
+  const known = ({ periods }) => until - (periods.find((period) => period.owners)?.start ?? until);
+  const longest = addresses.reduce((most, lane) => Math.max(most, known(lane)), 0);
+  const lastMove = lines.findLast((line) => line.moved.length)?.at ?? 0;
+  const wanted = Math.min(longest, Math.max(120, 3 * (until - lastMove)));
+  return SPANS.find((span) => span >= wanted) ?? SPANS.at(-1);
 }
 
 function chart(history, start, pools, overview) {
@@ -44,13 +60,25 @@ function chart(history, start, pools, overview) {
     .map((lane) => ({ ...lane, periods: lane.periods.filter((period) => period.end > start) }))
     .filter((lane) => lane.periods.length);
   const owners = (lane) => lane.periods.flatMap((period) => period.owners ?? []);
-  const matching = filtered(recent, (lane) => [lane.address, ...lane.services, pools.get(lane.address), ...owners(lane)]);
-  if (!matching.length) return empty(`No layer 2 address ${view.filter ? "matches the filter" : "is on record"} in this period.`);
+  const matching = filtered(recent, (lane) => [
+    lane.address,
+    ...lane.services,
+    pools.get(lane.address),
+    ...owners(lane),
+  ]);
+  if (!matching.length)
+    return empty(`No layer 2 address ${view.filter ? "matches the filter" : "is on record"} in this period.`);
 
   // Addresses that changed hands come first, the latest on top.
-  const moved = new Map(history.lines.flatMap(({ at, moved }) => (at > start ? moved.map((address) => [address, at]) : [])));
+  const moved = new Map(
+    history.lines.flatMap(({ at, moved }) => (at > start ? moved.map((address) => [address, at]) : [])),
+  );
   const rank = (lane) => moved.get(lane.address) ?? -1;
-  const [lanes, pager] = paged("lanes", matching.toSorted((one, other) => rank(other) - rank(one)), 8);
+  const [lanes, pager] = paged(
+    "lanes",
+    matching.toSorted((one, other) => rank(other) - rank(one)),
+    8,
+  );
 
   const bar = (period) => {
     const [kind, text] = meaning(period);
@@ -58,14 +86,38 @@ function chart(history, start, pools, overview) {
     const hue = HUES[Math.max(0, nodes.indexOf(text)) % HUES.length];
     const style = `left:min(${left}%,100% - 4px);width:${percent(period.end) - left}%;--hue:${hue}`;
     const told = `${text}, ${clock(period.start)} to ${clock(period.end)} (${duration(period.end - period.start)})`;
-    return h(`span.period.${kind}`, { style, title: told, role: "img", "aria-label": told }, kind === "owned" && h("span", text));
+    return h(
+      `span.period.${kind}`,
+      { style, title: told, role: "img", "aria-label": told },
+      kind === "owned" && h("span", text),
+    );
   };
   const lane = ({ address, services, periods }) =>
-    h("div.lane", { key: address }, h("span", { title: [address, ...services].join(" ") }, h("code", address), h("span.quiet", few(services, 1))), h("div.track", periods.map(bar)));
+    h(
+      "div.lane",
+      { key: address },
+      h(
+        "span",
+        { title: [address, ...services].join(" ") },
+        h("code", address),
+        h("span.quiet", few(services, 1)),
+      ),
+      h("div.track", periods.map(bar)),
+    );
   const key = (kind, text) => h("li", h(`i.${kind}`), text);
   return [
-    h("div.chart", h("div.lane.axis", { "aria-hidden": "true" }, h("span"), h("div.track", ticks(start, span, percent))), lanes.map(lane)),
-    h("ul.legend", key("owned", "owner"), key("outage", "no owner"), key("contested", "two owners"), key("unwitnessed", "not witnessed")),
+    h(
+      "div.chart",
+      h("div.lane.axis", { "aria-hidden": "true" }, h("span"), h("div.track", ticks(start, span, percent))),
+      lanes.map(lane),
+    ),
+    h(
+      "ul.legend",
+      key("owned", "owner"),
+      key("outage", "no owner"),
+      key("contested", "two owners"),
+      key("unwitnessed", "not witnessed"),
+    ),
     pager,
   ];
 }
@@ -81,7 +133,13 @@ function ticks(start, span, percent) {
   const found = [];
   for (let at = Math.ceil(start / step) * step; percent(at) < 88; at += step) {
     const kind = (at / step) % 2 ? "odd" : null;
-    found.push(h("span.tick", { key: at, class: kind, style: `left:${percent(at)}%` }, clock(at, { seconds: step < 60 })));
+    found.push(
+      h(
+        "span.tick",
+        { key: at, class: kind, style: `left:${percent(at)}%` },
+        clock(at, { seconds: step < 60 }),
+      ),
+    );
   }
   return found;
 }
@@ -91,6 +149,11 @@ function events(history, start, pools) {
   const matching = filtered(recent, (line) => [...line.names, ...line.names.map((name) => pools.get(name))]);
   const [lines, pager] = paged("events", matching, 4);
   const row = ({ at, kind, text, detail }) =>
-    h("li", { key: text.split(/[:;]/)[0], "data-kind": kind }, h("time", moment(at)), h("span", h("span", text), detail && h("small", detail)));
+    h(
+      "li",
+      { key: text.split(/[:;]/)[0], "data-kind": kind },
+      h("time", moment(at)),
+      h("span", h("span", text), detail && h("small", detail)),
+    );
   return [h("ol.events", lines.map(row)), pager];
 }

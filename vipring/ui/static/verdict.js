@@ -8,9 +8,15 @@ const VERDICTS = { well: "good", atRisk: "warning", affected: "bad" };
 const SEVERITIES = { error: "bad", warning: "warning", note: "info" };
 
 export function verdict(overview, outdated) {
-  if (!overview) return h("h1", icon("unknown"), outdated ? "Nothing is known of the cluster" : "Asking the cluster …");
+  if (!overview)
+    return h("h1", icon("unknown"), outdated ? "Nothing is known of the cluster" : "Asking the cluster …");
   const tone = (!outdated && VERDICTS[overview.verdict]) || "unknown";
-  return h("h1", { "data-verdict": overview.verdict }, icon(tone), h("span", outdated && "Last known: ", overview.summary));
+  return h(
+    "h1",
+    { "data-verdict": overview.verdict },
+    icon(tone),
+    h("span", outdated && "Last known: ", overview.summary),
+  );
 }
 
 export function findings(overview) {

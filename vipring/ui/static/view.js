@@ -1,6 +1,10 @@
 // What the user has chosen. The filter is kept in the URL, so that a reload or a bookmark keeps it.
 
-export const view = { filter: new URLSearchParams(location.search).get("filter") ?? "", window: 0, pages: {} };
+export const view = {
+  filter: new URLSearchParams(location.search).get("filter") ?? "",
+  window: 0,
+  pages: {},
+};
 
 let wholeNames = new Set();
 
@@ -32,5 +36,7 @@ export function knowNames(names) {
 export function filtered(items, names) {
   const words = view.filter.toLowerCase().split(/\s+/).filter(Boolean);
   const matches = (word, name) => (wholeNames.has(word) ? name === word : name.includes(word));
-  return items.filter((item) => words.every((word) => names(item).some((name) => name && matches(word, name.toLowerCase()))));
+  return items.filter((item) =>
+    words.every((word) => names(item).some((name) => name && matches(word, name.toLowerCase()))),
+  );
 }
