@@ -22,7 +22,7 @@ from chaos.lab.apiserver.faults import Faults
 from chaos.lab.apiserver.server import ADMIN
 from chaos.stage import Stage, until
 from tests.lab import doctor_lab
-from tests.lab.browser import MARKUP, chromium, expect, screenshots, tab, violations
+from tests.lab.browser import MARKUP, WIDE, chromium, expect, screenshots, tab, violations
 from tests.lab.doctor_lab import WEB, tcp_service
 from vipring.ui.board import HOLD_S, IDLE_S
 from vipring.ui.pollers import OVERVIEW_S, TIMELINE_S
@@ -183,7 +183,7 @@ async def test_a_power_off_shows_within_two_seconds_and_is_the_only_death(lab, u
         await screenshots(page, "3-dead")
         if directory := os.environ.get("VIPRING_SCREENSHOTS"):
             await expect(lane.get_by_text(heir)).to_be_visible()
-            await page.set_viewport_size({"width": 1280, "height": 820})
-            await page.screenshot(path=Path(directory, "ui.png"))
+            above = {**WIDE, "x": 0, "y": 0, "height": (await page.locator("#sessions").bounding_box())["y"]}
+            await page.screenshot(path=Path(directory, "ui.png"), full_page=True, clip=above)
         assert await declared_dead(others) == {owner}
         assert 0 < took < SHOWS_WITHIN_S

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import asynccontextmanager
 from datetime import timedelta
+from functools import cache
 
 import msgspec
 import pytest
@@ -34,12 +35,10 @@ pytestmark = pytest.mark.timeout(180)
 NOW = clusters.NOW.timestamp()
 
 
+@cache
 def large(*dead, later_s=0):
     now = clusters.NOW + timedelta(seconds=later_s)
     return overview(clusters.snapshot(100, 2000, routed=7, dead=dead, now=now))
-
-
-HEALTHY, ONE_DEAD = large(), large("n7")
 
 
 def failover(before, after) -> Timeline:
@@ -105,10 +104,10 @@ async def showing(browser, document, timeline):
 
 
 async def test_a_large_cluster_is_accessible_wide_and_narrow_and_its_dead_node_comes_first(browser):
-    async with showing(browser, HEALTHY, failover(HEALTHY, HEALTHY)) as (page, board):
+    async with showing(browser, large(), failover(large(), large())) as (page, board):
         await screenshots(page, "100-healthy")
-        board.post(OVERVIEW, ONE_DEAD, good_for_s=3600)
-        board.post(TIMELINE, history(failover(HEALTHY, ONE_DEAD)), good_for_s=3600)
+        board.post(OVERVIEW, large("n7"), good_for_s=3600)
+        board.post(TIMELINE, history(failover(large(), large("n7"))), good_for_s=3600)
         await expect(page.locator(".speakers tbody tr").first).to_contain_text("n7down")
         await expect(page.locator("figure text", has_text="n7")).to_be_visible()
         await expect(page.locator(".lane:not(.axis)").first.locator(".outage")).to_be_visible()
@@ -121,12 +120,12 @@ async def test_a_large_cluster_is_accessible_wide_and_narrow_and_its_dead_node_c
 
 
 async def test_the_keyboard_filters_and_turns_pages(browser):
-    async with showing(browser, ONE_DEAD, failover(HEALTHY, ONE_DEAD)) as (page, _):
+    async with showing(browser, large("n7"), failover(large(), large("n7"))) as (page, _):
         pager = page.locator("#addresses .pager")
         await page.keyboard.press("/")
         await page.keyboard.type("n1")
         # Not those of n10 to n19.
-        wanted = sum("n1" in (row.owner, *row.nodes) for row in ONE_DEAD.addresses)
+        wanted = sum("n1" in (row.owner, *row.nodes) for row in large("n7").addresses)
         await expect(pager).to_contain_text(f"1–12 of {wanted} addresses")
         await page.reload()
         await expect(page.locator("#filter")).to_have_value("n1")
@@ -138,11 +137,11 @@ async def test_the_keyboard_filters_and_turns_pages(browser):
         await expect(pager).to_contain_text("25–36 of 2000 addresses")
         await page.locator("#addresses .address button").first.press("Enter")
         await expect(page.locator("#addresses tbody tr")).to_have_count(1)
-        await expect(page.locator(":focus")).to_have_text(ONE_DEAD.addresses[24].address)
+        await expect(page.locator(":focus")).to_have_text(large("n7").addresses[24].address)
 
 
 async def test_an_update_keeps_focus_selection_and_scroll_position(browser):
-    async with showing(browser, HEALTHY, failover(HEALTHY, HEALTHY)) as (page, board):
+    async with showing(browser, large(), failover(large(), large())) as (page, board):
         # Its row moves to the top, and a finding appears above everything.
         name = page.locator(".speakers").get_by_role("button", name="n7", exact=True)
         await name.focus()
@@ -180,9 +179,9 @@ async def test_every_name_stays_text_however_long(browser):
 
 
 async def test_an_overdue_document_is_called_stale(browser):
-    async with showing(browser, HEALTHY, failover(HEALTHY, HEALTHY)) as (page, board):
+    async with showing(browser, large(), failover(large(), large())) as (page, board):
         await expect(page.get_by_role("alert")).to_be_empty()
-        board.post(OVERVIEW, HEALTHY, good_for_s=0)
+        board.post(OVERVIEW, large(), good_for_s=0)
         await expect(page.get_by_role("alert")).to_contain_text("Waiting for the cluster")
         await expect(page.locator("h1")).to_contain_text("Last known: All is well")
         await expect(page.locator("h1 .good")).to_have_count(0)
@@ -190,10 +189,10 @@ async def test_an_overdue_document_is_called_stale(browser):
 
 async def test_a_spread_address_shows_its_shares_and_they_stay_open(browser):
     def spread(**shares):
-        first, second, *others = HEALTHY.addresses
-        return replace(HEALTHY, addresses=(first, replace(second, shares=shares), *others))
+        first, second, *others = large().addresses
+        return replace(large(), addresses=(first, replace(second, shares=shares), *others))
 
-    async with showing(browser, spread(n10=0.75, n2=0.25), failover(HEALTHY, HEALTHY)) as (page, board):
+    async with showing(browser, spread(n10=0.75, n2=0.25), failover(large(), large())) as (page, board):
         await page.get_by_text("spread over 2 nodes").press("Enter")
         await expect(page.locator("details li:visible")).to_have_text(["n2 25 %", "n10 75 %"])
         await screenshots(page, "spread")
@@ -221,7 +220,7 @@ async def test_a_hidden_tab_lets_the_pollers_rest(browser):
         Object.defineProperty(document, "hidden", {value, configurable: true});
         document.dispatchEvent(new Event("visibilitychange"));
     }"""
-    async with showing(browser, HEALTHY, failover(HEALTHY, HEALTHY)) as (page, board):
+    async with showing(browser, large(), failover(large(), large())) as (page, board):
         await page.evaluate(hide, True)
         await asyncio.wait_for(board.unwanted(), 30)
         await expect(page).to_have_title("Paused · vipring")

@@ -11,7 +11,7 @@ const PROTOCOLS = { layer2: "layer 2", bgp: "BGP", "layer2+bgp": "layer 2, BGP" 
 const tone = (row) => TONES[row.state] ?? "unknown";
 
 export function addresses(overview) {
-  if (!overview.addresses.length) return empty("No Service of type LoadBalancer has an address yet.");
+  if (!overview.addresses.length) return empty("No address is known. Each Service of type LoadBalancer gets one.");
   const nodes = (row) => [row.owner, ...row.nodes, ...Object.keys(row.shares)];
   const names = (row) => [row.address, ...row.services, row.pool, ...nodes(row), row.protocol, row.state];
   const rows = filtered(overview.addresses, names);
