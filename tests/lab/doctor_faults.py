@@ -428,7 +428,7 @@ async def arp_filtered(lab):
 @fault("ApiServerUnreachable", slow=20)
 async def api_server_refuses_the_speakers(lab):
     users = [f"system:serviceaccount:{install.NAMESPACE}:speaker"]
-    await lab.api.replace("/lab/faults", {"users": users, "error_code": 500, "drop": True}, dict)
+    await lab.api.replace("/lab/faults", {"users": users, "error_code": 500, "close_watches": True}, dict)
     try:
         yield "API server", "n1, n2, n3"
     finally:

@@ -12,7 +12,7 @@ import msgspec
 from cluster.config.resources.kinds import CONFIGURING
 from vipring import __version__
 from vipring.doctor.inspector import failure_of, if_there
-from vipring.doctor.redaction import reduced, secrets_of, without
+from vipring.doctor.redaction import Censor, names_in, reduced, secrets_of
 from vipring.health.bundle import Bundle
 from vipring.health.snapshot import Snapshot
 from vipring.migrate.objects import Ref, Tree, at
@@ -50,15 +50,18 @@ async def gather(
     if not snapshot.failure:
         await run(reader.object_reads(), 3 * LOG_WAIT_S)
         await run(reader.log_reads(), LOG_WAIT_S)
-    secrets = secrets_of(reader.objects)
     objects = sorted(map(reduced, reader.objects), key=lambda tree: (tree["kind"], tree["metadata"]["name"]))
-    said = without(msgspec.to_builtins([snapshot, journals, left_out]), secrets, sentences_only=True)
+    state = msgspec.to_builtins([snapshot, journals, left_out])
+    without = Censor(
+        secrets_of(reader.objects), {*names_in(state), *(tree["metadata"]["name"] for tree in objects)}
+    )
+    said = without(state)
     return Bundle(
         written_by=__version__,
         snapshot=msgspec.convert(said[0], Snapshot),
         journals=msgspec.convert(said[1], Journals),
-        objects=without(objects, secrets),
-        logs={name: without(text, secrets).splitlines() for name, text in sorted(reader.logs.items())},
+        objects=without(objects),
+        logs={name: without(text).splitlines() for name, text in sorted(reader.logs.items())},
         left_out=dict(sorted(said[2].items())),
     )
 

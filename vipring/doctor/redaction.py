@@ -6,11 +6,13 @@ Only fields that are known to be harmless are kept. The secrets found in the res
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
+from itertools import pairwise
 from typing import Any, Final
 
 import msgspec
 import yaml
+from msgspec.structs import replace
 
 from cluster.config.configmap import parse_config
 from cluster.errors import ConfigError
@@ -24,6 +26,9 @@ _VARIABLES: Final = ("METALLB_", "VIPRING_")
 _PASSWORD: Final = re.compile(
     r"""password["']?[ \t]*:[ \t]*(?:"([^"\n]+)"|'([^'\n]+)'|([^\s,}]+))""", re.IGNORECASE
 )
+_FLAG: Final = re.compile(r"-[\w.-]+=")
+_ORDINARY: Final = re.compile(r".{0,5}|[a-z]{6,12}|[A-Z][a-z]{5,11}|[0-9]{6,7}")
+"""What a log may well contain by chance."""
 _TOKEN: Final = re.compile(r"eyJ[\w-]+\.[\w-]+\.[\w-]*")
 """A JSON Web Token, such as a service account's."""
 
@@ -35,26 +40,26 @@ def secrets_of(objects: Iterable[Tree]) -> set[str]:
         if tree["kind"] == "ConfigMap":
             text = at(tree, "data").get("config", "")
             found |= {"".join(forms) for forms in _PASSWORD.findall(text)}
-            found |= secrets_in({"kind": "", "config": _configuration(text)})
+            found |= _secrets_within(_configuration(text))
         else:
             found |= secrets_in(tree)
     return found
 
 
 def reduced(tree: Tree) -> Tree:
-    """The part of an object that a bug report needs. It still has to pass `without`."""
+    """The part of an object that a bug report needs, with its secret fields hidden."""
     kind, metadata = tree["kind"], tree["metadata"]
     kept = {key: metadata[key] for key in ("name", "namespace", "labels") if key in metadata}
     kept["annotations"] = {
         key: value for key, value in at(metadata, "annotations").items() if key.startswith(_ANNOTATIONS)
     }
     if kind == "ConfigMap":
-        body = {"config": _configuration(at(tree, "data").get("config", ""))}
+        body = {"config": _without_passwords(_configuration(at(tree, "data").get("config", "")))}
     elif kind == "Pod":
         containers = [_container(each) for each in tree["spec"]["containers"]]
         body = {"spec": {"nodeName": tree["spec"].get("nodeName", ""), "containers": containers}}
     else:
-        body = {"spec": at(tree, "spec"), "status": at(tree, "status")}
+        body = {"spec": _without_passwords(at(tree, "spec")), "status": at(tree, "status")}
     return {"kind": kind, "metadata": kept, **body}
 
 
@@ -67,26 +72,67 @@ def _configuration(text: str) -> object:
         return "(left out, because it is refused)"
 
 
+def _without_passwords(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {key: HIDDEN if key == "password" else _without_passwords(each) for key, each in value.items()}
+    return [*map(_without_passwords, value)] if isinstance(value, list) else value
+
+
+def _secrets_within(value: object) -> set[str]:
+    return secrets_in({"kind": "", "value": value})
+
+
 def _container(tree: Tree) -> Tree:
     """Of other programs' arguments and variables, nobody knows which are secret."""
-    kept: Tree = msgspec.to_builtins(msgspec.convert(tree, Container))
-    words = [*tree.get("command", ()), *tree.get("args", ())]
+    whole = msgspec.convert(tree, Container)
+    words = [*whole.command, *whole.args]
     ours = bool({"speaker", "controller"} & {*words[:2]})
+    kept: Tree = msgspec.to_builtins(replace(whole, command=(), args=()))
     for variable in kept.get("env") or ():
-        if "value" in variable and not (ours and variable["name"].startswith(_VARIABLES)):
+        name = variable["name"]
+        harmless = ours and name.startswith(_VARIABLES) and not any(f"$({name})" in word for word in words)
+        if "value" in variable and (not harmless or _secrets_within(variable)):
             variable["value"] = HIDDEN
-    return kept if ours else {key: value for key, value in kept.items() if key not in {"command", "args"}}
+    if ours:
+        kept["args"] = [_argument(before, word) for before, word in pairwise(["", *words])]
+    return kept
 
 
-def without(value: Any, secrets: Collection[str], *, sentences_only: bool = False) -> Any:
-    """JSON data with the secrets hidden in its strings.
+def _argument(before: str, word: str) -> str:
+    if word in _secrets_within([before, word]):
+        return HIDDEN
+    if _secrets_within([word]):
+        return f"{word.partition('=')[0]}={HIDDEN}" if _FLAG.match(word) else HIDDEN
+    return word
 
-    `sentences_only` spares strings without a blank. They are names and states, which a short password must not garble.
+
+class Censor:
+    """Hides secrets where a text quotes them. `names` is what the bundle shows anyway.
+
+    A secret that could be an ordinary word or part of a name is hidden only behind a label such as `password=`.
+    Hiding it everywhere would give it away, as in `(hidden)-system`.
     """
-    if isinstance(value, str):
-        return value if sentences_only and " " not in value else _TOKEN.sub(HIDDEN, redacted(value, secrets))
-    if isinstance(value, dict):
-        return {key: without(each, secrets, sentences_only=sentences_only) for key, each in value.items()}
-    if isinstance(value, list | tuple):
-        return [without(each, secrets, sentences_only=sentences_only) for each in value]
-    return value
+
+    def __init__(self, secrets: Collection[str], names: Iterable[str]) -> None:
+        shown = "\n".join(names)
+        ordinary = {each for each in secrets if _ORDINARY.fullmatch(each) or each in shown}
+        self._distinct = {*secrets} - ordinary
+        either = "|".join(map(re.escape, sorted(ordinary, key=len, reverse=True))) or "(?!)"
+        self._labelled = re.compile(rf"""((?i:password|secret|key|token)[\\"']*[:=][ \\"']*)(?:{either})""")
+
+    def __call__(self, value: Any) -> Any:
+        """JSON data with the secrets hidden in its strings."""
+        if isinstance(value, str):
+            return _TOKEN.sub(HIDDEN, self._labelled.sub(rf"\1{HIDDEN}", redacted(value, self._distinct)))
+        if isinstance(value, dict):
+            return {key: self(each) for key, each in value.items()}
+        return [*map(self, value)] if isinstance(value, list | tuple) else value
+
+
+def names_in(value: Any) -> Iterator[str]:
+    """The strings of JSON data that are no sentences: names, addresses and states."""
+    if isinstance(value, str) and " " not in value:
+        yield value
+    elif isinstance(value, dict | list | tuple):
+        for each in value.values() if isinstance(value, dict) else value:
+            yield from names_in(each)

@@ -22,6 +22,8 @@ def check_single_nodes(snapshot: Snapshot) -> Iterator[Finding]:
         return
     endpoints = snapshot.inspection.endpoint_nodes
     rankings = {vip.address: vip.ranking for each in snapshot.heard().values() for vip in each.vips}
+    # While speakers are missing, other findings say why few nodes can announce.
+    whole = not any(each.ring.missing or not each.ring.enabled for each in snapshot.heard().values())
     by_pods: dict[str, str] = {}
     by_announcer: dict[str, str] = {}
     for row in snapshot.table.addresses:
@@ -29,7 +31,7 @@ def check_single_nodes(snapshot: Snapshot) -> Iterator[Finding]:
         for key in row.services:
             if len(endpoints.get(key, ())) == 1:
                 by_pods[key] = endpoints[key][0]
-            elif len(announcers) == 1:
+            elif whole and len(announcers) == 1:
                 by_announcer[key] = min(announcers)
     yield from _single(
         by_pods, "all its ready Pods are there", "run more replicas, and spread them over nodes"

@@ -8,7 +8,7 @@ from typer.testing import CliRunner
 
 from tests.clusters import snapshot
 from vipring.cli import app
-from vipring.doctor.redaction import reduced, secrets_of, without
+from vipring.doctor.redaction import Censor, reduced, secrets_of
 from vipring.health import bundle
 from vipring.migrate.objects import LAST_APPLIED
 
@@ -46,6 +46,7 @@ DROPPED = [
     config(f"{PEERS}pasword: {SECRET}"),
     config(f"{PEERS}# once {SECRET}"),
     pod(env=[{"name": "ODD", "value": SECRET}]),
+    pod(args=["speaker", "--ml-secret-key=$(VIPRING_K)"], env=[{"name": "VIPRING_K", "value": SECRET}]),
     pod(args=["sidecar", SECRET]),
     {"kind": "Service", "metadata": {"annotations": {"example.com/auth": SECRET}}},
 ]
@@ -55,21 +56,29 @@ DROPPED = [
 def test_no_object_keeps_its_secret(tree):
     whole = {"metadata": {}, **tree}
     whole["metadata"] = {"name": "x", **whole["metadata"]}
-    secrets = secrets_of([whole])
-    assert SECRET not in json.dumps(without(reduced(whole), secrets))
+    assert SECRET not in json.dumps(reduced(whole))
     if tree in QUOTED:
-        assert without(f"refused {SECRET}!", secrets) == "refused (hidden)!"
+        assert Censor(secrets_of([whole]), ())(f"refused {SECRET}!") == "refused (hidden)!"
 
 
 def test_a_token_in_a_log_is_hidden():
-    assert without("Bearer eyJhbGciOiJub25lIn0.eyJhIjoxfQ.c2ln ends", ()) == "Bearer (hidden) ends"
+    assert Censor((), ())("Bearer eyJhbGciOiJub25lIn0.eyJhIjoxfQ.c2ln ends") == "Bearer (hidden) ends"
 
 
-def test_a_short_password_garbles_no_name():
-    assert without({"node": "n1", "error": "bad n1"}, {"n1"}, sentences_only=True) == {
-        "node": "n1",
-        "error": "bad (hidden)",
-    }
+@pytest.mark.parametrize("password", ["metallb", "metallb-system", "n1", "speaker"])
+def test_a_password_that_is_also_a_name_is_not_given_away(password):
+    metadata = {"name": "speaker", "namespace": "metallb-system"}
+    flags = ["speaker", "--namespace=metallb-system", f"--ml-secret-key={password}"]
+    objects = [
+        {**each, "metadata": metadata}
+        for each in ({"kind": "BGPPeer", "spec": {"password": password}}, pod(args=flags))
+    ]
+    censor = Censor(secrets_of(objects), ["metallb-system"])
+    peer, speaker = censor([*map(reduced, objects)])
+    assert (peer["metadata"]["namespace"], peer["spec"]) == ("metallb-system", {"password": "(hidden)"})
+    assert speaker["spec"]["containers"][0]["args"] == [*flags[:2], "--ml-secret-key=(hidden)"]
+    line = "speaker on n1 in metallb-system"
+    assert censor(f'{line}, "password":"{password}"') == f'{line}, "password":"(hidden)"'
 
 
 @pytest.fixture
@@ -96,10 +105,10 @@ def edited(**changes):
     [
         (lambda data: data[:-20], "the file is damaged"),
         (lambda data: data[:99] + bytes([data[99] ^ 255]) + data[100:], "the file is damaged"),
-        (lambda _: b"", "not a bundle"),
-        (lambda _: b"\xff\x00\n", "not a bundle"),
-        (lambda _: b'{"a":' + b"[" * 100_000, "not a bundle"),
-        (lambda _: gzip.compress(b'{"kind": "Pod"}'), "not a bundle"),
+        (lambda _: b"", "it is no such bundle"),
+        (lambda _: b"\xff\x00\n", "it is no such bundle"),
+        (lambda _: b'{"a":' + b"[" * 100_000, "it is no such bundle"),
+        (lambda _: gzip.compress(b'{"kind": "Pod"}'), "it is no such bundle"),
         (edited(version=2), "a bundle of version 2"),
         (edited(snapshot={"speakers": 1}), "$.snapshot.speakers"),
     ],
