@@ -1,7 +1,7 @@
 """Faults for `vipring doctor` to find. Each is a context manager that yields the words of the diagnosis, and undoes the fault."""
 
 import signal
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from copy import deepcopy
 
 import anyio
@@ -11,6 +11,7 @@ from chaos import install
 from chaos.lab.network.awkward import run
 from chaos.lab.plan import ROUTED_POOL, STRANGER
 from chaos.stage import Stage, until
+from cluster.errors import UnreachableError
 from tests.lab.bgp_cluster import ROUTER
 from tests.lab.doctor_lab import PEER, POOLS, WEB, tcp_service
 from tests.lab.test_bgp_resources import resource
@@ -334,14 +335,14 @@ async def wrong_as_number(lab):
 async def bgp_port_closed_on_one_node(lab):
     async with dropping(lab, "n2", "output", "tcp dport 179"):
         await replace_speaker(lab, "n2")
-        yield ROUTER, "n2"
+        yield ROUTER, "no BGP session on n2:"
 
 
 @fault("BfdDown", slow=25)
 async def bfd_port_closed_on_one_node(lab):
     profile, none = ({"spec": {"bfdProfile": value}} for value in ("calm", None))
     async with dropping(lab, "n1", "input", "udp dport 3784"), patched(lab, FRR, profile, none):
-        yield ROUTER, "n1"
+        yield ROUTER, "on n1:"
 
 
 # The ring
@@ -374,7 +375,7 @@ async def tcp_closed_out_of_a_node(lab):
 @fault("RingOff", slow=25)
 async def ring_off(lab):
     async with altered_speaker(lab, "n2", lambda each: without_variable(each, "METALLB_ML_LABELS")):
-        yield ("n2",)
+        yield "node n2:", "no ring"
 
 
 @fault("RingSecretMismatch", slow=35)
@@ -428,18 +429,27 @@ async def arp_filtered(lab):
 @fault("ApiServerUnreachable", slow=20)
 async def api_server_refuses_the_speakers(lab):
     users = [f"system:serviceaccount:{install.NAMESPACE}:speaker"]
-    await lab.api.replace("/lab/faults", {"users": users, "error_code": 500, "close_watches": True}, dict)
+    # Only a new request is refused, so all connections are cut, this one too.
+    with suppress(UnreachableError):
+        await lab.api.replace("/lab/faults", {"users": users, "error_code": 500, "drop": True}, dict)
     try:
         yield "API server", "n1, n2, n3"
     finally:
         await lab.api.replace("/lab/faults", {}, dict)
 
 
-@fault("SpeakerSilent", slow=15)
+@fault("SpeakerSilent", slow=10)
+async def status_port_closed(lab):
+    """The kubelet's probes come from the node itself, and still pass."""
+    async with dropping(lab, "n2", "input", 'iifname != "lo" tcp dport 7472'):
+        yield "node n2:", "7472"
+
+
+@fault("NodeDown", slow=15)
 async def hung_speaker(lab):
     await lab.kill("n1", "speaker", signal.SIGSTOP)
     try:
-        yield ("n1",)
+        yield "node n1:", "kubectl logs"
     finally:
         await lab.kill("n1", "speaker", signal.SIGCONT)
 
@@ -448,7 +458,7 @@ async def hung_speaker(lab):
 async def power_off(lab):
     await lab.power_off("n3")
     try:
-        yield ("n3",)
+        yield ("node n3:",)
     finally:
         await lab.power_on("n3")
 
@@ -473,4 +483,4 @@ async def owner_stalls_again_and_again(lab):
         await anyio.sleep(2.5)  # the fault itself: longer than the responder's lease
         await lab.kill(owner, "speaker", signal.SIGCONT)
         await owned(True)
-    yield owner, WEB, "vipring timeline"
+    yield f"away from {owner}", WEB, "vipring timeline"

@@ -26,7 +26,7 @@ _PRODUCTS: Final = {
     "PureLB": r"purelb/(.*/)?allocator",
 }
 """What the names of their images contain."""
-_UNPLANNED: Final = frozenset({Cause.NODE_DEAD, Cause.LINK_LOST, Cause.STALLED, Cause.TWO_OWNERS})
+_FAILURES: Final = frozenset({Cause.NODE_DEAD, Cause.LINK_LOST})
 
 
 class _Variable(Object, frozen=True):
@@ -215,7 +215,9 @@ def unplanned_moves(timeline: Timeline) -> tuple[Flapping, ...]:
     losses: dict[str, list[tuple[str, str]]] = {}
     services: dict[str, tuple[str, ...]] = {}
     for move in timeline.moves:
-        if move.previous and move.cause in _UNPLANNED:
+        # Where a stalled speaker takes an address back from another node, the failover has been counted already.
+        paused = move.cause == Cause.STALLED and move.owner in {move.previous, None}
+        if move.previous and (paused or move.cause in _FAILURES):
             losses.setdefault(move.address, []).append((move.previous, move.cause))
             services[move.address] = move.services
     return tuple(
