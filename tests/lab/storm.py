@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import random
 import signal
 import sys
@@ -54,13 +55,17 @@ class WireMove(NamedTuple):
 
 
 class Storm:
-    """Faults on random nodes, two at a time. `cuts` has the node and wall time of each power-off."""
+    """Faults on random nodes, two at a time. `cuts` has the node and wall time of each power-off.
+
+    `unplugged` has node, start and end of each time that the switch dropped a running node's frames.
+    """
 
     FAULTS = ("power_off", "kill", "restart", "maintenance", "link_down", "disconnect", "ring_cut", "freeze")
 
     def __init__(self, stage: Stage, recorder: running.Recorder, rng: random.Random) -> None:
         self.stage, self.lab, self.recorder, self.rng = stage, stage.lab, recorder, rng
         self.cuts: list[tuple[str, float]] = []
+        self.unplugged: list[tuple[str, float, float]] = []
         self.ahead = time.time() - time.monotonic()
 
     async def play(self, faults: Sequence[str], nodes: Sequence[str]) -> None:
@@ -119,14 +124,16 @@ class Storm:
 
     async def link_down(self, node: str, seconds: float) -> None:
         port = self.lab.plan.node(node).data_port
+        start = time.time()
         await run(self.lab, SWITCH, ["ip", "link", "set", port, "down"])
         await anyio.sleep(seconds)
         await run(self.lab, SWITCH, ["ip", "link", "set", port, "up"])
+        self.unplugged.append((node, start, time.time()))
 
     async def disconnect(self, node: str, seconds: float) -> None:
-        await self.lab.disconnect(node)
+        start = await self.lab.disconnect(node)
         await anyio.sleep(seconds)
-        await self.lab.connect(node)
+        self.unplugged.append((node, start + self.ahead, await self.lab.connect(node) + self.ahead))
 
     async def ring_cut(self, node: str, seconds: float) -> None:
         await ringport.block(self.stage, node)
@@ -145,7 +152,10 @@ class Storm:
     async def both(self) -> tuple[dict[str, Any], list[WireMove]]:
         """The timeline, and the moves in the packet record."""
         told = json.loads(await self.timeline("--json"))
-        return told, wire_moves(self.recorder.record(), self.stage.macs(), self.ahead)
+        wire = wire_moves(self.recorder.record(), self.stage.macs(), self.ahead)
+        told, wire, dropped = without_dropped(told, wire, self.unplugged)
+        print(f"{dropped} takeovers were announced into a dead link")
+        return told, wire
 
 
 @asynccontextmanager
@@ -217,6 +227,31 @@ def _is_duel(move: WireMove, wire: Sequence[WireMove], timeline: Mapping[str, An
         if each["address"] == move.address
         for period in each["periods"]
     )
+
+
+def without_dropped(
+    timeline: Mapping[str, Any], wire: Sequence[WireMove], unplugged: Sequence[tuple[str, float, float]]
+) -> tuple[dict[str, Any], list[WireMove], int]:
+    """Leave out the takeovers whose frames the switch dropped, and count them.
+
+    Their node has announced, and the record has that late or never. The comparison of such an address resumes after
+    its first move to another node once the link is back.
+    """
+    spans = []
+    for move in timeline["moves"]:
+        mine = [each for each in wire if each.address == move["address"]]
+        if any(each.owner == move["to"] and abs(each.at - move["at"]) <= WITHIN_S for each in mine):
+            continue
+        for node, start, end in unplugged:
+            if node == move["to"] != move["from"] and start - WITHIN_S < move["at"] < end:
+                resumes = next((each.at for each in mine if each.at > end and each.owner != node), math.inf)
+                spans.append((move["address"], move["at"], resumes + WITHIN_S))
+
+    def kept(address: str, at: float) -> bool:
+        return not any(address == each and start <= at <= end for each, start, end in spans)
+
+    moves = [move for move in timeline["moves"] if kept(move["address"], move["at"])]
+    return {**timeline, "moves": moves}, [each for each in wire if kept(each.address, each.at)], len(spans)
 
 
 def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
