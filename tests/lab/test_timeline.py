@@ -24,8 +24,10 @@ def check_deaths(storm: Storm, timeline) -> int:
                 and cut + 0.2 < move["at"] < cut + 3.0
                 and move["ownerless_s"] is not None
             ):
-                # A speaker that starts just then finds the address free before the verdict.
-                assert move["cause"] in ("nodeDead", "speakerJoined"), move
+                # A node that is elected for another reason just then finds the address free before the verdict.
+                phases = {phase["name"]: phase["at"] for phase in move["phases"]}
+                if abs(phases.get("elected", 0.0) - phases.get("declaredDead", -1.0)) < 0.02:
+                    assert move["cause"] == "nodeDead", move
                 assert move["ownerless_s"] == pytest.approx(move["at"] - cut, abs=HEARTBEAT_S + WITHIN_S), (
                     move
                 )
