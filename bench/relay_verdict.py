@@ -90,7 +90,7 @@ class Speaker:
         began = time.monotonic()
         self.core.decided(decisions, began)
         self._run(lambda: self.core.complete)
-        return (self._applied_at - began) * 1000
+        return (self.applied[1] - began) * 1000
 
     def change(self, number: int, state: MemberState) -> float:
         """A node dies or returns. Milliseconds from the probes' verdict until the last transaction has ended."""

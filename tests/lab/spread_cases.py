@@ -195,6 +195,7 @@ def a_node_that_does_not_count_itself_keeps_the_order():
     net.spread(local({a: 1, b: 1, c: 1, d: 1}))
     opened = net.open(60)
     net.spread(local({a: 4, b: 4, c: 1, d: 1, e: 1}), on=[a, b, c, d])
+    net.spread(local({a: 4, b: 4, c: 1, d: 1}), on=[e])
     assert all_work(opened)
 
 
