@@ -42,7 +42,7 @@ def write(path: Path, bundle: Header) -> None:
 
 
 def read(path: Path, model: type[T]) -> T:
-    """The parts of a bundle that `model` names. The file may have been unpacked. Raises BundleError."""
+    """The parts of a bundle that `model` requires. The file may have been unpacked. Raises BundleError."""
     allowed = "allowed: a file of `vipring doctor --bundle`"
     try:
         with path.open("rb") as file:
@@ -59,13 +59,13 @@ def read(path: Path, model: type[T]) -> T:
         header = msgspec.json.decode(data, type=Header)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         header = Header()
-    if header.format != FORMAT:
-        raise BundleError(f"{path}: it is no such bundle; {allowed}")
-    if header.version != VERSION:
+    if header.format == FORMAT and header.version != VERSION:
         raise BundleError(
             f"{path}: a bundle of version {header.version}; this vipring reads version {VERSION}"
         )
     try:
         return msgspec.json.decode(data, type=model)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        if header.format != FORMAT:
+            raise BundleError(f"{path}: it is no such bundle; {allowed}") from None
         raise BundleError(f"{path}: the file is damaged: {shown(str(error))}") from None

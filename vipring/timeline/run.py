@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import gzip
-import zlib
 from pathlib import Path
 
 import anyio
@@ -11,6 +9,7 @@ import msgspec
 
 from cluster.errors import ClusterError
 from cluster.objects import Service
+from vipring.query import bundlefile
 from vipring.query.client import SourceError, Where
 from vipring.query.installation import locate
 from vipring.query.pods import speakers
@@ -26,7 +25,7 @@ from vipring.timeline.select import as_address, of_addresses, select
 class _Bundle(msgspec.Struct):
     """The part of `doctor --bundle` that this command reads."""
 
-    journals: Journals | None = None
+    journals: Journals
 
 
 def run(
@@ -64,12 +63,9 @@ async def _collect(where: Where) -> Journals:
 
 def _read(path: Path) -> Journals:
     try:
-        with gzip.open(path) as file:
-            journals = msgspec.json.decode(file.read(), type=_Bundle).journals
-    except (OSError, EOFError, zlib.error, msgspec.DecodeError) as error:
-        why = error.strerror if isinstance(error, OSError) and error.strerror else "it is no such bundle"
-        fail(f"--from {path}: {why}; allowed: a file of `vipring doctor --bundle`", 2)
-    return journals or Journals()
+        return bundlefile.read(path, _Bundle).journals
+    except bundlefile.BundleError as error:
+        fail(f"--from {error}", 2)
 
 
 def _require_one(journals: Journals) -> None:

@@ -121,6 +121,12 @@ def test_a_damaged_or_foreign_file_gets_one_line(saved, damage, words):
     assert words in said.stderr
 
 
+def test_timeline_refuses_another_version_too(saved):
+    saved.write_bytes(edited(version=2)(saved.read_bytes()))
+    said = CliRunner().invoke(app, ["timeline", "--from", str(saved)])
+    assert (said.exit_code, "a bundle of version 2" in said.stderr) == (2, True)
+
+
 def test_a_missing_file_gets_one_line(tmp_path):
     assert doctor("--from", tmp_path / "none").stderr.endswith(": No such file or directory\n")
 
