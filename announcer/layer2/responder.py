@@ -561,6 +561,9 @@ class ResponderCore:
                 case Changed(address, state, reason, holder, mac):
                     if state is State.IDLE:
                         self._turns.forget(address)
+                    elif state is State.HANDING_OVER:
+                        # The successor may be the former owner, whose last frame crossed our first.
+                        self._members.sightings.forget(address)
                     if self._groups is not None:
                         (self._groups.leave if state is State.IDLE else self._groups.join)(address)
                     self._outputs.append(ClaimChanged(unpacked(address), state, reason, holder, mac))
