@@ -161,8 +161,10 @@ class Client:
             self.record("request", number, started, sock.getsockname()[1], pod, error)
 
     async def _arrival(self) -> None:
+        # On a starved machine a case takes long, and ever more busy connections would keep it from ending.
+        number = next(self._numbers)
         with contextlib.suppress(OSError):
-            await self._connection(asyncio.Event(), busy=next(self._numbers) % 2 == 0)
+            await self._connection(asyncio.Event(), busy=number % 2 == 0 and number < 2 * CONNECTIONS)
 
     async def _connection(self, opened: asyncio.Event, *, busy: bool) -> None:
         pod, peer, longest, error = "", "", 0.0, ""
