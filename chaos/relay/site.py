@@ -39,6 +39,7 @@ _IMAGE: Final = "vipring/backend"
 _PODS: Final = "/api/v1/namespaces/default/pods"
 _SERVICES: Final = "/api/v1/namespaces/default/services"
 PORT_BLOCK: Final = 5000
+_KEPT_BLOCK: Final = 500
 PORT_SHIFT: Final = 8000
 """A Service's port is so much higher than its Pods'."""
 
@@ -85,7 +86,9 @@ class Site:
         """The Pods that were deleted without a grace period."""
         self._pod_nodes: dict[str, str] = {}
         # A failed SYN leaves a conntrack entry, so a port is used again as late as possible.
-        self._port_blocks = itertools.cycle(range(2000, 60000, PORT_BLOCK))
+        self._port_blocks = itertools.cycle(range(2000, 45000, PORT_BLOCK))
+        # For 10 s after a connection's end, its entry would catch the packets of a later one that pass its node.
+        self._kept_blocks = itertools.cycle(range(47000, 65000, _KEPT_BLOCK))
         self._records = itertools.count()
 
     @property
@@ -117,8 +120,9 @@ class Site:
         return next(self._port_blocks)
 
     async def start_client(self, mode: str, service: str, ports: int) -> running.Traffic:
-        """Start one mode of chaos/instruments/traffic.py, with so many source ports."""
-        first = self.first_port()
+        """Start one mode of chaos/instruments/traffic.py, with so many source ports. Open connections have their own."""
+        kept = mode in {"connections", "arrivals"}
+        first, ports = (next(self._kept_blocks), _KEPT_BLOCK) if kept else (self.first_port(), ports)
         return await running.start_traffic(
             self.lab.client_exec if self.stage.way is None else self.lab.far_client_exec,
             self.lab.run_dir / f"traffic-{next(self._records)}-{mode}-{service}.jsonl",
