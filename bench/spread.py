@@ -35,7 +35,7 @@ def main(argv: list[str] | None = None) -> int:
         "names", nargs="*", metavar="SERIES", help=f"{', '.join(spread_series.SERIES)} (default: all)"
     )
     parser.add_argument(
-        "--labs", type=int, choices=range(1, 9), default=2, metavar="N", help="labs at a time (default 2)"
+        "--labs", type=int, choices=range(1, 9), default=1, metavar="N", help="labs at a time (default 1)"
     )
     parser.add_argument(
         "--runs", type=int, choices=range(1, 101), default=1, metavar="N", help="of each case (default 1)"
