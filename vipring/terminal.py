@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Container
 from io import TextIOWrapper
+from pathlib import Path
 from typing import Annotated, NoReturn, Protocol
 
 import msgspec
@@ -33,6 +34,10 @@ Namespace = Annotated[
     ),
 ]
 Json = Annotated[bool, typer.Option("--json", help="Print JSON for scripts.")]
+From = Annotated[
+    Path | None,
+    typer.Option("--from", metavar="FILE", help="Read a file of `doctor --bundle` instead of a cluster."),
+]
 Url = Annotated[
     str | None, typer.Option("--url", metavar="URL", help="Ask this speaker, e.g. http://10.0.0.11:7472.")
 ]

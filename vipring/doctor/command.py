@@ -8,7 +8,7 @@ from typing import Annotated, Final
 import typer
 
 from vipring.query.client import Where
-from vipring.terminal import Context, Json, Kubeconfig, Namespace, examples, fail
+from vipring.terminal import Context, From, Json, Kubeconfig, Namespace, examples, fail
 
 EXAMPLES: Final = examples(
     "vipring doctor",
@@ -32,9 +32,7 @@ def doctor(
         Path | None,
         typer.Option("--bundle", metavar="FILE", help="Also save state, journals and logs, without secrets."),
     ] = None,
-    saved: Annotated[
-        Path | None, typer.Option("--from", metavar="FILE", help="Read a bundle instead of a cluster.")
-    ] = None,
+    saved: From = None,
     kubeconfig: Kubeconfig = None,
     context: Context = None,
     namespace: Namespace = None,
@@ -43,7 +41,7 @@ def doctor(
     """Name each fault's cause, its node and a remedy. This adds slower checks to those of `status`, and changes nothing.
 
     Exit 0 if all is well, 1 if clients are affected or at risk, and 2 if that cannot be told. A check that you lack the
-    rights for is reported as not checked.
+    rights for is reported as not checked; with --pre, that means 2.
     """
     from vipring.doctor import run
 

@@ -26,7 +26,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
 def diagnosis(snapshot: Snapshot) -> Diagnosis:
     """The verdict and the findings of a snapshot."""
     known, seen = overview(snapshot), snapshot.inspection or Inspection()
-    verdict, summary = _judged(known, seen)
+    verdict, summary = _judged(known, seen, services_listed="services" not in snapshot.unread)
     return Diagnosis(
         verdict=verdict,
         summary=summary,
@@ -38,12 +38,16 @@ def diagnosis(snapshot: Snapshot) -> Diagnosis:
     )
 
 
-def _judged(known: Overview, seen: Inspection) -> tuple[Verdict, str]:
+def _judged(known: Overview, seen: Inspection, *, services_listed: bool) -> tuple[Verdict, str]:
     faults = {(each.id, each.severity) for each in known.findings if each.severity != "note"}
     if known.verdict == "unknown":
         return known.verdict, known.summary
     if faults == {("ConnectionFailed", "warning")}:
         return "unknown", "Cannot tell whether clients reach all addresses: this machine does not."
+    if not faults and seen.before_install and seen.unchecked:
+        return "unknown", "Cannot tell whether the cluster is ready for vipring: not everything was checked."
+    if not faults and seen.connections is not None and not services_listed:
+        return "unknown", "Cannot tell whether clients reach all addresses: the Services could not be listed."
     if not faults and any(each.id == "NotChecked" for each in known.findings):
         return known.verdict, "No fault was found, but not everything was checked."
     if seen.before_install:

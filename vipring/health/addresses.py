@@ -14,9 +14,9 @@ from speaker.decide.unannounced import POD_START_S
 from speaker.status import AddressStatus, ServiceDiagnosis, SpeakerStatus, VipStatus
 from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Snapshot, seconds_between
-from vipring.health.speakers import FIRST_S, conditions
+from vipring.health.speakers import FIRST_S, WAITING_S, conditions
 from vipring.health.spreading import shares_by_address
-from vipring.health.words import WAIT, grouped, named
+from vipring.health.words import WAIT, counted, grouped, named
 from vipring.query.announcements import by_owner
 from vipring.query.findings import ESTABLISHED, missing
 
@@ -285,16 +285,18 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
     created = {each.key: each.created for each in snapshot.services}
     # One that the list lacks is newer than the list.
     unlisted_s = snapshot.age_s(snapshot.services_listed)
-    alike: dict[str, list[ServiceDiagnosis]] = {}
+    patience_s = {"noIPAllocated": FIRST_S if leader is None else WAITING_S, "noReadyEndpoint": POD_START_S}
+    alike: dict[tuple[str, bool], list[ServiceDiagnosis]] = {}
     for each in table.unserved:
         age_s = snapshot.age_s(created[each.service]) if each.service in created else unlisted_s
         problem = each.problem or ("" if each.ready_endpoints else "noReadyEndpoint")
         if problem in {"", "noConfig", "noPools"} or (leader is not None and each.service in leader.pending):
             continue
-        waits = problem == "noIPAllocated" and (leader is not None or age_s < FIRST_S)
-        starting = waits or (problem == "noReadyEndpoint" and age_s < POD_START_S)
-        alike.setdefault("" if starting else problem, []).append(each)
-    for problem, services in alike.items():
+        in_grace = problem == "noIPAllocated" and leader is not None and each.service in leader.waiting
+        if in_grace or age_s < patience_s.get(problem, -math.inf):
+            problem = ""
+        alike.setdefault((problem, problem == "noReadyEndpoint" and not each.endpoints), []).append(each)
+    for (problem, empty), services in alike.items():
         keys = [each.service for each in services]
         what, first = named("Service", keys), msgspec.structs.replace(services[0], problem=problem)
         if not problem:
@@ -304,13 +306,20 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
         kind = {"noReadyEndpoint": "NoEndpoints", "noIPAllocated": "ServicePending"}.get(
             problem, "ServiceNotAnnounced"
         )
-        cause = (
-            missing(first, table, snapshot.namespace)
-            if services[0].problem
-            else why_nobody(problem, first.endpoints)
-        )
+        remedy = _remedy(snapshot, first)
+        if empty:
+            cause = "it has no endpoint: it is scaled to zero, its selector is wrong, or no Pod has started"
+        elif problem == "noIPAllocated" and leader is not None and leader.waiting_writes:
+            cause = f"no address: the controller has {counted(leader.waiting_writes, 'write')} waiting for the API server"
+            remedy = (
+                "read the controller's log, and check its right to services/status and any admission webhook"
+            )
+        elif services[0].problem:
+            cause = missing(first, table, snapshot.namespace)
+        else:
+            cause = why_nobody(problem, first.endpoints)
         example = f"{keys[0]}, for one: " if len(keys) > 1 else ""
-        yield finding(kind, what, example + cause, _remedy(snapshot, first), services=keys)
+        yield finding(kind, what, example + cause, remedy, services=keys, severity="note" if empty else None)
 
 
 def _remedy(snapshot: Snapshot, diagnosis: ServiceDiagnosis) -> str:

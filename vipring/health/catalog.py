@@ -38,6 +38,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "CannotInstall": Kind("error"),
     "NodeDown": Kind("warning", ("SpeakerUnreachable", "NoLeader", "AddressNotAnnounced")),
     "SpeakerAbsent": Kind("warning", ("SpeakerUnreachable", "AddressNotAnnounced")),
+    "SpeakerRestarting": Kind("warning"),
     "RingOff": Kind("warning", ("SpeakerUnreachable", "RingPartitioned", "TwoOwners")),
     "RingSecretMismatch": Kind("warning", _OF_A_CUT),
     "RingPartitioned": Kind("warning", _OF_A_CUT),

@@ -103,17 +103,19 @@ class _Evidence:
         if failed.outcome == "noRoute":
             remedy = "run doctor where the clients are"
             return _Fault("this machine", "it has no route to {}", remedy, certain=False)
-        if (
-            failed.node_outcome == "connected"
-            and owner
-            and (arrives or len(self.owners_in[_network(failed)]) == 1)
-        ):
-            # With one owner for the whole pool, nothing shows that packets from here arrive at all.
-            doubt = "" if arrives else f"; if none arrive, check the route from here to pool {pool}"
-            cause = f"{node} announces {{}}, but does not forward it; the NodePort on {node} works"
-            return _Fault(
-                f"node {node}", cause, f"look for the address in the firewall of {node}{doubt}", node
-            )
+        if failed.node_outcome == "connected" and owner:
+            remedy = f"look for the address in the firewall of {node}"
+            if arrives:
+                cause = f"{node} announces {{}}, but does not forward it; the NodePort on {node} works"
+                return _Fault(f"node {node}", cause, remedy, node)
+            if len(self.owners_in[_network(failed)]) == 1:
+                # With one owner for the whole pool, nothing shows that packets from here arrive at all.
+                cause = (
+                    f"{node} announces {{}}, and its NodePort works: either {node} does not forward the address, "
+                    f"or this machine does not reach pool {pool}"
+                )
+                remedy += f", then check the route from here to pool {pool}"
+                return _Fault(f"node {node} or the way to it", cause, remedy, node, certain=False)
         answered = failed.outcome == failed.node_outcome == "refused"
         if not arrives and not answered:
             beside = "; NodePorts work" if self.node_ports else ""

@@ -30,6 +30,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     installation.check_api,
     installation.check_config,
     speakers.check_speakers,
+    speakers.check_restarts,
     speakers.check_daemon_sets,
     speakers.check_links,
     speakers.check_ring,
@@ -61,6 +62,9 @@ def findings(snapshot: Snapshot) -> list[Finding]:
         checks = (environment.check_environment,)
     elif blind := [*installation.check_sight(snapshot)]:
         return blind
+    if installation.lacks_table(snapshot):
+        # An old table would contradict the speakers' newer answers.
+        snapshot = replace(snapshot, table=None)
     kept: list[Finding] = []
     for found in sorted(
         (each for check in checks for each in check(snapshot)), key=lambda each: _PLACE[each.id]

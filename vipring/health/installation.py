@@ -50,8 +50,11 @@ def check_sight(snapshot: Snapshot) -> Iterator[Finding]:
             f"none answers through the API server: {why}",
             f"{remedy}, or {_BY_URL}",
         )
-    elif "table" in snapshot.unread and snapshot.age_s(snapshot.table_answered) > TABLE_S:
-        yield finding("StatusUnavailable", "the addresses", snapshot.unread["table"], "try again")
+
+
+def lacks_table(snapshot: Snapshot) -> bool:
+    """Whether the request for the table of addresses has failed, and no recent one serves."""
+    return "table" in snapshot.unread and snapshot.age_s(snapshot.table_answered) > TABLE_S
 
 
 def check_gaps(snapshot: Snapshot) -> Iterator[Finding]:
@@ -73,6 +76,9 @@ def check_gaps(snapshot: Snapshot) -> Iterator[Finding]:
         what = named("node", [each.node for each in refusing])
         remedy = "add the API servers to --status-from"
         yield finding("StatusUnavailable", what, refusing[0].silence, remedy, severity="warning")
+    if heard and lacks_table(snapshot):
+        why = snapshot.unread["table"]
+        yield finding("StatusUnavailable", "the addresses", why, "try again", severity="warning")
     if unread := {kind: why for kind, why in snapshot.unread.items() if kind != "table"}:
         cause = f"they could not be listed: {next(iter(unread.values()))}"
         yield finding("NotChecked", few(unread), cause, "check your rights")

@@ -55,6 +55,7 @@ def pod_facts(pod: RunningPod, *, speaker: bool) -> PodFacts:
         changed=next(changes, None) or created,
         deleted=pod.metadata.deletion_timestamp or "",
         restarts=pod.restarts,
+        started_before=_started_before(pod, container.name if container is not None else ""),
         waiting=_waiting(pod, container.name if container is not None else ""),
         image=container.image if container is not None else "",
         metallb=speaker and pod.runs_metallb,
@@ -73,6 +74,13 @@ def _waiting(pod: RunningPod, container: str) -> str:
     for each in pod.status.container_statuses or ():
         if each.name == container and each.state is not None and pod.stands_still(container):
             return str((each.state.waiting or each.state.terminated or {}).get("reason") or "not running")
+    return ""
+
+
+def _started_before(pod: RunningPod, container: str) -> str:
+    for each in pod.status.container_statuses or ():
+        if each.name == container and each.last_state is not None:
+            return str((each.last_state.terminated or {}).get("startedAt") or "")
     return ""
 
 

@@ -147,7 +147,10 @@ def _summary(
     announced = sum(each.state == "announced" for each in addresses)
     ready = sum(each.state in {"ready", "maintenance"} for each in speakers)
     asked = sum(each.state != "notAsked" for each in speakers)
-    figures = f"{announced} of {counted(len(addresses), 'address')} announced, {ready} of {counted(asked, 'speaker')} ready"
+    served = f"{announced} of {counted(len(addresses), 'address')} announced"
+    if not addresses and any(CATALOG[each.id].blind for each in found):
+        served = "addresses unknown"
+    figures = f"{served}, {ready} of {counted(asked, 'speaker')} ready"
     if unknown := sum(each.state == "unknown" for each in addresses):
         figures += f", {counted(unknown, 'address')} not confirmed"
     if judged == "well":

@@ -38,6 +38,8 @@ class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     changed: str = ""
     deleted: str = ""
     restarts: int = 0
+    started_before: str = ""
+    """When the run before the last restart began."""
     waiting: str = ""
     image: str = ""
     metallb: bool = False

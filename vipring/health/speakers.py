@@ -18,6 +18,10 @@ WAITING_S: Final = 30.0
 """How long a speaker that has started may wait for the API server, the ring and its routers. A Pod may outlive its grace period as long."""
 FIRST_S: Final = 10.0
 """How long it may lack anything else, such as a neighbour's answer."""
+RESTARTS: Final = 5
+RECOVERED_S: Final = 600.0
+SHORT_RUN_S: Final = 1800.0
+"""A speaker keeps restarting if it has RESTARTS, has run for less than RECOVERED_S, and the run before began within this time."""
 
 NO_CONFIG: Final = ("no configuration could be loaded yet", "BGP routes may be missing")
 NO_LINK: Final = ("nobody is heard on", "no interface to announce on")
@@ -188,6 +192,33 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
             f"afterwards, run `kubectl label node {spared[0]} vipring.io/maintenance-`",
             nodes=spared,
         )
+
+
+def check_restarts(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers that answer between two crashes."""
+    pods = [
+        each.pod
+        for each in snapshot.speakers
+        if each.pod and each.status and _keeps_restarting(snapshot, each.pod, each.status)
+    ]
+    if pods:
+        worst, nodes = max(pods, key=lambda pod: pod.restarts), [pod.node for pod in pods]
+        yield finding(
+            "SpeakerRestarting",
+            named("node", nodes),
+            f"the speaker keeps restarting: {worst.restarts} times on {worst.node}, last within {RECOVERED_S / 60:g} minutes",
+            f"see `kubectl logs --previous -n {snapshot.namespace} {worst.name}`",
+            nodes=nodes,
+        )
+
+
+def _keeps_restarting(snapshot: Snapshot, pod: PodFacts, status: SpeakerStatus) -> bool:
+    if pod.restarts < RESTARTS or not has_just_started(status, RECOVERED_S):
+        return False
+    # The count includes every reboot of the Pod's life. Where Kubernetes has forgotten the run before, the average has to do.
+    if pod.started_before:
+        return snapshot.age_s(pod.started_before) < SHORT_RUN_S
+    return snapshot.age_s(pod.created) / pod.restarts < SHORT_RUN_S
 
 
 def check_daemon_sets(snapshot: Snapshot) -> Iterator[Finding]:

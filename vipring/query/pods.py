@@ -91,6 +91,7 @@ class ContainerStatus(Object, frozen=True):
     name: str = ""
     restart_count: int = 0
     state: ContainerState | None = None
+    last_state: ContainerState | None = None
 
 
 class RunningStatus(PodStatus, frozen=True):

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Annotated, Final
 
 import typer
 
 from speaker.durations import go_duration
 from vipring.query.client import Where
-from vipring.terminal import Context, Json, Kubeconfig, Namespace, examples, fail
+from vipring.terminal import Context, From, Json, Kubeconfig, Namespace, examples, fail
 
 EXAMPLES: Final = examples(
     "vipring timeline",
@@ -28,9 +27,7 @@ def timeline(
     since: Annotated[
         str, typer.Option("--since", metavar="DURATION", help="How far to look back, e.g. 90s, 10m or 24h.")
     ] = "1h",
-    bundle: Annotated[
-        Path | None, typer.Option("--from", metavar="FILE", help="Read a file of `doctor --bundle` instead.")
-    ] = None,
+    bundle: From = None,
     kubeconfig: Kubeconfig = None,
     context: Context = None,
     namespace: Namespace = None,

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import os
-from pathlib import Path
 from typing import Annotated, Final
 
 import typer
 
 from vipring.query.client import SourceError, Where
 from vipring.query.installation import locate
-from vipring.terminal import Context, Kubeconfig, Namespace, examples, fail
+from vipring.terminal import Context, From, Kubeconfig, Namespace, examples, fail
 
 EXAMPLES: Final = examples(
     "vipring ui --open",
@@ -31,9 +30,7 @@ def ui(
             "--port", min=0, max=65535, metavar="N", help="Default: 7480, or any free port if that is busy."
         ),
     ] = None,
-    bundle: Annotated[
-        Path | None, typer.Option("--from", metavar="FILE", help="Show a file of `doctor --bundle` instead.")
-    ] = None,
+    bundle: From = None,
     browse: Annotated[bool, typer.Option("--open", help="Open the page in a browser.")] = False,
 ) -> None:
     """Serve a live, read-only page of findings, addresses, timeline, ring and BGP sessions, and print its address.

@@ -39,7 +39,7 @@ class Pollers:
         self._board = board
         self._where = where
         self._journals = JournalCollector(where)
-        self._had_verdict = False
+        self._had_contact = False
 
     async def run(self) -> None:
         """Runs until cancelled."""
@@ -66,12 +66,13 @@ class Pollers:
     def _post_overview(self, snapshot: Snapshot) -> float:
         began = time.process_time()
         known = aimed(overview(snapshot), self._where.advice)
-        if known.verdict == "unknown" and self._had_verdict:
+        blind = known.verdict == "unknown" and (bool(snapshot.failure) or not snapshot.heard())
+        if blind and self._had_contact:
             # The last known state tells more than an empty one.
             why = next(each for each in known.findings if CATALOG[each.id].blind)
             self._board.fail(OVERVIEW, f"{why.cause}; {why.remedy}")
             return RETRY_S
-        self._had_verdict = known.verdict != "unknown"
+        self._had_contact = not blind
         return self._post(OVERVIEW, known, began, max(OVERVIEW_S, len(known.addresses) / ROWS_PER_S))
 
     async def _timelines(self, cluster: Collector) -> None:

@@ -10,6 +10,7 @@ from speaker.status import RelayStatus
 from tests.clusters import snapshot
 from vipring import manifests
 from vipring.doctor import facts
+from vipring.doctor.diagnosis import diagnosis
 from vipring.health.environment import BALANCERS
 from vipring.health.findings import findings
 from vipring.health.inspection import Inspection, KubeProxy, Webhook
@@ -87,6 +88,18 @@ def test_before_an_install_metallb_is_to_be_migrated():
         "CannotInstall"
     ]
     assert ids(Snapshot(), **seen, obstacles=("too old",)) == ["CannotInstall"]
+
+
+@pytest.mark.parametrize(
+    ("seen", "verdict"),
+    [
+        ({}, "well"),
+        ({"unchecked": {BALANCERS: "403"}}, "unknown"),
+        ({"unchecked": {BALANCERS: "403"}, "obstacles": ("too old",)}, "affected"),
+    ],
+)
+def test_a_forbidden_check_leaves_it_open_whether_a_cluster_is_ready(seen, verdict):
+    assert diagnosis(Snapshot(inspection=Inspection(before_install=True, **seen))).verdict == verdict
 
 
 def test_a_webhook_is_left_over_only_if_it_is_known_that_nothing_serves_it():

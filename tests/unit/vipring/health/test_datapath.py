@@ -79,9 +79,17 @@ def test_a_fault_is_located(fails, outcomes, verdict, what, words):
 
 
 def test_the_only_address_blames_its_owner_with_a_doubt():
-    (only,) = diagnosed(lambda _: True, cluster=snapshot(3, 1)).findings
-    assert only.node
-    assert "route from here" in only.remedy
+    found = diagnosed(lambda _: True, cluster=snapshot(3, 1))
+    (only,) = found.findings
+    assert (found.verdict, only.severity) == ("unknown", "warning")
+    assert f"either {only.node} does not forward the address, or this machine does not reach" in only.cause
+    assert f"firewall of {only.node}, then check the route from here" in only.remedy
+
+
+def test_without_the_list_of_services_nothing_was_tried():
+    unlisted = replace(CLUSTER, services=(), unread={"services": "403 Forbidden"})
+    assert diagnosed(lambda _: False, cluster=unlisted).verdict == "unknown"
+    assert diagnosis(replace(unlisted, inspection=Inspection())).verdict == "well"
 
 
 @pytest.mark.parametrize("change", [{"restricted": True}, {"ports": (PortFacts(53, "UDP"),)}])

@@ -74,9 +74,11 @@ def leader_says(known: Snapshot, **fields) -> Snapshot:
     return replace(known, controllers=(replace(one, status=replace(one.status, **fields)),))
 
 
-def unserved(known: Snapshot, problem: str, *keys: str, age_s: float = 3600) -> Snapshot:
+def unserved(known: Snapshot, problem: str, *keys: str, age_s: float = 3600, endpoints: int = 1) -> Snapshot:
     addresses = () if problem in {"noIPAllocated", "noConfig"} else ("198.19.9.9",)
-    found = tuple(ServiceDiagnosis(key, problem, "LoadBalancer", addresses) for key in keys)
+    found = tuple(
+        ServiceDiagnosis(key, problem, "LoadBalancer", addresses, endpoints=endpoints) for key in keys
+    )
     listed = tuple(ServiceFacts(key=key, created=ago(age_s), selector={"app": "wbe"}) for key in keys)
     return replace(known, table=replace(known.table, unserved=found), services=known.services + listed)
 
@@ -265,6 +267,7 @@ def test_no_leader() -> None:
     ("problem", "age_s", "expected"),
     [
         ("noIPAllocated", 1, ("note", "ServiceStarting")),
+        ("noIPAllocated", 3600, ("error", "ServicePending")),
         ("noReadyEndpoint", 1, ("note", "ServiceStarting")),
         ("noReadyEndpoint", 600, ("error", "NoEndpoints")),
         ("noMatchingAdvertisement", 600, ("error", "ServiceNotAnnounced")),
@@ -274,8 +277,27 @@ def test_a_new_service_has_time_to_start(problem, age_s, expected) -> None:
     assert told(unserved(snapshot(), problem, "a/b", age_s=age_s)) == [expected]
 
 
-def test_a_typo_in_a_selector_is_shown() -> None:
-    seen = overview(unserved(snapshot(), "noReadyEndpoint", "a/b"))
+def test_a_service_whose_address_cannot_be_written_names_the_waiting_writes() -> None:
+    known = unserved(snapshot(), "noIPAllocated", "a/b")
+    (found,) = findings(leader_says(known, waiting_writes=2))
+    assert (found.severity, found.id, "2 writes waiting" in found.cause) == ("error", "ServicePending", True)
+    assert told(leader_says(known, waiting={"a/b": "no pool yet"})) == [("note", "ServiceStarting")]
+
+
+def test_a_service_scaled_to_zero_does_not_hide_one_whose_pods_are_unready() -> None:
+    known = unserved(snapshot(), "noReadyEndpoint", "a/idle", "a/sick")
+    idle, sick = known.table.unserved
+    known = replace(known, table=replace(known.table, unserved=(replace(idle, endpoints=0), sick)))
+    assert [(each.severity, each.services) for each in findings(known)] == [
+        ("error", ("a/sick",)),
+        ("note", ("a/idle",)),
+    ]
+
+
+def test_a_typo_in_a_selector_is_shown_as_a_note_that_nothing_waits_for() -> None:
+    seen = overview(unserved(snapshot(), "noReadyEndpoint", "a/b", endpoints=0))
+    assert (seen.verdict, seen.settled, seen.findings[0].id) == ("well", True, "NoEndpoints")
+    assert "scaled to zero, its selector is wrong" in seen.findings[0].cause
     assert "`kubectl get pods -n a -l app=wbe`" in seen.findings[0].remedy
     assert (seen.addresses[-1].address, seen.addresses[-1].state) == ("198.19.9.9", "unannounced")
 
@@ -426,3 +448,38 @@ def test_a_pod_that_is_not_scheduled_has_the_node_of_its_affinity() -> None:
     ]
     pods = current_pods(pod_facts(each, speaker=True) for each in msgspec.convert(listed, list[RunningPod]))
     assert [each.node for each in pods] == ["n7", "speaker-x"]
+
+
+@pytest.mark.parametrize(
+    ("pod", "uptime_s", "warns"),
+    [
+        ({"restarts": 60}, 20, True),
+        ({"restarts": 60, "created": ago(9e6), "started_before": ago(400)}, 20, True),
+        ({"restarts": 60}, 900, False),
+        ({"restarts": 1, "started_before": ago(60)}, 20, False),
+        ({"restarts": 60, "started_before": ago(7000)}, 20, False),
+        ({"restarts": 6, "created": ago(9e6)}, 20, False),
+    ],
+)
+def test_only_repeated_and_recent_restarts_are_a_risk(pod, uptime_s, warns) -> None:
+    known = says(speaker(snapshot(), "n2", pod=pod), "n2", since=ago(uptime_s))
+    assert told(known) == [("warning", "SpeakerRestarting", "n2")] * warns
+
+
+def test_the_start_of_the_run_before_is_read_from_the_pod() -> None:
+    status = {"name": "speaker", "lastState": {"terminated": {"startedAt": ago(60)}}}
+    pod = {"spec": {"containers": [{"name": "speaker"}]}, "status": {"containerStatuses": [status]}}
+    assert pod_facts(msgspec.convert(pod, RunningPod), speaker=True).started_before == ago(60)
+
+
+@pytest.mark.parametrize("old_table", [False, True])
+def test_a_failed_request_for_the_table_hides_no_other_finding(old_table) -> None:
+    def without_table(known: Snapshot) -> Snapshot:
+        table = unserved(known, "noMatchingAdvertisement", "a/gone").table if old_table else None
+        answered = ago(60) if old_table else ""
+        return replace(known, table=table, table_answered=answered, unread={"table": "nothing"})
+
+    known = without_table(snapshot(dead=["n3"]))
+    assert told(known) == [("warning", "StatusUnavailable"), ("warning", "NodeDown", "n3")]
+    assert "0 of 0" not in overview(known).summary
+    assert overview(without_table(snapshot())).verdict == "unknown"
