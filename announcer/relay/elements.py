@@ -17,19 +17,10 @@ from announcer.relay.messages import (
     SpreadAddress,
 )
 from announcer.relay.probes import version_of
-from announcer.relay.spreadrules import map_chain
+from announcer.relay.spreadrules import FLAGS, map_chain
 
 _SETS: Final = ("next_hops", "large_groups", "avoided", "dropped")
-SPREADING_SETS: Final = (
-    "spread",
-    "by_client",
-    "without_endpoint",
-    "lingering",
-    "awaiting_map",
-    "other_ports",
-    "map_of",
-    "neighbours",
-)
+SPREADING_SETS: Final = ("spread", *FLAGS, "other_ports", "map_of", "neighbours")
 """These exist only while the table spreads."""
 JUMPS: Final = "map_of"
 """The map whose values are the names of chains."""
@@ -82,7 +73,7 @@ class Entries:
             key = _index(entry.interface) + entry.address
             staged["spread"][key] = value
             staged[JUMPS][key] = map_chain(entry.number).encode() if entry.present and entry.number else None
-            for flag in ("by_client", "without_endpoint", "lingering", "awaiting_map"):
+            for flag in FLAGS:
                 staged[flag][key] = value if getattr(entry, flag) else None
         elif isinstance(entry, OtherPort):
             staged["other_ports"][entry.address + struct.pack("!B3xH2x", entry.protocol, entry.port)] = value

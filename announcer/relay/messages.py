@@ -77,6 +77,8 @@ class SpreadAddress(NamedTuple):
     """New connections are no longer spread, but open ones are still searched."""
     awaiting_map: bool = False
     """The map is being computed. Packets of unknown connections are dropped meanwhile, instead of causing a reset."""
+    local: bool = False
+    """The policy is Local, so kube-proxy keeps the client's address and port."""
     present: bool = True
 
 

@@ -24,6 +24,7 @@ _GET_RULE: Final = 0xA07
 _ADD_ELEMENTS: Final = 0xA0C
 _DELETE_ELEMENTS: Final = 0xA0E
 _GET_OBJECT: Final = 0xA13
+_COUNTER_OBJECT: Final = 1
 _OWN_TABLE: Final = name(1, TABLE)
 _ELEMENTS_A_MESSAGE: Final = 1_000
 """Their attribute has a length of 16 bits."""
@@ -130,7 +131,11 @@ def fingerprint(kernel: Netfilter, version: int) -> list[bytes]:
 def counters(kernel: Netfilter, version: int) -> dict[str, int]:
     """The packets that each counter of the relay's table has seen."""
     objects = map(attributes, kernel.dump(Request(_GET_OBJECT, version, _OWN_TABLE)))
-    return {each[2].rstrip(b"\0").decode(): int.from_bytes(attributes(each[4])[2]) for each in objects}
+    return {
+        each[2].rstrip(b"\0").decode(): int.from_bytes(attributes(each[4])[2])
+        for each in objects
+        if int.from_bytes(each[3]) == _COUNTER_OBJECT
+    }
 
 
 def has_chain(kernel: Netfilter, version: int, table: str, chain: str) -> bool:

@@ -14,6 +14,10 @@ CHAIN: Final = "spreading"
 """It has rules while the table spreads."""
 SEED: Final = 0x76697072
 """Without a seed, each kernel would choose its own."""
+FLAGS: Final = ("by_client", "without_endpoint", "lingering", "awaiting_map", "local")
+"""The fields of a SpreadAddress that each have a set."""
+CLOSED_S: Final = 2
+"""How long conntrack keeps a closed connection under policy Local."""
 
 _TARGET, _FIRST, _NEXT = (
     f"meta priority & {(1 << HOP_BITS) - 1 << HOP_BITS * place:#x}" for place in range(3)
@@ -21,7 +25,7 @@ _TARGET, _FIRST, _NEXT = (
 _MAPS: Final = range(1, MAX_MAPS + 1)
 _OBJECTS: Final = {
     "map": ("map_of", "buckets", "neighbours"),
-    "set": ("spread", "by_client", "without_endpoint", "lingering", "awaiting_map", "other_ports"),
+    "set": ("spread", *FLAGS, "other_ports"),
     "counter": ("spread",),
 }
 _CHAINS: Final = (CHAIN, "spread_new", "pass_on", "search", "choose_in_bucket", "look_up", "hash", "sent")
@@ -49,11 +53,26 @@ def second_choice(words: Words) -> str:
     return f"iif . {words.ip} daddr @spread jump choose_in_bucket"
 
 
+def timeouts(words: Words, table: str, *, wanted: bool) -> str:
+    """The commands that shorten the life of closed connections' entries after `text` is written, or undo that.
+
+    Such an entry would catch the packets of a later connection with the same port, which another node has. Under Cluster
+    it must stay, because it keeps SNAT from reusing a port that the Pod still has in TIME_WAIT.
+    """
+    place = f"{words.ip} {table}"
+    if not wanted:
+        return f"delete ct timeout {place} closed\n"
+    policy = f"protocol tcp; l3proto {words.ip}; policy = {{ time_wait: {CLOSED_S}, close: {CLOSED_S} }};"
+    rule = f'iif . {words.ip} daddr @local meta l4proto tcp ct timeout set "closed"'
+    return f"add ct timeout {place} closed {{ {policy} }}\nadd rule {place} spread_new {rule}\n"
+
+
 def text(words: Words, unknown: list[str]) -> str:
     """The sets and chains. `unknown` are the matches for a packet of a connection that this node does not have."""
     address, ttl, key = words.address, words.ttl, f"iif . {words.ip} daddr"
     place = f"iface_index . {address}"
     search = "\n".join(f"{match} goto search" for match in unknown)
+    flags = "\n".join(f"set {flag} {{ type {place}; }}" for flag in FLAGS)
     selectors = "\n".join(
         f"chain {map_chain(number)} {{ meta priority set meta priority | {number * BUCKETS:#x}; }}"
         for number in _MAPS
@@ -66,10 +85,7 @@ def text(words: Words, unknown: list[str]) -> str:
     to_target = f"{ttl} > {SPREADING.floor} {ttl} set {SPREADING.top} {send(_TARGET, 'spread')}"
     return f"""
     set spread {{ type {place}; }}
-    set by_client {{ type {place}; }}
-    set without_endpoint {{ type {place}; }}
-    set lingering {{ type {place}; }}
-    set awaiting_map {{ type {place}; }}
+    {flags}
     set other_ports {{ type {address} . inet_proto . inet_service; }}
     map map_of {{ type {place} : verdict; }}
     map buckets {{ type classid : classid; }}

@@ -15,6 +15,7 @@ from announcer.relay.buckets import BucketMaps
 from announcer.relay.elements import SPREADING_SETS, Change, Entries
 from announcer.relay.messages import Available, Event, Reason, Restored, Unavailable
 from announcer.relay.netlink import Netfilter
+from announcer.relay.words import WORDS
 
 TIMEOUTS_S: Final = {"live": 110.0, "answering": 85.0}
 """The rules work so long after their last renewal: through a restart of the speaker, but not long after an uninstall.
@@ -145,14 +146,13 @@ class Table:
         self._unwritten = None
 
     def _run_script(self, *, keep_elements: bool, spreading: bool) -> None:
+        was_spreading = nftables.has_chain(self._netfilter(), self._version, rules.TABLE, spreadrules.CHAIN)
         script = rules.script(
             self._version,
             tcp_loose=self._tcp_loose,
             keep_elements=keep_elements,
             spreading=spreading,
-            was_spreading=nftables.has_chain(
-                self._netfilter(), self._version, rules.TABLE, spreadrules.CHAIN
-            ),
+            was_spreading=was_spreading,
         )
         try:
             nftables.run_script(script)
@@ -161,6 +161,13 @@ class Table:
                 raise
             # The sets or chains of another release may be of other types.
             self._run_script(keep_elements=False, spreading=spreading)
+        else:
+            if spreading or was_spreading:
+                # A transaction of its own, because a kernel may lack CONFIG_NF_CONNTRACK_TIMEOUT.
+                with suppress(OSError):
+                    nftables.run_script(
+                        spreadrules.timeouts(WORDS[self._version], rules.TABLE, wanted=spreading)
+                    )
 
     def _write_elements(self, now: float) -> None:
         if not self._complete:

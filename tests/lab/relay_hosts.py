@@ -283,11 +283,13 @@ class Network:
     def move(self, owner: Node) -> None:
         self.router.ip(*(f"route replace {VIP[each]} via {owner.address[each]}" for each in VERSIONS))
 
-    def dial(self, version: int, *, source: Host | None = None, ttl: int = 64) -> socket.socket:
-        """Send a SYN from a new port."""
+    def dial(
+        self, version: int, *, source: Host | None = None, ttl: int = 64, port: int = 0
+    ) -> socket.socket:
+        """Send a SYN from this port, or a new one."""
         client = (source or self.client).socket(version)
         set_ttl(client, ttl)
-        client.bind(("", next(_ports)))
+        client.bind(("", port or next(_ports)))
         client.setblocking(False)
         client.connect_ex((VIP[version], 80))
         client.settimeout(PATIENCE_S)

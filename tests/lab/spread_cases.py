@@ -28,6 +28,7 @@ from tests.lab.relay_hosts import (
     address,
     packed,
     readable,
+    wait,
 )
 
 CASES: dict[str, Callable[[], None]] = {}
@@ -137,6 +138,34 @@ def planned_changes_break_nothing():
         each.client.close()
         assert each.server.recv(1) == b""
     assert net.total().unknown == 0
+
+
+def lifetimes(node: Node, port: int) -> list[int]:
+    """The seconds that remain to each conntrack entry with this source port."""
+    lines = node.run("cat", "/proc/self/net/nf_conntrack").splitlines()
+    return [int(line.split()[4]) for line in lines if f"sport={port} " in line]
+
+
+@case
+def a_closed_connection_does_not_catch_a_later_one_with_its_port():
+    net = Spreading(3)
+    _, b, c = net.nodes
+    net.spread(local({b: 1}))
+    ports = {}
+    for version in VERSIONS:
+        closed = net.connect(version)
+        ports[version] = closed.client.getsockname()[1]
+        assert closed.works()
+        assert min(lifetimes(b, ports[version])) > 100, "an open connection keeps its entry"
+        closed.server.close()
+        assert closed.client.recv(1) == b""
+        closed.client.close()
+    net.spread(local({b: 1, c: 1}), maintenance=[b])
+    wait("the entries expire", lambda: not any(lifetimes(b, port) for port in ports.values()))
+    opened = [net.connect(version, port=port) for version, port in ports.items()]
+    assert nodes_of(opened) == {c}
+    net.spread(local({b: 1, c: 1}), maintenance=[c])
+    assert all_work(opened)
 
 
 @case
