@@ -8,8 +8,8 @@ from typing import Final
 from speaker.announcer import Announcer, Output, Prerequisite
 from speaker.decide.changes import Decisions
 
-MAX_WAIT_S: Final = 1.5
-"""The longest delay of a starting speaker's first announcement."""
+MAX_WAIT_S: Final = 5.0
+"""The longest delay of a starting speaker's first announcement. A booting node is slow, and former owners answer meanwhile."""
 
 
 class StartGate:

@@ -55,6 +55,11 @@ class Table:
         self._counted: Counter[str] = Counter()
         self._last_read: Counter[str] = Counter()
 
+    @property
+    def awaits_kube_proxy(self) -> bool:
+        """Whether kube-proxy is missing, and the speaker has not sent its first state yet."""
+        return not self._complete and self._status == Unavailable(self._version, Reason.NO_KUBE_PROXY)
+
     def commit(self, *, replace: bool) -> None:
         """Accept the staged entries. With `replace` they are the whole state. Before the first such, they are ignored."""
         self._complete |= replace
