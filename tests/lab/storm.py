@@ -149,6 +149,18 @@ class Storm:
         assert done.returncode == 0, done.stderr.decode()
         return done.stdout.decode()
 
+    def frames(self, problems: Sequence[str]) -> list[str]:
+        """The last probes and announcements of each address that a problem names."""
+        nodes, lines = self.stage.macs(), []
+        for frame in self.recorder.record().frames:
+            if frame.kind in ("probe", "announcement") and any(
+                f"'{frame.target}'" in each for each in problems
+            ):
+                lines.append(
+                    f"{frame.at + self.ahead:.3f} {frame.target} {frame.kind} {nodes.get(frame.mac)}"
+                )
+        return lines[-200:]
+
     async def both(self) -> tuple[dict[str, Any], list[WireMove]]:
         """The timeline, and the moves in the packet record."""
         told = json.loads(await self.timeline("--json"))
@@ -191,7 +203,7 @@ def wire_moves(record: FrameRecord, nodes: Mapping[str, str], ahead: float) -> l
     moves: list[WireMove] = []
     last: dict[str, WireMove] = {}
     asked: dict[tuple[str, str], float] = {}
-    for frame in record.frames:
+    for index, frame in enumerate(record.frames):
         at = frame.at + ahead
         if frame.kind == "probe":
             asked[frame.target, nodes.get(frame.mac, "")] = at
@@ -201,11 +213,23 @@ def wire_moves(record: FrameRecord, nodes: Mapping[str, str], ahead: float) -> l
         if before is not None:
             # A node that really takes the address back probes for it first.
             crossed = before.previous == node and asked.get((frame.sender, node), 0.0) < before.at
-            if before.owner == node or (crossed and at - before.at < CROSSING_S):
+            crossed = crossed and at - before.at < CROSSING_S
+            if before.owner == node or (crossed and _goes_on(before, record.frames[index:], nodes)):
                 continue
         last[frame.sender] = WireMove(at, frame.sender, before.owner if before else None, node)
         moves.append(last[frame.sender])
     return moves
+
+
+def _goes_on(move: WireMove, later: Sequence[Any], nodes: Mapping[str, str]) -> bool:
+    """Whether the new owner repeats its announcement without a probe. If not, it has given way to the former one."""
+    for frame in later:
+        if nodes.get(frame.mac) == move.owner:
+            if frame.kind == "announcement" and frame.sender == move.address:
+                return True
+            if frame.kind == "probe" and frame.target == move.address:
+                return False
+    return False
 
 
 class Verdict(NamedTuple):

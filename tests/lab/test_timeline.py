@@ -85,7 +85,9 @@ async def test_after_a_long_storm_on_all_nodes_what_is_missing_is_said_to_be_unw
             timeline, wire = await storm.both()
             verdict = compare(timeline, wire)
             print(f"{len(wire)} moves: {len(verdict.errors_s)} match, {verdict.excused} unwitnessed")
-            assert not verdict.problems, "\n".join([*verdict.problems, await storm.timeline("--since=1m")])
+            assert not verdict.problems, "\n".join(
+                [*verdict.problems, *storm.frames(verdict.problems), await storm.timeline("--since=1m")]
+            )
             matched += verdict.errors_s
             deaths += check_deaths(storm, timeline)
     print(f"off by at most {max(matched) * 1000:.1f} ms; {deaths} times without an owner checked")
