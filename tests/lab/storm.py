@@ -151,15 +151,13 @@ class Storm:
 
     def frames(self, problems: Sequence[str]) -> list[str]:
         """The last probes and announcements of each address that a problem names."""
-        nodes, lines = self.stage.macs(), []
-        for frame in self.recorder.record().frames:
-            if frame.kind in ("probe", "announcement") and any(
-                f"'{frame.target}'" in each for each in problems
-            ):
-                lines.append(
-                    f"{frame.at + self.ahead:.3f} {frame.target} {frame.kind} {nodes.get(frame.mac)}"
-                )
-        return lines[-200:]
+        nodes = self.stage.macs()
+        return [
+            f"{frame.at + self.ahead:.3f} {frame.target} {frame.kind} {nodes.get(frame.mac)}"
+            for frame in self.recorder.record().frames
+            if frame.kind in ("probe", "announcement")
+            and any(f"'{frame.target}'" in each for each in problems)
+        ][-200:]
 
     async def both(self) -> tuple[dict[str, Any], list[WireMove]]:
         """The timeline, and the moves in the packet record."""

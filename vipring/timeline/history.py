@@ -138,19 +138,10 @@ class History:
             unheard = end.at > at and end.silent is None and not _handed_over(before, report, end.departure)
             if end.known and not (unheard and entry.reason):
                 ownerless = max(0.0, at - min(end.at, end.silent or inf))
-            blind = [span for span in self._blind if before.confirmed < span.end and span.start < at]
-            # A leaving speaker lets go for whoever asks, also just after another has taken the address.
-            given = entry.reason == "toldTo" and at - before.start > TAKEOVER_S
-            if entry.previous not in (None, previous) and (blind or given):
-                # The owner before it was not witnessed.
+            if self._follows_unwitnessed(index, report):
                 previous, ownerless, phases = entry.previous, 0.0 if entry.reason == "toldTo" else None, []
-            if (
-                blind
-                and not entry.reason
-                and (entry.cause == Cause.UNKNOWN or at - blind[-1].end < REPEATED_S)
-            ):
-                # The witness may have missed the first frame.
-                uncertainty += at - max(blind[0].start, before.start)
+            if (earliest := self._earliest(before, report)) < at:
+                uncertainty, ownerless = uncertainty + at - earliest, None
         if entry.elected is not None:
             phases.append(Phase("elected", report.source.started + entry.elected))
         return Move(
@@ -164,6 +155,31 @@ class History:
             ownerless_s=round(ownerless, 3) if ownerless is not None else None,
             uncertainty_s=round(uncertainty, 4),
         )
+
+    def _follows_unwitnessed(self, index: int, report: Report) -> bool:
+        """Whether the former owner that a report names had the address without a witness."""
+        entry, at, before = report.entry, self._tenures[index].start, self._tenures[index - 1]
+        if entry.previous in (None, before.node):
+            return False
+        # A leaving speaker lets go for whoever asks, also just after another has taken the address.
+        if entry.reason == "toldTo" and at - before.start > TAKEOVER_S:
+            return True
+        if entry.previous in (entry.node, self._tenures[max(0, index - 2)].node):
+            # The reporter has missed the last move.
+            return False
+        return any(before.confirmed < span.end and span.start < at for span in self._blind)
+
+    def _earliest(self, before: Tenure, report: Report) -> float:
+        """When a move may have been, if its witness may have missed the first frame and heard a repetition."""
+        entry, at = report.entry, report.at
+        if entry.reason:
+            return inf
+        # An owner that is cut off believes that it still answers, so its own word excludes only earlier periods.
+        after = min(at - REPEATED_S, before.confirmed if entry.cause == Cause.UNKNOWN else inf)
+        starts = (
+            span.start for span in self._blind if max(after, before.start) < span.end and span.start < at
+        )
+        return max(min(starts, default=inf), before.start)
 
     def _cause(self, report: Report, previous: str | None, phases: list[Phase]) -> str:
         """The new owner's cause, or a witness's where that does not fit the former owner."""

@@ -12,7 +12,7 @@ from speaker.journal.entries import NodeEntry
 from vipring.query.timeline import NEWS_S
 from vipring.timeline.journals import Run
 from vipring.timeline.model import MemberEvent, SessionEvent
-from vipring.timeline.sources import Source
+from vipring.timeline.sources import Source, deaf
 
 SUSPICION_S: Final = 60.0
 """A suspicion or a last sign of life explains a death for this long."""
@@ -64,11 +64,15 @@ def _news(run: Run) -> Iterator[NodeEntry]:
 
 def departures(sources: Iterable[Source], events: Iterable[MemberEvent]) -> dict[str, list[Departure]]:
     """Each node's departures in order. Of its watchers' last signs of life, the latest counts."""
-    signs: dict[str, list[float]] = {}
-    for run, started, *_ in sources:
-        for entry in run.local.entries:
+    signs: dict[str, list[tuple[float, float]]] = {}
+    for source in sources:
+        spans = deaf(source)
+        for entry in source.run.local.entries:
             if entry.event == "lastHeard":
-                signs.setdefault(entry.name, []).append(started + entry.at)
+                at = source.started + entry.at
+                # A watcher that is deaf before the verdict may have missed a later sign, or read this one late.
+                valid_until = min((span.start for span in spans if span.end > at), default=inf)
+                signs.setdefault(entry.name, []).append((at, valid_until))
     found: dict[str, list[Departure]] = {}
     suspected: dict[str, float] = {}
     for event in events:
@@ -81,7 +85,8 @@ def departures(sources: Iterable[Source], events: Iterable[MemberEvent]) -> dict
                 earlier[-1] = earlier[-1]._replace(back=event.at)
         elif event.event in ("dead", "left"):
             after = max(event.at - SUSPICION_S, earlier[-1].at if earlier else -inf)
-            heard = max((at for at in signs.get(event.node, ()) if after < at <= event.at), default=None)
+            valid = (at for at, until in signs.get(event.node, ()) if after < at <= event.at < until)
+            heard = max(valid, default=None)
             first = suspected.pop(event.node, -inf)
             earlier.append(Departure(event.event, event.at, heard, first if first > after else None, inf))
     return found

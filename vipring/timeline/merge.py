@@ -35,7 +35,7 @@ def merge(journals: Journals, since: float) -> Timeline:
     moves: list[Move] = []
     addresses = []
     for address, known in sorted(evidence(sources).items(), key=lambda item: _order(item[0])):
-        history = History(address, known, tenures(known, covered, gone), gone, covered, blind)
+        history = History(address, known, tenures(known, covered, gone, blind), gone, covered, blind)
         recent = [move for move in history.moves(period.end) if move.at >= period.start]
         moves += recent
         if (periods := history.periods(period)) or recent:

@@ -19,6 +19,8 @@ Event = TypeVar("Event", MemberEvent, SessionEvent)
 CLOCK_OFF_S: Final = 1.0
 """A speaker's wall clock is mentioned when it differs by more, since its log then has other times."""
 UNCERTAIN_S: Final = 0.05
+UNCERTAIN_MOVE_S: Final = 0.25
+"""Less than this is usually a slow connection, which gets one note instead of a remark on each line."""
 
 _MEMBERS: Final = {
     "started": "speaker started",
@@ -116,6 +118,8 @@ def _of_moves(moves: Sequence[Move]) -> Incident:
         text += f"; {' to '.join(dict.fromkeys(map(_seconds, (times[0], times[-1]))))} without an owner"
     elif before and after:
         text += "; no gap" if times else "; gap unknown"
+    if (uncertainty_s := max(move.uncertainty_s for move in moves)) > UNCERTAIN_MOVE_S:
+        text += f"; time uncertain by {_seconds(uncertainty_s)}"
     outage = bool(times and times[-1]) or (not after and first.cause != Cause.RELEASED)
     return Incident(
         first.at, "outage" if outage else "move", text, _phases(first) if outage else "", tuple(moves)

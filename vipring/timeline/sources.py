@@ -18,6 +18,8 @@ T = TypeVar("T")
 
 REPEATED_S: Final = 5.0
 """For how long a new owner repeats its announcement. A new witness cannot tell a move from that."""
+PAUSE_S: Final = 1.25
+"""The longest pause between these repetitions, with some room for a late timer."""
 NOTICED_S: Final = 1.0
 """A lost link is noticed within this time."""
 
@@ -98,7 +100,7 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
             each.covers(
                 each.run.sightings, begins=max((each.run.joined or 0.0) + REPEATED_S, each.run.claims.since)
             ),
-            [*cut_off.get(each.run.node, ()), *_deaf(each)],
+            [*cut_off.get(each.run.node, ()), *deaf(each)],
         )
     ]
     complete = _uncovered(period, (Span(gap.start, gap.end) for gap in own)) if by_node else []
@@ -109,7 +111,7 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
     return sorted([*blind, *own], key=lambda gap: gap.start)
 
 
-def _deaf(source: Source) -> list[Span]:
+def deaf(source: Source) -> list[Span]:
     """The periods in which a witness says that it may have missed frames."""
     spans: list[Span] = []
     for entry in source.run.local.entries:

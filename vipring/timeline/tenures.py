@@ -10,12 +10,12 @@ from typing import Final, NamedTuple
 from speaker.journal.causes import Cause
 from speaker.journal.entries import AddressEntry
 from vipring.timeline.members import Departure
-from vipring.timeline.sources import Source, Span
+from vipring.timeline.sources import PAUSE_S, Source, Span
 
 SAME_S: Final = 0.25
 """Reports that are this close concern the same moment. Frames that cross during a handover are closer."""
 
-
+_ANSWER_S: Final = 0.002
 _GAVE_WAY: Final = ("otherAnnounces", "takenOver")
 
 
@@ -88,9 +88,12 @@ def _add_own(found: Mapping[str, Evidence], source: Source) -> None:
 
 
 def tenures(
-    known: Evidence, covered: Mapping[str, Sequence[Span]], gone: Mapping[str, Sequence[Departure]]
+    known: Evidence,
+    covered: Mapping[str, Sequence[Span]],
+    gone: Mapping[str, Sequence[Departure]],
+    blind: Sequence[Span],
 ) -> list[Tenure]:
-    """One address's tenures in order. `covered` has the periods of each node's own journal.
+    """One address's tenures in order. `covered` has the periods of each node's own journal, `blind` those of none.
 
     A tenure is split where its owner wins against a second owner, so each tenure begins with an announcement.
     """
@@ -100,11 +103,21 @@ def tenures(
     found: list[Tenure] = []
     for at, kind, step in sorted(steps, key=lambda each: each[:2]):
         if isinstance(step, Report):
-            spans = covered.get(step.entry.node, ())
-            if any(start + SAME_S < at < end - SAME_S for start, end in spans):
-                _reclaim(found, step.entry.node, at, step.source, crossing_s=SAME_S)
-            else:
-                _add_sighted(found, step, gone.get(step.entry.node, ()), known.vacancies)
+            node = step.entry.node
+            if _crosses(found, step, known.sightings):
+                continue
+            if any(start + SAME_S < at < end - SAME_S for start, end in covered.get(node, ())):
+                _reclaim(found, node, at, step.source)
+                continue
+            breaks = [each.back - SAME_S for each in gone.get(node, ())] + [
+                each.at for each in known.vacancies
+            ]
+            if step.entry.elected is not None:
+                # It was elected anew, so another node may have had the address while nobody was watching.
+                breaks += (span.start for span in blind)
+            _add_sighted(found, step, breaks)
+            # An owner that hears a second one and does not give way answers with an announcement.
+            _reclaim(found, step.source.run.node, at + _ANSWER_S, step.source, holds_s=PAUSE_S)
         elif kind == 0:
             _add_reported(found, step)
         elif found and found[-1].node == step.node and found[-1].report is not None:
@@ -112,7 +125,7 @@ def tenures(
             starts = [(each.node, each.start) for each in known.own]
             starts += ((each.entry.node, each.at) for each in known.sightings)
             if not any(node != step.node and 0 <= start - at < SAME_S for node, start in starts):
-                _reclaim(found, None, at, found[-1].report.source, crossing_s=0.0)
+                _reclaim(found, None, at, found[-1].report.source)
     first = found[0].report if found else None
     if first is not None and first.entry.cause == Cause.UNKNOWN and not first.entry.reason:
         # A witness that has just started hears the repetitions of an earlier announcement.
@@ -133,33 +146,46 @@ def _add_reported(found: list[Tenure], tenure: Tenure) -> None:
         found.append(tenure)
 
 
-def _add_sighted(
-    found: list[Tenure], report: Report, gone: Sequence[Departure], vacancies: Sequence[Report]
-) -> None:
-    """Add an announcement that only witnesses report, unless it repeats the last one."""
+def _crosses(found: Sequence[Tenure], report: Report, sightings: Iterable[Report]) -> bool:
+    """Whether a former owner's last frame has crossed its successor's first. The successor then goes on."""
+    at, node = report.at, report.entry.node
+    if not found or found[-1].node == node or at - found[-1].start >= SAME_S:
+        return False
+    last = found[-1]
+    former = found[-2:][0].node, last.report.entry.previous if last.report is not None else None
+    if node not in former:
+        return False
+    if last.reason or last.confirmed > at + SAME_S:
+        return last.confirmed > at + SAME_S
+    return any(
+        each.source is report.source and each.entry.node == last.node and at <= each.at < at + PAUSE_S
+        for each in sightings
+    )
+
+
+def _add_sighted(found: list[Tenure], report: Report, breaks: Iterable[float]) -> None:
+    """Add an announcement that only witnesses report, unless it repeats the last one with no break between them."""
     at, node = report.at, report.entry.node
     last = found[-1] if found else None
-    if last is not None and at - last.start < SAME_S:
-        unexplained = last.report is not None and last.report.entry.cause == Cause.UNKNOWN
-        if last.node == node and unexplained:
-            last.report = report._replace(at=last.start)
-        former = found[-2:][0].node, last.report.entry.previous if last.report is not None else None
-        if last.node == node or (report.entry.cause == Cause.UNKNOWN and node in former):
+    if last is not None and last.node == node:
+        if at - last.start < SAME_S:
+            if last.report is not None and last.report.entry.cause == Cause.UNKNOWN:
+                last.report = report._replace(at=last.start)
             return
-    elif last is not None and last.node == node and not (last.reason and last.confirmed < at):
-        breaks = [each.back - SAME_S for each in gone] + [each.at for each in vacancies]
-        if not any(last.start < each < at for each in breaks):
+        if not (last.reason and last.confirmed < at) and not any(last.start < each < at for each in breaks):
             last.confirmed = max(last.confirmed, at)
             return
     found.append(Tenure(node, at, report, at))
 
 
-def _reclaim(found: list[Tenure], node: str | None, at: float, source: Source, *, crossing_s: float) -> None:
-    """If an earlier owner (`node`, or any) has never let go, hosts are back with it from `at` on."""
-    if not found or found[-1].node == node or at - found[-1].start < crossing_s:
+def _reclaim(
+    found: list[Tenure], node: str | None, at: float, source: Source, *, holds_s: float = SAME_S
+) -> None:
+    """If an earlier owner (`node`, or any) does not let go within `holds_s`, hosts are back with it from `at` on."""
+    if not found or found[-1].node == node:
         return
     for tenure in reversed(found[:-1]):
-        if node in (None, tenure.node) and tenure.confirmed > at + SAME_S:
+        if node in (None, tenure.node) and tenure.confirmed > at + holds_s:
             entry = AddressEntry(0.0, "announced", "", tenure.node, cause=Cause.TWO_OWNERS)
             found.append(replace(tenure, start=at, report=Report(at, entry, source)))
             tenure.confirmed, tenure.reason = at, "reclaimed"

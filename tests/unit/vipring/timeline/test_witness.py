@@ -1,0 +1,122 @@
+"""What the timeline makes of one journal, when those of all other speakers are lost. The cases are from storms."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from speaker.journal.entries import AddressEntry, NodeEntry
+from tests.unit.vipring.timeline.cluster import EPOCH, Cluster, vip
+from vipring.timeline.journals import Problem
+from vipring.timeline.merge import merge
+from vipring.timeline.render import incidents
+
+ADDRESS = str(vip(0))
+
+
+def announced(at, node, previous=None, cause="unknown", reason=""):
+    elected = at - 0.06 if cause != "unknown" else None
+    return AddressEntry(at, "announced", ADDRESS, node, reason, (), previous, cause, elected)
+
+
+def withdrawn(at, reason):
+    return AddressEntry(at, "withdrawn", ADDRESS, "n1", reason)
+
+
+def deaf(start, end):
+    return NodeEntry(start, "deaf", "n1"), NodeEntry(end, "hearing", "n1")
+
+
+def timeline_of(*entries, local=(), members=(), held_by_n2=False):
+    """The timeline from 50 s on, by a journal of n1 with these entries. With `held_by_n2`, n2 has one too."""
+    journals = Cluster(nodes=1, services=0).journals()
+    (run,) = journals.runs
+    other = replace(run, node="n2", joined=None, held={ADDRESS: ()})
+    logs = {
+        "claims": [each for each in entries if each.node == "n1"],
+        "sightings": [each for each in entries if each.node != "n1"],
+        "local": local,
+        "members": members,
+    }
+    run = replace(run, **{name: replace(getattr(run, name), entries=tuple(logs[name])) for name in logs})
+    runs = (run, other) if held_by_n2 else (run,)
+    return merge(replace(journals, runs=runs, problems={"n3": Problem("noAnswer", "")}), EPOCH + 50.0)
+
+
+def moves(timeline):
+    return [(round(move.at - EPOCH, 1), move.previous, move.owner) for move in timeline.moves]
+
+
+OWNED_BY_N2 = announced(20.0, "n2", cause="assigned")
+OWNED_BY_N1 = announced(20.0, "n1", cause="assigned", reason="silence")
+
+
+def test_a_quick_return_is_a_move_unless_the_successor_goes_on():
+    turns = OWNED_BY_N2, announced(60.0, "n3", "n2", "speakerJoined"), announced(60.2, "n2")
+    assert moves(timeline_of(*turns, announced(60.3, "n3"))) == [(60.0, "n2", "n3")]
+    assert moves(timeline_of(*turns, announced(62.0, "n3", "n2", "nodeChanged"))) == [
+        (60.0, "n2", "n3"),
+        (60.2, "n3", "n2"),
+        (62.0, "n2", "n3"),
+    ]
+
+
+def test_a_crossing_frame_is_no_move_although_an_election_seems_to_explain_it():
+    taken = announced(60.0, "n1", "n2", "maintenance", "toldTo")
+    crossing = announced(60.04, "n2", "n1", "maintenanceOver")
+    timeline = timeline_of(OWNED_BY_N2, taken, crossing, announced(60.8, "n2"), withdrawn(60.8, "takenOver"))
+    assert moves(timeline) == [(60.0, "n2", "n1"), (60.8, "n1", "n2")]
+
+
+def test_an_owner_that_was_cut_off_does_not_know_when_it_lost_the_address():
+    timeline = timeline_of(
+        OWNED_BY_N1, announced(62.0, "n2"), withdrawn(62.0, "otherAnnounces"), local=deaf(60.0, 62.3)
+    )
+    (move,) = timeline.moves
+    assert (move.uncertainty_s, move.ownerless_s) == (pytest.approx(2.0, abs=0.05), None)
+    assert incidents(timeline)[-1].text.endswith("gap unknown; time uncertain by 2.00 s")
+
+
+def test_an_owner_that_hears_a_second_one_and_stays_has_the_address_back():
+    timeline = timeline_of(OWNED_BY_N1, announced(62.0, "n2"), local=deaf(60.0, 62.3))
+    assert moves(timeline) == [(62.0, "n1", "n2"), (62.0, "n2", "n1")]
+    assert timeline.moves[0].uncertainty_s > 2.0 > timeline.moves[1].uncertainty_s
+    assert timeline.addresses[0].periods[-1].owners == ("n1",)
+
+
+def test_a_return_to_an_owner_that_never_let_go_is_uncertain_if_its_witness_was_deaf():
+    timeline = timeline_of(
+        announced(60.0, "n1", "n2", "nodeDead", "silence"),
+        withdrawn(61.0, "leaseExpired"),
+        announced(63.1, "n2", "n1", "speakerJoined"),
+        local=deaf(61.0, 63.3),
+        held_by_n2=True,
+    )
+    assert moves(timeline) == [(60.0, "n2", "n1"), (63.1, "n1", "n2")]
+    assert (timeline.moves[1].cause, round(timeline.moves[1].uncertainty_s, 1)) == ("twoOwners", 2.1)
+
+
+def test_an_owner_that_is_elected_anew_after_an_unwitnessed_period_has_announced_again():
+    again = announced(65.0, "n2", "n2", "nodeChanged")
+    assert moves(timeline_of(OWNED_BY_N2, again, local=deaf(60.0, 62.0))) == [(65.0, "n2", "n2")]
+    assert moves(timeline_of(OWNED_BY_N2, again)) == []
+
+
+@pytest.mark.parametrize(("named", "former"), [("n2", "n3"), ("n4", "n3"), ("n5", "n5")])
+def test_a_reporter_that_has_missed_the_last_move_does_not_name_the_former_owner(named, former):
+    entries = announced(59.0, "n3", "n2", "speakerJoined"), announced(62.0, "n4", named, "speakerJoined")
+    assert moves(timeline_of(OWNED_BY_N2, *entries, local=deaf(60.0, 61.0)))[-1] == (62.0, former, "n4")
+
+
+@pytest.mark.parametrize(
+    ("start", "end", "ownerless_s"),
+    [(52.0, 53.0, 3.06), (59.0, 60.2, None), (60.5, 62.0, None), (64.0, 65.0, 3.06)],
+)
+def test_the_last_sign_of_life_counts_only_if_its_watcher_heard_until_the_verdict(start, end, ownerless_s):
+    timeline = timeline_of(
+        OWNED_BY_N2,
+        announced(63.06, "n1", "n2", "nodeDead", "silence"),
+        local=(*deaf(start, end), NodeEntry(60.0, "lastHeard", "n2")),
+        members=(NodeEntry(63.0, "dead", "n2"),),
+    )
+    assert [move.ownerless_s for move in timeline.moves] == [ownerless_s]
