@@ -176,10 +176,10 @@ class History:
             return inf
         # An owner that is cut off believes that it still answers, so its own word excludes only earlier periods.
         after = min(at - REPEATED_S, before.confirmed if entry.cause == Cause.UNKNOWN else inf)
-        starts = (
-            span.start for span in self._blind if max(after, before.start) < span.end and span.start < at
-        )
-        return max(min(starts, default=inf), before.start)
+        # Without a report, it is unknown when the former owner had the address.
+        floor = before.start if before.report is not None else min(before.start, at - REPEATED_S)
+        starts = (span.start for span in self._blind if max(after, floor) < span.end and span.start < at)
+        return max(min(starts, default=inf), floor)
 
     def _cause(self, report: Report, previous: str | None, phases: list[Phase]) -> str:
         """The new owner's cause, or a witness's where that does not fit the former owner."""

@@ -83,13 +83,18 @@ def departures(sources: Iterable[Source], events: Iterable[MemberEvent]) -> dict
             suspected.pop(event.node, None)
             if earlier and earlier[-1].back == inf:
                 earlier[-1] = earlier[-1]._replace(back=event.at)
-        elif event.event in ("dead", "left"):
+        elif event.event == "dead" or (event.event == "left" and not _just_gone(earlier, event.at)):
             after = max(event.at - SUSPICION_S, earlier[-1].at if earlier else -inf)
             valid = (at for at, until in signs.get(event.node, ()) if after < at <= event.at < until)
             heard = max(valid, default=None)
             first = suspected.pop(event.node, -inf)
             earlier.append(Departure(event.event, event.at, heard, first if first > after else None, inf))
     return found
+
+
+def _just_gone(earlier: list[Departure], at: float) -> bool:
+    """Whether a report concerns the last departure. A member may be reported as left just after its death."""
+    return bool(earlier) and earlier[-1].back == inf and at - earlier[-1].at < NEWS_S
 
 
 def session_events(sources: Iterable[Source]) -> list[SessionEvent]:

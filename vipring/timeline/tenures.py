@@ -116,8 +116,9 @@ def tenures(
                 # It was elected anew, so another node may have had the address while nobody was watching.
                 breaks += (span.start for span in blind)
             _add_sighted(found, step, breaks)
-            # An owner that hears a second one and does not give way answers with an announcement.
-            _reclaim(found, step.source.run.node, at + _ANSWER_S, step.source, holds_s=PAUSE_S)
+            if step.entry.elected is None:
+                # An owner that hears a second one, and neither elects it nor gives way, announces again.
+                _reclaim(found, step.source.run.node, at + _ANSWER_S, step.source, holds_s=PAUSE_S)
         elif kind == 0:
             _add_reported(found, step)
         elif found and found[-1].node == step.node and found[-1].report is not None:

@@ -84,6 +84,28 @@ def test_an_owner_that_hears_a_second_one_and_stays_has_the_address_back():
     assert timeline.addresses[0].periods[-1].owners == ("n1",)
 
 
+def test_an_owner_that_stalls_while_it_hands_over_does_not_get_the_address_back():
+    timeline = timeline_of(
+        OWNED_BY_N1, announced(60.0, "n2", "n1", "maintenance"), withdrawn(62.2, "takenOver")
+    )
+    assert moves(timeline) == [(60.0, "n1", "n2")]
+
+
+def test_a_death_stays_one_if_the_member_is_then_said_to_have_left():
+    timeline = timeline_of(
+        OWNED_BY_N2,
+        announced(60.56, "n3", "n2", "nodeDead"),
+        local=(NodeEntry(60.0, "lastHeard", "n2"),),
+        members=(NodeEntry(60.5, "dead", "n2"), NodeEntry(60.7, "left", "n2")),
+    )
+    assert [move.ownerless_s for move in timeline.moves] == [0.56]
+
+
+def test_the_first_move_that_a_witness_hears_may_be_late_too():
+    (move,) = timeline_of(announced(62.0, "n3", "n2", "nodeDead"), local=deaf(60.0, 62.3)).moves
+    assert move.uncertainty_s == pytest.approx(2.0, abs=0.05)
+
+
 def test_a_return_to_an_owner_that_never_let_go_is_uncertain_if_its_witness_was_deaf():
     timeline = timeline_of(
         announced(60.0, "n1", "n2", "nodeDead", "silence"),
