@@ -281,7 +281,7 @@ def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
     until_at = timeline["until"] - 0.5
     blind = [(gap["start"] - WITHIN_S, gap["end"]) for gap in timeline["unwitnessed"] if gap["node"] is None]
     told = [move for move in timeline["moves"] if move["to"] is not None]
-    problems, errors, excused = [], [], set()
+    problems, errors, excused = [], [], []
     for move in wire:
         same = [each for each in told if (each["address"], each["to"]) == (move.address, move.owner)]
         best = min(same, key=lambda each, move=move: abs(each["at"] - move.at), default=None)
@@ -292,11 +292,18 @@ def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
             if best["from"] != move.previous and not after_gap:
                 problems.append(f"wrong former owner: {best}, on the wire {move}")
         elif any(start <= move.at <= end for start, end in blind):
-            excused.add(move)
-            # A witness may have heard a repetition later, and then says how much earlier the move may have been.
-            late = [each for each in same if 0 < each["at"] - move.at <= each["uncertainty_s"]]
-            told = [each for each in told if each not in late[:1]]
+            excused.append(move)
         elif move.at < until_at and not _is_duel(move, wire, timeline):
             problems.append(f"missing: {move}")
+    for move in excused:
+        same = [each for each in told if (each["address"], each["to"]) == (move.address, move.owner)]
+        # A witness may have heard a repetition later, and then says how much earlier the move may have been.
+        late = [each for each in same if 0 < each["at"] - move.at <= each["uncertainty_s"]]
+        # A restarted owner announces again. If nobody witnessed how it got the address, no former owner is named.
+        ends = min(
+            (each.at for each in wire if each.address == move.address and each.at > move.at), default=math.inf
+        )
+        late += (each for each in same if each["from"] is None and move.at < each["at"] < ends)
+        told = [each for each in told if each not in late[:1]]
     problems += (f"invented: {each}" for each in told if each["from"] != each["to"] and each["at"] < until_at)
     return Verdict(problems, errors, len(excused))

@@ -164,8 +164,11 @@ class History:
         # A leaving speaker lets go for whoever asks, also just after another has taken the address.
         if entry.reason == "toldTo" and at - before.start > TAKEOVER_S:
             return True
-        if entry.previous in (entry.node, self._tenures[max(0, index - 2)].node):
-            # The reporter has missed the last move.
+        if at - before.start < REPEATED_S or entry.previous in (
+            entry.node,
+            self._tenures[max(0, index - 2)].node,
+        ):
+            # The reporter's election has missed the last move.
             return False
         return any(before.confirmed < span.end and span.start < at for span in self._blind)
 
@@ -175,7 +178,7 @@ class History:
         if entry.reason:
             return inf
         # An owner that is cut off believes that it still answers, so its own word excludes only earlier periods.
-        after = min(at - REPEATED_S, before.confirmed if entry.cause == Cause.UNKNOWN else inf)
+        after = min(at, before.confirmed) if entry.cause == Cause.UNKNOWN else at
         # Without a report, it is unknown when the former owner had the address.
         floor = before.start if before.report is not None else min(before.start, at - REPEATED_S)
         starts = (span.start for span in self._blind if max(after, floor) < span.end and span.start < at)

@@ -17,7 +17,7 @@ from vipring.timeline.model import Gap, MemberEvent, Witness
 T = TypeVar("T")
 
 REPEATED_S: Final = 5.0
-"""For how long a new owner repeats its announcement. A new witness cannot tell a move from that."""
+"""For how long a new owner repeats its announcement. A witness that starts or returns cannot tell a move from that."""
 PAUSE_S: Final = 1.25
 """The longest pause between these repetitions, with some room for a late timer."""
 NOTICED_S: Final = 1.0
@@ -100,7 +100,7 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
             each.covers(
                 each.run.sightings, begins=max((each.run.joined or 0.0) + REPEATED_S, each.run.claims.since)
             ),
-            [*cut_off.get(each.run.node, ()), *deaf(each)],
+            (Span(start, end + REPEATED_S) for start, end in (*cut_off.get(each.run.node, ()), *deaf(each))),
         )
     ]
     complete = _uncovered(period, (Span(gap.start, gap.end) for gap in own)) if by_node else []

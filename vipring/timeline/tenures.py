@@ -157,7 +157,7 @@ def _crosses(found: Sequence[Tenure], report: Report, sightings: Iterable[Report
     if node not in former:
         return False
     if last.reason or last.confirmed > at + SAME_S:
-        return last.confirmed > at + SAME_S
+        return last.confirmed > at + SAME_S or last.reason not in _GAVE_WAY
     return any(
         each.source is report.source and each.entry.node == last.node and at <= each.at < at + PAUSE_S
         for each in sightings

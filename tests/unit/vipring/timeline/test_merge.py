@@ -21,6 +21,7 @@ from vipring.timeline.journals import Journals
 from vipring.timeline.merge import merge
 from vipring.timeline.render import incidents, show
 from vipring.timeline.select import select
+from vipring.timeline.sources import REPEATED_S
 
 
 def near(seconds):
@@ -114,7 +115,7 @@ def test_a_witness_that_hears_nobody_covers_nothing():
     witness = cluster.up["n2"]
     witness.journal.deaf(witness.boot + 60.0, witness.boot + 62.0)
     witness.journal.tick(witness.boot + 63.0)
-    assert blind(cluster.timeline(old=["n1"])) == [(near(59.6), near(62.4), "notRunning")]
+    assert blind(cluster.timeline(old=["n1"])) == [(near(59.6), near(62.4 + REPEATED_S), "notRunning")]
     assert blind(cluster.timeline()) == [], "both have their own journal"
 
 

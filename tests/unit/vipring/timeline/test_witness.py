@@ -106,6 +106,12 @@ def test_the_first_move_that_a_witness_hears_may_be_late_too():
     assert move.uncertainty_s == pytest.approx(2.0, abs=0.05)
 
 
+def test_a_crossing_frame_is_no_move_although_the_successor_stalls_at_once():
+    taken = announced(60.0, "n1", "n2", "speakerJoined", "toldTo")
+    timeline = timeline_of(OWNED_BY_N2, taken, announced(60.01, "n2"), withdrawn(60.02, "leaseExpired"))
+    assert [move for move in moves(timeline) if move[2] is not None] == [(60.0, "n2", "n1")]
+
+
 def test_a_return_to_an_owner_that_never_let_go_is_uncertain_if_its_witness_was_deaf():
     timeline = timeline_of(
         announced(60.0, "n1", "n2", "nodeDead", "silence"),
@@ -124,9 +130,11 @@ def test_an_owner_that_is_elected_anew_after_an_unwitnessed_period_has_announced
     assert moves(timeline_of(OWNED_BY_N2, again)) == []
 
 
-@pytest.mark.parametrize(("named", "former"), [("n2", "n3"), ("n4", "n3"), ("n5", "n5")])
-def test_a_reporter_that_has_missed_the_last_move_does_not_name_the_former_owner(named, former):
-    entries = announced(59.0, "n3", "n2", "speakerJoined"), announced(62.0, "n4", named, "speakerJoined")
+@pytest.mark.parametrize(
+    ("at", "named", "former"), [(55, "n2", "n3"), (55, "n4", "n3"), (59, "n5", "n3"), (55, "n5", "n5")]
+)
+def test_a_reporter_that_has_missed_the_last_move_does_not_name_the_former_owner(at, named, former):
+    entries = announced(at, "n3", "n2", "speakerJoined"), announced(62.0, "n4", named, "speakerJoined")
     assert moves(timeline_of(OWNED_BY_N2, *entries, local=deaf(60.0, 61.0)))[-1] == (62.0, former, "n4")
 
 
