@@ -179,8 +179,9 @@ class History:
             return inf
         # An owner that is cut off believes that it still answers, so its own word excludes only earlier periods.
         after = min(at, before.confirmed) if entry.cause == Cause.UNKNOWN else at
-        # Without a report, it is unknown when the former owner had the address.
-        floor = before.start if before.report is not None else min(before.start, at - REPEATED_S)
+        # The former owner's announcement came first, unless nobody heard it or the frames may have crossed.
+        ordered = before.report is not None and at - before.start >= SAME_S
+        floor = before.start if ordered else min(before.start, at - REPEATED_S)
         starts = (span.start for span in self._blind if max(after, floor) < span.end and span.start < at)
         return max(min(starts, default=inf), floor)
 

@@ -80,7 +80,7 @@ def test_an_owner_that_was_cut_off_does_not_know_when_it_lost_the_address():
 def test_an_owner_that_hears_a_second_one_and_stays_has_the_address_back():
     timeline = timeline_of(OWNED_BY_N1, announced(62.0, "n2"), local=deaf(60.0, 62.3))
     assert moves(timeline) == [(62.0, "n1", "n2"), (62.0, "n2", "n1")]
-    assert timeline.moves[0].uncertainty_s > 2.0 > timeline.moves[1].uncertainty_s
+    assert all(move.uncertainty_s > 2.0 for move in timeline.moves)
     assert timeline.addresses[0].periods[-1].owners == ("n1",)
 
 
