@@ -156,12 +156,12 @@ def _crosses(found: Sequence[Tenure], report: Report, sightings: Iterable[Report
     former = found[-2:][0].node, last.report.entry.previous if last.report is not None else None
     if node not in former:
         return False
-    if last.reason or last.confirmed > at + SAME_S:
-        return last.confirmed > at + SAME_S or last.reason not in _GAVE_WAY
-    return any(
-        each.source is report.source and each.entry.node == last.node and at <= each.at < at + PAUSE_S
-        for each in sightings
-    )
+    if last.confirmed > at + SAME_S or (last.reason and last.reason not in _GAVE_WAY):
+        return True
+    later = (each for each in sightings if each.entry.node == last.node and each.at >= at)
+    if last.reason:
+        return any(each.at <= last.confirmed for each in later)
+    return any(each.source is report.source and each.at < at + PAUSE_S for each in later)
 
 
 def _add_sighted(found: list[Tenure], report: Report, breaks: Iterable[float]) -> None:

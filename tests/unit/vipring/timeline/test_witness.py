@@ -27,14 +27,17 @@ def deaf(start, end):
     return NodeEntry(start, "deaf", "n1"), NodeEntry(end, "hearing", "n1")
 
 
-def timeline_of(*entries, local=(), members=(), held_by_n2=False):
-    """The timeline from 50 s on, by a journal of n1 with these entries. With `held_by_n2`, n2 has one too."""
+def timeline_of(*entries, local=(), members=(), held_by_n2=False, heard_too=()):
+    """The timeline from 50 s on, by a journal of n1 with these entries. With `held_by_n2`, n2 has one too.
+
+    `heard_too` stands for the sightings of a further witness, which may be of n1.
+    """
     journals = Cluster(nodes=1, services=0).journals()
     (run,) = journals.runs
     other = replace(run, node="n2", joined=None, held={ADDRESS: ()})
     logs = {
         "claims": [each for each in entries if each.node == "n1"],
-        "sightings": [each for each in entries if each.node != "n1"],
+        "sightings": [*(each for each in entries if each.node != "n1"), *heard_too],
         "local": local,
         "members": members,
     }
@@ -110,6 +113,13 @@ def test_a_crossing_frame_is_no_move_although_the_successor_stalls_at_once():
     taken = announced(60.0, "n1", "n2", "speakerJoined", "toldTo")
     timeline = timeline_of(OWNED_BY_N2, taken, announced(60.01, "n2"), withdrawn(60.02, "leaseExpired"))
     assert [move for move in moves(timeline) if move[2] is not None] == [(60.0, "n2", "n1")]
+
+
+def test_where_two_announce_in_turn_the_return_follows_the_last_frame_of_the_one_that_gives_way():
+    own = announced(60.0, "n1", "n2", "speakerJoined", "toldTo"), withdrawn(60.15, "otherAnnounces")
+    heard = announced(60.01, "n2"), announced(60.1, "n1"), announced(60.2, "n2")
+    timeline = timeline_of(OWNED_BY_N2, *own, heard_too=heard)
+    assert moves(timeline) == [(60.0, "n2", "n1"), (60.2, "n1", "n2")]
 
 
 def test_a_return_to_an_owner_that_never_let_go_is_uncertain_if_its_witness_was_deaf():
