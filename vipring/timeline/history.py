@@ -70,7 +70,7 @@ class History:
         if first is None or first.entry.previous is None:
             return []
         own = any(span.start < first.at < span.end for span in covered.get(first.entry.previous, ()))
-        if own and first.entry.cause not in OF_PREVIOUS:
+        if own and first.entry.cause not in (Cause.NODE_DEAD, Cause.SPEAKER_LEFT):
             # It was elected, but its own journal shows that it never announced.
             return []
         start = max((span.end for span in self._blind if span.end <= first.at), default=first.at)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 from speaker.journal.causes import Cause
@@ -97,6 +98,7 @@ def tenures(
 
     A tenure is split where its owner wins against a second owner, so each tenure begins with an announcement.
     """
+    _order_as_witnessed(known)
     steps: list[tuple[float, int, Tenure | Report]] = [(each.start, 0, each) for each in known.own]
     steps += ((each.at, 1, each) for each in known.sightings)
     steps += ((each.confirmed, 2, each) for each in known.own if each.reason in _GAVE_WAY)
@@ -132,6 +134,22 @@ def tenures(
         # A witness that has just started hears the repetitions of an earlier announcement.
         found[0].report = None
     return found
+
+
+def _order_as_witnessed(known: Evidence) -> None:
+    """Where two owners' clocks cannot tell who announced first, witnesses that heard both decide."""
+    for one, other in pairwise(sorted(known.own, key=lambda each: each.start)):
+        if one.report is None or other.report is None:
+            continue
+        if other.start - one.start > one.report.source.uncertainty_s + other.report.source.uncertainty_s:
+            continue
+        heard: dict[int, list[str]] = {}
+        for at, entry, source in sorted(known.sightings, key=lambda each: each.at):
+            if entry.node in (one.node, other.node) and abs(at - one.start) < SAME_S:
+                heard.setdefault(id(source), []).append(entry.node)
+        firsts = [nodes[0] for nodes in heard.values() if len(set(nodes)) == 2]
+        if firsts.count(other.node) > firsts.count(one.node):
+            one.start, other.start = other.start, one.start
 
 
 def _add_reported(found: list[Tenure], tenure: Tenure) -> None:

@@ -160,3 +160,22 @@ def test_the_last_sign_of_life_counts_only_if_its_watcher_heard_until_the_verdic
         members=(NodeEntry(63.0, "dead", "n2"),),
     )
     assert [move.ownerless_s for move in timeline.moves] == [ownerless_s]
+
+
+def test_a_speaker_that_starts_without_a_link_is_no_former_owner():
+    assert moves(timeline_of(announced(60.0, "n2", "n1", "linkLost"))) == [(60.0, None, "n2")]
+
+
+def test_a_witness_orders_two_announcements_that_are_closer_than_the_clocks_can_tell():
+    journals = Cluster(services=0).journals()
+    one, two, witness = journals.runs
+    heard = announced(60.0, "n2"), announced(60.002, "n1")
+    runs = (
+        replace(one, claims=replace(one.claims, entries=(announced(60.0, "n1", reason="silence"),))),
+        replace(two, claims=replace(two.claims, entries=(announced(60.002, "n2", reason="silence"),))),
+        replace(witness, sightings=replace(witness.sightings, entries=heard)),
+    )
+    runs = tuple(
+        replace(run, earliest=one.earliest, latest=one.latest, answered=one.answered) for run in runs
+    )
+    assert [move.owner for move in merge(replace(journals, runs=runs), 0.0).moves] == ["n2", "n1"]
