@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import pairwise
+from itertools import dropwhile, pairwise
 from typing import Final, NamedTuple
 
 from speaker.journal.causes import Cause
@@ -176,7 +176,9 @@ def _crosses(found: Sequence[Tenure], report: Report, sightings: Iterable[Report
         return False
     if last.confirmed > at + SAME_S or (last.reason and last.reason not in _GAVE_WAY):
         return True
-    later = (each for each in sightings if each.entry.node == last.node and each.at >= at)
+    # Frames that a witness reads at once have the same time, so their order in its journal counts.
+    rest = dropwhile(lambda each: each is not report, sorted(sightings, key=lambda each: each.at))
+    later = (each for each in rest if each.entry.node == last.node)
     if last.reason:
         return any(each.at <= last.confirmed for each in later)
     return any(each.source is report.source and each.at < at + PAUSE_S for each in later)

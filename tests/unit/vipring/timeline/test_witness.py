@@ -122,6 +122,12 @@ def test_where_two_announce_in_turn_the_return_follows_the_last_frame_of_the_one
     assert moves(timeline) == [(60.0, "n2", "n1"), (60.2, "n1", "n2")]
 
 
+def test_frames_that_a_witness_reads_at_once_count_in_their_order():
+    turns = OWNED_BY_N2, announced(60.0, "n3"), announced(60.0, "n2")
+    assert moves(timeline_of(*turns)) == [(60.0, "n2", "n3"), (60.0, "n3", "n2")]
+    assert moves(timeline_of(*turns, announced(60.0, "n3"))) == [(60.0, "n2", "n3")]
+
+
 def test_a_return_to_an_owner_that_never_let_go_is_uncertain_if_its_witness_was_deaf():
     timeline = timeline_of(
         announced(60.0, "n1", "n2", "nodeDead", "silence"),
