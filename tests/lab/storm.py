@@ -10,6 +10,7 @@ import sys
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
+from itertools import takewhile
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -32,6 +33,8 @@ from chaos.stage import Stage, until
 WITHIN_S = 0.1
 CROSSING_S = 0.25
 """A responder that waits for the processor may repeat a frame so long after its successor's first. Then it is fenced."""
+NEXT_FRAME_S = 1.25
+"""A new owner repeats its announcement at least this often."""
 DUEL_S = 0.5
 WRONG_CLOCK_S = 3600.0
 
@@ -221,7 +224,7 @@ def wire_moves(record: FrameRecord, nodes: Mapping[str, str], ahead: float) -> l
 
 def _goes_on(move: WireMove, later: Sequence[Any], nodes: Mapping[str, str]) -> bool:
     """Whether the new owner repeats its announcement without a probe. If not, it has given way to the former one."""
-    for frame in later:
+    for frame in takewhile(lambda each: each.at - later[0].at < NEXT_FRAME_S, later):
         if nodes.get(frame.mac) == move.owner:
             if frame.kind == "announcement" and frame.sender == move.address:
                 return True
