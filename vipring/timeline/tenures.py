@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import dropwhile, pairwise
 from typing import Final, NamedTuple
@@ -106,10 +106,12 @@ def tenures(
     for at, kind, step in sorted(steps, key=lambda each: each[:2]):
         if isinstance(step, Report):
             node = step.entry.node
-            if _crosses(found, step, known.sightings):
+            if _crosses(found, step, known):
                 continue
             if any(start + SAME_S < at < end - SAME_S for start, end in covered.get(node, ())):
-                _reclaim(found, node, at, step.source)
+                # Its last frame before it gives way is a move too, unless the other owner answers it.
+                stands = _unanswered(found, step, known)
+                _reclaim(found, node, at, step.source, holds_s=0.0 if stands else SAME_S)
                 continue
             breaks = [each.back - SAME_S for each in gone.get(node, ())] + [
                 each.at for each in known.vacancies
@@ -165,7 +167,7 @@ def _add_reported(found: list[Tenure], tenure: Tenure) -> None:
         found.append(tenure)
 
 
-def _crosses(found: Sequence[Tenure], report: Report, sightings: Iterable[Report]) -> bool:
+def _crosses(found: Sequence[Tenure], report: Report, known: Evidence) -> bool:
     """Whether a former owner's last frame has crossed its successor's first. The successor then goes on."""
     at, node = report.at, report.entry.node
     if not found or found[-1].node == node or at - found[-1].start >= SAME_S:
@@ -176,12 +178,35 @@ def _crosses(found: Sequence[Tenure], report: Report, sightings: Iterable[Report
         return False
     if last.confirmed > at + SAME_S or (last.reason and last.reason not in _GAVE_WAY):
         return True
-    # Frames that a witness reads at once have the same time, so their order in its journal counts.
-    rest = dropwhile(lambda each: each is not report, sorted(sightings, key=lambda each: each.at))
-    later = (each for each in rest if each.entry.node == last.node)
+    others = (each for each in known.sightings if each.source is not report.source)
+    heard = any(each.entry.node == last.node and abs(each.at - last.start) < SAME_S for each in others)
+    if heard and report.source.run.node == last.node:
+        # The successor may have read an earlier frame late. Its witnesses know the order.
+        return True
     if last.reason:
-        return any(each.at <= last.confirmed for each in later)
-    return any(each.source is report.source and each.at < at + PAUSE_S for each in later)
+        return any(each.at <= last.confirmed for each in _later(last, report, known))
+    return _heard_next(last, report, known)
+
+
+def _unanswered(found: Sequence[Tenure], report: Report, known: Evidence) -> bool:
+    """Whether another node than the settled owner has announced, and the owner is not heard again."""
+    if not found or found[-1].node == report.entry.node or report.at - found[-1].start < SAME_S:
+        return False
+    return found[-1].confirmed < report.at + SAME_S and not _heard_next(found[-1], report, known)
+
+
+def _heard_next(tenure: Tenure, report: Report, known: Evidence) -> bool:
+    """Whether the witness of a report hears a tenure's owner again within the pause between two repetitions."""
+    return any(
+        each.source is report.source and each.at < report.at + PAUSE_S
+        for each in _later(tenure, report, known)
+    )
+
+
+def _later(tenure: Tenure, report: Report, known: Evidence) -> Iterator[Report]:
+    """The sightings of a tenure's owner after a report. Frames that were read at once keep their order."""
+    rest = dropwhile(lambda each: each is not report, sorted(known.sightings, key=lambda each: each.at))
+    return (each for each in rest if each.entry.node == tenure.node)
 
 
 def _add_sighted(found: list[Tenure], report: Report, breaks: Iterable[float]) -> None:

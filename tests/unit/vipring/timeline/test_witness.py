@@ -128,6 +128,32 @@ def test_frames_that_a_witness_reads_at_once_count_in_their_order():
     assert moves(timeline_of(*turns, announced(60.0, "n3"))) == [(60.0, "n2", "n3")]
 
 
+def test_the_last_frame_of_an_owner_that_gives_way_is_a_move_if_the_other_stays_silent():
+    own = OWNED_BY_N1, withdrawn(61.1, "otherAnnounces"), announced(62.0, "n1", "n1", "twoOwners", "silence")
+    heard = announced(60.0, "n2", "n1", "speakerJoined"), announced(61.0, "n1")
+    assert moves(timeline_of(*own, heard_too=heard)) == [
+        (60.0, "n1", "n2"),
+        (61.0, "n2", "n1"),
+        (62.0, "n1", "n1"),
+    ]
+    answered = timeline_of(*own, heard_too=(*heard, announced(61.05, "n2")))
+    assert moves(answered) == [(60.0, "n1", "n2"), (62.0, "n2", "n1")]
+
+
+def test_a_witness_knows_better_than_the_successor_whether_the_former_owner_announced_after_it():
+    journals = Cluster(nodes=2, services=0).journals()
+    one, two = journals.runs
+    own = announced(60.0, "n1", "n3", "speakerJoined", "toldTo"), withdrawn(60.1, "otherAnnounces")
+    one = replace(
+        one,
+        claims=replace(one.claims, entries=own),
+        sightings=replace(one.sightings, entries=(announced(60.04, "n3"),)),
+    )
+    two = replace(two, sightings=replace(two.sightings, entries=(announced(59.95, "n1"),)))
+    assert "n3" not in [move.owner for move in merge(replace(journals, runs=(one, two)), 0.0).moves]
+    assert "n3" in [move.owner for move in merge(replace(journals, runs=(one,)), 0.0).moves]
+
+
 def test_a_return_to_an_owner_that_never_let_go_is_uncertain_if_its_witness_was_deaf():
     timeline = timeline_of(
         announced(60.0, "n1", "n2", "nodeDead", "silence"),
