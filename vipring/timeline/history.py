@@ -137,7 +137,10 @@ class History:
             # An owner that is cut off believes that it still answers.
             unheard = end.at > at and end.silent is None and not _handed_over(before, report, end.departure)
             if end.known and not (unheard and entry.reason):
-                ownerless = max(0.0, at - min(end.at, end.silent or inf))
+                vacant = min(at, end.at, end.silent or inf)
+                # Another node may have had the address while nobody was a witness.
+                if not any(max(span.start, vacant) < min(span.end, at) for span in self._blind):
+                    ownerless = at - vacant
             if self._follows_unwitnessed(index, report):
                 previous, ownerless, phases = entry.previous, 0.0 if entry.reason == "toldTo" else None, []
             if (earliest := self._earliest(before, report)) < at:

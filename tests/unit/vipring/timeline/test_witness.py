@@ -211,3 +211,9 @@ def test_a_witness_orders_two_announcements_that_are_closer_than_the_clocks_can_
         replace(run, earliest=one.earliest, latest=one.latest, answered=one.answered) for run in runs
     )
     assert [move.owner for move in merge(replace(journals, runs=runs), 0.0).moves] == ["n2", "n1"]
+
+
+def test_the_time_without_an_owner_is_unknown_across_an_unwitnessed_period():
+    entries = OWNED_BY_N1, withdrawn(55.0, "notTaken"), announced(75.0, "n2", "n1", "nodeChanged")
+    assert timeline_of(*entries).moves[-1].ownerless_s == pytest.approx(20.0, abs=0.05)
+    assert timeline_of(*entries, local=deaf(60.0, 62.3)).moves[-1].ownerless_s is None
