@@ -29,6 +29,7 @@ from chaos.scenarios.acts import ringport
 from chaos.scenarios.acts.pods import renew_speaker
 from chaos.scenarios.maintenance import label
 from chaos.stage import Stage, until
+from vipring.timeline.sources import REPEATED_S
 
 WITHIN_S = 0.1
 CROSSING_S = 0.25
@@ -195,6 +196,7 @@ async def stormy_lab(nodes: int, services: int, seed: int) -> AsyncIterator[Stor
         await stage.external_ips(names, 60)
         storm = Storm(stage, recorder, random.Random(seed))
         await storm.settled()
+        await anyio.sleep(REPEATED_S + 0.5)  # a speaker counts as a witness only from this age on
         yield storm
 
 
