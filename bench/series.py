@@ -1,7 +1,8 @@
 """Which cases of chaos/relay are played in which labs, what they left, and which promises they broke."""
 
 import statistics
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -13,7 +14,6 @@ from chaos.relay.cases import CASES
 from chaos.relay.play import Figures, Result, broken_promises
 from chaos.relay.site import CLUSTER, Variant
 
-DIRECTORY: Final = RESULTS / "services"
 MAIN: Final = Variant()
 OFF: Final = Variant(relay="off")
 PAIRWISE: Final = (
@@ -61,15 +61,41 @@ class Facts(msgspec.Struct, frozen=True):
     """The broken promises of runs that `--again` has replaced."""
 
 
-def file_of(name: str) -> Path:
-    """Where the facts of a series are kept."""
-    return DIRECTORY / f"{name}.json"
+@dataclass
+class Suite:
+    """Series whose facts are kept in one directory, a file each."""
 
+    directory: Path
+    series: Mapping[str, Series]
+    broken: Callable[[Variant, Result], list[str]]
+    broken_across_runs: Callable[[Mapping[str, Facts]], list[str]] = lambda _: []
 
-def measured() -> dict[str, Facts]:
-    """The facts of every series that has some."""
-    names = (name for name in SERIES if file_of(name).exists())
-    return {name: msgspec.json.decode(file_of(name).read_bytes(), type=Facts) for name in names}
+    def measured(self) -> dict[str, Facts]:
+        """The facts of every series that has some."""
+        names = (name for name in self.series if self._file_of(name).exists())
+        return {name: msgspec.json.decode(self._file_of(name).read_bytes(), type=Facts) for name in names}
+
+    def write(
+        self, name: str, before: Facts, fresh: Facts, results: Iterable[Result], replaced: Iterable[str] = ()
+    ) -> None:
+        """Write the facts of a series, with the commits of both `before` and `fresh`."""
+        commits = dict.fromkeys([*before.commit.split(), fresh.commit])
+        after = Facts(" ".join(commits), fresh.kubernetes, tuple(results), tuple(replaced))
+        self.directory.mkdir(exist_ok=True)
+        self._file_of(name).write_bytes(msgspec.json.encode(after) + b"\n")
+
+    def complaints(self, found: Mapping[str, Facts]) -> list[str]:
+        """Every promise that was broken or not measured, a line each."""
+        lines = []
+        for name, (variant, cases) in self.series.items():
+            results = found[name].results if name in found else ()
+            if missing := [case for case in cases if case not in {result.case for result in results}]:
+                lines.append(f"{name}: not played: {', '.join(missing) if results else 'all cases'}")
+            lines += [f"{name}, {line}" for result in results for line in self.broken(variant, result)]
+        return lines + self.broken_across_runs(found)
+
+    def _file_of(self, name: str) -> Path:
+        return self.directory / f"{name}.json"
 
 
 def figures(found: Mapping[str, Facts], variants: Iterable[Variant], case: str, mode: str) -> list[Figures]:
@@ -99,17 +125,12 @@ def broken(variant: Variant, result: Result) -> list[str]:
     return [f"{result.case}: {promise}" for promise in found]
 
 
-def complaints(found: Mapping[str, Facts]) -> list[str]:
-    """Every promise that was broken or not measured, a line each."""
-    lines = []
-    for name, (variant, cases) in SERIES.items():
-        results = found[name].results if name in found else ()
-        if missing := [case for case in cases if case not in {result.case for result in results}]:
-            lines.append(f"{name}: not played: {', '.join(missing) if results else 'all cases'}")
-        lines += [f"{name}, {line}" for result in results for line in broken(variant, result)]
-    for case in DEATHS:
-        if (times := last_failures(found, MAIN, case)) and (median := statistics.median(times)) > MEDIAN_S:
-            lines.append(f"{case}: the last request failed after {median:.2f} s at the median")
+def _broken_across_runs(found: Mapping[str, Facts]) -> list[str]:
+    lines = [
+        f"{case}: the last request failed after {median:.2f} s at the median"
+        for case in DEATHS
+        if (times := last_failures(found, MAIN, case)) and (median := statistics.median(times)) > MEDIAN_S
+    ]
     for case in RELEASES:
         on, off = (
             [one.failed for one in figures(found, [each], case, "connections")] for each in (MAIN, OFF)
@@ -121,3 +142,6 @@ def complaints(found: Mapping[str, Facts]) -> list[str]:
     if any(not one.failed for one in figures(found, [OFF], "maintenance", "connections")):
         lines.append("maintenance: the clients miss the resets that --relay=off must cause")
     return lines
+
+
+SUITE: Final = Suite(RESULTS / "services", SERIES, broken, _broken_across_runs)

@@ -9,7 +9,7 @@ import argparse
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -62,37 +62,46 @@ def measure(name: str, *, fresh: series.Facts, earlier: Mapping[str, series.Fact
     if wanted := [case for case in cases if case not in good]:
         good |= {result.case: result for result in play(name, variant, wanted)}
         replaced = [line for result in before.results for line in series.broken(variant, result)]
-        commits = dict.fromkeys([*before.commit.split(), fresh.commit])
-        results = tuple(good[case] for case in cases if case in good)
-        after = series.Facts(" ".join(commits), fresh.kubernetes, results, (*before.replaced, *replaced))
-        series.DIRECTORY.mkdir(exist_ok=True)
-        series.file_of(name).write_bytes(msgspec.json.encode(after) + b"\n")
+        results = [good[case] for case in cases if case in good]
+        series.SUITE.write(name, before, fresh, results, [*before.replaced, *replaced])
+
+
+class Command(argparse.ArgumentParser):
+    """The command line that plays a suite. `labs` is the default of `--labs`."""
+
+    def __init__(self, module: str, doc: str, suite: series.Suite, *, labs: int) -> None:
+        super().__init__(prog=f"python -m {module}", description=doc.splitlines()[0])
+        self._suite, self._names = suite, ", ".join(suite.series)
+        self.add_argument("names", nargs="*", metavar="SERIES", help=f"{self._names} (default: all)")
+        text = f"labs at a time (default {labs})"
+        self.add_argument("--labs", type=int, choices=range(1, 9), default=labs, metavar="N", help=text)
+
+    def run(
+        self, args: argparse.Namespace, one: Callable[..., None], write: Callable[[], None], *, keep: bool
+    ) -> int:
+        """Call `one` for each chosen series, with the recorded facts if `keep`. Then `write`, and judge all results."""
+        suite = self._suite
+        if unknown := [name for name in args.names if name not in suite.series]:
+            self.error(f"{unknown[0]}: allowed are {self._names}")
+        one = partial(one, fresh=fresh_facts(), earlier=suite.measured() if keep else {})
+        with ThreadPoolExecutor(max_workers=args.labs) as labs:
+            list(labs.map(one, args.names or suite.series))
+        write()
+        broken = suite.complaints(suite.measured())
+        print("\n".join(broken) or "every promise was kept")
+        return 1 if broken else 0
 
 
 def main(argv: list[str] | None = None) -> int:
     """Play the chosen series, write the pages, and judge all results."""
-    parser = argparse.ArgumentParser(prog="python -m bench.services", description=__doc__.splitlines()[0])
-    parser.add_argument(
-        "names", nargs="*", metavar="SERIES", help=f"{', '.join(series.SERIES)} (default: all)"
-    )
-    parser.add_argument(
-        "--labs", type=int, choices=range(1, 9), default=2, metavar="N", help="labs at a time (default 2)"
-    )
+    parser = Command("bench.services", __doc__, series.SUITE, labs=2)
     parser.add_argument(
         "--again",
         action="store_true",
         help="play only cases that are missing or broke a promise; the page names the latter",
     )
     args = parser.parse_args(argv)
-    if unknown := [name for name in args.names if name not in series.SERIES]:
-        parser.error(f"{unknown[0]}: allowed are {', '.join(series.SERIES)}")
-    one = partial(measure, fresh=fresh_facts(), earlier=series.measured() if args.again else {})
-    with ThreadPoolExecutor(max_workers=args.labs) as labs:
-        list(labs.map(one, args.names or series.SERIES))
-    page.write()
-    broken = series.complaints(series.measured())
-    print("\n".join(broken) or "every promise was kept")
-    return 1 if broken else 0
+    return parser.run(args, measure, page.write, keep=args.again)
 
 
 if __name__ == "__main__":

@@ -1,19 +1,15 @@
 """Which cases of chaos/relay/spread.py are played in which labs, what they left, and which promises they broke."""
 
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Final
 
-import msgspec
-
 from bench.facts import RESULTS
-from bench.series import Facts, Series
+from bench.series import Series, Suite
 from chaos.family import Family
 from chaos.relay.play import Result, broken_promises
 from chaos.relay.site import Variant
 from chaos.relay.spread import CASES, cases_for
 
-DIRECTORY: Final = RESULTS / "spread"
 RECOVERY_S: Final = {"layer2": 0.7, "next-hops": 0.8}
 """In every run, the last failed request starts so soon after a loss of power."""
 
@@ -39,17 +35,6 @@ SERIES: Final[Mapping[str, Series]] = {
 """A variant without the annotation is a baseline."""
 
 
-def file_of(name: str) -> Path:
-    """Where the facts of a series are kept."""
-    return DIRECTORY / f"{name}.json"
-
-
-def measured() -> dict[str, Facts]:
-    """The facts of every series that has some."""
-    names = (name for name in SERIES if file_of(name).exists())
-    return {name: msgspec.json.decode(file_of(name).read_bytes(), type=Facts) for name in names}
-
-
 def broken(variant: Variant, result: Result) -> list[str]:
     """The promises that one run broke. A baseline must break some, or the case would prove nothing."""
     found = broken_promises(CASES[result.case], result, recovery_s=RECOVERY_S[variant.announce])
@@ -58,12 +43,4 @@ def broken(variant: Variant, result: Result) -> list[str]:
     return [f"{result.case}: {promise}" for promise in found]
 
 
-def complaints(found: Mapping[str, Facts]) -> list[str]:
-    """Every promise that was broken or not measured, a line each."""
-    lines = []
-    for name, (variant, cases) in SERIES.items():
-        results = found[name].results if name in found else ()
-        if missing := [case for case in cases if case not in {result.case for result in results}]:
-            lines.append(f"{name}: not played: {', '.join(missing) if results else 'all cases'}")
-        lines += [f"{name}, {line}" for result in results for line in broken(variant, result)]
-    return lines
+SUITE: Final = Suite(RESULTS / "spread", SERIES, broken)

@@ -104,7 +104,7 @@ def origin(found: Found) -> str:
 
 def measured(found: Found) -> list[str]:
     """Both tables, where they come from, and what was not kept."""
-    broken = [f"* {line}" for line in series.complaints(found)]
+    broken = [f"* {line}" for line in series.SUITE.complaints(found)]
     replaced = [f"* {name}, {line}" for name, facts in found.items() for line in facts.replaced]
     return [
         "**A node loses power.** The time from the fault to the start of the last failed request, with policy Cluster.",
@@ -150,12 +150,12 @@ def headline(found: Found) -> list[str]:
 
 def rendered(page: str) -> str:
     """The page with what was measured."""
-    return filled(page, {"bench.services": lambda: measured(series.measured())})
+    return filled(page, {"bench.services": lambda: measured(series.SUITE.measured())})
 
 
 def introduced(readme: str) -> str:
     """README with its headline figures."""
-    return filled(readme, {"bench.services": lambda: headline(series.measured())})
+    return filled(readme, {"bench.services": lambda: headline(series.SUITE.measured())})
 
 
 def write() -> None:

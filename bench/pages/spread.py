@@ -151,7 +151,7 @@ def links(results: Sequence[Result]) -> dict[str, str]:
 
 def measured(found: Found) -> list[str]:
     """All tables, where they come from, and what was not kept."""
-    broken = [f"* {line}" for line in spread_series.complaints(found)]
+    broken = [f"* {line}" for line in spread_series.SUITE.complaints(found)]
     return [
         "**Shares.** The fewest and the most that a Pod got under Local, or a node under Cluster. In brackets is the largest "
         "difference from an equal share.",
@@ -176,7 +176,7 @@ def measured(found: Found) -> list[str]:
 
 def rendered(page: str) -> str:
     """The page with what was measured."""
-    return filled(page, {"bench.spread": lambda: measured(spread_series.measured())})
+    return filled(page, {"bench.spread": lambda: measured(spread_series.SUITE.measured())})
 
 
 def write() -> None:

@@ -48,7 +48,7 @@ def test_the_variants_cover_every_pair_of_settings():
 
 
 def test_good_results_raise_no_complaint():
-    assert not series.complaints(found())
+    assert not series.SUITE.complaints(found())
 
 
 @pytest.mark.parametrize(
@@ -62,7 +62,7 @@ def test_good_results_raise_no_complaint():
     ],
 )
 def test_a_broken_promise_is_named_on_the_page(variant, case, figures, words):
-    (line,) = series.complaints(found(variant, case, **figures))
+    (line,) = series.SUITE.complaints(found(variant, case, **figures))
     assert words in line
     assert page.measured(found(variant, case, **figures))[-1] == f"* {line}"
 
@@ -72,7 +72,10 @@ def test_a_series_that_ended_early_or_is_missing_is_named():
     first, second, *_ = some
     some[first] = Facts("0123456789ab", "v1.35.4", some[first].results[:-1])
     del some[second]
-    assert series.complaints(some) == [f"{first}: not played: downgrade", f"{second}: not played: all cases"]
+    assert series.SUITE.complaints(some) == [
+        f"{first}: not played: downgrade",
+        f"{second}: not played: all cases",
+    ]
 
 
 def test_the_tables_add_up_the_runs_beside_the_baseline():
@@ -93,15 +96,15 @@ def test_a_series_is_played_in_its_variant():
 
 def test_a_run_that_is_played_again_stays_on_the_page(tmp_path, monkeypatch):
     variant, asked = PAIRWISE[0], []
-    monkeypatch.setattr(series, "DIRECTORY", tmp_path)
+    monkeypatch.setattr(series.SUITE, "directory", tmp_path)
     monkeypatch.setattr(
         services, "play", lambda _, __, cases: asked.extend(cases) or [usual(variant, "restart")]
     )
     fresh = Facts("fedcba987654", "v1.35.4", ())
     services.measure(str(variant), fresh=fresh, earlier=found(variant, "restart", failed=1))
     assert asked == ["restart"]
-    after = found() | series.measured()
-    assert not series.complaints(after)
+    after = found() | series.SUITE.measured()
+    assert not series.SUITE.complaints(after)
     lines = page.measured(after)
     assert lines[-1] == f"* {variant}, restart: connections to cluster: 1 of 100 failed"
     assert "Commit 0123456, fedcba9." in lines[-5]

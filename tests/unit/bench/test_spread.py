@@ -71,11 +71,11 @@ def test_the_tables_show_the_worst_census_and_every_time():
 
 
 def test_a_failed_run_stays_on_the_page_when_more_are_added(tmp_path, monkeypatch):
-    monkeypatch.setattr(spread_series, "DIRECTORY", tmp_path)
+    monkeypatch.setattr(spread_series.SUITE, "directory", tmp_path)
     monkeypatch.setattr(services, "play", lambda *_: [death()])
     earlier = {str(SPREAD): Facts("0123456789ab", "v1.35.4", (death(last_s=0.9),))}
     spread.measure(str(SPREAD), runs=1, fresh=Facts("fedcba987654", "v1.35.4", ()), earlier=earlier)
-    text = "\n".join(page.measured(spread_series.measured()))
+    text = "\n".join(page.measured(spread_series.SUITE.measured()))
     assert "0.90 s, 0.50 s" in text
     assert (
         f"* {SPREAD}, spread-owner-dies: requests to local: 25 of 100 failed, the last after 0.90 s" in text
