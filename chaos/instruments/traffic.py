@@ -180,6 +180,8 @@ class Client:
                     async with asyncio.timeout(HANG_S):
                         await self._exchange(sock)
                     longest = max(longest, time.monotonic() - asked)
+                # As most programs do, close with a FIN. Conntrack then keeps the entry for two minutes.
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 0, 0))
             except OSError as failure:
                 if not opened.is_set():
                     raise

@@ -316,7 +316,8 @@ class Lab:
     ) -> float:
         """Send a signal to the main process of the container named `what` on a node; returns when, monotonic seconds.
 
-        With `children` to the processes that it started instead, the main process excepted.
+        With `children` to the processes that it started instead, the main process excepted. Kubernetes' own
+        kube-proxy counts as a container.
         """
         self.plan.node(node)
         op: Op = "kill_children" if children else "kill"

@@ -49,7 +49,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         prog="python -m chaos.relay",
         description="Count failed requests and broken connections, through Kubernetes' own kube-proxy.",
-        epilog="cases:\n" + "".join(f"  {case.name:26}{case.summary}\n" for case in _CASES.values()),
+        epilog="cases:\n" + "".join(f"  {case.name:28}{case.summary}\n" for case in _CASES.values()),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument(

@@ -79,7 +79,6 @@ async def play(site: Site, case: Case) -> Result:
         async with anyio.create_task_group() as tasks:
             for client in clients.values():
                 tasks.start_soon(client.stop)
-        site.clients_ended = time.monotonic()
         dead = was_up - set(site.up)
         figures = tuple(_count(site, key, client.record(), fault, dead) for key, client in clients.items())
         if case.shuts_out:

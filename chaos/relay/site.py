@@ -6,14 +6,12 @@ import contextlib
 import itertools
 import re
 import sys
-import time
 from collections import Counter
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Final, Literal
 
-import anyio
 import msgspec
 from typing_extensions import override
 
@@ -42,9 +40,8 @@ _PODS: Final = "/api/v1/namespaces/default/pods"
 _SERVICES: Final = "/api/v1/namespaces/default/services"
 PORT_BLOCK: Final = 5000
 _KEPT_BLOCK: Final = 500
-_SAME_PORTS: Final = {"connections": 47000, "arrivals": 47500}
-_REUSE_AFTER_S: Final = 2.0
-"""Open connections to a spread Service under Local have the same ports in every case, so soon after the last ones ended."""
+_KEPT_PORTS: Final = {"connections": 47000, "arrivals": 47500}
+"""Open connections have the same ports in every case. So they pass conntrack entries of their closed predecessors."""
 PORT_SHIFT: Final = 8000
 """A Service's port is so much higher than its Pods'."""
 
@@ -92,10 +89,6 @@ class Site:
         self._pod_nodes: dict[str, str] = {}
         # A failed SYN leaves a conntrack entry, so a port is used again as late as possible.
         self._port_blocks = itertools.cycle(range(2000, 45000, PORT_BLOCK))
-        # For 10 s after a connection's end, its entry would catch the packets of a later one that pass its node.
-        self._kept_blocks = itertools.cycle(range(48000, 65000, _KEPT_BLOCK))
-        self.clients_ended = 0.0
-        """When the last case's clients closed their connections, in monotonic seconds."""
         self._records = itertools.count()
 
     @property
@@ -128,13 +121,7 @@ class Site:
 
     async def start_client(self, mode: str, service: str, ports: int) -> running.Traffic:
         """Start one mode of chaos/instruments/traffic.py, with so many source ports. Open connections have their own."""
-        if mode not in _SAME_PORTS:
-            first = self.first_port()
-        elif self.variant.spread and service == LOCAL:
-            first, ports = _SAME_PORTS[mode], _KEPT_BLOCK
-            await anyio.sleep(max(0.0, self.clients_ended + _REUSE_AFTER_S - time.monotonic()))
-        else:
-            first, ports = next(self._kept_blocks), _KEPT_BLOCK
+        first, ports = (_KEPT_PORTS[mode], _KEPT_BLOCK) if mode in _KEPT_PORTS else (self.first_port(), ports)
         return await running.start_traffic(
             self.lab.client_exec if self.stage.way is None else self.lab.far_client_exec,
             self.lab.run_dir / f"traffic-{next(self._records)}-{mode}-{service}.jsonl",
@@ -154,6 +141,11 @@ class Site:
         """Cut a node's power; returns when, in monotonic seconds."""
         self.off.add(node)
         return await self.lab.power_off(node)
+
+    async def power_on(self, node: str) -> None:
+        """Give a node its power back."""
+        await self.lab.power_on(node)
+        self.off.remove(node)
 
     async def maintain(self, node: str) -> None:
         """Put a node into maintenance."""
@@ -211,8 +203,7 @@ class Site:
         for node in set(off) - self.off:
             await self.power_off(node)
         for node in self.off - set(off):
-            await self.lab.power_on(node)
-            self.off.remove(node)
+            await self.power_on(node)
         for node in self.in_maintenance ^ set(in_maintenance):
             await label(self.stage, node, "true" if node in in_maintenance else None)
         self.in_maintenance = set(in_maintenance)

@@ -4,18 +4,24 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import signal
 from collections.abc import AsyncIterator, Sequence
 from functools import partial
 from typing import Final
 
+import anyio
+
+from chaos.lab.kubernetes.proxy import KUBE_PROXY
 from chaos.relay import surveys
 from chaos.relay.cases import Case, maintain_owner, owner_dies, roll_speakers
-from chaos.relay.site import CLUSTER, LOCAL, Site, Variant
+from chaos.relay.site import CLUSTER, LOCAL, WITHIN_S, Site, Variant
 
 _UNEVEN: Final = (2, 1, 1, 4)
 """The number of Pods on each node, the owner first. With more nodes it repeats."""
 _FEW: Final = (1, 0, 1, 0)
 _GRACE_S: Final = 600
+_LATE_S: Final = 6
+"""By how much kube-proxy is late. That is three times the speakers' endpoint warm-up."""
 _POLICIES: Final = (LOCAL, CLUSTER)
 _CLIENTS: Final = tuple(itertools.product(("requests", "connections"), _POLICIES))
 _SHARES: Final = tuple(partial(surveys.shares, service=service) for service in _POLICIES)
@@ -96,6 +102,30 @@ async def _roll_pods(site: Site) -> None:
         await site.remove_pod(name)
 
 
+@contextlib.asynccontextmanager
+async def _kube_proxy_late(site: Site, nodes: Sequence[str]) -> AsyncIterator[None]:
+    """It stands still on these nodes until _LATE_S after the block."""
+    for node in nodes:
+        await site.lab.kill(node, KUBE_PROXY, signal.SIGSTOP)
+    yield
+    await anyio.sleep(_LATE_S)
+    for node in nodes:
+        await site.lab.kill(node, KUBE_PROXY, signal.SIGCONT)
+
+
+async def _returns_late(site: Site) -> None:
+    await site.power_on(site.owner)
+    async with _kube_proxy_late(site, [site.owner]):
+        await site.stage.ring_is(site.up, WITHIN_S)
+    await _arrange(site)
+
+
+async def _scale_up_late(site: Site) -> None:
+    async with _kube_proxy_late(site, [node for node in site.up if not site.pods_on(node)]):
+        await site.arrange(pods=_pods(site, _UNEVEN))
+    await surveys.caught_up(site)
+
+
 async def _annotate(site: Site, *, spread: bool) -> None:
     await site.annotate(spread=spread and site.variant.spread)
     await site.settled()
@@ -166,6 +196,12 @@ LAYER2: Final = (
         setting=partial(_arranged, off=True),
         act=_arrange,
     ),
+    _planned(
+        name="spread-late-proxy-returns",
+        summary=f"the owner gets its power back, and its kube-proxy is {_LATE_S} s late",
+        setting=partial(_arranged, off=True),
+        act=_returns_late,
+    ),
     _planned(name="spread-roll-speakers", summary="all speakers are replaced in turn", act=roll_speakers),
     _planned(name="spread-roll-pods", summary="all Pods are replaced by ones on other nodes", act=_roll_pods),
     _planned(
@@ -173,6 +209,12 @@ LAYER2: Final = (
         summary="the Pods are scaled up, also onto nodes that had none",
         setting=partial(_arranged, pods=_FEW),
         act=_arrange,
+    ),
+    _planned(
+        name="spread-late-proxy-scale-up",
+        summary=f"the Pods are scaled up, and kube-proxy on the new nodes is {_LATE_S} s late",
+        setting=partial(_arranged, pods=_FEW),
+        act=_scale_up_late,
     ),
     _measured(
         name="spread-affinity",

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
+import time
 from pathlib import Path
 
+import anyio
+
+from chaos.lab.channel import Reply
 from chaos.lab.errors import LabError
 from chaos.lab.kubeconfig import kubeconfig_text, write_private
 from chaos.lab.kubernetes.programs import program
@@ -12,9 +17,34 @@ from chaos.lab.plan import MGMT_NETWORK, NodePlan
 from chaos.lab.settings import AgentSettings
 from chaos.lab.tools import exited, nft, tool_environment
 
+KUBE_PROXY = "kube-proxy"
+"""Its name for `Lab.kill`."""
 
-async def run_proxy(node: NodePlan, settings: AgentSettings) -> None:
-    """Run kube-proxy until the node is powered off. Raises LabError if it ends before."""
+
+class KubeProxy:
+    """The process of one node."""
+
+    def __init__(self) -> None:
+        self._started = anyio.Event()
+        self._pid = 0
+
+    async def run(self, node: NodePlan, settings: AgentSettings) -> None:
+        """Run until the node is powered off. Raises LabError if kube-proxy ends before."""
+        log = Path(settings.run_dir) / f"kube-proxy-{node.name}.out"
+        process = await _start(node, settings, log)
+        self._pid = process.pid
+        self._started.set()
+        await exited(process.pid)
+        raise LabError(f"kube-proxy on {node.name} ended with {process.wait()}; see {log}")
+
+    async def signal(self, number: int) -> Reply:
+        """Send a signal. On a booting node it arrives before kube-proxy has written a rule."""
+        await self._started.wait()
+        os.kill(self._pid, number)
+        return Reply(at=time.monotonic(), pid=self._pid)
+
+
+async def _start(node: NodePlan, settings: AgentSettings, log: Path) -> subprocess.Popen[bytes]:
     # A network plugin's rule: the API server's answers to Pods must come back over the management network.
     await nft(
         "add table ip plugin\n"
@@ -35,10 +65,7 @@ async def run_proxy(node: NodePlan, settings: AgentSettings) -> None:
         "--conntrack-tcp-timeout-close-wait=0s",
         "--oom-score-adj=0",
     ]
-    log = kubeconfig.with_suffix(".out")
     with log.open("ab") as out:
-        process = subprocess.Popen(  # noqa: ASYNC220 - starting is short
+        return subprocess.Popen(  # noqa: ASYNC220 - starting is short
             command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, env=tool_environment()
         )
-    await exited(process.pid)
-    raise LabError(f"kube-proxy on {node.name} ended with {process.wait()}; see {log}")

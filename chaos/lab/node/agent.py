@@ -22,7 +22,7 @@ from chaos.lab import kernel
 from chaos.lab.channel import Reply, Request, log_elsewhere, serve
 from chaos.lab.clock import now_micro, now_text
 from chaos.lab.errors import LabError
-from chaos.lab.kubernetes.proxy import run_proxy
+from chaos.lab.kubernetes.proxy import KUBE_PROXY, KubeProxy
 from chaos.lab.node.applier import Applier
 from chaos.lab.node.conntrack import forget_all
 from chaos.lab.node.dataplane import KUBE_PROXY_TABLE, TABLE
@@ -78,6 +78,7 @@ class Agent:
         # A node that was off would give its Events the names of those before.
         self._rng = random.Random()
         self._workers: dict[str, PodWorker] = {}
+        self._proxy = KubeProxy() if settings.lab.kubernetes == "real" else None
         self._saying = False
         work = Path(f"/run/lab/{self._plan.name}")
         # A machine that was off has lost what was in its memory.
@@ -112,8 +113,8 @@ class Agent:
         self._tasks.start_soon(
             self._reflector("/api/v1/nodes", Node, f"metadata.name={self._plan.name}").run, self._on_node
         )
-        if self._settings.lab.kubernetes == "real":
-            self._tasks.start_soon(run_proxy, self._plan, self._settings)
+        if self._proxy is not None:
+            self._tasks.start_soon(self._proxy.run, self._plan, self._settings)
         else:
             self._start_data_path()
 
@@ -164,6 +165,8 @@ class Agent:
 
     async def perform(self, request: Request) -> Reply:
         """A command of the engine. Raises LabError."""
+        if self._proxy is not None and (request.op, request.what) == ("kill", KUBE_PROXY):
+            return await self._proxy.signal(request.signal)
         found = (worker.running(request.what) for worker in self._workers.values())
         run = next((run for run in found if run is not None), None)
         if run is None:
