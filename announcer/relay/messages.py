@@ -77,8 +77,6 @@ class SpreadAddress(NamedTuple):
     """New connections are no longer spread, but open ones are still searched."""
     awaiting_map: bool = False
     """The map is being computed. Packets of unknown connections are dropped meanwhile, instead of causing a reset."""
-    local: bool = False
-    """The policy is Local, so kube-proxy keeps the client's address and port."""
     present: bool = True
 
 
@@ -212,7 +210,7 @@ class Counters(NamedTuple):
     relayed: int = 0
     """Second chance: packets of a connection that this node does not have, handed to the next hop."""
     second_choices: int = 0
-    """SYNs that were relayed because kube-proxy picked an avoided endpoint."""
+    """SYNs that were relayed because kube-proxy picked an avoided endpoint, or none for a spread address."""
     unknown: int = 0
     """Packets whose connection no node of the relay group had."""
     dropped: int = 0

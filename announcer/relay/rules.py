@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from announcer.relay import probes, spreadrules
+from announcer.relay import probes, spreadrules, unknown
 from announcer.relay.ttl import SECOND_CHANCE_LARGE, SECOND_CHANCE_SMALL, SECOND_CHOICE, Band
 from announcer.relay.words import FROM_SEGMENT, WORDS, Words
 
@@ -12,23 +12,23 @@ TABLE: Final = "vipring_relay"
 def script(
     version: int,
     *,
-    tcp_loose: bool,
+    timeouts: unknown.Timeouts,
+    tag: int,
     keep_elements: bool,
     spreading: bool = False,
     was_spreading: bool = False,
 ) -> str:
-    """One transaction that writes the table of an IP version. `tcp_loose` is the sysctl nf_conntrack_tcp_loose.
+    """One transaction that writes the table of an IP version.
 
-    `was_spreading`: the table has the sets and chains of spreading now.
+    `tag` is one of `unknown.TAGS`. `was_spreading`: the table has the sets and chains of spreading now.
     """
     words = WORDS[version]
     name = f"{words.ip} {TABLE}"
-    unknown = _unknown(words, tcp_loose=tcp_loose)
     start = f"add table {name}\n{'flush' if keep_elements else 'delete'} table {name}\n"
     if keep_elements and was_spreading and not spreading:
         start += spreadrules.removal(name)
-    body = _sets(words) + (spreadrules.text(words, unknown) if spreading else "")
-    body += _relay(words, unknown, spreading=spreading) + _proof(words, version)
+    body = _sets(words) + unknown.text(words, timeouts, tag) + (spreadrules.text(words) if spreading else "")
+    body += _relay(words, timeouts, spreading=spreading) + _proof(words, version)
     return f"{start}table {name} {{{body}}}\n"
 
 
@@ -50,22 +50,11 @@ def _sets(words: Words) -> str:
     """
 
 
-def _unknown(words: Words, *, tcp_loose: bool) -> list[str]:
-    """The matches for a later packet of a connection that this node does not have."""
-    # With tcp_loose, an invalid ACK belongs to a connection of this node. Another node would answer it with a reset.
-    return [
-        f"tcp flags & syn == 0 ct state {'new' if tcp_loose else 'invalid'}",
-        "tcp flags & (fin | rst) != 0 ct state invalid",
-        f"{words.icmp} type {words.errors} ct state invalid",
-    ]
-
-
-def _relay(words: Words, unknown: list[str], *, spreading: bool) -> str:
+def _relay(words: Words, timeouts: unknown.Timeouts, *, spreading: bool) -> str:
     """kube-proxy's DNAT has the priority -100. Conntrack has -200, and confirms an entry after all chains."""
     ip, ttl = words.ip, words.ttl
     key, original = f"iif . {ip} daddr", f"ct original {ip} daddr"
     send = f"dup to {key} map @next_hops drop"
-    unconfirmed = "\n".join(f"{match} goto second_chance" for match in unknown)
     undo_dnat = f"meta l4proto tcp {ip} daddr set {original} tcp dport set ct original proto-dst"
     if spreading:
         undo_dnat += f"\n{spreadrules.second_choice(words)}\n"
@@ -78,13 +67,11 @@ def _relay(words: Words, unknown: list[str], *, spreading: bool) -> str:
 
     return f"""
     chain before_dnat {{
-        type filter hook prerouting priority -150;
-        ct status confirmed accept
+        type filter hook prerouting priority -150;{unknown.accept_known(timeouts)}
         {spreadrules.entry(words) if spreading else ""}
         {key} @next_hops meta pkttype @live {FROM_SEGMENT} goto unconfirmed
     }}
-    chain unconfirmed {{
-        {unconfirmed}
+    chain unconfirmed {{{unknown.relay_others(words, "second_chance")}
     }}
     chain second_chance {{
         {key} @large_groups goto second_chance_large{second_chance(SECOND_CHANCE_SMALL)}
@@ -97,6 +84,8 @@ def _relay(words: Words, unknown: list[str], *, spreading: bool) -> str:
         {ip} daddr @avoided tcp flags & syn != 0 ct status dnat {ttl} > {SECOND_CHOICE.floor} \
             iif . {original} @next_hops meta pkttype @live {FROM_SEGMENT} goto second_choice
         {original} . {ip} daddr @dropped meta pkttype @live goto dead_endpoint
+        {unknown.DROP_TAGGED}
+        {spreadrules.not_forwarded(words) if spreading else ""}
     }}
     chain second_choice {{
         {ttl} > {SECOND_CHOICE.top} {ttl} set {SECOND_CHOICE.top}

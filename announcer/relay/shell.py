@@ -32,8 +32,6 @@ from announcer.relay.table import Table
 
 CHECK_S: Final = 2.0
 """How often the tables and kube-proxy's rules are checked."""
-BOOT_CHECK_S: Final = 0.1
-"""The same while a starting speaker lacks kube-proxy. It must learn of kube-proxy before its first announcement."""
 QUICK_COUNT_S: Final = 0.3
 COUNT_SHARE: Final = 0.1
 """If a count of connections takes longer than QUICK_COUNT_S, requests are skipped so that counting takes this share of the time."""
@@ -118,8 +116,7 @@ class _Shell:
     def _sync(self) -> None:
         for table in self._tables.values():
             table.sync(monotonic())
-        booting = all(table.awaits_kube_proxy for table in self._tables.values())
-        self._check_at = monotonic() + (BOOT_CHECK_S if booting else CHECK_S)
+        self._check_at = monotonic() + CHECK_S
 
     def _count(self, serial: int) -> Generator[None, None, Event]:
         started = monotonic()

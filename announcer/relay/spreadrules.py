@@ -6,6 +6,7 @@ sets anew when it forwards. The mark stays untouched, because other programs rou
 
 from typing import Final
 
+from announcer.relay import unknown
 from announcer.relay.messages import BUCKETS, HOP_BITS, MAX_MAPS
 from announcer.relay.ttl import BUCKET_SEARCH, SECOND_CHANCE_LARGE, SECOND_CHOICE, SPREADING
 from announcer.relay.words import FROM_SEGMENT, Words
@@ -14,10 +15,8 @@ CHAIN: Final = "spreading"
 """It has rules while the table spreads."""
 SEED: Final = 0x76697072
 """Without a seed, each kernel would choose its own."""
-FLAGS: Final = ("by_client", "without_endpoint", "lingering", "awaiting_map", "local")
+FLAGS: Final = ("by_client", "without_endpoint", "lingering", "awaiting_map")
 """The fields of a SpreadAddress that each have a set."""
-CLOSED_S: Final = 2
-"""How long conntrack keeps a closed connection under policy Local."""
 
 _TARGET, _FIRST, _NEXT = (
     f"meta priority & {(1 << HOP_BITS) - 1 << HOP_BITS * place:#x}" for place in range(3)
@@ -45,7 +44,17 @@ def removal(table: str) -> str:
 
 def entry(words: Words) -> str:
     """The rule that leads here from the chain `before_dnat`."""
-    return f"iif . {words.ip} daddr @spread meta pkttype @live {FROM_SEGMENT} jump {CHAIN}"
+    return f"{_for_spread_address(words)} jump {CHAIN}"
+
+
+def not_forwarded(words: Words) -> str:
+    """The rule of the chain `after_dnat` for a SYN that kube-proxy has left alone. It may not know this node's endpoint yet."""
+    syn = f"tcp flags & syn != 0 ct state new {words.ttl} > {SECOND_CHOICE.floor}"
+    return f"{syn} {_for_spread_address(words)} goto second_choice"
+
+
+def _for_spread_address(words: Words) -> str:
+    return f"iif . {words.ip} daddr @spread meta pkttype @live {FROM_SEGMENT}"
 
 
 def second_choice(words: Words) -> str:
@@ -53,25 +62,10 @@ def second_choice(words: Words) -> str:
     return f"iif . {words.ip} daddr @spread jump choose_in_bucket"
 
 
-def timeouts(words: Words, table: str, *, wanted: bool) -> str:
-    """The commands that shorten the life of closed connections' entries after `text` is written, or undo that.
-
-    Such an entry would catch the packets of a later connection with the same port, which another node has. Under Cluster
-    it must stay, because it keeps SNAT from reusing a port that the Pod still has in TIME_WAIT.
-    """
-    place = f"{words.ip} {table}"
-    if not wanted:
-        return f"delete ct timeout {place} closed\n"
-    policy = f"protocol tcp; l3proto {words.ip}; policy = {{ time_wait: {CLOSED_S}, close: {CLOSED_S} }};"
-    rule = f'iif . {words.ip} daddr @local meta l4proto tcp ct timeout set "closed"'
-    return f"add ct timeout {place} closed {{ {policy} }}\nadd rule {place} spread_new {rule}\n"
-
-
-def text(words: Words, unknown: list[str]) -> str:
-    """The sets and chains. `unknown` are the matches for a packet of a connection that this node does not have."""
+def text(words: Words) -> str:
+    """The sets and chains."""
     address, ttl, key = words.address, words.ttl, f"iif . {words.ip} daddr"
     place = f"iface_index . {address}"
-    search = "\n".join(f"{match} goto search" for match in unknown)
     flags = "\n".join(f"set {flag} {{ type {place}; }}" for flag in FLAGS)
     selectors = "\n".join(
         f"chain {map_chain(number)} {{ meta priority set meta priority | {number * BUCKETS:#x}; }}"
@@ -94,8 +88,7 @@ def text(words: Words, unknown: list[str]) -> str:
     {selectors}
     chain {CHAIN} {{
         tcp flags & syn != 0 ct state new goto spread_new
-        meta l4proto udp goto spread_new
-        {search}
+        meta l4proto udp goto spread_new{unknown.relay_others(words, "search")}
     }}
     chain spread_new {{
         {key} @lingering return

@@ -3,19 +3,20 @@
 import _socket as socket
 import fcntl
 import math
+import os
 import struct
 from collections import Counter
 from collections.abc import Callable
 from contextlib import closing, suppress
+from functools import partial
 from itertools import chain
 from typing import Final
 
-from announcer.relay import kubeproxy, nftables, rules, spreadrules
+from announcer.relay import kubeproxy, nftables, rules, spreadrules, unknown
 from announcer.relay.buckets import BucketMaps
 from announcer.relay.elements import SPREADING_SETS, Change, Entries
 from announcer.relay.messages import Available, Event, Reason, Restored, Unavailable
 from announcer.relay.netlink import Netfilter
-from announcer.relay.words import WORDS
 
 TIMEOUTS_S: Final = {"live": 110.0, "answering": 85.0}
 """The rules work so long after their last renewal: through a restart of the speaker, but not long after an uninstall.
@@ -27,7 +28,8 @@ RENEW_S: Final = 30.0
 RETRY_S: Final = 30.0
 """The wait after the kernel or the library has failed."""
 
-_TCP_LOOSE: Final = "/proc/sys/net/netfilter/nf_conntrack_tcp_loose"
+_SYSCTLS: Final = "/proc/sys/net/netfilter"
+_TCP_TIMEOUT: Final = "nf_conntrack_tcp_timeout_"
 _SIOCGIFHWADDR: Final = 0x8927
 
 
@@ -44,7 +46,8 @@ class Table:
         self._status: Available | Unavailable | None = None
         self._fingerprint: list[bytes] = []
         """Empty unless this process has written the rules."""
-        self._tcp_loose = True
+        self._timeouts = unknown.Timeouts()
+        self._tag = unknown.TAGS[int.from_bytes(os.urandom(2)) % len(unknown.TAGS)]
         self._spreading = False
         """Whether the rules were written for spreading. They lack it all the same if `_cannot_spread` has an error."""
         self._cannot_spread = ""
@@ -54,11 +57,6 @@ class Table:
         self._renew_at = self._retry_at = -math.inf
         self._counted: Counter[str] = Counter()
         self._last_read: Counter[str] = Counter()
-
-    @property
-    def awaits_kube_proxy(self) -> bool:
-        """Whether kube-proxy is missing, and the speaker has not sent its first state yet."""
-        return not self._complete and self._status == Unavailable(self._version, Reason.NO_KUBE_PROXY)
 
     def commit(self, *, replace: bool) -> None:
         """Accept the staged entries. With `replace` they are the whole state. Before the first such, they are ignored."""
@@ -111,7 +109,7 @@ class Table:
         if mode is None or mode == kubeproxy.IPVS:
             return Unavailable(version, Reason.IPVS if mode else Reason.NO_KUBE_PROXY)
         damaged = bool(self._fingerprint) and nftables.fingerprint(kernel, version) != self._fingerprint
-        outdated = self._tcp_loose != _tcp_loose() or (
+        outdated = self._timeouts != _tcp_timeouts() or (
             self._complete and self._spreading != self.entries.spreading
         )
         if damaged or outdated or not self._fingerprint:
@@ -129,50 +127,30 @@ class Table:
 
     def _write_rules(self, *, keep_elements: bool) -> None:
         self.counters()
-        self._tcp_loose = _tcp_loose()
+        self._timeouts = _tcp_timeouts()
         kernel, version = self._netfilter(), self._version
-        if self._complete:
-            self._spreading = self.entries.spreading
-        else:
-            # An earlier speaker's connections are spread until this one knows better.
-            self._spreading = bool(nftables.rules_of(kernel, version, rules.TABLE, spreadrules.CHAIN))
-        try:
-            self._run_script(keep_elements=keep_elements, spreading=self._spreading)
-            if self._spreading:
-                self._cannot_spread = ""
-        except OSError as error:
-            if not self._spreading:
-                raise
-            # The kernel may lack a module that only spreading needs.
-            self._run_script(keep_elements=False, spreading=False)
-            self._cannot_spread = str(error)
-        self._fingerprint = nftables.fingerprint(self._netfilter(), self._version)
-        self._last_read = Counter(nftables.counters(self._netfilter(), self._version))
-        self._unwritten = None
-
-    def _run_script(self, *, keep_elements: bool, spreading: bool) -> None:
-        was_spreading = nftables.has_chain(self._netfilter(), self._version, rules.TABLE, spreadrules.CHAIN)
-        script = rules.script(
-            self._version,
-            tcp_loose=self._tcp_loose,
-            keep_elements=keep_elements,
-            spreading=spreading,
-            was_spreading=was_spreading,
+        # An earlier speaker's connections are spread until this one knows better.
+        was_spreading = bool(nftables.rules_of(kernel, version, rules.TABLE, spreadrules.CHAIN))
+        self._spreading = self.entries.spreading if self._complete else was_spreading
+        script = partial(
+            rules.script, version, timeouts=self._timeouts, tag=self._tag, was_spreading=was_spreading
         )
-        try:
-            nftables.run_script(script)
-        except OSError:
-            if not keep_elements:
-                raise
-            # The sets or chains of another release may be of other types.
-            self._run_script(keep_elements=False, spreading=spreading)
+        # Another release's sets may be of other types. The kernel may lack a module that only spreading needs.
+        attempts = (keep_elements, self._spreading), (False, self._spreading), (False, False)
+        error = OSError()
+        for keep, spreading in dict.fromkeys(attempts):
+            try:
+                nftables.run_script(script(keep_elements=keep, spreading=spreading))
+                break
+            except OSError as refused:
+                error = refused
         else:
-            if spreading or was_spreading:
-                # A transaction of its own, because a kernel may lack CONFIG_NF_CONNTRACK_TIMEOUT.
-                with suppress(OSError):
-                    nftables.run_script(
-                        spreadrules.timeouts(WORDS[self._version], rules.TABLE, wanted=spreading)
-                    )
+            raise error
+        if self._spreading:
+            self._cannot_spread = "" if spreading else str(error)
+        self._fingerprint = nftables.fingerprint(kernel, version)
+        self._last_read = Counter(nftables.counters(kernel, version))
+        self._unwritten = None
 
     def _write_elements(self, now: float) -> None:
         if not self._complete:
@@ -200,11 +178,15 @@ class Table:
         return self._kernel
 
 
-def _tcp_loose() -> bool:
-    """The file is missing until conntrack is loaded. The kernel's default is on."""
-    with suppress(OSError), open(_TCP_LOOSE, "rb") as sysctl:
-        return sysctl.read().strip() != b"0"
-    return True
+def _tcp_timeouts() -> unknown.Timeouts:
+    """The files are missing until conntrack is loaded."""
+    states = {}
+    with suppress(OSError):
+        for name in os.listdir(_SYSCTLS):
+            if name.startswith(_TCP_TIMEOUT):
+                with open(f"{_SYSCTLS}/{name}", "rb") as sysctl:
+                    states[name.removeprefix(_TCP_TIMEOUT)] = int(sysctl.read())
+    return unknown.Timeouts.of(states)
 
 
 def _mac_of(interface: int) -> bytes | None:

@@ -290,11 +290,8 @@ class SpreadPlanner:
         for each in before.values():
             self._drop_if_unused(each)
         flags = known.how.by_client, not known.how.rule.serves(self._node), lingering
-        local = known.how.rule.pods is not None
         entries = known.other_ports.union(
-            SpreadAddress(
-                link.interface, address.packed, number, *flags, bool(wanted.number and not number), local
-            )
+            SpreadAddress(link.interface, address.packed, number, *flags, bool(wanted.number and not number))
             for link, wanted in known.wanted.items()
             for number in [known.used[link].number if link in known.used else 0]
         )

@@ -1,5 +1,6 @@
 """The cases of tests/lab/test_relay_rules.py. Each needs namespaces of its own: `python -m tests.lab.relay_cases NAME`."""
 
+import itertools
 import os
 import socket
 import struct
@@ -34,6 +35,7 @@ from announcer.relay.segments import local_segments
 from tests.lab.relay_hosts import (
     CLIENTS,
     IP,
+    PATIENCE_S,
     QUIET_S,
     ROUTER,
     SEGMENT,
@@ -48,12 +50,19 @@ from tests.lab.relay_hosts import (
     wait,
 )
 
-CASES: dict[str, Callable[[], None]] = {}
+
+class Cases(dict[str, Callable[[], None]]):
+    def add(self, function):
+        self[function.__name__] = function
+        return function
+
+    def main(self) -> None:
+        assert socket.if_nameindex() == [(1, "lo")], "run this in a network namespace of its own"
+        self[sys.argv[1]]()
 
 
-def case(function):
-    CASES[function.__name__] = function
-    return function
+CASES = Cases()
+case = CASES.add
 
 
 def avoided(*nodes: Node) -> list[Avoided]:
@@ -80,13 +89,53 @@ def survive(net: Network, first: Node, then: Node) -> list[bool]:
     return [each.works() for each in opened]
 
 
-def bare_ack(net: Network, version: int, port: int) -> None:
-    """Send an ACK of no connection, to a port that kube-proxy leaves alone."""
-    segment = struct.pack("!HHIIBBHHH", port, 81, 1, 1, 5 << 4, 0x10, 1024, 0, 0)
+def bare_ack(net: Network, version: int, port: int, *, to: int = 81, seq: int = 1, ack: int = 1) -> None:
+    """Send an ACK. By default it is of no connection, and for a port that kube-proxy leaves alone."""
+    segment = struct.pack("!HHIIBBHHH", port, to, seq % 2**32, ack % 2**32, 5 << 4, 0x10, 1024, 0, 0)
     pseudo = packed(address(version, CLIENTS, 2)) + packed(VIP[version]) + struct.pack("!HH", 6, len(segment))
     checksum = -int.from_bytes(pseudo + segment) % 0xFFFF
     with net.client.socket(version, socket.SOCK_RAW, socket.IPPROTO_TCP) as raw:
         raw.sendto(segment[:16] + checksum.to_bytes(2) + segment[18:], (VIP[version], 0))
+
+
+def closed_then_open(net: Network, *nodes: Node, send_to: Callable[[Node], None]) -> list:
+    """Connections on the last node, with the ports of closed ones on each other. In the end, packets go to the first again.
+
+    Conntrack ignores a packet if both its numbers are below the old ones, and calls any other invalid. So the client's
+    new numbers are lower or higher, and the Pod's are lower by chance.
+    """
+    *others, last = nodes
+    ports = list(zip(itertools.cycle(VERSIONS), range(10_000, 10_072)))
+    for node in others:
+        send_to(node)
+        for each in [net.connect(version, port=port, seq=2**31) for version, port in ports]:
+            assert each.node is node
+            assert each.works()
+            each.server.close()
+            assert each.client.recv(1) == b""
+            each.client.close()
+    assert net.total().relayed == 0, "closing takes no detour"
+    wait("the entries age", lambda: max(lifetimes(others[-1])) < 119)
+    send_to(last)
+    numbers = itertools.cycle([2**30, 2**30, 3 * 2**30])
+    opened = [net.connect(version, port=port, seq=next(numbers)) for version, port in ports]
+    assert {each.node for each in opened} == {last}
+    send_to(others[0])
+    return opened
+
+
+def close_all(opened: list) -> None:
+    """Every second connection ends with a reset. The Pods must learn of it."""
+    for number, each in enumerate(opened):
+        each.client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", number % 2, 0))
+        each.client.close()
+        assert readable([each.server], PATIENCE_S), f"connection {number} stays open"
+
+
+def lifetimes(node: Node) -> list[int]:
+    """The whole seconds that remain to each conntrack entry of TCP."""
+    lines = node.run("cat", "/proc/self/net/nf_conntrack").splitlines()
+    return [int(line.split()[4]) for line in lines if " tcp " in line]
 
 
 BOTH, NEITHER = [True, True], [False, False]
@@ -306,8 +355,56 @@ def tcp_loose_off():
     net.group()
     for node in net.nodes:
         node.sysctl("netfilter/nf_conntrack_tcp_loose", 0)
-        node.commit()
     assert survive(net, a, b) == BOTH
+
+
+@case
+def a_closed_connection_does_not_catch_a_later_one_with_its_port():
+    net = Network()
+    net.group()
+    opened = closed_then_open(net, *net.nodes, send_to=net.move)
+    assert all(each.works(5000) for each in opened)
+    close_all(opened)
+
+
+@case
+def a_stray_packet_resets_no_connection():
+    net = Network()
+    net.group()
+    for node in net.nodes:
+        node.nft("""table inet watch { counter forwarded { }
+            chain out { type filter hook forward priority 0; ct state new tcp flags ack counter name forwarded; }; }""")
+    for version in VERSIONS:
+        each, before = net.connect(version, seq=1), net.total().unknown
+        bare_ack(net, version, each.client.getsockname()[1], to=80, seq=2**30)
+        wait("the end of the round", lambda before=before: net.total().unknown > before)
+        assert each.works()
+    assert all("packets 0 " in node.run("nft", "list counter inet watch forwarded") for node in net.nodes)
+
+
+@case
+def other_timeouts():
+    net = Network()
+    a = net.nodes[0]
+    net.group()
+
+    def close() -> None:
+        for each in connections(net):
+            each.client.shutdown(socket.SHUT_WR)
+            assert each.server.recv(1) == b""
+            each.server.close()
+            assert each.client.recv(1) == b""
+
+    for state, seconds in (("established", 100), ("fin_wait", 15), ("time_wait", 600), ("close", 0)):
+        a.sysctl(f"netfilter/nf_conntrack_tcp_timeout_{state}", seconds)
+    a.commit()
+    close()
+    assert net.total() == Counters()
+    # The relay does not know a policy's timeouts. That costs a detour, but no packet.
+    a.nft("""table inet own { ct timeout short { protocol tcp; l3proto inet; policy = { established: 77 }; }
+        chain early { type filter hook prerouting priority -160; ct timeout set "short"; }; }""")
+    close()
+    assert net.total().relayed > 0
 
 
 @case
@@ -626,5 +723,4 @@ def privileges_and_library():
 
 
 if __name__ == "__main__":
-    assert socket.if_nameindex() == [(1, "lo")], "run this in a network namespace of its own"
-    CASES[sys.argv[1]]()
+    CASES.main()

@@ -10,6 +10,7 @@ import os
 import select
 import socket
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from ipaddress import ip_address
@@ -284,11 +285,15 @@ class Network:
         self.router.ip(*(f"route replace {VIP[each]} via {owner.address[each]}" for each in VERSIONS))
 
     def dial(
-        self, version: int, *, source: Host | None = None, ttl: int = 64, port: int = 0
+        self, version: int, *, source: Host | None = None, ttl: int = 64, port: int = 0, seq: int = 0
     ) -> socket.socket:
-        """Send a SYN from this port, or a new one."""
+        """Send a SYN from this port, or a new one, and with this sequence number, or the kernel's."""
         client = (source or self.client).socket(version)
         set_ttl(client, ttl)
+        if seq:
+            # TCP_REPAIR on, TCP_REPAIR_QUEUE, TCP_QUEUE_SEQ, and TCP_REPAIR off
+            for option, value in ((19, 1), (20, 2), (21, seq), (19, 0)):
+                client.setsockopt(socket.IPPROTO_TCP, option, value.to_bytes(4, sys.byteorder))
         client.bind(("", port or next(_ports)))
         client.setblocking(False)
         client.connect_ex((VIP[version], 80))

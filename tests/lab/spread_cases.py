@@ -3,10 +3,10 @@
 The speaker's SpreadPlanner fills each node's real tables. Each node's stand-in for kube-proxy picks the node's own Pod.
 """
 
+import re
 import socket
 import sys
 from collections import Counter
-from collections.abc import Callable
 from ipaddress import ip_address
 
 from announcer.relay import rules, spreadrules, table, ttl
@@ -15,7 +15,7 @@ from election.relay import next_hop
 from election.spread import Pods, Spread, SpreadRule
 from speaker.relay.spreading import SpreadPlanner
 from speaker.relay.topology import Link
-from tests.lab.relay_cases import avoided, bare_ack
+from tests.lab.relay_cases import Cases, avoided, bare_ack, close_all, closed_then_open
 from tests.lab.relay_hosts import (
     CLIENTS,
     IP,
@@ -28,15 +28,10 @@ from tests.lab.relay_hosts import (
     address,
     packed,
     readable,
-    wait,
 )
 
-CASES: dict[str, Callable[[], None]] = {}
-
-
-def case(function):
-    CASES[function.__name__] = function
-    return function
+CASES = Cases()
+case = CASES.add
 
 
 def name(node: Node) -> str:
@@ -140,31 +135,33 @@ def planned_changes_break_nothing():
     assert net.total().unknown == 0
 
 
-def lifetimes(node: Node, port: int) -> list[int]:
-    """The seconds that remain to each conntrack entry with this source port."""
-    lines = node.run("cat", "/proc/self/net/nf_conntrack").splitlines()
-    return [int(line.split()[4]) for line in lines if f"sport={port} " in line]
+@case
+def a_closed_connection_does_not_catch_a_later_one_with_its_port():
+    net = Spreading(4)
+    _, *others = net.nodes
+
+    def send_to(node: Node) -> None:
+        net.spread(local(dict.fromkeys(others, 1)), maintenance=set(others) - {node})
+
+    opened = closed_then_open(net, *others, send_to=send_to)
+    for owner in reversed(net.nodes):
+        net.move(owner)
+        assert all_work(opened)
+    close_all(opened)
 
 
 @case
-def a_closed_connection_does_not_catch_a_later_one_with_its_port():
-    net = Spreading(3)
-    _, b, c = net.nodes
-    net.spread(local({b: 1}))
-    ports = {}
-    for version in VERSIONS:
-        closed = net.connect(version)
-        ports[version] = closed.client.getsockname()[1]
-        assert closed.works()
-        assert min(lifetimes(b, ports[version])) > 100, "an open connection keeps its entry"
-        closed.server.close()
-        assert closed.client.recv(1) == b""
-        closed.client.close()
-    net.spread(local({b: 1, c: 1}), maintenance=[b])
-    wait("the entries expire", lambda: not any(lifetimes(b, port) for port in ports.values()))
-    opened = [net.connect(version, port=port) for version, port in ports.items()]
-    assert nodes_of(opened) == {c}
-    net.spread(local({b: 1, c: 1}), maintenance=[c])
+def a_syn_is_passed_on_until_kube_proxy_knows_the_endpoint():
+    net = Spreading(4)
+    a, b, c, d = net.nodes
+    net.spread(local({a: 1, b: 1, c: 1, d: 1}))
+    for node in (a, c):
+        node.nft("".join(f"flush chain {ip} kube-proxy prerouting\n" for ip in IP.values()))
+    opened = net.open(20)
+    assert nodes_of(opened) == {b, d}
+    for node in (a, c):
+        node.proxy(node)
+    assert nodes_of(net.open(20)) == set(net.nodes)
     assert all_work(opened)
 
 
@@ -369,7 +366,9 @@ def rules_come_and_go_and_outlive_a_restart():
 
     def tables() -> list[str]:
         listed = (a.run("nft", "-s", "list", "table", ip, rules.TABLE) for ip in IP.values())
-        return sorted(line for text in listed for line in text.splitlines() if "timeout" not in line)
+        return sorted(
+            line for text in listed for line in text.splitlines() if not re.search("timeout|urgptr", line)
+        )
 
     plain = tables()
     net.spread(CLUSTER)
@@ -383,17 +382,6 @@ def rules_come_and_go_and_outlive_a_restart():
     a.commit(*a.state(net.nodes[1]), replace=True)
     assert tables() == plain
     assert nodes_of(net.open(10)) == {a}
-
-    # A release without spreading replaces the rules, and leaves the sets. They do no harm, then or later.
-    net.spread(CLUSTER)
-    a.child.stop()
-    for version in VERSIONS:
-        a.nft(rules.script(version, tcp_loose=True, keep_elements=True))
-    assert nodes_of(net.open(10)) == {a}
-    a.start()
-    a.commit()
-    assert nodes_of(net.open(10)) == {a}
-    assert tables() == plain
 
 
 @case
@@ -419,5 +407,4 @@ def a_kernel_that_refuses_spreading_still_relays():
 
 
 if __name__ == "__main__":
-    assert socket.if_nameindex() == [(1, "lo")], "run this in a network namespace of its own"
-    CASES[sys.argv[1]]()
+    CASES.main()

@@ -1,0 +1,76 @@
+"""The rules that recognise a TCP packet or an ICMP error whose connection this node does not have.
+
+Mostly conntrack has no entry for it. But the entry of a closed connection stays for two minutes, and matches a later one
+with the same ports on another node. Conntrack then calls the packet invalid, or ignores it. It does the same to a stray
+packet of an open connection. So such a packet is relayed with a tag, which keeps other nodes from answering it with a reset.
+"""
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple, Self
+
+from announcer.relay.ttl import SECOND_CHANCE_LARGE
+from announcer.relay.words import Words
+
+TAGS: Final = range(0x8000, 0x10000)
+"""Values of the urgent pointer, which means nothing without the flag URG. Each node chooses one."""
+_TAGGABLE: Final = "tcp flags & (syn | urg) == 0"
+DROP_TAGGED: Final = f"ct status dnat {_TAGGABLE} tcp urgptr >= {TAGS.start:#x} drop"
+"""The rule for a tagged packet that has found no connection, after kube-proxy's DNAT."""
+_JUST_NOW_MS: Final = 250
+
+
+class Timeouts(NamedTuple):
+    """Conntrack's timeouts for TCP in seconds: the longest of a closed connection, and all that are shorter."""
+
+    closed: int = 0
+    shorter: tuple[int, ...] = ()
+
+    @classmethod
+    def of(cls, states: Mapping[str, int]) -> Self:
+        """From the timeout of each state, as the sysctls name it."""
+        closed = max(states.get("time_wait", 0), states.get("close", 0))
+        return cls(closed, tuple(sorted({each for each in states.values() if 0 < each < closed})))
+
+
+def accept_known(timeouts: Timeouts) -> str:
+    """The rules that accept a packet of this node's connections."""
+    return f"""
+        ct status confirmed ct expiration >= {_renewed(timeouts.closed)} accept
+        ct status confirmed jump expiring"""
+
+
+def relay_others(words: Words, chain: str) -> str:
+    """The rules that lead the remaining packets to a chain, if they cannot begin a connection."""
+    return f"""
+        {_TAGGABLE} ct state invalid,established jump tag
+        tcp flags & syn == 0 ct state != untracked goto {chain}
+        {words.icmp} type {words.errors} ct state invalid goto {chain}"""
+
+
+def text(words: Words, timeouts: Timeouts, tag: int) -> str:
+    """The set and the chains that those rules use.
+
+    A packet that fits its entry has just renewed the timeout. So has any reset, which is judged by the packets before it.
+    A packet that returns with this node's tag is accepted, because its entry may have a timeout policy of its own.
+    At a higher TTL it is still in a bucket's search, which can pass a node twice.
+    """
+    client = f"{words.ip} saddr . tcp sport"
+    renewed = "\n".join(f"ct expiration {_renewed(each)}-{each}s accept" for each in timeouts.shorter)
+    return f"""
+    set tagged {{ type {words.address} . inet_service; size 16384; flags dynamic, timeout; timeout 2m; }}
+    chain expiring {{
+        meta l4proto != tcp accept
+        tcp flags & (syn | urg) != 0 accept
+        tcp urgptr {tag:#x} {words.ttl} < {SECOND_CHANCE_LARGE.top} accept
+        tcp flags & rst != 0 {client} @tagged return
+        {renewed}
+    }}
+    chain tag {{
+        tcp urgptr < {TAGS.start:#x} tcp urgptr set {tag:#x}
+        tcp flags & (fin | rst) == 0 update @tagged {{ {client} }}
+    }}"""
+
+
+def _renewed(seconds: int) -> str:
+    whole, rest = divmod(max(1000 * seconds - _JUST_NOW_MS, 0), 1000)
+    return f"{whole}s{rest}ms"
