@@ -6,6 +6,7 @@ membership, maintenance and the readiness of endpoints. So it contains the owner
 
 from __future__ import annotations
 
+from bisect import bisect
 from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from functools import lru_cache
@@ -105,6 +106,15 @@ class Shortlist:
         if self._rule.weights:
             return tuple(sorted(members, key=digests(members, self._rule.text).__getitem__))
         return members
+
+    def next_hop(self, node: str) -> str | None:
+        """The member to which `node` relays. Others may count it as a member, so it relays from its own place in the order."""
+        group, rule = self.group(), self._rule
+        if node in group or not (rule.weights or (rule.nodes is not None and node not in rule.nodes)):
+            # Any other node ranks after the last member.
+            return next_hop(group, node)
+        place = bisect(group, digest(node, rule.text), key=lambda each: digest(each, rule.text))
+        return group[place % len(group)] if group else None
 
     def _length(self) -> int:
         """The length of the full group. It is more than that of `_ranked` if that has too few nodes."""

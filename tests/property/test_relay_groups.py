@@ -105,10 +105,10 @@ def check(cluster, machine):
                     may_drop |= {(address, pod_ip(each)) for each in hosts & off}
         text = decider.announced_for(f"default/{keys[0]}")[0]
         group = naive_group(text, LARGE if address in VIPS[3:] else SMALL, nodes, excluded)
-        ring = [*group, *group]
-        after = ring[ring.index(machine.name) + 1 :] if machine.name in group else ring
-        if after and after[0] != machine.name:
-            hops[address.packed] = addresses_of(after[0])[address.version == 6].ip.packed, len(group) > SMALL
+        places = naive_group(text, 1 + LARGE, {*group, machine.name}, set())
+        after = (places + places)[places.index(machine.name) + 1]
+        if after != machine.name:
+            hops[address.packed] = addresses_of(after)[address.version == 6].ip.packed, len(group) > SMALL
     assert kernel.served == decider.in_use()
     assert {each.address: (each.via, each.large) for each in kernel.of(NextHop)} == hops
     assert kernel.avoided == avoided
