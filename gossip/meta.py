@@ -57,6 +57,8 @@ class Meta:
     """The IP versions in which the member relays on the segments of its next hops; None where it does not say."""
     unproven: tuple[int, ...] = ()
     """Hashes of the names of members to which it cannot relay all the same (speaker/decide/relayreports.py)."""
+    kube_proxy: tuple[int, ...] = ()
+    """The IP versions in which the member's relay has found kube-proxy (speaker/relay/proxywait.py)."""
 
     def encode(self) -> bytes:
         """The bytes for the ring.
@@ -84,6 +86,8 @@ class Meta:
             fields["r"] = self.relays
         if self.unproven:
             fields["ru"] = self.unproven
+        if self.kube_proxy:
+            fields["k"] = self.kube_proxy
         body: bytes = msgpack.packb(fields, use_bin_type=False)
         if len(_MAGIC) + len(body) > META_MAX_SIZE:
             raise UsageError(f"meta: {len(_MAGIC) + len(body)} bytes; {META_MAX_SIZE} are allowed")
@@ -128,6 +132,7 @@ class Meta:
             lost=_prefixes(body.get(b"l")),
             relays=_numbers(body.get(b"r")),
             unproven=_numbers(body.get(b"ru")) or (),
+            kube_proxy=_numbers(body.get(b"k")) or (),
         )
 
 

@@ -65,13 +65,30 @@ class NeighboursProven:
 
 
 @dataclass(frozen=True, slots=True)
+class KubeProxyFound:
+    """The IP versions in which the relay works on kube-proxy's rules now."""
+
+    versions: frozenset[int]
+
+
+@dataclass(frozen=True, slots=True)
 class Failed:
     """The announcer cannot continue, so the speaker must exit."""
 
     reason: str
 
 
-Output = Notice | Line | AddressClaimed | Witnessed | MemberProbed | LinksChanged | NeighboursProven | Failed
+Output = (
+    Notice
+    | Line
+    | AddressClaimed
+    | Witnessed
+    | MemberProbed
+    | LinksChanged
+    | NeighboursProven
+    | KubeProxyFound
+    | Failed
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -159,6 +176,10 @@ class Prerequisite(ABC):
     @abstractmethod
     def is_prepared(self) -> bool:
         """Whether the other announcers may start."""
+
+    @abstractmethod
+    def is_blocked(self) -> bool:
+        """Whether they must wait for something outside the speaker. The announcer limits that time itself."""
 
 
 class Listener(ABC):

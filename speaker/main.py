@@ -40,6 +40,7 @@ from speaker.announcer import (
     Announcer,
     Failed,
     Handover,
+    KubeProxyFound,
     LinkMonitor,
     LinksChanged,
     Loop,
@@ -345,6 +346,8 @@ class Speaker:
                     self._update_eligibility()
                 case NeighboursProven():
                     self._ring_events.set_proven(output.addresses, time.monotonic())
+                case KubeProxyFound():
+                    self._ring_events.set_kube_proxy(output.versions)
                 case Failed():
                     if self._failure is None:
                         self._failure = output.reason

@@ -175,6 +175,11 @@ class RingEventHandler:
         self._reporter.proven = addresses
         self._report_relay(now)
 
+    def set_kube_proxy(self, versions: frozenset[int]) -> None:
+        """This node has kube-proxy's rules for these IP versions."""
+        if self.ring is not None and not self.leaving:
+            self.ring.set_kube_proxy(versions)
+
     def _report_relay(self, now: float) -> None:
         if self.ring is None or self.leaving:
             return

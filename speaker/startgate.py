@@ -9,16 +9,19 @@ from speaker.announcer import Announcer, Output, Prerequisite
 from speaker.decide.changes import Decisions
 
 MAX_WAIT_S: Final = 5.0
-"""The longest delay of a starting speaker's first announcement. A booting node is slow, and former owners answer meanwhile."""
+"""The longest delay of the first announcement while no Prerequisite is blocked. Former owners answer meanwhile."""
 
 
 class StartGate:
-    """Prerequisites get every batch at once. The other announcers get them, in order, once the gate has opened."""
+    """Prerequisites get every batch at once. The other announcers get them, in order, while the gate is open.
+
+    It can close again, because a speaker without a configuration is prepared only until it gets one.
+    """
 
     def __init__(self) -> None:
         self._held: list[Decisions] = []
-        self._open = False
         self._until: float | None = None
+        self._gave_up = False
 
     @property
     def holds_back(self) -> bool:
@@ -27,24 +30,28 @@ class StartGate:
 
     def decided(self, announcers: Sequence[Announcer], decisions: Decisions) -> list[Output]:
         """Deliver one batch, and return the announcers' outputs."""
-        self._open = self._open or (not self._held and _prepared(announcers))
-        if not self._open:
+        if self._held or not (self._gave_up or _prepared(announcers)):
             self._held.append(decisions)
-        takers = (each for each in announcers if self._open or isinstance(each, Prerequisite))
+        takers = (each for each in announcers if not self._held or isinstance(each, Prerequisite))
         return [output for each in takers for output in each.decided(decisions)]
 
     def try_open(self, announcers: Sequence[Announcer], now: float) -> list[Output]:
-        """Open the gate for good if nothing is missing or the wait is over. Returns the held batches' outputs."""
+        """Open the gate if nothing is missing, and for good if the wait is over. Returns the held batches' outputs."""
         if not self._held:
             return []
-        if self._until is None:
+        if self._until is None or any(each.is_blocked() for each in _prerequisites(announcers)):
             self._until = now + MAX_WAIT_S
-        if now < self._until and not _prepared(announcers):
+        self._gave_up = now >= self._until
+        if not (self._gave_up or _prepared(announcers)):
             return []
-        held, self._held, self._open = self._held, [], True
+        held, self._held, self._until = self._held, [], None
         waiting = [each for each in announcers if not isinstance(each, Prerequisite)]
         return [output for decisions in held for each in waiting for output in each.decided(decisions)]
 
 
+def _prerequisites(announcers: Sequence[Announcer]) -> list[Prerequisite]:
+    return [each for each in announcers if isinstance(each, Prerequisite)]
+
+
 def _prepared(announcers: Sequence[Announcer]) -> bool:
-    return all(each.is_prepared() for each in announcers if isinstance(each, Prerequisite))
+    return all(each.is_prepared() and not each.is_blocked() for each in _prerequisites(announcers))

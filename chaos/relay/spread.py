@@ -15,6 +15,7 @@ from chaos.lab.kubernetes.proxy import KUBE_PROXY
 from chaos.relay import surveys
 from chaos.relay.cases import Case, maintain_owner, owner_dies, roll_speakers
 from chaos.relay.site import CLUSTER, LOCAL, WITHIN_S, Site, Variant
+from chaos.stage import until
 
 _UNEVEN: Final = (2, 1, 1, 4)
 """The number of Pods on each node, the owner first. With more nodes it repeats."""
@@ -114,9 +115,12 @@ async def _kube_proxy_late(site: Site, nodes: Sequence[str]) -> AsyncIterator[No
 
 
 async def _returns_late(site: Site) -> None:
+    async def joined() -> bool:
+        return site.owner in (await site.stage.status(site.other)).alive
+
     await site.power_on(site.owner)
     async with _kube_proxy_late(site, [site.owner]):
-        await site.stage.ring_is(site.up, WITHIN_S)
+        await until("the owner does not join the ring", joined, WITHIN_S)
     await _arrange(site)
 
 

@@ -23,6 +23,7 @@ from gossip.member import MemberView
 from speaker.announcer import (
     Announcer,
     Failed,
+    KubeProxyFound,
     Listener,
     Loop,
     NeighboursProven,
@@ -140,8 +141,15 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         return self._rules_written or not expected or self._decider.config is None
 
     @override
+    def is_blocked(self) -> bool:
+        """Whether this node is booting, and kube-proxy has no rules yet."""
+        return self._core.awaits_kube_proxy
+
+    @override
     def why_not_ready(self) -> str | None:
-        """With --relay=on, why the relay does not work."""
+        """The wait for kube-proxy, or with --relay=on why the relay does not work."""
+        if self.is_blocked():
+            return "waiting for kube-proxy"
         if self._availability.mode != "on" or self._availability.state == "active":
             return None
         return f"the relay is unavailable: {self._availability.reason or 'its process is starting'}"
@@ -299,12 +307,15 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         return event
 
     def _set_availability(self, event: messages.Available | messages.Unavailable) -> None:
-        self._input(partial(self._core.set_available, event.version, isinstance(event, messages.Available)))
         # Through the main loop, which may be waiting for this before its first announcement.
         self._loop.put(partial(self._note_availability, event))
 
     def _note_availability(self, event: messages.Available | messages.Unavailable) -> None:
         self._availability.report(event)
+        works = isinstance(event, messages.Available)
+        missing = isinstance(event, messages.Unavailable) and event.reason is Reason.NO_KUBE_PROXY
+        self._input(partial(self._core.set_available, event.version, works, no_kube_proxy=missing))
+        self._loop.emit([KubeProxyFound(frozenset(self._availability.working))])
         if self._rules_written:
             self._tell_proven()
 

@@ -17,6 +17,7 @@ from speaker.relay.avoidance import AvoidedEndpoint
 from speaker.relay.endpoints import endpoints_to_try
 from speaker.relay.neighbours import Neighbour, NeighbourChanged, Neighbours
 from speaker.relay.planner import Group, Planner
+from speaker.relay.proxywait import KubeProxyWait
 from speaker.relay.topology import Link, NodeAddresses, node_segments
 
 Output: TypeAlias = Probe | Command | NeighbourChanged
@@ -35,6 +36,7 @@ class RelayCore:
         self._view = view
         self._neighbours = Neighbours(view.node, self._endpoints_on)
         self._planner = Planner(view)
+        self._kube_proxy = KubeProxyWait(view.in_use)
         self._nodes: dict[str, NodeAddresses] = {}
         self._segments: list[LocalSegment] | None = None
         self._available: dict[int, bool] = {}
@@ -52,6 +54,8 @@ class RelayCore:
         self._planner.touch(decisions.touched if self._decided else self._view.in_use())
         self._planner.read_nodes()
         self._decided = True
+        if self._view.config is not None:
+            self._kube_proxy.start(now)
         self._schedule(now)
 
     def set_segments(self, segments: Iterable[LocalSegment], now: float) -> None:
@@ -63,19 +67,27 @@ class RelayCore:
             self._plan_segments()
             self._schedule(now)
 
-    def set_available(self, version: int, available: bool, now: float) -> None:
+    def set_available(
+        self, version: int, available: bool, now: float, *, no_kube_proxy: bool = False
+    ) -> None:
         """The relay's process has reported whether the rules of an IP version work."""
         self._available[version] = available
+        self._kube_proxy.set_missing(version, missing=no_kube_proxy)
         self._neighbours.set_versions((each for each, works in self._available.items() if works), now)
         self._schedule(now)
 
     def set_members(self, views: Iterable[MemberView], now: float) -> None:
         """Replace the list of ring members. If this is never called, the ring is off."""
-        self._neighbours.set_members({view.name: view.state for view in views}, now)
+        states = {}
+        for view in views:
+            states[view.name] = view.state
+            self._kube_proxy.see(view)
+        self._neighbours.set_members(states, now)
         self._schedule(now)
 
     def member_changed(self, view: MemberView, now: float) -> None:
         """A member joined, left or changed."""
+        self._kube_proxy.see(view)
         self._neighbours.member_changed(view.name, view.state, now)
         self._schedule(now)
 
@@ -97,12 +109,14 @@ class RelayCore:
         """Send the probes that are due, and do one slice of the planning. Pass in the waiting replies first."""
         self._neighbours.handle_timer(now)
         self._planner.set_time(now)
+        self._kube_proxy.set_time(now)
         self._work_due = None
         if self._has_work():
             first = not self.complete
             self._planner.set_verdicts(self._neighbours.verdicts())
             self._commands += self._planner.step(may_commit=self._may_commit())
             if first and self.complete:
+                self._kube_proxy.end()
                 self._neighbours.retry_proofs(now)
             self._schedule(now)
 
@@ -110,7 +124,10 @@ class RelayCore:
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` is due. It is in the past while planning is left."""
-        return self._work_due if self._work_due is not None else self._neighbours.next_deadline()
+        if self._work_due is not None:
+            return self._work_due
+        deadlines = self._neighbours.next_deadline(), self._kube_proxy.deadline
+        return min((each for each in deadlines if each is not None), default=None)
 
     def take_outputs(self) -> list[Output]:
         """The probes and commands to send, in order, and the changes to log."""
@@ -121,6 +138,11 @@ class RelayCore:
     def complete(self) -> bool:
         """Whether the first Commit is out."""
         return self._planner.committed
+
+    @property
+    def awaits_kube_proxy(self) -> bool:
+        """Whether the first Commit waits for this node's kube-proxy."""
+        return self._kube_proxy.waiting
 
     def groups(self, address: Address) -> list[Group]:
         """The address's relay groups. There is none if no Node has an address on a segment that fits."""
@@ -187,6 +209,7 @@ class RelayCore:
             and self._segments is not None
             and self._available.keys() == _VERSIONS
             and self._neighbours.settled
+            and not self._kube_proxy.waiting
         )
 
     def _has_work(self) -> bool:

@@ -70,6 +70,7 @@ def meta(
     label_inherited: bool = False,
     relays: Collection[int] = (),
     unproven: Collection[int] = (),
+    kube_proxy: Collection[int] = (),
 ) -> bytes:
     """What this speaker says of itself in the ring; `instance` tells one start of it from the next. With more lost prefixes than there
     is room for it may own no addresses. Who reads `eligible` alone announces no IPv6 address, and need not hear of lost ones."""
@@ -87,6 +88,7 @@ def meta(
         lost=tuple(sorted(lost, key=str)) if eligible else (),
         relays=tuple(sorted(relays)),
         unproven=tuple(sorted(unproven)),
+        kube_proxy=tuple(sorted(kube_proxy)),
     )
     try:
         return made.encode()
@@ -152,6 +154,7 @@ class RingKeeper:
         self._label_inherited = False
         self._relays: Collection[int] = ()
         self._unproven: Collection[int] = ()
+        self._kube_proxy = frozenset[int]()
         self.ring: Ring | None = None
 
     @property
@@ -199,6 +202,12 @@ class RingKeeper:
         self._relays, self._unproven = versions, unproven
         if self.ring is not None:
             self.ring.set_meta(self._meta(), urgent=True)
+
+    def set_kube_proxy(self, versions: frozenset[int]) -> None:
+        """Tell the ring in which IP versions this node has kube-proxy, so that a booting node waits for its own."""
+        before, self._kube_proxy = self._kube_proxy, versions
+        if versions != before and self.ring is not None:
+            self.ring.set_meta(self._meta())
 
     def _say_able(self, *, urgent: bool = False) -> None:
         if self.ring is not None:
@@ -324,6 +333,7 @@ class RingKeeper:
             lost=self._eligibility.lost,
             relays=self._relays,
             unproven=self._unproven,
+            kube_proxy=self._kube_proxy,
         )
 
     async def _become_eligible(self, ring: Ring, tasks: TaskGroup, looked: anyio.Event) -> None:

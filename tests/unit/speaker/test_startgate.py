@@ -17,7 +17,10 @@ class Taker(Quiet):
 
 
 class Rules(Taker, Prerequisite):
-    prepared = False
+    prepared = blocked = False
+
+    def is_blocked(self):
+        return self.blocked
 
     def is_prepared(self):
         return self.prepared
@@ -33,7 +36,25 @@ def test_held_batches_arrive_in_order_when_the_rules_are_ready_or_the_wait_is_ov
     gate.decided(announcers, 3)
     assert (wire.batches, rules.batches, gate.holds_back) == ([], [1, 2, 3], True)
     assert gate.try_open(announcers, 10 + MAX_WAIT_S * (1 if prepared else 1.5)) == [1, 2, 3]
-    rules.prepared = False
     gate.decided(announcers, 4)
     assert wire.batches == rules.batches == [1, 2, 3, 4]
     assert not gate.holds_back
+
+
+def test_the_gate_closes_again_when_the_first_configuration_needs_rules():
+    gate, announcers = StartGate(), (wire := Taker(), rules := Rules())
+    for batch, rules.prepared in enumerate([True, False]):
+        gate.decided(announcers, batch)
+    assert (gate.try_open(announcers, 100), wire.batches) == ([], [0])
+    rules.prepared = True
+    assert gate.try_open(announcers, 101) == [1]
+
+
+def test_the_wait_does_not_run_out_while_a_prerequisite_is_blocked():
+    gate, announcers = StartGate(), (Taker(), rules := Rules())
+    rules.prepared = rules.blocked = True
+    gate.decided(announcers, 1)
+    assert gate.try_open(announcers, 0) == gate.try_open(announcers, 20) == []
+    rules.prepared = rules.blocked = False
+    assert gate.try_open(announcers, 20 + MAX_WAIT_S / 2) == []
+    assert gate.try_open(announcers, 20 + MAX_WAIT_S) == [1]

@@ -10,8 +10,10 @@ from announcer.relay.probes import Kind, Probe
 from announcer.relay.segments import LocalSegment
 from election import relay
 from election.order import Order
+from gossip.meta import Meta
 from speaker.decide.views import EXCLUDE_LABEL, MAINTENANCE_LABEL
 from speaker.relay.neighbours import BOOT_S, BURST, DELETED_S, State
+from speaker.relay.proxywait import WAIT_S
 from tests.resources import RACK, config, l2, peer
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.relay.simulated import (
@@ -617,3 +619,69 @@ def test_probes_are_paced_in_a_large_cluster_also_when_the_ring_is_cut():
     cluster.probes.clear()
     cluster.run(2)
     assert cluster.probes[Kind.ECHO] <= 200 * 2
+
+
+# A late kube-proxy
+
+
+def booting(cluster, *, missing=(4, 6), elsewhere=(4, 6)):
+    cluster.power_off("n1")
+    cluster.start("n1")
+    core = cluster["n1"].core
+    for version in missing:
+        core.set_available(version, False, cluster.now, no_kube_proxy=True)
+    said = Meta(software="vipring", version="0.1.0", kube_proxy=elsewhere).encode()
+    core.member_changed(view("n2", "", meta=said), cluster.now)
+    cluster.run(WAIT_S - 1)
+    return core
+
+
+def test_a_booting_node_writes_no_state_before_kube_proxy_runs_in_every_version():
+    core = booting(cluster := started())
+    keep_whole(cluster, ALL[1:])
+    for version in (4, 6):
+        assert (core.awaits_kube_proxy, core.complete) == (True, False)
+        core.set_available(version, True, cluster.now)
+        cluster.run(0.4)
+    assert (core.awaits_kube_proxy, core.complete) == (False, True)
+    assert sorted(cluster.path(VIP6, "n1")) == ALL
+    core.set_available(4, False, cluster.now, no_kube_proxy=True)
+    assert not core.awaits_kube_proxy, "a running speaker never waits"
+
+
+def test_the_wait_for_kube_proxy_ends():
+    core = booting(cluster := started())
+    assert core.awaits_kube_proxy
+    cluster.run(2)
+    assert (core.awaits_kube_proxy, core.complete) == (False, True)
+
+
+def test_a_cluster_without_kube_proxy_does_not_wait():
+    assert booting(started(), elsewhere=()).complete
+
+
+def test_an_ip_version_without_services_is_not_waited_for():
+    cluster = Cluster(4)
+    cluster.set_service("web", VIP, on=ALL)
+    assert booting(cluster.start_all(), missing=[6]).complete
+
+
+def test_a_node_that_does_not_know_of_its_pod_yet_lets_no_packet_skip_a_member():
+    for late in ALL:
+        cluster = Cluster(4)
+        cluster.set_service("web", VIP, on=(others := [each for each in ALL if each != late]), policy="Local")
+        cluster.start_all()
+        decider, cluster[late].decider = cluster[late].decider, Deaf()
+        cluster.set_service("web", VIP, on=ALL, policy="Local")
+        cluster[late].decider = decider
+        cluster.run(1)
+        assert late in members(cluster, on=others[0])
+        assert late not in members(cluster, on=late)
+        assert all(sorted(cluster.path(VIP, start)) == ALL for start in ALL)
+
+
+class Deaf:
+    def set_service(self, _):
+        pass
+
+    set_slice = set_service

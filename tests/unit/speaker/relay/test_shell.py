@@ -11,11 +11,12 @@ from announcer.relay.handle import attach
 from announcer.relay.messages import Applied, Available, Commit, Counters, Reason, Unavailable
 from announcer.relay.protocol import COMMANDS, EVENTS
 from election.order import Order
-from speaker.announcer import Failed, Loop
+from gossip.meta import Meta
+from speaker.announcer import Failed, KubeProxyFound, Loop
 from speaker.decide.decider import Decider
 from speaker.relay import announcer
 from speaker.relay.announcer import COUNTERS_S, MAX_UNANSWERED, Relay
-from tests.unit.speaker.builders import elect
+from tests.unit.speaker.builders import elect, view
 
 pytestmark = pytest.mark.system
 
@@ -88,6 +89,18 @@ async def test_an_unavailable_relay_delays_nothing(monkeypatch):
         await bench.send(Unavailable(4, Reason.IPVS), Unavailable(6, Reason.IPVS))
         assert bench.relay.is_prepared()
         assert bench.relay.why_not_ready() == "the relay is unavailable: kube-proxy runs in IPVS mode"
+
+
+async def test_a_missing_kube_proxy_blocks_the_start_if_another_node_has_one(monkeypatch):
+    async with started(monkeypatch) as bench:
+        bench.relay.set_members(
+            [view("n2", "", meta=Meta(software="", version="", kube_proxy=(4,)).encode())]
+        )
+        await bench.send(Unavailable(4, Reason.NO_KUBE_PROXY), Unavailable(6, Reason.NO_KUBE_PROXY))
+        assert (bench.relay.is_blocked(), bench.relay.why_not_ready()) == (True, "waiting for kube-proxy")
+        await bench.send(Available(4, "nftables"))
+        assert (bench.relay.is_blocked(), bench.relay.is_prepared()) == (False, False)
+        assert KubeProxyFound(frozenset({4})) in bench.outputs
 
 
 async def test_a_process_that_hangs_ends_the_speaker(monkeypatch):
