@@ -39,7 +39,7 @@ class StartGate:
         """Open the gate if nothing is missing, and for good if the wait is over. Returns the held batches' outputs."""
         if not self._held:
             return []
-        if self._until is None or any(each.is_blocked() for each in _prerequisites(announcers)):
+        if self._until is None or is_blocked(announcers):
             self._until = now + MAX_WAIT_S
         self._gave_up = now >= self._until
         if not (self._gave_up or _prepared(announcers)):
@@ -49,9 +49,11 @@ class StartGate:
         return [output for decisions in held for each in waiting for output in each.decided(decisions)]
 
 
-def _prerequisites(announcers: Sequence[Announcer]) -> list[Prerequisite]:
-    return [each for each in announcers if isinstance(each, Prerequisite)]
+def is_blocked(announcers: Sequence[Announcer]) -> bool:
+    """Whether a Prerequisite waits for something outside the speaker. Other nodes then own the addresses."""
+    return any(each.is_blocked() for each in announcers if isinstance(each, Prerequisite))
 
 
 def _prepared(announcers: Sequence[Announcer]) -> bool:
-    return all(each.is_prepared() and not each.is_blocked() for each in _prerequisites(announcers))
+    ready = all(each.is_prepared() for each in announcers if isinstance(each, Prerequisite))
+    return ready and not is_blocked(announcers)

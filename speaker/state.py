@@ -27,6 +27,7 @@ from speaker.options import DEFAULT_RING_PORT
 from speaker.ring.compatibility import CompatibilityMode
 from speaker.ring.members import PeerComplaints, SpeakerPods
 from speaker.ring.unreachable import Reachability, UnreachableSpeaker
+from speaker.startgate import is_blocked
 from speaker.status import (
     BRIEF,
     TABLE,
@@ -137,7 +138,7 @@ class SpeakerState:
         return self.config_stale or (self.looked() and any(map(_has_address, self.decider.services.values())))
 
     def may_own(self) -> bool:
-        """Whether the configuration lets this node own addresses.
+        """Whether this node may own addresses: it has a configuration, and does not wait for kube-proxy.
 
         A partial configuration may elect other owners than the last good one. It is therefore only a fallback for
         when no other node can own anything, as after a power cut of the whole cluster.
@@ -149,7 +150,7 @@ class SpeakerState:
             and not self.decider.others_may_own()
         ):
             self.fallback_active = True
-        return self.fallback_active or not self.lacks_config()
+        return (self.fallback_active or not self.lacks_config()) and not is_blocked(self.announcers)
 
     def why_not_ready(self) -> str | None:
         """What is missing, or None when ready."""

@@ -84,7 +84,7 @@ def _relay(words: Words, timeouts: unknown.Timeouts, *, spreading: bool) -> str:
         {ip} daddr @avoided tcp flags & syn != 0 ct status dnat {ttl} > {SECOND_CHOICE.floor} \
             iif . {original} @next_hops meta pkttype @live {FROM_SEGMENT} goto second_choice
         {original} . {ip} daddr @dropped meta pkttype @live goto dead_endpoint
-        {unknown.DROP_TAGGED}
+        {unknown.TAGGED} iif . {original} @next_hops meta pkttype @live drop
         {spreadrules.not_forwarded(words) if spreading else ""}
     }}
     chain second_choice {{

@@ -27,7 +27,17 @@ _OBJECTS: Final = {
     "set": ("spread", *FLAGS, "other_ports"),
     "counter": ("spread",),
 }
-_CHAINS: Final = (CHAIN, "spread_new", "pass_on", "search", "choose_in_bucket", "look_up", "hash", "sent")
+_CHAINS: Final = (
+    CHAIN,
+    "not_forwarded",
+    "spread_new",
+    "pass_on",
+    "search",
+    "choose_in_bucket",
+    "look_up",
+    "hash",
+    "sent",
+)
 
 
 def map_chain(number: int) -> str:
@@ -50,7 +60,7 @@ def entry(words: Words) -> str:
 def not_forwarded(words: Words) -> str:
     """The rule of the chain `after_dnat` for a SYN that kube-proxy has left alone. It may not know this node's endpoint yet."""
     syn = f"tcp flags & syn != 0 ct state new {words.ttl} > {SECOND_CHOICE.floor}"
-    return f"{syn} {_for_spread_address(words)} goto second_choice"
+    return f"{syn} {_for_spread_address(words)} goto not_forwarded"
 
 
 def _for_spread_address(words: Words) -> str:
@@ -71,6 +81,9 @@ def text(words: Words) -> str:
         f"chain {map_chain(number)} {{ meta priority set meta priority | {number * BUCKETS:#x}; }}"
         for number in _MAPS
     )
+    exempt = f"""
+        {key} @lingering return
+        {words.ip} daddr . meta l4proto . th dport @other_ports return"""
 
     def send(hop: str, counter: str) -> str:
         """The rule ends without effect if the bucket has no such hop, or if that neighbour is no longer proven."""
@@ -86,13 +99,14 @@ def text(words: Words) -> str:
     map neighbours {{ type classid : {address}; }}
     counter spread {{ }}
     {selectors}
-    chain {CHAIN} {{
+    chain {CHAIN} {{{unknown.relay_others(words, "search")}
         tcp flags & syn != 0 ct state new goto spread_new
-        meta l4proto udp goto spread_new{unknown.relay_others(words, "search")}
+        meta l4proto udp goto spread_new
     }}
-    chain spread_new {{
-        {key} @lingering return
-        {words.ip} daddr . meta l4proto . th dport @other_ports return
+    chain not_forwarded {{{exempt}
+        goto second_choice
+    }}
+    chain spread_new {{{exempt}
         jump look_up
         {to_target}
         {key} @without_endpoint jump pass_on

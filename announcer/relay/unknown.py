@@ -8,14 +8,15 @@ packet of an open connection. So such a packet is relayed with a tag, which keep
 from collections.abc import Mapping
 from typing import Final, NamedTuple, Self
 
-from announcer.relay.ttl import SECOND_CHANCE_LARGE
+from announcer.relay.ttl import BUCKET_SEARCH
 from announcer.relay.words import Words
 
 TAGS: Final = range(0x8000, 0x10000)
 """Values of the urgent pointer, which means nothing without the flag URG. Each node chooses one."""
 _TAGGABLE: Final = "tcp flags & (syn | urg) == 0"
-DROP_TAGGED: Final = f"ct status dnat {_TAGGABLE} tcp urgptr >= {TAGS.start:#x} drop"
-"""The rule for a tagged packet that has found no connection, after kube-proxy's DNAT."""
+TAGGED: Final = f"{_TAGGABLE} tcp urgptr >= {TAGS.start:#x}"
+_RETURNED_TTL: Final = (BUCKET_SEARCH.top + BUCKET_SEARCH.floor) // 2
+"""A bucket's search can pass a node twice. Below this TTL it has been round a group of up to 8 nodes."""
 _JUST_NOW_MS: Final = 250
 
 
@@ -40,35 +41,46 @@ def accept_known(timeouts: Timeouts) -> str:
 
 
 def relay_others(words: Words, chain: str) -> str:
-    """The rules that lead the remaining packets to a chain, if they cannot begin a connection."""
+    """The rules that lead the remaining packets to a chain, if they cannot begin a connection. A SYN must pass them too."""
+    connection = _connection(words)
     return f"""
+        tcp flags & syn != 0 delete @invalid_packets {{ {connection} }} delete @ignored_packets {{ {connection} }}
         {_TAGGABLE} ct state invalid,established jump tag
         tcp flags & syn == 0 ct state != untracked goto {chain}
         {words.icmp} type {words.errors} ct state invalid goto {chain}"""
 
 
 def text(words: Words, timeouts: Timeouts, tag: int) -> str:
-    """The set and the chains that those rules use.
+    """The sets and chains that those rules use.
 
-    A packet that fits its entry has just renewed the timeout. So has any reset, which is judged by the packets before it.
+    A packet that fits its entry has just renewed the timeout. But so has any reset, and an old entry counts down through
+    the shorter timeouts. So two sets remember the connections that did not fit, until a SYN ends their entries.
     A packet that returns with this node's tag is accepted, because its entry may have a timeout policy of its own.
-    At a higher TTL it is still in a bucket's search, which can pass a node twice.
     """
-    client = f"{words.ip} saddr . tcp sport"
+    connection, end = _connection(words), f"{words.address} . inet_service"
+    kind = f"type {end} . {end}; size 16384; flags dynamic, timeout; timeout 2m;"
     renewed = "\n".join(f"ct expiration {_renewed(each)}-{each}s accept" for each in timeouts.shorter)
     return f"""
-    set tagged {{ type {words.address} . inet_service; size 16384; flags dynamic, timeout; timeout 2m; }}
+    set invalid_packets {{ {kind} }}
+    set ignored_packets {{ {kind} }}
     chain expiring {{
         meta l4proto != tcp accept
         tcp flags & (syn | urg) != 0 accept
-        tcp urgptr {tag:#x} {words.ttl} < {SECOND_CHANCE_LARGE.top} accept
-        tcp flags & rst != 0 {client} @tagged return
+        tcp urgptr {tag:#x} {words.ttl} < {_RETURNED_TTL} accept
+        {connection} @ignored_packets return
+        tcp flags & rst != 0 {connection} @invalid_packets return
         {renewed}
     }}
     chain tag {{
         tcp urgptr < {TAGS.start:#x} tcp urgptr set {tag:#x}
-        tcp flags & (fin | rst) == 0 update @tagged {{ {client} }}
+        tcp flags & (fin | rst) != 0 return
+        ct state invalid update @invalid_packets {{ {connection} }}
+        ct state established update @ignored_packets {{ {connection} }}
     }}"""
+
+
+def _connection(words: Words) -> str:
+    return f"{words.ip} saddr . tcp sport . {words.ip} daddr . tcp dport"
 
 
 def _renewed(seconds: int) -> str:

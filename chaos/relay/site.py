@@ -39,6 +39,7 @@ _IMAGE: Final = "vipring/backend"
 _PODS: Final = "/api/v1/namespaces/default/pods"
 _SERVICES: Final = "/api/v1/namespaces/default/services"
 PORT_BLOCK: Final = 5000
+TRIAL_BLOCK: Final = 150
 _KEPT_BLOCK: Final = 500
 _KEPT_PORTS: Final = {"connections": 47000, "arrivals": 47500}
 """Open connections have the same ports in every case. So they pass conntrack entries of their closed predecessors."""
@@ -89,6 +90,7 @@ class Site:
         self._pod_nodes: dict[str, str] = {}
         # A failed SYN leaves a conntrack entry, so a port is used again as late as possible.
         self._port_blocks = itertools.cycle(range(2000, 45000, PORT_BLOCK))
+        self._trial_blocks = itertools.cycle(range(48000, 65000, TRIAL_BLOCK))
         self._records = itertools.count()
 
     @property
@@ -115,9 +117,9 @@ class Site:
         masqueraded = (n.name for n in self.lab.plan.nodes if ip_address(peer) in (n.address, n.address6))
         return next(masqueraded, self.node_of(pod))
 
-    def first_port(self) -> int:
-        """The first of PORT_BLOCK source ports for one client."""
-        return next(self._port_blocks)
+    def first_port(self, *, trial: bool = False) -> int:
+        """The first of PORT_BLOCK source ports for one client. A trial, whose SYNs may fail, gets TRIAL_BLOCK others."""
+        return next(self._trial_blocks if trial else self._port_blocks)
 
     async def start_client(self, mode: str, service: str, ports: int) -> running.Traffic:
         """Start one mode of chaos/instruments/traffic.py, with so many source ports. Open connections have their own."""

@@ -21,7 +21,7 @@ from chaos.instruments import backend, census, downloads
 from chaos.lab.network import awkward
 from chaos.lab.network.switch import SWITCH
 from chaos.lab.plan import CLIENT
-from chaos.relay.site import CLUSTER, LOCAL, PORT_SHIFT, Site
+from chaos.relay.site import CLUSTER, LOCAL, PORT_SHIFT, TRIAL_BLOCK, Site
 
 LINK_MBIT_S: Final = 50
 SMALL_MTU: Final = 1300
@@ -149,8 +149,10 @@ class _Answer(NamedTuple):
     send_s: float
 
 
-async def _client(site: Site, script: str, service: str, port: int, count: int, *options: str) -> str:
-    first = site.first_port()
+async def _client(
+    site: Site, script: str, service: str, port: int, count: int, *options: str, trial: bool = False
+) -> str:
+    first = site.first_port(trial=trial)
     words = site.addresses[service], str(PORT_SHIFT + port), "--ports", str(first), str(first + count)
     code, output = await site.lab.run(
         site.client.name, [sys.executable, "-I", "-S", script, *words, *options]
@@ -160,9 +162,11 @@ async def _client(site: Site, script: str, service: str, port: int, count: int, 
     return output
 
 
-async def _census(site: Site, service: str, count: int, *options: str) -> tuple[list[_Answer], int]:
+async def _census(
+    site: Site, service: str, count: int, *options: str, trial: bool = False
+) -> tuple[list[_Answer], int]:
     """The answers, and the number of connections without one."""
-    output = await _client(site, census.__file__, service, backend.LINE_PORT, count, *options)
+    output = await _client(site, census.__file__, service, backend.LINE_PORT, count, *options, trial=trial)
     rows = msgspec.json.decode(output, type=list[_Answer])
     return [row for row in rows if row.pod], sum(not row.pod for row in rows)
 
@@ -182,9 +186,10 @@ async def shares(
     tolerance: float = 0.5,
     options: Sequence[str] = (),
     spread: bool = True,
+    trial: bool = False,
 ) -> Shares:
     """Take a census, and compare it with what spreading gives, or with what the owner alone does."""
-    answers, failed = await _census(site, service, count, *options)
+    answers, failed = await _census(site, service, count, *options, trial=trial)
     counts = Counter(one.pod if service == LOCAL else site.carrier(one.peer, one.pod) for one in answers)
     receivers = _receivers(site, service, spread=spread)
     expected = dict.fromkeys(receivers, count / len(receivers))
@@ -200,7 +205,7 @@ async def caught_up(site: Site) -> None:
         return
     for service in (LOCAL, CLUSTER):
         while time.monotonic() < deadline:
-            found = await shares(site, service, count=150, spread=site.spread)
+            found = await shares(site, service, count=TRIAL_BLOCK, spread=site.spread, trial=True)
             if found.counts.keys() == found.expected.keys() and not found.failed:
                 break
 

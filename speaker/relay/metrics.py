@@ -24,7 +24,11 @@ def relay_metrics(status: RelayStatus, counters: Counters) -> Iterator[Metric]:
     )
     for name, text, value in (
         ("packets", "TCP packets of other nodes' connections that were relayed.", counters.relayed),
-        ("second_choices", "SYNs that were relayed to avoid an endpoint.", counters.second_choices),
+        (
+            "second_choices",
+            "SYNs that were relayed to avoid an endpoint, or for lack of one.",
+            counters.second_choices,
+        ),
         ("unknown_packets", "Relayed TCP packets whose connection no node had.", counters.unknown),
         ("dropped_packets", "First packets that were dropped to avoid an endpoint.", counters.dropped),
         ("spread_packets", "Packets that were handed to the node of their bucket.", counters.spread),

@@ -115,7 +115,8 @@ def closed_then_open(net: Network, *nodes: Node, send_to: Callable[[Node], None]
             assert each.client.recv(1) == b""
             each.client.close()
     assert net.total().relayed == 0, "closing takes no detour"
-    wait("the entries age", lambda: max(lifetimes(others[-1])) < 119)
+    newest = max(lifetimes(others[-1]))
+    wait("the entries age", lambda: max(lifetimes(others[-1])) < newest)
     send_to(last)
     numbers = itertools.cycle([2**30, 2**30, 3 * 2**30])
     opened = [net.connect(version, port=port, seq=next(numbers)) for version, port in ports]
@@ -124,10 +125,10 @@ def closed_then_open(net: Network, *nodes: Node, send_to: Callable[[Node], None]
     return opened
 
 
-def close_all(opened: list) -> None:
-    """Every second connection ends with a reset. The Pods must learn of it."""
+def close_all(opened: list, *, resets: int = 2) -> None:
+    """One connection in `resets` ends with a reset. The Pods must learn of it."""
     for number, each in enumerate(opened):
-        each.client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", number % 2, 0))
+        each.client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", not number % resets, 0))
         each.client.close()
         assert readable([each.server], PATIENCE_S), f"connection {number} stays open"
 
@@ -365,6 +366,25 @@ def a_closed_connection_does_not_catch_a_later_one_with_its_port():
     opened = closed_then_open(net, *net.nodes, send_to=net.move)
     assert all(each.works(5000) for each in opened)
     close_all(opened)
+
+
+@case
+def a_closed_entry_catches_nothing_while_it_counts_down():
+    net = Network(2)
+    a = net.nodes[0]
+    for state, seconds in (("time_wait", 4), ("fin_wait", 2), ("close", 1)):
+        a.sysctl(f"netfilter/nf_conntrack_tcp_timeout_{state}", seconds)
+    net.group()
+    opened = closed_then_open(net, *net.nodes, send_to=net.move)
+    assert lifetimes(a)
+    while lifetimes(a):
+        assert all(each.works() for each in opened)
+    # The node's own next connections with these ports take no detour.
+    ports = [(each.client.family, each.client.getsockname()[1]) for each in opened]
+    close_all(opened, resets=1)
+    before = net.total().relayed
+    close_all([net.connect(4 if family == socket.AF_INET else 6, port=port) for family, port in ports])
+    assert net.total().relayed == before
 
 
 @case

@@ -13,6 +13,7 @@ SLOW = {
     "flush_and_restore": 11,
     "a_syn_is_dropped_without_a_next_hop": 2,
     "conntrack": 2,
+    "a_closed_entry_catches_nothing_while_it_counts_down": 5,
     "many_next_hops": 2,
     "more_nodes_than_a_buckets_group": 10,
 }
