@@ -4,7 +4,7 @@ It runs as a script in the client's network namespace, with the standard library
 
     python -I -S chaos/instruments/census.py 198.18.1.0 7 --ports 10000 14000
 
-It prints a JSON array with `[source, pod, peer, send_s]` for each source port. `pod` is empty if the exchange failed.
+It prints a JSON array with `[source, pod, peer, send_s]` for each source port. After a failure `pod` is empty, and `peer` says why.
 `send_s` is the median CPU time of a send. Over veth, that includes what every kernel on the way does with the packet.
 """
 
@@ -42,10 +42,10 @@ def _ask(args: argparse.Namespace, source: str, port: int) -> tuple[str, str, st
                 sock.sendall(question)
                 times.append(time.thread_time() - began)
                 answer = _line(sock)
-        except OSError:
-            answer = b""
-        if len(answer) < args.size:
-            return source, "", "", 0.0
+            if len(answer) < args.size:
+                raise ConnectionError
+        except OSError as error:
+            return source, "", f"port {port} after {len(times)} sent: {error!r}", 0.0
         pod, peer = answer.decode().split()
         return sock.getsockname()[0], pod, peer, statistics.median(times)
 

@@ -250,8 +250,9 @@ class Site:
 
     async def _unrest(self) -> str:
         with_pod = sorted(self.pods.values())
-        if (ready := sorted(await self.stage.ready_nodes(LOCAL))) != with_pod:
-            return f"the ready endpoints are on {ready}"
+        for service in (LOCAL, CLUSTER):
+            if (ready := sorted(await self.stage.ready_nodes(service))) != with_pod:
+                return f"the ready endpoints of {service} are on {ready}"
         serving = [node for node in self.up if node not in self.in_maintenance]
         views = await self.stage.statuses(self.up)
         # A node without an endpoint holds a next hop of a spread Service too.

@@ -47,6 +47,7 @@ class Shares(msgspec.Struct, frozen=True, tag="shares"):
     tolerance: float
     masqueraded: int
     """Connections whose Pod did not see the client's address."""
+    errors: tuple[str, ...] = ()
 
     @property
     def deviation(self) -> float:
@@ -66,7 +67,7 @@ class Shares(msgspec.Struct, frozen=True, tag="shares"):
         )
         return (
             f"{self.what} to {self.service}: {counts}; {self.deviation:.0%} from a share at most, "
-            f"{self.failed} failed, {self.masqueraded} masqueraded"
+            f"{self.failed} failed, {self.masqueraded} masqueraded{''.join(f'; {each}' for each in self.errors)}"
         )
 
 
@@ -164,11 +165,11 @@ async def _client(
 
 async def _census(
     site: Site, service: str, count: int, *options: str, trial: bool = False
-) -> tuple[list[_Answer], int]:
-    """The answers, and the number of connections without one."""
+) -> tuple[list[_Answer], list[str]]:
+    """The answers, and why the other connections got none."""
     output = await _client(site, census.__file__, service, backend.LINE_PORT, count, *options, trial=trial)
     rows = msgspec.json.decode(output, type=list[_Answer])
-    return [row for row in rows if row.pod], sum(not row.pod for row in rows)
+    return [row for row in rows if row.pod], [row.peer for row in rows if not row.pod]
 
 
 def _receivers(site: Site, service: str, *, spread: bool) -> list[str]:
@@ -193,9 +194,8 @@ async def shares(
     counts = Counter(one.pod if service == LOCAL else site.carrier(one.peer, one.pod) for one in answers)
     receivers = _receivers(site, service, spread=spread)
     expected = dict.fromkeys(receivers, count / len(receivers))
-    return Shares(
-        what, service, failed, counts, expected, tolerance, sum(one.peer != one.source for one in answers)
-    )
+    masqueraded = sum(one.peer != one.source for one in answers)
+    return Shares(what, service, len(failed), counts, expected, tolerance, masqueraded, tuple(failed))
 
 
 async def caught_up(site: Site) -> None:
@@ -243,7 +243,9 @@ async def affinity(site: Site, service: str) -> Affinity:
     answers, failed = await _census(site, service, 10 * _CLIENTS, *await _more_clients(site))
     reached = Counter(source for source, _ in {(one.source, one.pod) for one in answers})
     nodes = {site.carrier(one.peer, one.pod) for one in answers}
-    return Affinity(service, failed, len(reached), sum(pods > 1 for pods in reached.values()), len(nodes))
+    return Affinity(
+        service, len(failed), len(reached), sum(pods > 1 for pods in reached.values()), len(nodes)
+    )
 
 
 async def affinity_applies(site: Site) -> None:
@@ -282,6 +284,6 @@ async def packet_cost(site: Site) -> PacketCost:
     others = [1e6 * one.send_s for one in answers if site.node_of(one.pod) != site.owner]
     if failed or not own:
         raise ChaosError(
-            f"no packets to time: {failed} connections failed, {len(own)} reached the owner's Pod"
+            f"no packets to time: {len(failed)} connections failed, {len(own)} reached the owner's Pod"
         )
     return PacketCost(site.spread, statistics.median(own), statistics.median(others) if others else None)

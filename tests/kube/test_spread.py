@@ -14,7 +14,7 @@ LABS = {
     Variant(spread=True, proxy_mode="iptables"): (
         "spread-shares",
         "spread-owner-dies",
-        "spread-owner-returns",
+        "spread-late-proxy-returns",
     ),
     Variant(spread=True, announce="next-hops"): ("spread-holder-dies",),
 }

@@ -17,6 +17,7 @@ from speaker.decide.decider import Decider
 from speaker.relay import announcer
 from speaker.relay.announcer import COUNTERS_S, MAX_UNANSWERED, Relay
 from tests.unit.speaker.builders import elect, view
+from tests.unit.speaker.test_state import state
 
 pytestmark = pytest.mark.system
 
@@ -98,8 +99,11 @@ async def test_a_missing_kube_proxy_blocks_the_start_if_another_node_has_one(mon
         )
         await bench.send(Unavailable(4, Reason.NO_KUBE_PROXY), Unavailable(6, Reason.NO_KUBE_PROXY))
         assert (bench.relay.is_blocked(), bench.relay.why_not_ready()) == (True, "waiting for kube-proxy")
+        speaker = state()
+        speaker.announcers = (bench.relay,)
+        assert not speaker.may_own()
         await bench.send(Available(4, "nftables"))
-        assert (bench.relay.is_blocked(), bench.relay.is_prepared()) == (False, False)
+        assert (speaker.may_own(), bench.relay.is_prepared()) == (True, False)
         assert KubeProxyFound(frozenset({4})) in bench.outputs
 
 
