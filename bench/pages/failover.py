@@ -99,7 +99,7 @@ def scenarios() -> list[str]:
 def complaints(found: Iterable[Result]) -> list[str]:
     """What was not kept, a line each."""
     broken = [f"* {named(one)}, {what}" for one in found for what in one.broken]
-    return ["", "Not kept:", "", *broken] if broken else []
+    return ["", "Limits exceeded:", "", *broken] if broken else []
 
 
 def drawing(found: Sequence[Result]) -> str:

@@ -122,7 +122,7 @@ def measured(found: Found) -> list[str]:
             if replaced
             else []
         ),
-        *(["", "Not kept:", "", *broken] if broken else []),
+        *(["", "Limits exceeded:", "", *broken] if broken else []),
     ]
 
 

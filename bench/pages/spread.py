@@ -170,7 +170,7 @@ def measured(found: Found) -> list[str]:
         "",
         *_table(found, "layer2", "layer 2", links),
         origin(found),
-        *(["", "Not kept:", "", *broken] if broken else []),
+        *(["", "Limits exceeded:", "", *broken] if broken else []),
     ]
 
 

@@ -41,7 +41,7 @@ from speaker.relay.core import RelayCore
 from speaker.relay.draining import Draining
 from speaker.relay.neighbours import NeighbourChanged
 from speaker.relay.segmentwatch import watch_segments
-from speaker.status import RelayStatus, SpeakerStatus
+from speaker.status import WAITING_FOR_KUBE_PROXY, RelayStatus, SpeakerStatus
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -119,8 +119,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         if self._addresses_changed:
             self._addresses_changed = False
             self._availability.needed = {address.version for address in self._decider.in_use()}
-        if (line := self._availability.take_line()) is not None:
-            self._loop.emit([line])
+        self._loop.emit(filter(None, (self._availability.take_line(), self._core.kube_proxy.take_line())))
         if self._child is None or not self._availability.working:
             return
         if self._draining.count_is_due(now, in_maintenance=self._decider.in_maintenance()):
@@ -143,13 +142,13 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     @override
     def is_blocked(self) -> bool:
         """Whether this node is booting, and kube-proxy has no rules yet."""
-        return self._core.awaits_kube_proxy
+        return self._core.kube_proxy.waiting
 
     @override
     def why_not_ready(self) -> str | None:
         """The wait for kube-proxy, or with --relay=on why the relay does not work."""
         if self.is_blocked():
-            return "waiting for kube-proxy"
+            return WAITING_FOR_KUBE_PROXY
         if self._availability.mode != "on" or self._availability.state == "active":
             return None
         return f"the relay is unavailable: {self._availability.reason or 'its process is starting'}"

@@ -36,7 +36,7 @@ class RelayCore:
         self._view = view
         self._neighbours = Neighbours(view.node, self._endpoints_on)
         self._planner = Planner(view)
-        self._kube_proxy = KubeProxyWait(view.in_use)
+        self.kube_proxy: Final = KubeProxyWait(view.in_use)
         self._nodes: dict[str, NodeAddresses] = {}
         self._segments: list[LocalSegment] | None = None
         self._available: dict[int, bool] = {}
@@ -55,7 +55,7 @@ class RelayCore:
         self._planner.read_nodes()
         self._decided = True
         if self._view.config is not None:
-            self._kube_proxy.start(now)
+            self.kube_proxy.start(now)
         self._schedule(now)
 
     def set_segments(self, segments: Iterable[LocalSegment], now: float) -> None:
@@ -72,7 +72,7 @@ class RelayCore:
     ) -> None:
         """The relay's process has reported whether the rules of an IP version work."""
         self._available[version] = available
-        self._kube_proxy.set_missing(version, missing=no_kube_proxy)
+        self.kube_proxy.set_missing(version, missing=no_kube_proxy)
         self._neighbours.set_versions((each for each, works in self._available.items() if works), now)
         self._schedule(now)
 
@@ -81,13 +81,13 @@ class RelayCore:
         states = {}
         for view in views:
             states[view.name] = view.state
-            self._kube_proxy.see(view)
+            self.kube_proxy.see(view)
         self._neighbours.set_members(states, now)
         self._schedule(now)
 
     def member_changed(self, view: MemberView, now: float) -> None:
         """A member joined, left or changed."""
-        self._kube_proxy.see(view)
+        self.kube_proxy.see(view)
         self._neighbours.member_changed(view.name, view.state, now)
         self._schedule(now)
 
@@ -109,14 +109,14 @@ class RelayCore:
         """Send the probes that are due, and do one slice of the planning. Pass in the waiting replies first."""
         self._neighbours.handle_timer(now)
         self._planner.set_time(now)
-        self._kube_proxy.set_time(now)
+        self.kube_proxy.set_time(now)
         self._work_due = None
         if self._has_work():
             first = not self.complete
             self._planner.set_verdicts(self._neighbours.verdicts())
             self._commands += self._planner.step(may_commit=self._may_commit())
             if first and self.complete:
-                self._kube_proxy.end()
+                self.kube_proxy.end()
                 self._neighbours.retry_proofs(now)
             self._schedule(now)
 
@@ -126,7 +126,7 @@ class RelayCore:
         """When `handle_timer` is due. It is in the past while planning is left."""
         if self._work_due is not None:
             return self._work_due
-        deadlines = self._neighbours.next_deadline(), self._kube_proxy.deadline
+        deadlines = self._neighbours.next_deadline(), self.kube_proxy.deadline
         return min((each for each in deadlines if each is not None), default=None)
 
     def take_outputs(self) -> list[Output]:
@@ -138,11 +138,6 @@ class RelayCore:
     def complete(self) -> bool:
         """Whether the first Commit is out."""
         return self._planner.committed
-
-    @property
-    def awaits_kube_proxy(self) -> bool:
-        """Whether the first Commit waits for this node's kube-proxy."""
-        return self._kube_proxy.waiting
 
     def groups(self, address: Address) -> list[Group]:
         """The address's relay groups. There is none if no Node has an address on a segment that fits."""
@@ -209,7 +204,7 @@ class RelayCore:
             and self._segments is not None
             and self._available.keys() == _VERSIONS
             and self._neighbours.settled
-            and not self._kube_proxy.waiting
+            and not self.kube_proxy.waiting
         )
 
     def _has_work(self) -> bool:

@@ -1,7 +1,8 @@
 """Whether a starting speaker waits for its node's kube-proxy. Pure.
 
 A booting node without kube-proxy's rules would drop the traffic of its addresses, and then reset their connections. But
-many clusters have no kube-proxy at all. So the speaker waits only if another member of the ring has found one.
+many clusters have no kube-proxy at all. So the speaker waits only if another member of the ring has found one. A node that
+already has it for one IP version is not booting, and may simply lack the other.
 """
 
 from __future__ import annotations
@@ -12,6 +13,8 @@ from typing import Final
 from cluster.address import Address
 from gossip.member import MemberView
 from gossip.meta import Meta
+from speaker.logevents import Line
+from speaker.relay.availability import VERSIONS
 
 WAIT_S: Final = 30.0
 """The longest wait, from the first configuration. Some nodes never get a kube-proxy, as during a change of the network plugin."""
@@ -25,11 +28,12 @@ class KubeProxyWait:
         self._missing: set[int] = set()
         self._elsewhere: set[int] = set()
         self._until: float | None = None
-        self._ended = False
+        self._booting = self._ended = self._logged = False
 
     def set_missing(self, version: int, *, missing: bool) -> None:
         """Say whether this node lacks kube-proxy's rules for an IP version."""
         (self._missing.add if missing else self._missing.discard)(version)
+        self._booting |= self._missing.issuperset(VERSIONS)
 
     def see(self, view: MemberView) -> None:
         """Take note of a member of the ring."""
@@ -56,5 +60,21 @@ class KubeProxyWait:
     @property
     def waiting(self) -> bool:
         """Whether kube-proxy is still to be expected."""
-        versions = self._missing & self._elsewhere
-        return not self._ended and bool(versions) and any(each.version in versions for each in self._in_use())
+        return not self._ended and self._lacks_any()
+
+    def take_line(self) -> Line | None:
+        """A log line when the wait begins, and one when it ends in vain."""
+        before, self._logged = self._logged, self.waiting
+        if self._logged and not before:
+            return Line("info", "waitingForKubeProxy", {"seconds": WAIT_S})
+        if before and not self._logged and self._lacks_any():
+            return Line(
+                "warning",
+                "kubeProxyMissing",
+                {"msg": "announcing without kube-proxy, which other nodes have"},
+            )
+        return None
+
+    def _lacks_any(self) -> bool:
+        versions = self._missing & self._elsewhere if self._booting else ()
+        return bool(versions) and any(each.version in versions for each in self._in_use())

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from cluster.text import few
-from speaker.status import SpeakerStatus
+from speaker.status import WAITING_FOR_KUBE_PROXY, SpeakerStatus
 from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.snapshot import PodFacts, Snapshot, Speaker, seconds_between
 from vipring.health.words import WAIT, grouped, named, pod_commands
@@ -300,7 +300,11 @@ def check_ring(snapshot: Snapshot) -> Iterator[Finding]:
 
 def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
     """Relays that cannot work. That is a warning only where --relay=on asks for one."""
-    relays = {node: each.relay for node, each in snapshot.heard().items() if each.relay is not None}
+    relays = {
+        node: each.relay
+        for node, each in snapshot.heard().items()
+        if each.relay is not None and each.not_ready != WAITING_FOR_KUBE_PROXY
+    }
     for why, nodes in grouped(
         (each.reason, node) for node, each in relays.items() if each.state == "unavailable"
     ):

@@ -29,7 +29,7 @@ _MEMBERS: Final = {
     "dead": "declared dead",
     "left": "left the ring",
     "stalled": "stalled",
-    "limited": "lost a link or the configuration",
+    "limited": "lacks a link, the configuration or kube-proxy",
     "restored": "can announce again",
 }
 _PHASES: Final = {"lastHeard": "last heard", "declaredDead": "declared dead", "left": "left the ring"}

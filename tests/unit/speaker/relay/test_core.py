@@ -640,30 +640,40 @@ def test_a_booting_node_writes_no_state_before_kube_proxy_runs_in_every_version(
     core = booting(cluster := started())
     keep_whole(cluster, ALL[1:])
     for version in (4, 6):
-        assert (core.awaits_kube_proxy, core.complete) == (True, False)
+        assert (core.kube_proxy.waiting, core.complete) == (True, False)
         core.set_available(version, True, cluster.now)
         cluster.run(0.4)
-    assert (core.awaits_kube_proxy, core.complete) == (False, True)
+    assert (core.kube_proxy.waiting, core.complete) == (False, True)
     assert sorted(cluster.path(VIP6, "n1")) == ALL
     core.set_available(4, False, cluster.now, no_kube_proxy=True)
-    assert not core.awaits_kube_proxy, "a running speaker never waits"
+    assert not core.kube_proxy.waiting, "a running speaker never waits"
 
 
 def test_the_wait_for_kube_proxy_ends():
     core = booting(cluster := started())
-    assert core.awaits_kube_proxy
+    assert core.kube_proxy.take_line().event == "waitingForKubeProxy"
+    assert core.kube_proxy.take_line() is None
     cluster.run(2)
-    assert (core.awaits_kube_proxy, core.complete) == (False, True)
+    assert core.kube_proxy.take_line().event == "kubeProxyMissing"
+    assert (core.kube_proxy.waiting, core.complete) == (False, True)
 
 
 def test_a_cluster_without_kube_proxy_does_not_wait():
     assert booting(started(), elsewhere=()).complete
 
 
+def test_a_node_that_lacks_only_one_ip_version_does_not_wait():
+    assert booting(started(), missing=[6]).complete
+
+
 def test_an_ip_version_without_services_is_not_waited_for():
     cluster = Cluster(4)
     cluster.set_service("web", VIP, on=ALL)
-    assert booting(cluster.start_all(), missing=[6]).complete
+    core = booting(cluster.start_all())
+    assert core.kube_proxy.take_line() is not None
+    core.set_available(4, True, cluster.now)
+    cluster.run(0.5)
+    assert (core.complete, core.kube_proxy.take_line()) == (True, None)
 
 
 def test_a_node_that_does_not_know_of_its_pod_yet_lets_no_packet_skip_a_member():

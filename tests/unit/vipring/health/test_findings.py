@@ -195,6 +195,15 @@ def test_a_speaker_that_is_not_ready_says_why(why, age_s, expected) -> None:
         ({"ring": lambda ring: replace(ring, enabled=False)}, ("warning", "RingOff")),
         ({"relay": RelayStatus("auto", "unavailable", "no library")}, ("note", "RelayUnavailable")),
         ({"relay": RelayStatus("on", "unavailable", "no library")}, ("warning", "RelayUnavailable")),
+        (
+            {
+                "relay": RelayStatus("auto", "unavailable", "no rules"),
+                "ready": False,
+                "not_ready": "waiting for kube-proxy",
+                "since": ago(9),
+            },
+            ("warning", "PodStarting"),
+        ),
         ({"peers": each_of(state="active", error="connection refused")}, ("error", "BgpSessionDown")),
         ({"peers": each_of(bfd="waiting", error="BFD: the peer is silent")}, ("warning", "BfdDown")),
         ({"peers": each_of(state="connect", since=ago(1))}, ("note", "PodStarting")),
