@@ -182,6 +182,11 @@ class Prerequisite(ABC):
         """Whether they must wait for something outside the speaker. The announcer limits that time itself."""
 
 
+def is_blocked(announcers: Iterable[Announcer]) -> bool:
+    """Whether a Prerequisite waits for something outside the speaker. This node then owns no addresses."""
+    return any(each.is_blocked() for each in announcers if isinstance(each, Prerequisite))
+
+
 class Listener(ABC):
     """Follows the members of the ring."""
 

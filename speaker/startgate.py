@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from speaker.announcer import Announcer, Output, Prerequisite
+from speaker.announcer import Announcer, Output, Prerequisite, is_blocked
 from speaker.decide.changes import Decisions
 
 MAX_WAIT_S: Final = 5.0
@@ -47,11 +47,6 @@ class StartGate:
         held, self._held, self._until = self._held, [], None
         waiting = [each for each in announcers if not isinstance(each, Prerequisite)]
         return [output for decisions in held for each in waiting for output in each.decided(decisions)]
-
-
-def is_blocked(announcers: Sequence[Announcer]) -> bool:
-    """Whether a Prerequisite waits for something outside the speaker. Other nodes then own the addresses."""
-    return any(each.is_blocked() for each in announcers if isinstance(each, Prerequisite))
 
 
 def _prepared(announcers: Sequence[Announcer]) -> bool:

@@ -14,7 +14,16 @@ from cluster.objects import Service
 from gossip.counters import Counters as RingCounters
 from gossip.member import MemberState, MemberView
 from gossip.meta import Meta
-from speaker.announcer import Advertiser, Announcer, Listener, NodeWatcher, Prober, ReadinessCheck, Spreader
+from speaker.announcer import (
+    Advertiser,
+    Announcer,
+    Listener,
+    NodeWatcher,
+    Prober,
+    ReadinessCheck,
+    Spreader,
+    is_blocked,
+)
 from speaker.decide.anycast import Alike
 from speaker.decide.decider import Decider
 from speaker.decide.diagnosis import is_unserved
@@ -27,7 +36,6 @@ from speaker.options import DEFAULT_RING_PORT
 from speaker.ring.compatibility import CompatibilityMode
 from speaker.ring.members import PeerComplaints, SpeakerPods
 from speaker.ring.unreachable import Reachability, UnreachableSpeaker
-from speaker.startgate import is_blocked
 from speaker.status import (
     BRIEF,
     TABLE,
