@@ -13,8 +13,6 @@ from speaker.decide.anycast import Alike
 from speaker.decide.diagnosis import Diagnosis
 from speaker.decide.queries import DecisionState
 
-WAITING_FOR_KUBE_PROXY: Final = "waiting for kube-proxy"
-"""A value of `not_ready`."""
 BRIEF: Final = "brief"
 """The view with only what no other speaker knows: the `vips` that this one owns or announces, and no `routes`. Of the
 other members it has only those that are not alive."""

@@ -41,7 +41,7 @@ from speaker.relay.core import RelayCore
 from speaker.relay.draining import Draining
 from speaker.relay.neighbours import NeighbourChanged
 from speaker.relay.segmentwatch import watch_segments
-from speaker.status import WAITING_FOR_KUBE_PROXY, RelayStatus, SpeakerStatus
+from speaker.status import RelayStatus, SpeakerStatus
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -148,7 +148,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     def why_not_ready(self) -> str | None:
         """The wait for kube-proxy, or with --relay=on why the relay does not work."""
         if self.is_blocked():
-            return WAITING_FOR_KUBE_PROXY
+            return "waiting for kube-proxy"
         if self._availability.mode != "on" or self._availability.state == "active":
             return None
         return f"the relay is unavailable: {self._availability.reason or 'its process is starting'}"

@@ -16,7 +16,7 @@ from gossip.meta import Meta
 from speaker.logevents import Line
 from speaker.relay.availability import VERSIONS
 
-WAIT_S: Final = 30.0
+WAIT_S: Final = 30
 """The longest wait, from the first configuration. Some nodes never get a kube-proxy, as during a change of the network plugin."""
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from cluster.text import few
-from speaker.status import WAITING_FOR_KUBE_PROXY, SpeakerStatus
+from speaker.status import SpeakerStatus
 from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.snapshot import PodFacts, Snapshot, Speaker, seconds_between
 from vipring.health.words import WAIT, grouped, named, pod_commands
@@ -25,6 +25,7 @@ SHORT_RUN_S: Final = 1800.0
 
 NO_CONFIG: Final = ("no configuration could be loaded yet", "BGP routes may be missing")
 NO_LINK: Final = ("nobody is heard on", "no interface to announce on")
+_NO_KUBE_PROXY: Final = "waiting for kube-proxy"
 _NO_SESSION: Final = "no BGP session yet"
 _NO_RELAY: Final = "the relay is unavailable"
 TOLD_ELSEWHERE: Final = (*NO_CONFIG, *NO_LINK, _NO_SESSION, _NO_RELAY)
@@ -303,7 +304,7 @@ def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
     relays = {
         node: each.relay
         for node, each in snapshot.heard().items()
-        if each.relay is not None and each.not_ready != WAITING_FOR_KUBE_PROXY
+        if each.relay is not None and each.not_ready != _NO_KUBE_PROXY
     }
     for why, nodes in grouped(
         (each.reason, node) for node, each in relays.items() if each.state == "unavailable"
