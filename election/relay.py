@@ -107,9 +107,9 @@ class Shortlist:
             return tuple(sorted(members, key=digests(members, self._rule.text).__getitem__))
         return members
 
-    def next_hop(self, node: str) -> str | None:
-        """The member to which `node` relays. Others may count it as a member, so it relays from its own place in the order."""
-        group, rule = self.group(), self._rule
+    def next_hop(self, group: Sequence[str], node: str) -> str | None:
+        """The member of `group()` to which `node` relays. Others may count it as one, so it relays from its own place in the order."""
+        rule = self._rule
         if node in group or not (rule.weights or (rule.nodes is not None and node not in rule.nodes)):
             # Any other node ranks after the last member.
             return next_hop(group, node)

@@ -195,9 +195,10 @@ class Planner:
         names = {segment.interface: segment.name for segment in self._segments}
         hops = self._planned[address].hops if address in self._planned else ()
         return [
-            Group(names[hop.link.interface], hop.shortlist.group(), hop.shortlist.next_hop(self._view.node))
+            Group(names[hop.link.interface], members, hop.shortlist.next_hop(members, self._view.node))
             for hop in hops
             if hop.link in self._links
+            for members in [hop.shortlist.group()]
         ]
 
     def shares(self, address: Address) -> dict[str, dict[str, float]]:
@@ -303,7 +304,8 @@ class Planner:
             # A link that has gone is removed by `_read`.
             if (members := self._links.get(hop.link)) is not None:
                 work += hop.shortlist.update(members.nodes, self._uncounted)
-                group, node = hop.shortlist.group(), hop.shortlist.next_hop(self._view.node)
+                group = hop.shortlist.group()
+                node = hop.shortlist.next_hop(group, self._view.node)
                 via = members.addresses[node] if node is not None else None
                 self._write(planned, hop, via, large=via is not None and len(group) > SMALL_GROUP)
         return work

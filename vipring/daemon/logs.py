@@ -19,7 +19,7 @@ import msgspec
 # structlog colours tracebacks with rich when it finds it, which costs a resident process 6 MB for nothing.
 sys.modules.setdefault("rich", None)  # type: ignore[arg-type]  # None forbids the import
 # It also loads greenlet and the C++ library when it finds them.
-sys.modules.setdefault("structlog._greenlets", None)  # type: ignore[arg-type]
+sys.modules.setdefault("structlog._greenlets", None)  # type: ignore[arg-type]  # None forbids the import
 
 import structlog  # noqa: E402 - after that
 from typing_extensions import override  # noqa: E402 - as well
