@@ -190,7 +190,7 @@ def test_users() -> None:
 
 
 def test_images() -> None:
-    own = find_image("registry.invalid/vipring:v0.2.0")
+    own = find_image("registry.invalid/vipring:v0.3.0")
     assert own is not None
     assert find_image("vipring/vipring:v0.1.0") == own
     assert own.command([], ["speaker"])[-3:] == ["-m", "vipring", "speaker"]
