@@ -10,7 +10,7 @@ VENV   := .venv
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.stamp
 
-.PHONY: help setup tools test-tools image-tools image push wheel check-tag demo lab check check-tests test test-all test-interop kube-programs kube-tools test-kube test-relay test-spread test-bgp test-claims bench bench-failover fuzz lint lock
+.PHONY: help setup tools test-tools image-tools image push wheel check-tag demo lab check check-tests test test-all test-interop kube-programs kube-tools test-kube test-relay test-spread node-programs test-nodes test-bgp test-claims bench bench-failover fuzz lint lock
 
 help:  ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -94,6 +94,7 @@ test-all:  ## every test: test, test-claims, test-interop and test-kube, with th
 	$(MAKE) test-kube SLOW=all
 	$(MAKE) test-relay
 	$(MAKE) test-spread
+	$(MAKE) test-nodes
 
 test-interop: setup  ## our members in rings with real ones: hashicorp/memberlist (Go 1.25 or later builds it) and serf
 	$(call stages,$(filter-out check heavy,$(STAGES)),-m interop)
@@ -114,6 +115,13 @@ test-relay: setup kube-programs  ## failed requests and broken connections with 
 
 test-spread: setup kube-programs  ## shares, broken connections and throughput of spread Services, and docs/figures/spread.md (15 minutes; ARGS=--help)
 	$(BIN)/python -m bench.spread $(ARGS)
+
+node-programs: $(STAMP)
+	@PYTHON=$(PYTHON) ./setup-tools.sh nodes
+	$(BIN)/python -m chaos.lab.kubernetes.programs nodes
+
+test-nodes: setup kube-programs kube-tools node-programs  ## image and chart under real kubelets, as root, and docs/figures/nodes.md (30 minutes; ARGS=--help)
+	$(BIN)/python -m bench.nodes $(ARGS)
 
 test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination, of which test-interop plays the essence
 	VIPRING_WHOLE_BGP=1 $(BIN)/python -m pytest -m interop tests/interop/bgp $(ARGS)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the system packages that the lab uses, or names them when it may not. Arguments: "test" for those that only tests
 # use too; "image" for what `make image` uses instead, and "base" for what makes a base image where no registry is reachable.
-# "venv" asks for Python's venv module alone.
+# "venv" asks for Python's venv module alone, and "nodes" for what real kubelets need.
 set -euo pipefail
 
 # command:package, or file:package
@@ -11,6 +11,7 @@ test) wanted="$lab ping:iputils-ping iptables-legacy:iptables tcpdump:tcpdump ku
   wanted="$wanted /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream buildah:buildah newuidmap:uidmap skopeo:skopeo"
   wanted="$wanted chromium:chromium npm:npm promtool:prometheus" ;;
 image) wanted="buildah:buildah newuidmap:uidmap" ;;
+nodes) wanted="containerd:containerd runc:runc /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox-static" ;;
 venv) wanted="" ;;
 base) wanted="mmdebstrap:mmdebstrap" ;;
 *) wanted="$lab" ;;

@@ -30,6 +30,7 @@ def command(variant: Variant, cases: Iterable[str]) -> list[str]:
         f"--proxy-mode={variant.proxy_mode}",
         f"--nodes={variant.nodes}",
         *["--spread"] * variant.spread,
+        *([f"--helm={variant.helm}"] if variant.helm else []),
     ]
     return ["-m", "chaos.relay", *options, *cases]
 

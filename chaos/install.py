@@ -47,10 +47,13 @@ def manifest(name: str) -> Path:
 
 def archives(image: Path | None) -> dict[str, Path]:
     """The image of manifests/vipring.yaml, for a lab that is to run it from this file; nothing where there is none."""
-    if image is None:
-        return {}
-    names = re.findall(r"^ *image: (\S+)", manifest("vipring.yaml").read_text(encoding="utf-8"), re.MULTILINE)
-    return dict.fromkeys(names, image)
+    return {} if image is None else {image_name(): image}
+
+
+def image_name() -> str:
+    """The image that manifests/vipring.yaml runs."""
+    text = manifest("vipring.yaml").read_text(encoding="utf-8")
+    return str(re.findall(r"^ *image: (\S+)", text, re.MULTILINE)[0])
 
 
 def vipring(speaker_flags: Iterable[str] = ()) -> str:
@@ -70,6 +73,13 @@ def pool_config(*addresses: str) -> str:
     pool.addresses = list(addresses or [POOL])
     document["data"]["config"] = yaml.safe_dump(msgspec.to_builtins(config), sort_keys=False)
     return yaml.safe_dump(document, sort_keys=False)
+
+
+def resources(*addresses: str) -> list[dict[str, object]]:
+    """The pool and the advertisement of manifests/example-resources.yaml, with these addresses."""
+    pool, advertisement = yaml.safe_load_all(manifest("example-resources.yaml").read_text(encoding="utf-8"))
+    pool["spec"]["addresses"] = list(addresses)
+    return [pool, advertisement]
 
 
 def bgp_config(peer: str, peer_asn: int, my_asn: int, addresses: str) -> str:

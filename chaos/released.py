@@ -22,6 +22,8 @@ IMAGE: Final = f"vipring/vipring:{COMMIT}"
 """What the lab calls its image."""
 LATEST: Final = "4d36986"
 """Format version 2: also resources and their CRDs, the Lease, and the Secret `vipring-migration`."""
+CHART: Final = "47aa9022"
+"""Format version 3: also Helm releases, bundles and the relay's tables."""
 
 _ROOT: Final = Path(chaos.__file__).resolve().parent.parent
 _KEPT: Final = _ROOT / "build" / "released"
@@ -30,14 +32,14 @@ _RELEASED: Final = "image: vipring/vipring:v0.1.0"
 
 def images(commit: str = COMMIT) -> dict[str, Program]:
     """The image of a release, run with today's Python and libraries. Raises ChaosError without the history."""
-    source = str(_sources(commit))
+    source = str(sources(commit))
     environment = {"PYTHONPATH": source, "PYTHONDONTWRITEBYTECODE": "1", "PYTHONUNBUFFERED": "1"}
     return {_image(commit): Program((sys.executable, "-P", "-m", "vipring"), environment, (source,))}
 
 
 def manifest(commit: str = COMMIT) -> str:
     """manifests/vipring.yaml of a release, with the name of its image."""
-    text = (_sources(commit) / "manifests/vipring.yaml").read_text(encoding="utf-8")
+    text = (sources(commit) / "manifests/vipring.yaml").read_text(encoding="utf-8")
     if _RELEASED not in text:
         raise ChaosError(f"manifests/vipring.yaml of {commit} does not say {_RELEASED!r}")
     return text.replace(_RELEASED, f"image: {_image(commit)}")
@@ -47,7 +49,7 @@ def _image(commit: str) -> str:
     return f"vipring/vipring:{commit}"
 
 
-def _sources(commit: str) -> Path:
+def sources(commit: str) -> Path:
     """The files of a release, below build/; written once."""
     place = _KEPT / commit
     if place.is_dir():

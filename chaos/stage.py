@@ -23,6 +23,7 @@ from cluster.errors import ClusterError
 from cluster.objects import EndpointSlice, Pod, Service
 
 SPEAKERS: Final = "app=metallb,component=speaker"
+DAEMON_SET: Final = f"/apis/apps/v1/namespaces/{install.NAMESPACE}/daemonsets/speaker"
 STATUS_PORT: Final = 7472
 _POLL_S: Final = 0.25
 
@@ -105,6 +106,8 @@ class Stage:
         """The router between the client and the cluster, where there is one."""
         self.family = family
         """Of the Services' addresses."""
+        self.daemon_set = DAEMON_SET
+        """The path of the speakers' DaemonSet."""
         self._scene: Scene | None = None
 
     @property

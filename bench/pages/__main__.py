@@ -2,12 +2,12 @@
 
 import sys
 
-from bench.pages import cost, failover, ring, services, spread
+from bench.pages import cost, failover, nodes, ring, services, spread
 
 
 def main() -> int:
     """Write all pages."""
-    for page in (cost, failover, ring, services, spread):
+    for page in (cost, failover, nodes, ring, services, spread):
         page.write()
     return 0
 

@@ -15,10 +15,14 @@ import anyio
 import msgspec
 from anyio.abc import TaskGroup
 
+from chaos.lab.apply import Applier
 from chaos.lab.channel import Reply, Request, log_elsewhere, serve, write
 from chaos.lab.controllers.loops import run_controllers
 from chaos.lab.errors import LabError
 from chaos.lab.kubeconfig import kubeconfig_text, write_private
+from chaos.lab.kubelet.config import kube_proxy, node_object
+from chaos.lab.kubernetes.programs import program
+from chaos.lab.kubernetes.proxy import proxy_flags
 from chaos.lab.network.switch import (
     FILTER,
     cut,
@@ -26,6 +30,7 @@ from chaos.lab.network.switch import (
     host_script,
     mend,
     node_script,
+    renew_script,
     router_script,
     switch_script,
     vxlan_script,
@@ -33,7 +38,7 @@ from chaos.lab.network.switch import (
 from chaos.lab.node.process import NodeProcess
 from chaos.lab.plan import API_ADDRESS, API_PORT, FAR_CLIENT, HOSTS, LabPlan, NodePlan, PodNetwork
 from chaos.lab.serving import Served, serving
-from chaos.lab.settings import AgentSettings, EngineSettings
+from chaos.lab.settings import AgentSettings, EngineSettings, LabSettings
 from chaos.lab.tools import ip_batch, nft, run_tool, set_sysctl
 from cluster.client import ApiClient
 from cluster.credentials import Access, StaticToken, client_tls
@@ -69,12 +74,16 @@ async def _run(settings: EngineSettings) -> None:
         )
         async with anyio.create_task_group() as tasks, ApiClient(access, user_agent="lab-controllers") as api:
             nodes = {node.name: _node(server, settings, node) for node in plan.nodes}
+            if settings.lab.kubelet:
+                proxy = kube_proxy(program("kube-proxy").resolve(), proxy_flags(settings.lab.proxy_mode))
+                await Applier(api).apply([*map(node_object, plan.nodes), *proxy])
+            else:
+                tasks.start_soon(run_controllers, api, settings.lab)
             for node in nodes.values():
                 node.start(tasks)
             await _publish_itself(api)
-            tasks.start_soon(run_controllers, api, settings.lab)
             write(_OUT, Reply(event="ready"))
-            await serve(sys.stdin.fileno(), _OUT, Control(nodes, tasks).perform)
+            await serve(sys.stdin.fileno(), _OUT, Control(nodes, tasks, plan, settings.lab).perform)
             tasks.cancel_scope.cancel()
 
 
@@ -140,7 +149,11 @@ def _node(server: Served, settings: EngineSettings, plan: NodePlan) -> NodeProce
 class Control:
     """Carries out the handle's requests."""
 
-    def __init__(self, nodes: Mapping[str, NodeProcess], tasks: TaskGroup) -> None:
+    def __init__(
+        self, nodes: Mapping[str, NodeProcess], tasks: TaskGroup, plan: LabPlan, settings: LabSettings
+    ) -> None:
+        self._plan = plan
+        self._settings = settings
         self._nodes = nodes
         self._tasks = tasks
 
@@ -175,9 +188,14 @@ class Control:
     async def _power_on(self, node: NodeProcess) -> float:
         if node.running:
             raise LabError("is on already")
-        # A machine that was off knows no neighbours and has no rules.
-        await ip_batch(["neigh flush all"], namespace=node.plan.name)
-        await run_tool(["nsenter", f"--net=/run/netns/{node.plan.name}", "nft", "flush", "ruleset"])
+        if self._settings.kubelet:
+            # A network plugin leaves interfaces and routes too.
+            await ip_batch(renew_script(node.plan))
+            await _configure(node.plan.name, node_script(node.plan, self._plan))
+        else:
+            # A machine that was off knows no neighbours and has no rules.
+            await ip_batch(["neigh flush all"], namespace=node.plan.name)
+            await run_tool(["nsenter", f"--net=/run/netns/{node.plan.name}", "nft", "flush", "ruleset"])
         await nft(mend([node.plan.data_port, node.plan.mgmt_port]))
         node.start(self._tasks)
         return time.monotonic()

@@ -29,10 +29,12 @@ from anyio.abc import Process
 
 import chaos
 from chaos.lab.apiserver.server import listening_socket
+from chaos.lab.apiserver.store import SERVICE_NETWORK
 from chaos.lab.apply import Applier
 from chaos.lab.channel import Op, Peer, Reply
 from chaos.lab.errors import DeadlineError, LabError, NotAllowedError
 from chaos.lab.kernel import maps_one_user
+from chaos.lab.kubelet.provide import provide
 from chaos.lab.kubernetes.programs import PROGRAMS, program
 from chaos.lab.network.routers import make_router
 from chaos.lab.plan import (
@@ -61,6 +63,8 @@ Say = Callable[[str], None]
 _SIOCGIFFLAGS = 0x8913
 _IFF_UP = 1
 _START_WITHIN_S = 60.0
+_KUBELETS_WITHIN_S = 300.0
+"""Each node imports the images first."""
 _STOP_WITHIN_S = 15.0
 _POLL_S = 0.25
 
@@ -132,7 +136,10 @@ class Lab:
         if self.settings.kubernetes == "real":
             for name in PROGRAMS:
                 await anyio.to_thread.run_sync(program, name)
-        await self._unpack_archives()
+        if self.settings.kubelet:
+            await anyio.to_thread.run_sync(provide, self.run_dir, self._archives.values())
+        else:
+            await self._unpack_archives()
         listener = listening_socket("127.0.0.1")
         port = listener.getsockname()[1]
         launcher = await self._launch(listener)
@@ -157,7 +164,10 @@ class Lab:
         self._applier = Applier(self._api)
         self._say(f"API server on 127.0.0.1:{port}")
         await self._start_routers()
-        await self.wait(self._nodes_ready, _START_WITHIN_S, f"nodes {', '.join(self.nodes)} Ready")
+        within_s = _KUBELETS_WITHIN_S if self.settings.kubelet else _START_WITHIN_S
+        await self.wait(self._nodes_ready, within_s, f"nodes {', '.join(self.nodes)} Ready")
+        if self.settings.kubelet:
+            await self.wait(self._proxies_work, within_s, "kube-proxy on every node")
         self._say(f"{len(self.nodes)} nodes Ready")
 
     async def _start_routers(self) -> None:
@@ -317,7 +327,7 @@ class Lab:
         """Send a signal to the main process of the container named `what` on a node; returns when, monotonic seconds.
 
         With `children` to the processes that it started instead, the main process excepted. Kubernetes' own
-        kube-proxy counts as a container.
+        kube-proxy counts as a container. With real kubelets, `what` is `kubelet` or `containerd`.
         """
         self.plan.node(node)
         op: Op = "kill_children" if children else "kill"
@@ -467,6 +477,18 @@ class Lab:
             if any(c.type == "Ready" and c.status == "True" for c in node.status.conditions)
         }
         return ready >= set(self.nodes)
+
+    async def _proxies_work(self) -> bool:
+        ask = [
+            "curl",
+            "--insecure",
+            "--noproxy",
+            "*",
+            "--max-time",
+            "2",
+            f"https://{SERVICE_NETWORK[1]}/livez",
+        ]
+        return not any([(await self.run(node, ask))[0] for node in self.nodes])
 
 
 async def _bring_loopback_up() -> None:

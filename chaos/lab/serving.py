@@ -67,6 +67,7 @@ async def _real(settings: LabSettings, run_dir: Path, outside: socket.socket) ->
         controllers=_CONTROLLERS,
         server_flags=[f"--default-unreachable-toleration-seconds={round(settings.eviction_s)}"],
         manager_flags=[f"--node-monitor-grace-period={settings.node_grace_s}s"],
+        kubelets=settings.kubelet,
     ) as plane:
         async with await SocketListener.from_socket(outside) as listener, anyio.create_task_group() as tasks:
             tasks.start_soon(listener.serve, _relay)

@@ -13,12 +13,12 @@ import msgspec
 from chaos.errors import ChaosError
 from chaos.family import Family
 from chaos.lab.errors import LabError
-from chaos.relay import cases, spread
+from chaos.relay import cases, nodes, spread
 from chaos.relay.play import describe, play
 from chaos.relay.site import SPREAD, Variant, running_site
 from cluster.errors import ClusterError
 
-_CASES: Final = cases.CASES | spread.CASES
+_CASES: Final = cases.CASES | spread.CASES | nodes.CASES
 
 
 async def _run(args: argparse.Namespace) -> None:
@@ -29,12 +29,16 @@ async def _run(args: argparse.Namespace) -> None:
         proxy_mode=args.proxy_mode,
         nodes=args.nodes,
         spread=args.spread,
+        helm=args.helm,
     )
+    every = spread.cases_for(variant) if args.spread else list((nodes if args.helm else cases).CASES)
+    if args.helm:
+        print(
+            "building the images unless they are up to date, and booting the nodes; some minutes", flush=True
+        )
     async with running_site(variant) as site:
         print(f"{variant}: the owner is {site.owner}, the logs are in {site.lab.run_dir}", flush=True)
-        for name in (
-            args.cases or (spread.cases_for(variant) if args.spread else list(cases.CASES))
-        ) * args.runs:
+        for name in (args.cases or every) * args.runs:
             result = await play(site, _CASES[name])
             print(f"{name} ({result.seconds:.0f} s, load {result.load:.1f})")
             lines = (*map(describe, result.figures), *result.surveys)
@@ -56,7 +60,7 @@ def main() -> int:
         "cases",
         nargs="*",
         metavar="CASE",
-        help="default: all of the relay, or with --spread all of spreading",
+        help="default: all of the relay, with --spread all of spreading, with --helm all of real kubelets",
     )
     parser.add_argument("--relay", choices=["auto", "off"], default="auto")
     parser.add_argument("--announce", choices=["layer2", "bgp", "next-hops"], default="layer2")
@@ -64,11 +68,20 @@ def main() -> int:
     parser.add_argument("--proxy-mode", choices=["nftables", "iptables"], default="nftables")
     parser.add_argument("--nodes", type=int, choices=range(3, 10), default=4, metavar="N")
     parser.add_argument("--spread", action="store_true", help=f"give the Services the annotation {SPREAD}")
+    parser.add_argument(
+        "--helm",
+        choices=["helm3", "helm4"],
+        help="run real kubelets, and install the chart with this Helm (needs root)",
+    )
     parser.add_argument("--runs", type=int, default=1)
     parser.add_argument("--json", type=Path, metavar="FILE", help="append a line for each run")
     args = parser.parse_args()
     if unknown := [name for name in args.cases if name not in _CASES]:
         parser.error(f"unknown case {unknown[0]}; --help lists the cases")
+    if not args.helm and (needy := [name for name in args.cases if name not in cases.CASES | spread.CASES]):
+        parser.error(f"{needy[0]} needs real kubelets; add --helm=helm4")
+    if args.helm and args.family is not Family.IPV4:
+        parser.error("--helm works with IPv4 only")
     try:
         anyio.run(_run, args)
     except (ChaosError, LabError, ClusterError) as error:

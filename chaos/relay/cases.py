@@ -9,8 +9,6 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
-import msgspec
-
 from chaos import install, released
 from chaos.lab.network import awkward
 from chaos.lab.network.switch import SWITCH
@@ -19,7 +17,7 @@ from chaos.relay.flood import flood
 from chaos.relay.site import CLOSED, CLUSTER, LOCAL, PORT_BLOCK, WITHIN_S, Site
 from chaos.relay.surveys import Measure
 from chaos.scenarios.acts import ringport
-from chaos.scenarios.acts.pods import SPEAKERS, renew_speaker, renew_speakers, speakers_rolled
+from chaos.scenarios.acts.pods import renew_speaker, renew_speakers, roll, speakers_rolled
 from chaos.stage import until
 
 Setting = Callable[[Site], contextlib.AbstractAsyncContextManager[None]]
@@ -124,9 +122,7 @@ async def _kill(site: Site) -> float:
 
 async def roll_speakers(site: Site) -> None:
     """Replace all speakers in turn."""
-    restart = {"spec": {"template": {"metadata": {"annotations": {"restarted": str(time.monotonic())}}}}}
-    await site.lab.api.patch(SPEAKERS, restart, msgspec.Raw)
-    await speakers_rolled(site.stage)
+    await roll(site.stage, site.stage.daemon_set)
     await site.settled()
 
 
@@ -290,14 +286,18 @@ async def _use(site: Site, *, release: bool) -> None:
 async def _on_release(site: Site) -> AsyncIterator[None]:
     await site.arrange()
     await _use(site, release=True)
-    # A cluster that never ran today's speakers has none of their rules.
+    await delete_relay_tables(site)
+    yield
+
+
+async def delete_relay_tables(site: Site) -> None:
+    """A cluster that never ran today's speakers has none of their rules."""
     tables = (
         f"{verb} table {family} vipring_relay" for family in ("ip", "ip6") for verb in ("add", "delete")
     )
     script = "; ".join(tables)
     for node in site.up:
         await awkward.run(site.lab, node, ["nft", script])
-    yield
 
 
 @contextlib.asynccontextmanager

@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
+from pathlib import Path
 from typing import Final, Literal
 
 import msgspec
@@ -18,6 +19,7 @@ from typing_extensions import override
 from chaos import install, planned_owners, released
 from chaos.errors import ChaosError
 from chaos.family import Family
+from chaos.helm import SPEAKERS, Helm, HelmVersion, build_image
 from chaos.instruments import backend, running
 from chaos.lab.lab import Lab
 from chaos.lab.plan import CLIENT, FAR_CLIENT, ROUTED_POOL, ROUTED_POOL6, HostPlan
@@ -58,16 +60,24 @@ class Variant:
     nodes: int = 4
     spread: bool = False
     """The Services have the annotation, unless a case removes it."""
+    helm: HelmVersion | None = None
+    """With a version, real kubelets run the image, and this Helm installs the chart. IPv4 only."""
 
     @override
     def __str__(self) -> str:
         more = f"-{self.nodes}-nodes" * (self.nodes != 4) + "-spread" * self.spread
+        more += f"-{self.helm}" if self.helm else ""
         return f"{self.announce}-{self.family}-{self.proxy_mode}-{self.relay}{more}"
 
     @property
     def manifest(self) -> str:
         """Today's manifest for this variant."""
-        return install.vipring(["--relay=off"] if self.relay == "off" else [])
+        return install.vipring(self.speaker_flags)
+
+    @property
+    def speaker_flags(self) -> list[str]:
+        """What the speakers get beside their usual flags."""
+        return ["--relay=off"] if self.relay == "off" else []
 
 
 class Site:
@@ -78,6 +88,7 @@ class Site:
         self.lab = stage.lab
         self.variant = variant
         self.addresses = addresses
+        self.helm = Helm(stage.lab, variant.helm or "helm4", variant.speaker_flags)
         self.owner = stage.nodes[-1]
         self.off: set[str] = set()
         self.in_maintenance: set[str] = set()
@@ -114,7 +125,13 @@ class Site:
 
     def carrier(self, peer: str, pod: str) -> str:
         """The node that has a connection in its conntrack, by the source address that the Pod sees."""
-        masqueraded = (n.name for n in self.lab.plan.nodes if ip_address(peer) in (n.address, n.address6))
+        source = ip_address(peer)
+        # A bridge or a tunnel has an address of its node's Pod network.
+        masqueraded = (
+            n.name
+            for n in self.lab.plan.nodes
+            if source in (n.address, n.address6) or source in n.pod_network
+        )
         return next(masqueraded, self.node_of(pod))
 
     def first_port(self, *, trial: bool = False) -> int:
@@ -159,7 +176,7 @@ class Site:
         new = {f"backend-{node}-{number}": node for number, node in enumerate(nodes, len(self._pod_nodes))}
         self.pods |= new
         self._pod_nodes |= new
-        await self.lab.apply([_pod(name, node) for name, node in new.items()])
+        await self.lab.apply([_pod(name, node, self.variant) for name, node in new.items()])
 
     async def remove_pod(self, name: str, *, grace_s: int = 0) -> None:
         """Delete a Pod. It serves until its grace period ends."""
@@ -292,35 +309,19 @@ class Site:
 async def running_site(variant: Variant) -> AsyncIterator[Site]:
     """Start a lab and install everything. Raises ChaosError, LabError or ClusterError."""
     routed = variant.announce != "layer2"
-    settings = LabSettings(
-        kubernetes="real",
-        proxy_mode=variant.proxy_mode,
-        routers=("frr",) if routed else (),
-        restart_s=1.0,
-        restart_backoff_s=1.0,
-        images={
-            _IMAGE: Program((sys.executable, "-I", "-S", backend.__file__)),
-            **released.images(released.LATEST),
-        },
-    )
-    async with Lab(variant.nodes, settings=settings) as lab:
+    async with await _lab(variant) as lab:
         way, family = None, variant.family
-        for name in ("namespace.yaml", "crds.yaml"):
-            await lab.apply(install.manifest(name))
-        await lab.apply([install.secret(install.random_key()), *install.documents(variant.manifest)])
         if routed:
             protected = variant.announce == "next-hops"
             way = Way(lab, Routing(protected=protected, bfd=not protected), family)
-            await way.listen()
-            await lab.apply(way.routing.config(family))
             pool = ROUTED_POOL6 if family is Family.IPV6 else ROUTED_POOL
             addresses = {name: str(pool[number]) for number, name in enumerate(SERVICES, 1)}
         else:
-            await lab.apply(install.pool_config(*family.wide_pool))
             found = await planned_owners.services_of_one(lab.nodes, len(SERVICES), family)
             addresses = {name: address for name, (address,) in zip(SERVICES, found.values(), strict=True)}
-        await lab.apply([_service(name, address, variant) for name, address in addresses.items()])
         site = Site(Stage(lab, way, family), variant, addresses)
+        await _install(site)
+        await lab.apply([_service(name, address, variant) for name, address in addresses.items()])
         await site.add_pods(lab.nodes)
         await speakers_rolled(site.stage)
         await site.stage.ring_is(lab.nodes, WITHIN_S)
@@ -328,6 +329,43 @@ async def running_site(variant: Variant) -> AsyncIterator[Site]:
             site.owner = await _owner(site.stage, owned)
         await site.arrange()
         yield site
+
+
+async def _lab(variant: Variant) -> Lab:
+    settings = LabSettings(
+        kubernetes="real",
+        proxy_mode=variant.proxy_mode,
+        routers=() if variant.announce == "layer2" else ("frr",),
+        restart_s=1.0,
+        restart_backoff_s=1.0,
+        images={
+            _IMAGE: Program((sys.executable, "-I", "-S", backend.__file__)),
+            **released.images(released.LATEST),
+        },
+    )
+    if not variant.helm:
+        return Lab(variant.nodes, settings=settings)
+    archives = {"today": await build_image(), released.CHART: await build_image(released.CHART)}
+    settings = msgspec.structs.replace(settings, kubelet=True, ipv6=False)
+    return Lab(variant.nodes, settings=settings, archives=archives)
+
+
+async def _install(site: Site) -> None:
+    lab, way, variant = site.lab, site.stage.way, site.variant
+    await lab.apply(install.manifest("namespace.yaml"))
+    if variant.helm:
+        site.stage.daemon_set = SPEAKERS
+        await site.helm.install()
+    else:
+        await lab.apply(install.manifest("crds.yaml"))
+        await lab.apply([install.secret(install.random_key()), *install.documents(variant.manifest)])
+    if way is not None:
+        await way.listen()
+        await lab.apply(way.routing.config(variant.family))
+    else:
+        await lab.apply(
+            (install.resources if variant.helm else install.pool_config)(*variant.family.wide_pool)
+        )
 
 
 async def _owner(stage: Stage, addresses: Sequence[str]) -> str:
@@ -338,13 +376,17 @@ async def _owner(stage: Stage, addresses: Sequence[str]) -> str:
     return str(await stage.lab.wait(agreed, WITHIN_S, f"an owner of {addresses[0]}"))
 
 
-def _pod(name: str, node: str) -> dict[str, object]:
-    container = {
+def _pod(name: str, node: str, variant: Variant) -> dict[str, object]:
+    container: dict[str, object] = {
         "name": "backend",
         "image": _IMAGE,
         "env": [{"name": "POD_NAME", "value": name}],
         "readinessProbe": {"tcpSocket": {"port": backend.LINE_PORT}, "periodSeconds": 1, "timeoutSeconds": 5},
     }
+    if variant.helm:
+        # Our own image is the one with Python that the nodes have.
+        source = Path(backend.__file__).read_text(encoding="utf-8")
+        container |= {"image": install.image_name(), "command": ["python", "-I", "-S", "-c", source]}
     return {
         "apiVersion": "v1",
         "kind": "Pod",

@@ -139,7 +139,24 @@ class PacketCost(msgspec.Struct, frozen=True, tag="cost"):
         return f"a packet {'with' if self.spread else 'without'} the annotation: {self.own_us:.1f} µs to the owner's Pod{other}"
 
 
-Survey = Shares | Affinity | Throughput | PacketCost
+class Wait(msgspec.Struct, frozen=True, tag="wait"):
+    """How long something took, and how long it may take."""
+
+    what: str
+    seconds: float
+    bound_s: float
+
+    @property
+    def kept(self) -> bool:
+        """Whether it came in time."""
+        return self.seconds < self.bound_s
+
+    @override
+    def __str__(self) -> str:
+        return f"{self.what} took {self.seconds:.1f} s"
+
+
+Survey = Shares | Affinity | Throughput | PacketCost | Wait
 Measure = Callable[[Site], Awaitable[Survey]]
 
 

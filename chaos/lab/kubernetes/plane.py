@@ -27,13 +27,19 @@ from cluster.credentials import client_tls
 HOUSEKEEPING: Final = ("serviceaccount", "root-ca-cert-publisher", "namespace", "garbagecollector", "job")
 """The control loops that a cluster without nodes needs."""
 _LOOPBACK: Final = "127.0.0.1"
+_ALONE: Final = ("--leader-elect=false", "--secure-port=0")
 _START_WITHIN_S: Final = 120.0
+# The plugin adds a projected volume. The lab's nodes mount tokens without one.
+_FOR_SIMULATED_NODES: Final = ("--allow-privileged", "--disable-admission-plugins=ServiceAccount")
+# A privileged Pod could write the machine's sysctls and cgroups.
+_FOR_KUBELETS: Final = ("--allow-privileged=false", "--kubelet-preferred-address-types=InternalIP")
 
 
 class ControlPlane:
     """A context manager: entering returns when the API server is ready, and leaving ends all programs. Raises LabError.
 
     `directory` gets their files and their output, NAME.out. Without `controllers` no controller manager runs.
+    With `kubelets` a scheduler runs too, Pods get their tokens as a volume, and none may be privileged.
     `token` and `kubeconfig` are an administrator's.
     """
 
@@ -47,6 +53,7 @@ class ControlPlane:
         controllers: Sequence[str] = HOUSEKEEPING,
         server_flags: Sequence[str] = (),
         manager_flags: Sequence[str] = (),
+        kubelets: bool = False,
     ) -> None:
         free, etcd, peer = _free_ports(3)
         names = [address, _LOOPBACK, *(str(network[1]) for network in service_networks)]
@@ -64,8 +71,10 @@ class ControlPlane:
             f"--advertise-address={address}",
             f"--secure-port={port or free}",
             f"--service-cluster-ip-range={','.join(map(str, service_networks))}",
+            *(_FOR_KUBELETS if kubelets else _FOR_SIMULATED_NODES),
             *server_flags,
         ]
+        self._kubelets = kubelets
         self._controllers = controllers
         self._manager_flags = manager_flags
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
@@ -78,6 +87,9 @@ class ControlPlane:
             stack.enter_context(self.running("etcd", self._etcd()))
             stack.callback(self.stop_server)
             self.start_server()
+            if self._kubelets:
+                scheduler = [str(program("kube-scheduler")), f"--kubeconfig={self.kubeconfig}", *_ALONE]
+                stack.enter_context(self.running("kube-scheduler", scheduler))
             if self._controllers:
                 stack.enter_context(self.running("kube-controller-manager", self._manager()))
                 self._wait_for(
@@ -193,12 +205,9 @@ class ControlPlane:
             f"--tls-private-key-file={key}",
             f"--token-auth-file={tokens}",
             "--authorization-mode=RBAC",
-            "--allow-privileged",
             "--service-account-issuer=https://kubernetes.default.svc",
             f"--service-account-key-file={certificate}",
             f"--service-account-signing-key-file={key}",
-            # The plugin adds a projected volume. The lab's nodes mount tokens without one.
-            "--disable-admission-plugins=ServiceAccount",
             "--endpoint-reconciler-type=none",
             "--profiling=false",
             f"--audit-policy-file={self._file('audit.json', json.dumps(POLICY))}",
@@ -212,8 +221,7 @@ class ControlPlane:
             f"--kubeconfig={self.kubeconfig}",
             f"--root-ca-file={self._file('ca.crt', self.ca_pem)}",
             f"--controllers={','.join(self._controllers)}",
-            "--leader-elect=false",
-            "--secure-port=0",
+            *_ALONE,
             "--kube-api-qps=200",
             "--kube-api-burst=200",
             *self._manager_flags,

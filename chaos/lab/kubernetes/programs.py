@@ -2,7 +2,7 @@
 
 `python -m chaos.lab.kubernetes.programs` says where they are, and builds what is missing. It looks in the directories
 $KUBEBUILDER_ASSETS and $VIPRING_CONTROLPLANE, in the cache that it fills, and in $PATH.
-With the argument `tools`, it provides Helm and the other `TOOLS` instead.
+With the argument `tools`, it provides Helm and the other `TOOLS` instead, and with `nodes` the `NODE_PROGRAMS`.
 """
 
 import fcntl
@@ -33,6 +33,11 @@ PROGRAMS: Final = {
     "kube-controller-manager": KUBERNETES._replace(package="/cmd/kube-controller-manager"),
     "kube-proxy": KUBERNETES._replace(package="/cmd/kube-proxy"),
 }
+NODE_PROGRAMS: Final = {
+    name: KUBERNETES._replace(package=f"/cmd/{name}") for name in ("kubelet", "kube-scheduler")
+}
+"""What a lab with real kubelets needs beside those."""
+_KNOWN: Final = PROGRAMS | NODE_PROGRAMS
 
 
 class Tool(NamedTuple):
@@ -55,7 +60,7 @@ CACHE: Final = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") 
 
 
 def program(name: str, source: Source | None = None) -> Path:
-    """Where a program is; it is built if it is nowhere. `source` is for one that `PROGRAMS` does not list."""
+    """Where a program is; it is built if it is nowhere. `source` is for one that this file does not list."""
     given = [os.environ.get(variable, "") for variable in ("KUBEBUILDER_ASSETS", "VIPRING_CONTROLPLANE")]
     places = [*given, str(CACHE), os.environ.get("PATH", "")]
     if found := shutil.which(name, path=os.pathsep.join(place for place in places if place)):
@@ -64,7 +69,7 @@ def program(name: str, source: Source | None = None) -> Path:
     with (CACHE / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (CACHE / name).exists():
-            _build(name, source or PROGRAMS[name])
+            _build(name, source or _KNOWN[name])
     return CACHE / name
 
 
@@ -107,15 +112,13 @@ def _install(wanted: Tool, path: Path) -> bool:
 def _build(name: str, source: Source) -> None:
     go = shutil.which("go")
     if go is None:
-        other = (
-            "name its directory in KUBEBUILDER_ASSETS" if name in PROGRAMS else f"put it at {CACHE / name}"
-        )
+        other = "name its directory in KUBEBUILDER_ASSETS" if name in _KNOWN else f"put it at {CACHE / name}"
         raise LabError(
             f"{name} is missing: install Go 1.25 or later from https://go.dev/dl to build it, or {other}"
         )
     print(f"building {name} {source.version} into {CACHE}; minutes, once", file=sys.stderr)
     # Programs of one module share the versions of their libraries, so Go compiles each library once.
-    module = CACHE / ("kubernetes-module" if name in PROGRAMS else f"{name}-module")
+    module = CACHE / ("kubernetes-module" if name in _KNOWN else f"{name}-module")
     module.mkdir(exist_ok=True)
     environment = {"GOGC": "400", "CGO_ENABLED": "0", **os.environ}
 
@@ -147,7 +150,8 @@ def _build(name: str, source: Source) -> None:
 
 if __name__ == "__main__":
     try:
-        for found in map(tool, TOOLS) if sys.argv[1:] == ["tools"] else map(program, PROGRAMS):
+        names = NODE_PROGRAMS if sys.argv[1:] == ["nodes"] else PROGRAMS
+        for found in map(tool, TOOLS) if sys.argv[1:] == ["tools"] else map(program, names):
             print(found)
     except LabError as error:
         sys.exit(str(error))

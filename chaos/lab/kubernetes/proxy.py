@@ -44,26 +44,37 @@ class KubeProxy:
         return Reply(at=time.monotonic(), pid=self._pid)
 
 
-async def _start(node: NodePlan, settings: AgentSettings, log: Path) -> subprocess.Popen[bytes]:
-    # A network plugin's rule: the API server's answers to Pods must come back over the management network.
-    await nft(
-        "add table ip plugin\n"
-        "add chain ip plugin out { type nat hook postrouting priority srcnat; }\n"
-        f"add rule ip plugin out ip saddr {node.pod_network} ip daddr {MGMT_NETWORK} masquerade\n"
-    )
-    kubeconfig = Path(settings.run_dir) / f"kube-proxy-{node.name}.kubeconfig"
-    write_private(kubeconfig, kubeconfig_text(settings.server, settings.ca_pem, settings.token))
-    command = [
-        str(program("kube-proxy")),
-        f"--kubeconfig={kubeconfig}",
-        f"--hostname-override={node.name}",
-        f"--proxy-mode={settings.lab.proxy_mode}",
+def proxy_flags(mode: str) -> list[str]:
+    """The flags of kube-proxy on any node of the lab."""
+    return [
+        f"--proxy-mode={mode}",
         "--detect-local-mode=NodeCIDR",
         # Zero leaves the kernel's settings alone. Some of them hold for the whole machine.
         "--conntrack-max-per-core=0",
         "--conntrack-tcp-timeout-established=0s",
         "--conntrack-tcp-timeout-close-wait=0s",
         "--oom-score-adj=0",
+    ]
+
+
+async def masquerade_to_api(node: NodePlan) -> None:
+    """A network plugin's rule: the API server's answers to Pods must come back over the management network."""
+    await nft(
+        "add table ip plugin\n"
+        "add chain ip plugin out { type nat hook postrouting priority srcnat; }\n"
+        f"add rule ip plugin out ip saddr {node.pod_network} ip daddr {MGMT_NETWORK} masquerade\n"
+    )
+
+
+async def _start(node: NodePlan, settings: AgentSettings, log: Path) -> subprocess.Popen[bytes]:
+    await masquerade_to_api(node)
+    kubeconfig = Path(settings.run_dir) / f"kube-proxy-{node.name}.kubeconfig"
+    write_private(kubeconfig, kubeconfig_text(settings.server, settings.ca_pem, settings.token))
+    command = [
+        str(program("kube-proxy")),
+        f"--kubeconfig={kubeconfig}",
+        f"--hostname-override={node.name}",
+        *proxy_flags(settings.lab.proxy_mode),
     ]
     with log.open("ab") as out:
         return subprocess.Popen(  # noqa: ASYNC220 - starting is short

@@ -58,13 +58,26 @@ def switch_script(plan: LabPlan) -> list[str]:
         lines += [f"netns add {host.name}", *_port(host.data_port, "br-data", host.name, "eth0", host.mac)]
     lines += _far_network(plan)
     for node in plan.nodes:
-        lines += [
-            f"netns add {node.name}",
-            *_port(node.data_port, "br-data", node.name, "eth0", node.mac),
-            *_port(node.mgmt_port, "br-mgmt", node.name, "mgmt0", node.mgmt_mac),
-            *_way_to_pods(node, ipv6=plan.ipv6),
-        ]
+        lines += [*_plug(node), *_way_to_pods(node, ipv6=plan.ipv6)]
     return lines
+
+
+def _plug(node: NodePlan) -> list[str]:
+    return [
+        f"netns add {node.name}",
+        *_port(node.data_port, "br-data", node.name, "eth0", node.mac),
+        *_port(node.mgmt_port, "br-mgmt", node.name, "mgmt0", node.mgmt_mac),
+    ]
+
+
+def renew_script(node: NodePlan) -> list[str]:
+    """ip commands that replace a node's network namespace by an empty one."""
+    return [
+        f"link del {node.data_port}",
+        f"link del {node.mgmt_port}",
+        f"netns del {node.name}",
+        *_plug(node),
+    ]
 
 
 def _far_network(plan: LabPlan) -> list[str]:

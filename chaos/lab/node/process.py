@@ -88,7 +88,8 @@ class NodeProcess:
         # The namespaces of this node's pods get names that nobody else sees.
         kernel.mount("tmpfs", "/run/netns", "tmpfs", kernel.MS_NOSUID | kernel.MS_NODEV, "mode=0755")
         socket.sethostname(self.plan.name)
-        os.execv(sys.executable, [sys.executable, "-P", "-m", "chaos.lab.node.agent", str(self._file)])
+        module = "chaos.lab.kubelet.init" if self._settings.lab.kubelet else "chaos.lab.node.agent"
+        os.execv(sys.executable, [sys.executable, "-P", "-m", module, str(self._file)])
 
     async def _watch(self, pid: int, peer: Peer, from_agent: int, to_agent: int) -> None:
         async with anyio.create_task_group() as tasks:

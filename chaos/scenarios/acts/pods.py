@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterable
 from typing import Final
 
 import msgspec
 
 from chaos.install import NAMESPACE
-from chaos.stage import Stage, until
+from chaos.stage import DAEMON_SET, Stage, until
 
-SPEAKERS: Final = f"/apis/apps/v1/namespaces/{NAMESPACE}/daemonsets/speaker"
+SPEAKERS: Final = DAEMON_SET
 """The speakers' DaemonSet."""
 _ROLLED_WITHIN_S: Final = 240.0
 
@@ -32,14 +33,25 @@ class _Rolling(msgspec.Struct, frozen=True):
 
 async def speakers_rolled(stage: Stage) -> None:
     """Wait until every speaker Pod is of the DaemonSet's present template, and ready."""
-    generation = (await stage.lab.api.get(SPEAKERS, _Rolling)).metadata.generation
+    await _rolled(stage, stage.daemon_set)
+
+
+async def roll(stage: Stage, daemon_set: str) -> None:
+    """`kubectl rollout restart` of a DaemonSet, by its path. Returns when every node has a new Pod that is ready."""
+    restart = {"spec": {"template": {"metadata": {"annotations": {"restarted": str(time.monotonic())}}}}}
+    await stage.lab.api.patch(daemon_set, restart, msgspec.Raw)
+    await _rolled(stage, daemon_set)
+
+
+async def _rolled(stage: Stage, daemon_set: str) -> None:
+    generation = (await stage.lab.api.get(daemon_set, _Rolling)).metadata.generation
 
     async def rolled() -> bool:
-        status = (await stage.lab.api.get(SPEAKERS, _Rolling)).status
+        status = (await stage.lab.api.get(daemon_set, _Rolling)).status
         everywhere = status.updated_number_scheduled == status.number_ready == len(stage.nodes)
         return everywhere and status.observed_generation >= generation
 
-    await until("the speakers are not renewed", rolled, _ROLLED_WITHIN_S)
+    await until(f"the Pods of {daemon_set.rpartition('/')[2]} are not renewed", rolled, _ROLLED_WITHIN_S)
 
 
 async def renew_speaker(stage: Stage, node: str) -> None:

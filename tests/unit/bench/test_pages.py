@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from bench import arp
-from bench.pages import cost, failover, marks, ring, services, spread
+from bench.pages import cost, failover, marks, nodes, ring, services, spread
 from chaos.results import Phases, Result, Run, conclude, summarise
 from chaos.scenarios import SCENARIOS
 
@@ -37,7 +37,9 @@ def result(scenario: str = "power-off", runs: tuple[Run, ...] = RUNS, **promise:
     )
 
 
-@pytest.mark.parametrize("page", [cost, failover, ring, services, spread], ids=lambda page: page.PAGE.name)
+@pytest.mark.parametrize(
+    "page", [cost, failover, nodes, ring, services, spread], ids=lambda page: page.PAGE.name
+)
 def test_a_page_says_what_was_measured(page) -> None:
     text = page.PAGE.read_text()
     assert page.rendered(text) == text, "python -m bench.pages"

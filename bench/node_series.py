@@ -1,0 +1,50 @@
+"""Which cases of chaos/relay/nodes.py are played under real kubelets, and which promises they broke."""
+
+import statistics
+from collections.abc import Mapping
+from typing import Final
+
+from bench.facts import RESULTS
+from bench.series import MEDIAN_S, SINGLE_RUN_S, Facts, Series, Suite
+from chaos.relay.nodes import CASES
+from chaos.relay.play import Result, broken_promises
+from chaos.relay.site import CLUSTER, Variant
+
+# Each run has a lab of its own, because the ring is more patient with a node that has come back.
+SERIES: Final[Mapping[str, Series]] = {
+    "first": Series(Variant(nodes=3, helm="helm4", proxy_mode="iptables"), tuple(CASES)),
+    "second": Series(Variant(nodes=3, helm="helm3", proxy_mode="iptables"), tuple(CASES)),
+    "third": Series(Variant(nodes=3, helm="helm4"), tuple(CASES)),
+}
+_LEFT_OUT: Final = ("restart", "other-dies", "reboot", "upgrade-leader-down")
+MAIN: Final = Series(SERIES["first"].variant, [case for case in CASES if case not in _LEFT_OUT])
+"""What CI plays. Each case that it leaves out is much like another."""
+DEATHS: Final = ("owner-dies", "other-dies")
+
+
+def broken(_: Variant, result: Result) -> list[str]:
+    """The promises that one run broke."""
+    found = broken_promises(CASES[result.case], result, recovery_s=SINGLE_RUN_S)
+    return [f"{result.case}: {promise}" for promise in found]
+
+
+def results(found: Mapping[str, Facts], case: str) -> list[Result]:
+    """Every run of a case."""
+    return [result for facts in found.values() for result in facts.results if result.case == case]
+
+
+def last_failures(found: Mapping[str, Facts], case: str) -> list[float]:
+    """The seconds from the fault to the last failed request in each run."""
+    seen = (one for result in results(found, case) for one in result.figures)
+    return [one.last_failure_s for one in seen if (one.mode, one.service) == ("requests", CLUSTER)]
+
+
+def _broken_across_runs(found: Mapping[str, Facts]) -> list[str]:
+    return [
+        f"{case}: the last request failed after {median:.2f} s at the median"
+        for case in DEATHS
+        if (times := last_failures(found, case)) and (median := statistics.median(times)) > MEDIAN_S
+    ]
+
+
+SUITE: Final = Suite(RESULTS / "nodes", SERIES, broken, _broken_across_runs)

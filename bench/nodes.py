@@ -1,0 +1,44 @@
+"""What a Service's clients notice under real kubelets, with the image and the chart.
+
+`python -m bench.nodes [SERIES ...]` plays the cases of chaos/relay/nodes.py, each series in a lab of its own. It needs root. The
+facts go to bench/results/nodes/, and from there to docs/figures/nodes.md. Exits with 1 if a promise was broken.
+"""
+
+import sys
+from collections.abc import Mapping
+from dataclasses import replace
+
+from bench import node_series, services
+from bench.pages import nodes as page
+from bench.series import Facts
+
+
+def measure(name: str, *, fresh: Facts, earlier: Mapping[str, Facts]) -> None:
+    """Play a series, and write its results after those in `earlier`."""
+    before = earlier.get(name, fresh)
+    results = services.play(name, *node_series.SERIES[name])
+    node_series.SUITE.write(name, before, fresh, [*before.results, *results])
+
+
+def check() -> int:
+    """Play the main cases once, and record nothing. One run has no median to judge."""
+    suite = replace(node_series.SUITE, series={"main": node_series.MAIN}, broken_across_runs=lambda _: [])
+    results = services.play("main", *node_series.MAIN)
+    broken = suite.complaints({"main": Facts("", "", tuple(results))})
+    print("\n".join(broken) or "every promise was kept")
+    return 1 if broken else 0
+
+
+def main(argv: list[str] | None = None) -> int:
+    """Play the chosen series, write the page, and judge all results."""
+    parser = services.Command("bench.nodes", __doc__, node_series.SUITE, labs=1)
+    parser.add_argument(
+        "--once", action="store_true", help="play the main cases once and record nothing, as CI does"
+    )
+    parser.add_argument("--add", action="store_true", help="keep the recorded runs, and add the new ones")
+    args = parser.parse_args(argv)
+    return check() if args.once else parser.run(args, measure, page.write, keep=args.add)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,131 @@
+"""PID 1 of a node with a real kubelet. It keeps containerd and the kubelet running, as systemd would.
+
+`python -m chaos.lab.kubelet.init FILE`, started by the engine inside the node's namespaces.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+import time
+from pathlib import Path
+from typing import Final
+
+import anyio
+import msgspec
+from anyio.abc import TaskGroup
+
+from chaos.lab.channel import Reply, Request, serve
+from chaos.lab.errors import LabError
+from chaos.lab.kubeconfig import kubeconfig_text, write_private
+from chaos.lab.kubelet import config
+from chaos.lab.kubelet.isolation import isolate
+from chaos.lab.kubelet.provide import IMAGES
+from chaos.lab.kubernetes.programs import program
+from chaos.lab.kubernetes.proxy import masquerade_to_api
+from chaos.lab.plan import node_plan
+from chaos.lab.settings import AgentSettings
+from chaos.lab.tools import exited, run_tool, set_sysctl, tool_environment
+
+_RESTART_S: Final = 1.0
+_SYSCTLS: Final = {
+    "net/ipv4/ip_forward": "1",
+    "net/bridge/bridge-nf-call-iptables": "1",
+    # systemd's default.
+    "net/ipv4/conf/all/rp_filter": "2",
+}
+
+
+class Node:
+    """The daemons of one node. Their files and logs are in `disk`."""
+
+    def __init__(self, settings: AgentSettings, disk: Path) -> None:
+        self._settings = settings
+        self._plan = node_plan(settings.index, settings.lab.internal_network)
+        self._disk = disk
+        self._archives = sorted(Path(settings.run_dir, IMAGES).iterdir())
+        self._pids: dict[str, int] = {}
+
+    async def boot(self, tasks: TaskGroup) -> None:
+        """Start the daemons. Raises LabError or OSError."""
+        disk = self._disk
+        for name, value in _SYSCTLS.items():
+            set_sysctl(name, value)
+        await masquerade_to_api(self._plan)
+        self._write_files()
+        tasks.start_soon(self._keep_running, "containerd", ["containerd", f"--config={disk}/containerd.toml"])
+        if not (disk / "imported").exists():
+            # ctr waits for containerd's socket.
+            importing = ["ctr", "--connect-timeout=60s", "--namespace=k8s.io", "images", "import"]
+            for archive in self._archives:
+                await run_tool([*importing, str(archive)])
+            (disk / "imported").touch()
+        kubelet = [
+            str(program("kubelet")),
+            f"--config={disk}/kubelet.json",
+            f"--kubeconfig={disk}/kubeconfig",
+        ]
+        tasks.start_soon(self._keep_running, "kubelet", [*kubelet, f"--node-ip={self._plan.internal_ip}"])
+
+    def _write_files(self) -> None:
+        settings, disk = self._settings, self._disk
+        (disk / "cni").mkdir(exist_ok=True)
+        files = {
+            "containerd.toml": config.containerd(disk),
+            "runc": config.RUNC,
+            "cni/bridge.conflist": json.dumps(config.bridge_plugin(self._plan)),
+            "kubelet.json": json.dumps(config.kubelet(Path(settings.run_dir, "logs", self._plan.name))),
+            "kubeconfig": kubeconfig_text(settings.server, settings.ca_pem, settings.token),
+        }
+        for name, text in files.items():
+            write_private(disk / name, text)
+        (disk / "runc").chmod(0o700)
+
+    async def _keep_running(self, name: str, command: list[str]) -> None:
+        # Not the user's environment: its proxies and credentials are none of the node's.
+        environment = {"PATH": tool_environment()["PATH"]}
+        while True:
+            with (self._disk / "log" / f"{name}.log").open("ab") as log:
+                process = subprocess.Popen(  # noqa: ASYNC220 - starting is short
+                    command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment
+                )
+            self._pids[name] = process.pid
+            await exited(process.pid)
+            del self._pids[name]
+            process.wait()
+            await anyio.sleep(_RESTART_S)
+
+    async def perform(self, request: Request) -> Reply:
+        """Signal `kubelet` or `containerd`, which then starts again. Raises LabError."""
+        pid = self._pids.get(request.what)
+        if request.op != "kill" or pid is None:
+            raise LabError(f"with a real kubelet, the lab can only kill {' and '.join(self._pids)}")
+        os.kill(pid, request.signal)
+        return Reply(at=time.monotonic(), pid=pid)
+
+
+async def _run(node: Node) -> None:
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(node.boot, tasks)
+        await serve(0, 1, node.perform)
+        tasks.cancel_scope.cancel()
+
+
+def main() -> int:
+    """Run one node until the engine has gone."""
+    settings = msgspec.json.decode(Path(sys.argv[1]).read_bytes(), type=AgentSettings)
+    disk = Path(settings.run_dir, node_plan(settings.index).name)
+    isolate(disk)
+    if (child := os.fork()) == 0:
+        anyio.run(_run, Node(settings, disk))
+        return 0
+    # containerd's shims become children of PID 1.
+    while (ended := os.wait())[0] != child:
+        pass
+    return os.waitstatus_to_exitcode(ended[1])
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,284 @@
+"""The cases that need real kubelets and the chart: reboots, restarts of a node's daemons, and Helm's commands."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import signal
+import time
+from collections.abc import AsyncIterator
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+import anyio
+import msgspec
+
+from chaos import install, released
+from chaos.errors import ChaosError
+from chaos.lab.network import awkward
+from chaos.lab.network.switch import SWITCH
+from chaos.relay import cases
+from chaos.relay.cases import Case
+from chaos.relay.site import CLUSTER, LOCAL, WITHIN_S, Site
+from chaos.relay.surveys import Wait
+from chaos.scenarios.acts.pods import roll, speakers_rolled
+from chaos.stage import until
+from cluster.objects import Node, Pod
+
+ROUTES_AFTER_S: Final = 25.0
+ADDRESS_WITHIN_S: Final = 30.0
+_KUBE_PROXY: Final = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy"
+_NAMESPACE: Final = f"namespaces/{install.NAMESPACE}"
+_POOLS: Final = f"/apis/metallb.io/v1beta1/{_NAMESPACE}/ipaddresspools"
+_SERVICES: Final = "/api/v1/namespaces/default/services"
+
+_numbers: Final = itertools.count()
+
+
+# -- a node boots -------------------------------------------------------------------------------------------
+
+
+@contextlib.asynccontextmanager
+async def _owner_just_died(site: Site) -> AsyncIterator[None]:
+    """Kubernetes has not noticed it, so the owner's Pod still counts as ready."""
+    await site.arrange()
+    await site.power_off(site.owner)
+    await site.stage.ring_is(site.up, WITHIN_S)
+    yield
+
+
+async def _boot(site: Site) -> None:
+    await site.power_on(site.owner)
+    await site.settled()
+
+
+async def _boot_without_pod_routes(site: Site) -> None:
+    """Until its routes come, the node's packets to other nodes' Pods follow the default route and vanish."""
+    owner = site.lab.plan.node(site.owner)
+    others = [node for node in site.lab.plan.nodes if node != owner]
+
+    async def change(routes: str, rules: str) -> None:
+        for other in others:
+            pods = str(other.pod_network)
+            await awkward.run(
+                site.lab, SWITCH, ["ip", "rule", rules, "iif", "br-data", "to", pods, "blackhole"]
+            )
+            await awkward.run(site.lab, owner.name, ["ip", "route", routes, pods, "via", str(other.address)])
+
+    await site.power_on(site.owner)
+    due = anyio.current_time() + ROUTES_AFTER_S
+    await change(routes="del", rules="add")
+    await anyio.sleep_until(due)
+    await change(routes="add", rules="del")
+    await site.settled()
+
+
+# -- a node's daemons restart -------------------------------------------------------------------------------
+
+
+async def _restart(site: Site, *, daemon: str) -> None:
+    for node in site.up:
+        await site.lab.kill(node, daemon, signal.SIGTERM)
+    # A kubelet starts a Pod only after it has dealt with those that it found running.
+    before = list(site.pods)
+    await site.add_pods(site.up)
+    await site.settled()
+    for name in site.pods.keys() - before:
+        await site.remove_pod(name, grace_s=600)
+    await site.settled()
+
+
+async def _restart_kube_proxy(site: Site) -> None:
+    await roll(site.stage, _KUBE_PROXY)
+
+
+# -- Helm ---------------------------------------------------------------------------------------------------
+
+
+async def _rolled(site: Site) -> None:
+    # Helm's --wait returns before the last speaker is ready.
+    await speakers_rolled(site.stage)
+    await site.settled()
+
+
+async def _upgrade(site: Site) -> None:
+    await site.helm.upgrade("--wait")
+    await _rolled(site)
+
+
+async def _roll_back(site: Site) -> None:
+    await site.helm.roll_back()
+    await _rolled(site)
+
+
+@contextlib.asynccontextmanager
+async def _on_release(site: Site) -> AsyncIterator[None]:
+    await site.arrange()
+    if site.helm.revisions[-1] != released.CHART:
+        await _install_release(site)
+    yield
+
+
+async def _install_release(site: Site) -> None:
+    """As in a cluster that never ran today's vipring."""
+    await site.helm.uninstall()
+
+    async def gone() -> bool:
+        pods, _ = await site.lab.api.list(f"/api/v1/{_NAMESPACE}/pods", Pod)
+        return not pods
+
+    await until("vipring's Pods do not end", gone, WITHIN_S)
+    await cases.delete_relay_tables(site)
+    await site.helm.install(released.CHART)
+    await site.arrange()
+
+
+@contextlib.asynccontextmanager
+async def _upgraded_from_release(site: Site) -> AsyncIterator[None]:
+    if site.helm.revisions[-2:] != [released.CHART, None]:
+        async with _on_release(site):
+            await _upgrade(site)
+    await site.arrange()
+    yield
+
+
+class _Holder(msgspec.Struct, rename="camel"):
+    holder_identity: str
+
+
+class _Lease(msgspec.Struct):
+    spec: _Holder
+
+
+async def _controller_dies(site: Site, *, leader: bool) -> None:
+    api = site.lab.api
+    lease = await api.get(f"/apis/coordination.k8s.io/v1/{_NAMESPACE}/leases/vipring-controller", _Lease)
+    pods, _ = await api.list(f"/api/v1/{_NAMESPACE}/pods", Pod, label_selector="component=controller")
+    leads = {pod.spec.node_name: lease.spec.holder_identity.startswith(pod.metadata.name) for pod in pods}
+    node = next((node for node in leads if leads[node] == leader), None)
+    if node is None:
+        raise ChaosError(f"no node has the {'leading' if leader else 'other'} controller alone")
+    await site.power_off(node)
+
+    async def noticed() -> bool:
+        conditions = (await api.get(f"/api/v1/nodes/{node}", Node)).status.conditions
+        return any((one.type, one.status) == ("Ready", "Unknown") for one in conditions)
+
+    await until(f"{node} stays Ready", noticed, WITHIN_S)
+
+
+async def _new_services_after_upgrade(site: Site) -> Wait:
+    """Services are created for a while, because a controller may serve the first one and then be deleted."""
+    await site.helm.upgrade(f"--set-string=controller.podAnnotations.restarted={next(_numbers)}")
+    longest_s, end = 0.0, time.monotonic() + ADDRESS_WITHIN_S
+    while (began := time.monotonic()) < end:
+        name = f"new-{next(_numbers)}"
+        await site.lab.apply(install.echo_service(name))
+        with contextlib.suppress(ChaosError):
+            await site.stage.external_ips([name], 2 * ADDRESS_WITHIN_S)
+        longest_s = max(longest_s, time.monotonic() - began)
+        await site.lab.api.delete(f"{_SERVICES}/{name}")
+        await anyio.sleep(1)
+    return Wait("a new Service's address", longest_s, ADDRESS_WITHIN_S)
+
+
+# -- a cold start with an invalid pool ----------------------------------------------------------------------
+
+
+@contextlib.asynccontextmanager
+async def _pools_overlap(site: Site) -> AsyncIterator[None]:
+    await site.arrange()
+    pool, _ = install.resources(*site.variant.family.wide_pool)
+    await site.lab.apply({**pool, "metadata": {"name": "overlapping", "namespace": install.NAMESPACE}})
+    yield
+    await site.lab.api.delete(f"{_POOLS}/overlapping")
+
+
+async def _cold_start(site: Site) -> Wait:
+    for node in site.up:
+        await site.power_off(node)
+    for node in site.stage.nodes:
+        await site.power_on(node)
+    began = time.monotonic()
+    with contextlib.ExitStack() as stack:
+        clients = [await site.start_client("requests", service, 1000) for service in (CLUSTER, LOCAL)]
+        for client in clients:
+            stack.callback(client.kill)
+
+        async def answering() -> bool:
+            return all(client.record().clean_s(began) >= 1.5 for client in clients)
+
+        with contextlib.suppress(ChaosError):
+            await until("the addresses do not answer", answering, WITHIN_S)
+    return Wait("every address after the boot", time.monotonic() - began, WITHIN_S)
+
+
+async def _nothing(_: Site) -> None:
+    """The survey acts itself."""
+
+
+_NODE_DOWN: Final = Case(
+    name="upgrade-leader-down",
+    summary="`helm upgrade` changes the controllers while the leader's node is down",
+    act=partial(_controller_dies, leader=True),
+    clients=(),
+    surveys=[_new_services_after_upgrade],
+)
+_ALL: Final = (
+    *(cases.CASES[name] for name in ("maintenance", "maintenance-ends", "restart", "rolling-update")),
+    *(
+        Case(
+            name=f"restart-{name}",
+            summary=f"{name} restarts on every node",
+            act=partial(_restart, daemon=name),
+        )
+        for name in ("kubelet", "containerd")
+    ),
+    Case(name="restart-kube-proxy", summary="kube-proxy restarts on every node", act=_restart_kube_proxy),
+    *(cases.CASES[name] for name in ("other-dies", "owner-dies", "node-returns")),
+    Case(
+        name="reboot",
+        summary="the owner returns before Kubernetes has noticed its death",
+        setting=_owner_just_died,
+        act=_boot,
+    ),
+    Case(
+        name="late-pod-routes",
+        summary=f"the same, and its routes to Pods come {ROUTES_AFTER_S:g} s after the boot",
+        setting=_owner_just_died,
+        act=_boot_without_pod_routes,
+    ),
+    Case(
+        name="invalid-pool",
+        summary="two pools overlap, and then all nodes start cold",
+        setting=_pools_overlap,
+        act=_nothing,
+        clients=(),
+        surveys=[_cold_start],
+    ),
+    _NODE_DOWN,
+    Case(
+        name="helm-upgrade",
+        summary=f"`helm upgrade` from {released.CHART}",
+        setting=_on_release,
+        act=_upgrade,
+    ),
+    Case(
+        name="helm-rollback",
+        summary="`helm rollback` of that",
+        setting=_upgraded_from_release,
+        act=_roll_back,
+    ),
+    replace(
+        _NODE_DOWN,
+        name="upgrade-standby-down",
+        summary=f"`helm upgrade` from {released.CHART} while the other controller's node is down",
+        setting=_on_release,
+        act=partial(_controller_dies, leader=False),
+    ),
+)
+CASES: Final = {case.name: case for case in _ALL}
+"""With those of the relay that the README's table has, in an order in which each leaves little to do for the next.
+
+`helm-rollback` leaves the release installed, and only the cases of Helm replace it."""
