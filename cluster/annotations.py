@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from ipaddress import ip_address
 from typing import Final
 
@@ -28,6 +28,28 @@ def flag(annotations: Mapping[str, str], key: str) -> bool | None:
     if value not in ("true", "false"):
         raise ConfigError(f'metadata.annotations.{key}: must be "true" or "false"')
     return value == "true"
+
+
+def ignored(error: ConfigError | str) -> str:
+    """The line for a bad value of an optional annotation, which never makes its object invalid."""
+    return f"{error}; the annotation is ignored"
+
+
+def bad_flags(annotations: Mapping[str, str], *keys: str) -> Iterator[str]:
+    """A line for each of these annotations that `flag` refuses."""
+    for key in keys:
+        try:
+            flag(annotations, key)
+        except ConfigError as error:
+            yield ignored(error)
+
+
+def is_on(annotations: Mapping[str, str], key: str) -> bool:
+    """Whether `flag` is true. A bad value counts as absent."""
+    try:
+        return bool(flag(annotations, key))
+    except ConfigError:
+        return False
 
 
 def reserved_addresses(service: Service) -> tuple[Address, ...]:

@@ -8,9 +8,12 @@ from functools import partial
 from typing import Final, Never, TypeVar
 
 import anyio
+import structlog
 from anyio.abc import TaskGroup
 
 from cluster.client import ApiClient
+from cluster.config.reading import Refusal
+from cluster.config.resources import lastvalid
 from cluster.config.resources.kinds import BASIC_AUTH, CONFIGURING, POOL, Kind, Resource, Secret
 from cluster.config.sources import Reading, Sources
 from cluster.objects import ConfigMap, Node, Service
@@ -20,8 +23,12 @@ from cluster.wire import KubeObject
 
 T = TypeVar("T", bound=KubeObject)
 
+log = structlog.get_logger()
+
 GATHER_S: Final = 0.1
 """So long a change of resources waits for those that the same `kubectl apply` brings."""
+STORED_S: Final = 3.0
+"""So long a start waits for the stored pools at most. If they come later, they count from then on."""
 
 
 class ConfigWatch:
@@ -30,6 +37,7 @@ class ConfigWatch:
     A cluster without the CRDs, or with roles that do not know them, has no resources; it is asked again within 30 s. The other kinds
     are watched once pools can be listed, Secrets once a peer names one, and Nodes once their labels decide about a conflict.
     Only BGP needs these two, so nothing waits for a missing right to them. `on_trouble` is given the plural of the kind.
+    The stored last valid pools are watched only by a process that starts while the live ones are invalid.
     """
 
     def __init__(
@@ -68,7 +76,7 @@ class ConfigWatch:
     @property
     def complete(self) -> bool:
         """Whether the CRDs are there, and all resources were listed, with the Secrets and Nodes that they need."""
-        return self._has_objects and (self._known("nodes") or not self.sources.verdict().needs_nodes)
+        return self._has_objects and (self._known("nodes") or not self.sources.needs_nodes)
 
     @property
     def _has_objects(self) -> bool:
@@ -95,10 +103,15 @@ class ConfigWatch:
                     self._watch_kind(tasks, kind)
                 if sources.needs_secrets:
                     self._watch(tasks, f"{core}/secrets", Secret, sources.set_secret, f"type={BASIC_AUTH}")
-                if self._has_objects and sources.verdict().needs_nodes:
+                if self._has_objects and sources.needs_stored and lastvalid.NAME not in self._watched:
+                    self._watched.add(lastvalid.NAME)
+                    tasks.start_soon(self._watch_stored)
+                if self._has_objects and sources.needs_nodes:
                     self._watch(tasks, "/api/v1/nodes", Node, sources.set_node)
                 if self._decided() and (reading := sources.reading()) != self.reading:
                     self.reading = reading
+                    if isinstance(reading.found, Refusal) and reading.found.stored:
+                        log.warning("lastValidUsed", configmap=lastvalid.NAME)
                     self._on_reading(reading)
         raise AssertionError("the loop ends by cancellation alone")
 
@@ -109,7 +122,44 @@ class ConfigWatch:
         services_decide = self.sources.both or self.sources.barred
         if not self._known("configmaps", POOL.plural) or (services_decide and not self._known("services")):
             return False
-        return self.sources.source() == "configmap" or self.complete
+        return self.sources.source() == "configmap" or (self.complete and self._has_stored())
+
+    def _has_stored(self) -> bool:
+        """Whether the stored pools are known if they are needed, with the Services that tell whether they are outdated."""
+        if not self.sources.needs_stored:
+            return True
+        return self._known(lastvalid.NAME) and (not self.sources.stored.pools or self._known("services"))
+
+    async def _watch_stored(self) -> None:
+        """The process works without them, so a failure is no trouble with the API server."""
+
+        def go_on(error: str) -> None:
+            if not self._known(lastvalid.NAME):
+                log.warning("lastValidNotRead", error=error)
+                self._absent.add(lastvalid.NAME)
+                self._news.set()
+
+        def changed(change: Change[ConfigMap]) -> None:
+            if isinstance(change, Synced):
+                self._synced(lastvalid.NAME)
+                return
+            self.sources.set_stored(change.obj if isinstance(change, Upserted) else None)
+            if self.sources.stored_error:
+                log.warning("lastValidNotRead", error=self.sources.stored_error)
+            self._news.set()
+
+        reflector = Reflector(
+            self._client,
+            f"/api/v1/namespaces/{self.namespace}/configmaps",
+            ConfigMap,
+            field_selector=f"metadata.name={lastvalid.NAME}",
+            rng=self._rng,
+            on_trouble=lambda trouble: go_on(trouble.error) if isinstance(trouble, Trouble) else None,
+        )
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(reflector.run, changed)
+            await anyio.sleep(STORED_S)
+            go_on(f"no answer within {STORED_S:g} s")
 
     def _synced(self, plural: str) -> None:
         self._listed.add(plural)

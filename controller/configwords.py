@@ -30,6 +30,8 @@ def stale_event(refusal: Refusal, *, loaded: bool) -> EventFact:
     """The Event on the configuration. `loaded`: one is in force."""
     if refusal.bgp_only:
         rest = "allocation, layer 2 and the valid BGP objects are not affected"
+    elif loaded and refusal.source == "resources":
+        rest = "the last valid pools stay in force, and no change applies until it is corrected"
     elif loaded:
         rest = "the last good configuration stays in force until the controller is restarted"
     else:

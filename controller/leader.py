@@ -33,6 +33,7 @@ from cluster.reflector import Reflector
 from cluster.status import StatusWriter
 from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
 from controller.conflicts import WriteConflicts
+from controller.lastvalid import LastValidWriter
 from controller.leaderelection import LeaderElection
 from controller.metrics import Counts
 from controller.options import ControllerOptions
@@ -109,7 +110,9 @@ class Leader:
     async def run(self, client: ApiClient, events: EventRecorder) -> None:
         """Run until cancelled."""
         self._events = events
-        config = self._config_watch(client)
+        self._namespace = self._options.namespace or client.namespace
+        last_valid = LastValidWriter(client, self._namespace, self._lease, self._rng)
+        config = self._config_watch(client, last_valid)
         verdicts = ResourceStatusWriter(
             client,
             config,
@@ -125,6 +128,7 @@ class Leader:
             tasks.start_soon(self._watch_namespaces, client)
             tasks.start_soon(config.run)
             tasks.start_soon(verdicts.run)
+            tasks.start_soon(last_valid.run)
             tasks.start_soon(self._decide, events)
             tasks.start_soon(self._remind, events)
             writer = StatusWriter(client)
@@ -203,16 +207,15 @@ class Leader:
         self._tell(self.core.set_synced())
         self._news.set()
 
-    def _config_watch(self, client: ApiClient) -> ConfigWatch:
-        namespace = self._namespace = self._options.namespace or client.namespace
-        self.core.config_name = f"{namespace}/{self._options.config_name}"
+    def _config_watch(self, client: ApiClient, last_valid: LastValidWriter) -> ConfigWatch:
+        self.core.config_name = f"{self._namespace}/{self._options.config_name}"
         return ConfigWatch(
             client,
-            namespace=namespace,
+            namespace=self._namespace,
             config_name=self._options.config_name,
             lb_class=self._options.lb_class,
             rng=self._rng,
-            on_reading=self._configure,
+            on_reading=partial(self._configure, last_valid),
             on_trouble=self._trouble,
         )
 
@@ -230,7 +233,8 @@ class Leader:
                 self._listed.set()
         self._news.set()
 
-    def _configure(self, reading: Reading) -> None:
+    def _configure(self, last_valid: LastValidWriter, reading: Reading) -> None:
+        last_valid.want(reading.valid)
         self._counts.updates += 1
         self._about = reading.about or self._about
         self._named = {"configmap": self._options.config_name} if reading.source == "configmap" else {}

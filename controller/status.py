@@ -12,7 +12,7 @@ class ConfigStatus(msgspec.Struct, frozen=True):
     """Whether a configuration is in force, and why the one that is written is not.
 
     `source` is configmap or resources, and `unused` a sentence on the other one. With `bgp_only` the error is that of a
-    BGP object, and allocation goes on.
+    BGP object, and allocation goes on. `ignored` has a line for each bad value of an annotation in the configuration.
     """
 
     loaded: bool
@@ -21,6 +21,7 @@ class ConfigStatus(msgspec.Struct, frozen=True):
     source: str | None = None
     unused: str = ""
     bgp_only: bool = False
+    ignored: tuple[str, ...] = ()
 
 
 class PoolStatus(msgspec.Struct, frozen=True):
@@ -82,6 +83,7 @@ def controller_status(
             source=core.config.source if core.config is not None else "resources" if core.no_pool else None,
             unused=core.unused,
             bgp_only=core.refusal is not None and core.refusal.bgp_only,
+            ignored=core.config.ignored if core.config is not None else (),
         ),
         pools=tuple(
             PoolStatus(usage.pool, usage.capacity, usage.addresses, usage.services, dict(usage.families))

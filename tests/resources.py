@@ -5,6 +5,7 @@ from typing import NamedTuple
 import msgspec
 import yaml
 
+from cluster.config.resources import lastvalid
 from cluster.config.resources.kinds import KINDS, Resource, Secret
 from cluster.config.sources import Sources
 from cluster.yamlfiles import FileLoader
@@ -65,6 +66,19 @@ def sources(*trees, into=None):
         else:
             made.set_resource(KINDS[tree["kind"]], name, msgspec.convert(tree, Resource))
     return made
+
+
+def with_uid(tree, generation="first"):
+    """As the API server has it."""
+    uid = f"{tree['kind']}-{tree['metadata']['name']}-{generation}"
+    return {**tree, "metadata": {**tree["metadata"], "uid": uid}}
+
+
+def stored(*trees):
+    """The ConfigMap that the controller writes for these objects."""
+    data = {lastvalid.KEY: lastvalid.encoded(sources(*trees).reading().valid)}
+    metadata = {"name": lastvalid.NAME, "namespace": NAMESPACE}
+    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
 
 
 def config(*trees):
@@ -166,11 +180,6 @@ WRONG = (
     ),
     by_schema(pool("autoAssign: 'false'"), "spec.autoAssign", "must be true or false"),
     by_rule(pool("protocol: layer2"), "spec", "unknown field"),
-    by_controller(
-        pool(annotations={"vipring.io/ping": "a"}),
-        field="metadata.annotations.vipring.io/ping",
-        words='must be "true" or "false"',
-    ),
     by_schema(_kept("namespaces: [x, x]"), "spec.serviceAllocation.namespaces[1]", TWICE),
     by_controller(
         _kept(f"namespaces: [{', '.join(f'a{n}' for n in range(40))}, a0]"),
@@ -327,11 +336,6 @@ WRONG = (
     ),
     by_controller(peer("bfdProfile: x"), field="spec.bfdProfile", words="there is no valid BFDProfile"),
     by_controller(peer(), peer(f"holdTime: 9s, {RACK}", "b"), field="spec", words="names the same router as"),
-    by_controller(
-        peer(annotations={"vipring.io/next-hops": "x"}),
-        field="metadata.annotations.vipring.io/next-hops",
-        words="invalid next hop",
-    ),
     *(
         each
         for field in ("receiveInterval", "transmitInterval", "echoInterval")

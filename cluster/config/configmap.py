@@ -13,7 +13,7 @@ from types import MappingProxyType
 from typing import Final
 
 from cluster.address import Network
-from cluster.annotations import SPREAD
+from cluster.annotations import SPREAD, ignored
 from cluster.config.bfd import profiles_of
 from cluster.config.model import BgpAdvertisement, Config, Pool, PoolProtocol, advertised_by
 from cluster.config.nexthops import ANNOTATION, given, next_hops_of
@@ -54,17 +54,28 @@ def config_of(config_map: ConfigMap) -> Config:
         )
     config = parse_config(data.get(DATA_KEY, ""))
     remarks = list(config.remarks)
-    next_hops = given(
-        config.peers, next_hops_of(config_map.metadata.annotations.get(ANNOTATION, "")), remarks
-    )
-    peers = tuple(dataclasses.replace(peer, next_hops=next_hops.get(peer)) for peer in config.peers)
     annotations, name = config_map.metadata.annotations, config_map.metadata.name or "config"
+    try:
+        hops, bad = next_hops_of(annotations.get(ANNOTATION, "")), []
+    except ConfigError as error:
+        hops, bad = [], [f"ConfigMap {name}: {ignored(error)}"]
+    next_hops = given(config.peers, hops, remarks)
+    peers = tuple(dataclasses.replace(peer, next_hops=next_hops.get(peer)) for peer in config.peers)
     pools, more = pinged(config.pools, annotations.get(PING, ""), name)
-    spread, _, unknown = named_pools(
-        [pool.name for pool in pools], annotations.get(SPREAD, ""), f"annotation {SPREAD} of ConfigMap {name}"
+    (_, _, not_pinged), (spread, _, unknown) = (
+        named_pools(
+            [pool.name for pool in pools], annotations.get(key, ""), f"annotation {key} of ConfigMap {name}"
+        )
+        for key in (PING, SPREAD)
     )
     pools = tuple(dataclasses.replace(pool, spread=True) if pool.name in spread else pool for pool in pools)
-    return dataclasses.replace(config, pools=pools, peers=peers, remarks=(*remarks, *more, *unknown))
+    return dataclasses.replace(
+        config,
+        pools=pools,
+        peers=peers,
+        remarks=(*remarks, *bad, *more, *unknown),
+        ignored=(*bad, *not_pinged, *unknown),
+    )
 
 
 def parse_config(text: str) -> Config:

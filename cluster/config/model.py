@@ -289,7 +289,7 @@ class Config:
     """A whole configuration. The empty one is valid: no pools, no peers.
 
     `communities` are the named aliases, 32-bit values. The networks of the pools must not overlap. `remarks` say in a sentence each
-    what is in force though it is not what was written.
+    what is in force though it is not what was written. `ignored` are those of them that name a bad value of an annotation.
     """
 
     pools: tuple[Pool, ...] = ()
@@ -297,6 +297,7 @@ class Config:
     communities: Mapping[str, int] = field(default_factory=lambda: types.MappingProxyType({}))
     remarks: tuple[str, ...] = ()
     source: Source = "configmap"
+    ignored: tuple[str, ...] = ()
     _homes: Lookup[Pool] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:

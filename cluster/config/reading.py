@@ -20,12 +20,14 @@ class Refusal:
 
     `rest` is what a speaker without a last good configuration can still announce: resources without the faulty ones, say.
     With `bgp_only` nothing but BGP objects is invalid, and every process applies `rest`.
+    With `stored` it has the stored last valid pools, and is applied too. Only a process without a valid configuration gets that.
     """
 
     error: str
     rest: Config | None = None
     source: Source = "configmap"
     bgp_only: bool = False
+    stored: bool = False
 
 
 MISSING: Final = Refusal("the ConfigMap is missing")
@@ -42,7 +44,7 @@ def applicable(found: Config | Refusal) -> Config | None:
     """What every process applies of a configuration; None where it keeps the last good one."""
     if isinstance(found, Config):
         return found
-    return found.rest if found.bgp_only else None
+    return found.rest if found.bgp_only or found.stored else None
 
 
 def read_config(config_map: ConfigMap | None) -> Config | Refusal:

@@ -12,17 +12,25 @@ from typing import Final
 
 from cluster.address import Address
 from cluster.aggregation import ObjectReference, reference
-from cluster.annotations import ADDRESS_ANNOTATIONS, FROM_POOL, POOL_ANNOTATIONS, first_annotation
+from cluster.annotations import (
+    ADDRESS_ANNOTATIONS,
+    FROM_POOL,
+    POOL_ANNOTATIONS,
+    first_annotation,
+    reserved_addresses,
+)
 from cluster.config.model import Advertisement, Config, Pool, Source
 from cluster.config.orphans import orphans
 from cluster.config.prefixes import parse_address
-from cluster.config.reading import MISSING, Refusal, read_config
+from cluster.config.reading import MISSING, Refusal, applicable, read_config
+from cluster.config.resources import lastvalid
 from cluster.config.resources.advertisements import Attached
 from cluster.config.resources.kinds import CONFIGURING, PEER, POOL, Kind, Resource, Secret
 from cluster.config.resources.lastgood import LastGood
 from cluster.config.resources.peers import secret_named
 from cluster.config.resources.pools import networks_in
 from cluster.config.resources.whole import Verdict, read_resources
+from cluster.errors import ConfigError
 from cluster.objects import ConfigMap, Node, Service
 from cluster.text import few, shown
 
@@ -33,6 +41,7 @@ class Reading:
 
     `about` is the object for Events on the configuration: the ConfigMap where there is one, else the first pool.
     Where `found` is MISSING, `source` is the one that the user is taken to write. `advertisements`: see `Verdict`.
+    `valid` is what the controller stores, if the live pools and L2Advertisements are in force.
     """
 
     found: Config | Refusal
@@ -40,6 +49,7 @@ class Reading:
     unused: str = ""
     about: ObjectReference | None = None
     advertisements: tuple[Attached[Advertisement], ...] = ()
+    valid: lastvalid.LastValid | None = None
 
 
 class Sources:
@@ -71,6 +81,20 @@ class Sources:
         self.barred = False
         """The roles do not allow to list pools, so there may be some."""
         self._last: Source = "configmap"
+        self._had_valid = False
+        self.stored = lastvalid.NOTHING
+        self.stored_error = ""
+        """Why the stored pools cannot be read."""
+
+    def set_stored(self, config_map: ConfigMap | None) -> bool:
+        """The ConfigMap with the last valid pools came or changed; None: it is gone."""
+        self.stored, self.stored_error = lastvalid.NOTHING, ""
+        try:
+            if config_map is not None:
+                self.stored = lastvalid.decoded(lastvalid.text_in(config_map))
+        except ConfigError as error:
+            self.stored_error = str(error)
+        return True
 
     def set_config_map(self, config_map: ConfigMap | None) -> bool:
         """The ConfigMap came or changed; None: it is gone."""
@@ -136,6 +160,23 @@ class Sources:
         """Whether a BGPPeer names a Secret."""
         return any(map(secret_named, self.resources[PEER].values()))
 
+    @property
+    def needs_stored(self) -> bool:
+        """Whether the live pools or L2Advertisements are invalid, and no reading has had a valid configuration."""
+        return (
+            not self._had_valid and self.source() == "resources" and applicable(self.verdict().found) is None
+        )
+
+    @property
+    def needs_nodes(self) -> bool:
+        """Whether the labels of the Nodes decide about a conflict, among the live objects or with the stored pools."""
+        if self.verdict().needs_nodes:
+            return True
+        return (
+            self.needs_stored
+            and self._verdict_on(lastvalid.surviving(self.stored, self.resources)).needs_nodes
+        )
+
     def source(self) -> Source:
         """The source whose pools hold all addresses in use; the ConfigMap where both or neither do."""
         if not self.resources[POOL]:
@@ -166,9 +207,44 @@ class Sources:
     def reading(self) -> Reading:
         """What is in force from now on."""
         reading = self._reading()
-        if self._last == "resources":
-            return dataclasses.replace(reading, advertisements=self.verdict().advertisements)
-        return reading
+        valid = applicable(reading.found) is not None
+        self._had_valid |= valid
+        if self._last != "resources":
+            return reading
+        reading = dataclasses.replace(reading, advertisements=self.verdict().advertisements)
+        if valid:
+            return dataclasses.replace(reading, valid=lastvalid.last_valid_of(self.resources))
+        return reading if self._had_valid else self._with_stored(reading)
+
+    def _verdict_on(self, stored: lastvalid.LastValid) -> Verdict:
+        resources = lastvalid.in_place_of(self.resources, stored)
+        return read_resources(resources, self._secrets, self._nodes.values(), self._last_good_bgp)
+
+    def _with_stored(self, reading: Reading) -> Reading:
+        """The refusal with the stored pools. If running speakers must have others, these are a fallback at most."""
+        refusal, left = reading.found, lastvalid.surviving(self.stored, self.resources)
+        if not left.pools or not isinstance(refusal, Refusal) or refusal.rest is None:
+            return reading
+        verdict = self._verdict_on(left)
+        if (config := applicable(verdict.found)) is None:
+            return reading
+        if self._outdated(config, refusal.rest) or lastvalid.lost_advertisement(self.stored, left):
+            rest = max(refusal.rest, config, key=self._advertised)
+            return dataclasses.replace(reading, found=dataclasses.replace(refusal, rest=rest))
+        self._last_good_bgp = verdict.last_good
+        found = dataclasses.replace(refusal, rest=config, stored=True)
+        return dataclasses.replace(reading, found=found, advertisements=verdict.advertisements)
+
+    def _outdated(self, stored: Config, valid_part: Config) -> bool:
+        """Whether an address in use is missing in the stored pools, or lacks an advertisement that the live objects give it."""
+        for service in self._shown.values():
+            from_pool = service.metadata.annotations.get(FROM_POOL) in self.resources[POOL]
+            for address in reserved_addresses(service) or _addresses(service):
+                if from_pool and not stored.allows(address):
+                    return True
+                if _is_advertised(valid_part, address) and not _is_advertised(stored, address):
+                    return True
+        return False
 
     def _reading(self) -> Reading:
         source = self._last = self.source()
@@ -213,8 +289,7 @@ class Sources:
 
     def _advertised(self, config: Config) -> int:
         """How many of the addresses in use a configuration has announced."""
-        pools = (config.pool_of(address) for each in self._shown.values() for address in _addresses(each))
-        return sum(pool is not None and bool(pool.advertisements) for pool in pools)
+        return sum(_is_advertised(config, one) for each in self._shown.values() for one in _addresses(each))
 
     def _unused(self, source: Source, config_map: str) -> str:
         if source == "resources":
@@ -242,6 +317,10 @@ class Sources:
 
 def _addresses(service: Service) -> Iterator[Address]:
     return filter(None, (parse_address(entry.ip) for entry in service.status.load_balancer.ingress))
+
+
+def _is_advertised(config: Config, address: Address) -> bool:
+    return (pool := config.pool_of(address)) is not None and bool(pool.advertisements)
 
 
 def _bound_to(service: Service) -> str:

@@ -29,6 +29,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     installation.check_gaps,
     installation.check_api,
     installation.check_config,
+    installation.check_annotations,
     speakers.check_speakers,
     speakers.check_restarts,
     speakers.check_daemon_sets,

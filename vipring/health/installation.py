@@ -17,6 +17,10 @@ from vipring.query.findings import missing, refusal
 TABLE_S: Final = 30.0
 """How long the last table of addresses serves while no speaker gives a new one."""
 _BY_URL: Final = "ask a speaker with `vipring status --url http://NODE-IP:7472`"
+_CORRECT: Final = "correct it: a Pod that starts does not know the last valid version"
+_CORRECT_POOLS: Final = (
+    "correct it: no change applies until then, and `vipring plan --live` shows what a Pod starts with"
+)
 
 
 def check_sight(snapshot: Snapshot) -> Iterator[Finding]:
@@ -115,14 +119,15 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
         worst = heard[min(nodes, key=lambda node: (heard[node].config.loaded, node not in without))].config
         unready = [node for node in nodes if node in without]
         effect = f", so the speaker on {few(unready)} is not ready" if unready else f" on {few(nodes)}"
+        of_pools = worst.source == "resources" and not worst.bgp_only
         yield finding(
             "ConfigRefused",
             "the ConfigMap" if worst.source == "configmap" else "the metallb.io resources",
             f"it is refused{effect}; {refusal(worst)}",
-            "correct it before any Pod restarts",
+            _CORRECT_POOLS if of_pools else _CORRECT,
             nodes=unready or nodes,
             services=waiting,
-            severity="error" if waiting else None,
+            severity="error" if waiting or of_pools else None,
         )
     if refused:
         return
@@ -150,3 +155,13 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
             nodes=without,
             severity="warning",
         )
+
+
+def check_annotations(snapshot: Snapshot) -> Iterator[Finding]:
+    """Bad values of optional annotations, in the configuration and on Services."""
+    remedy = "correct the annotation, or remove it"
+    if (leader := snapshot.leader()) is not None:
+        for line in leader.config.ignored:
+            yield finding("AnnotationIgnored", "the configuration", line, remedy)
+    for line, keys in grouped((line, each.key) for each in snapshot.services for line in each.ignored):
+        yield finding("AnnotationIgnored", named("Service", keys), line, remedy, services=keys)

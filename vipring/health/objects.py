@@ -5,6 +5,7 @@ Annotations, arguments and variables stay out, because they can hold secrets.
 
 from __future__ import annotations
 
+from cluster.annotations import SPREAD, bad_flags
 from cluster.objects import Node, Object, Service, ServiceSpec
 from speaker.ring.compatibility import speaker_of
 from vipring.health.snapshot import DaemonSetFacts, NodeFacts, PodFacts, PortFacts, ServiceFacts
@@ -103,6 +104,7 @@ def service_facts(service: DatedService) -> ServiceFacts:
         restricted=bool(service.spec.load_balancer_source_ranges),
         lb_class=service.spec.load_balancer_class,
         selector=service.spec.selector,
+        ignored=tuple(bad_flags(service.metadata.annotations, SPREAD)),
     )
 
 

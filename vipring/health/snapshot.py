@@ -100,6 +100,8 @@ class ServiceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """It has loadBalancerSourceRanges."""
     lb_class: str | None = None
     selector: dict[str, str] = {}
+    ignored: tuple[str, ...] = ()
+    """A line for each bad value of an optional annotation, without the value."""
 
 
 class DaemonSetFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -44,7 +44,8 @@ def overlaid(present: Objects, changed: Objects, plan: Callable[[Objects], PlanR
     if after.bgp_refused:
         after.remarks += [f"once the speakers restart, {line}" for line in new]
     after.unannounced = new if new and not after.bgp_refused else msgspec.UNSET
-    if (before.refused or before.bgp_refused) and not (after.refused or after.bgp_refused):
+    unknown = (before.refused and not before.details.stored) or before.bgp_refused
+    if unknown and not (after.refused or after.bgp_refused):
         after.remarks.append(
             "the present configuration is refused, and no object shows the last good one: what runs may differ from BEFORE"
         )

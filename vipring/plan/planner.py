@@ -14,7 +14,8 @@ import msgspec
 
 from cluster.config.configmap import DATA_KEY
 from cluster.config.model import Config, Peer
-from cluster.config.reading import MISSING, no_pool
+from cluster.config.orphans import GRACE_S
+from cluster.config.reading import MISSING, Refusal, no_pool
 from cluster.objects import LoadBalancerStatus, Node, ObjectMeta, Service, ServiceStatus
 from cluster.text import few, shown
 from controller.allocator import FamilyUsage
@@ -112,10 +113,14 @@ class Change(msgspec.Struct):
 
 @dataclass(slots=True)
 class Details:
-    """What only an overlay compares: sessions by node and peer, and by address the interfaces of its owner, empty for all."""
+    """What only an overlay compares: sessions by node and peer, and by address the interfaces of its owner, empty for all.
+
+    `stored`: the plan is that of the stored last valid pools.
+    """
 
     sessions: dict[NodeSession, Peer] = field(default_factory=dict)
     interfaces: dict[str, frozenset[str]] = field(default_factory=dict)
+    stored: bool = False
 
 
 class PlanResult(msgspec.Struct, dict=True):
@@ -181,7 +186,9 @@ def plan(
     if has_crds and not (objects.custom.resources or _has_config_key(objects)):
         chosen = replace(chosen, errors=(f"{no_pool(chosen.namespace)}: nothing is allocated or announced",))
     both = configured(objects, chosen, namespace, lb_class)
-    core = Reconciler(lb_class)
+    stored = isinstance(both.reading.found, Refusal) and both.reading.found.stored
+    # No grace period ends while the pools are refused.
+    core = Reconciler(lb_class, GRACE_S if stored else 0.0)
     core.config_name = config_name
     steps = _reconcile(core, objects, both)
     errors, remarks, refused = _configuration_says(core, objects, chosen, both, lb_class)
@@ -244,6 +251,7 @@ def plan(
         shares={str(address): each for address, each in planned_shares(decider, decider.spread_addresses())}
         or msgspec.UNSET,
     )
+    result.details.stored = stored
     result.details.sessions = found.bgp.sessions
     result.details.interfaces = {
         str(address): interfaces_of(decider.advertised(address, owner))

@@ -8,7 +8,8 @@ from typing import NamedTuple
 import msgspec
 
 from cluster.config.labelindex import LabelIndex
-from cluster.config.reading import no_pool
+from cluster.config.reading import Refusal, no_pool
+from cluster.config.resources import lastvalid
 from cluster.config.resources.checks import selector
 from cluster.config.resources.fields import LabelSelector
 from cluster.config.resources.kinds import POOL
@@ -66,12 +67,21 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
         if secret.metadata.namespace in (home, ""):
             sources.set_secret(secret.metadata.name, secret)
     sources.set_config_map(chosen.config_map)
+    sources.set_stored(objects.config_maps.get(f"{home}/{lastvalid.NAME}"))
     for key, service in objects.services.items():
         sources.set_service(key, service)
     for name, node in objects.nodes.items():
         sources.set_node(name, node)
     reading = sources.reading()
     errors = [f"{shown(files[each.kind, each.name].file)}: {each.line}" for each in sources.verdict().errors]
+    if isinstance(reading.found, Refusal) and reading.found.stored:
+        remarks.append(
+            f"this plan shows the last valid pools and L2Advertisements: processes that start take them from ConfigMap {lastvalid.NAME}"
+        )
+    elif sources.needs_stored and sources.stored_error:
+        remarks.append(f"the stored last valid pools cannot be used: {sources.stored_error}")
+    elif sources.needs_stored and sources.stored.pools:
+        remarks.append(f"the last valid pools in ConfigMap {lastvalid.NAME} are outdated")
     if reading.unused:
         remarks.append(reading.unused)
     if reading.source == "resources" and not errors:

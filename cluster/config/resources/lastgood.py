@@ -25,10 +25,9 @@ class Routed(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class LastGood:
-    """The BGP part of the configuration that was applied last, by name. `next_hops` are the annotations of the BGPPeers."""
+    """The BGP part of the configuration that was applied last, by name."""
 
     peers: Mapping[str, Peer] = field(default_factory=dict)
-    next_hops: Mapping[str, str] = field(default_factory=dict)
     aliases: Mapping[str, int | LargeCommunity] = field(default_factory=dict)
     routed: Mapping[str, Routed] = field(default_factory=dict)
     _homes: Lookup[Routed] = field(init=False, repr=False, compare=False)

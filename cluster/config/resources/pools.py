@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from cluster.address import Network
-from cluster.annotations import SPREAD, flag
+from cluster.annotations import SPREAD, is_on
 from cluster.config.model import Pool, Reservation
 from cluster.config.ping import ANNOTATION as PING
 from cluster.config.prefixes import MAX_PREFIXES, Prefix, largest_blocks, parse_prefixes
@@ -16,6 +16,9 @@ from cluster.config.resources.kinds import Resource
 from cluster.config.resources.specs import PoolSpec, ServiceAllocation
 from cluster.errors import ConfigError
 from cluster.text import quoted
+
+FLAGS: Final = (PING, SPREAD)
+"""The annotations of a pool."""
 
 
 class WrittenPool(NamedTuple):
@@ -54,8 +57,8 @@ def pool_of(resource: Resource) -> WrittenPool:
         avoid_buggy_ips=spec.avoid_buggy_ips,
         priority=allocation.priority if allocation is not None else 0,
         reservation=_reservation(allocation) if allocation is not None else None,
-        ping=bool(flag(resource.metadata.annotations, PING)),
-        spread=bool(flag(resource.metadata.annotations, SPREAD)),
+        ping=is_on(resource.metadata.annotations, PING),
+        spread=is_on(resource.metadata.annotations, SPREAD),
     )
     return WrittenPool(pool, resource.metadata.labels, entries, largest_blocks(entries))
 

@@ -9,6 +9,7 @@ from functools import partial
 from types import MappingProxyType
 from typing import Final, NamedTuple, TypeVar
 
+from cluster.annotations import bad_flags, ignored
 from cluster.config import nexthops
 from cluster.config.model import (
     Advertisement,
@@ -35,7 +36,7 @@ from cluster.config.resources.kinds import (
 )
 from cluster.config.resources.lastgood import LastGood, Routed, fits, usable
 from cluster.config.resources.peers import peer_of, profile_of
-from cluster.config.resources.pools import WrittenPool, pool_of
+from cluster.config.resources.pools import FLAGS, WrittenPool, pool_of
 from cluster.config.resources.remarks import remarks_on
 from cluster.errors import ConfigError
 from cluster.text import few, quoted, shown
@@ -91,8 +92,12 @@ def read_resources(
     # Errors that refuse everything are named first.
     errors = tuple(sorted(reader.errors, key=lambda each: each.kind in _BGP_KINDS))
     bgp_only = all(each.kind in _BGP_KINDS for each in errors)
-    remarks = tuple(reader.remarks) if bgp_only else ()
-    config = dataclasses.replace(config, remarks=tuple(each.line for each in remarks))
+    remarks = (*reader.ignored, *(reader.remarks if bgp_only else ()))
+    config = dataclasses.replace(
+        config,
+        remarks=tuple(each.line for each in remarks),
+        ignored=tuple(each.line for each in reader.ignored),
+    )
     found: Config | Refusal = config
     if errors:
         more = f" (and {len(errors) - 1} more: see ConfigurationState controller)" if len(errors) > 1 else ""
@@ -115,6 +120,8 @@ class _Reader:
         self._last = last_good
         self.errors: list[Finding] = []
         self.remarks: list[Finding] = []
+        self.ignored: list[Finding] = []
+        """The remarks on bad values of annotations."""
         self._in_conflict: set[tuple[Kind, str]] = set()
         self.advertisements: tuple[Attached[Advertisement], ...] = ()
 
@@ -153,7 +160,7 @@ class _Reader:
         config = Config(
             pools, tuple(peers[name] for name in sorted(peers)), MappingProxyType(plain), source="resources"
         )
-        return config, LastGood(sessions, hops, aliases, routed)
+        return config, LastGood(sessions, aliases, routed)
 
     def _oldest_first(self, kind: Kind) -> dict[str, Resource]:
         found = sorted(self._resources.get(kind, {}).values(), key=lambda each: each.metadata.age)
@@ -190,6 +197,8 @@ class _Reader:
     def _pools(self) -> dict[str, WrittenPool]:
         pools, count = {}, 0
         for name, each in self._each(POOL, pool_of).items():
+            annotations = self._resources[POOL][name].metadata.annotations
+            self.ignored += [Finding(POOL, name, text) for text in bad_flags(annotations, *FLAGS)]
             if count + len(each.pool.networks) > MAX_PREFIXES:
                 text = f"spec.addresses: all pools together must make at most {MAX_PREFIXES} CIDRs"
                 self.errors.append(Finding(POOL, name, text))
@@ -228,9 +237,7 @@ class _Reader:
             try:
                 hops = _with_hops(hops, name, text)
             except ConfigError as error:
-                self.errors.append(Finding(PEER, name, str(error)))
-                with suppress(ConfigError, KeyError):
-                    hops = _with_hops(hops, name, self._last.next_hops[name])
+                self.ignored.append(Finding(PEER, name, ignored(error)))
         return hops
 
     def _peers(self) -> dict[str, Peer]:

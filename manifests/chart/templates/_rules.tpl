@@ -67,6 +67,10 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
   resources: [leases]
   resourceNames: [vipring-controller]
   verbs: [get, patch]
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [vipring-last-valid]
+  verbs: [create, patch]
 {{- end -}}
 
 {{- define "vipring.rules.Role.speaker" -}}

@@ -191,9 +191,12 @@ def test_next_hops_of_ipv6_are_for_peers_in_their_network() -> None:
         "2001:2::1-2001:2::ffff/64",
     ],
 )
-def test_next_hops_that_are_none_are_refused(text: str) -> None:
-    with pytest.raises(ConfigError, match=r"vipring\.io/next-hops"):
-        config_of(annotated(text))
+def test_next_hops_that_are_none_are_ignored(text: str) -> None:
+    config = config_of(annotated(text))
+    assert [peer.next_hops for peer in config.peers] == [None]
+    (line,) = config.ignored
+    assert line.startswith("ConfigMap config: metadata.annotations.vipring.io/next-hops: ")
+    assert line in config.remarks
 
 
 @pytest.mark.parametrize(

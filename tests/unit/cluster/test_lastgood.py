@@ -37,7 +37,6 @@ def routes(made):
         aliases("{name: quiet, value: '3:4'}", "0"),
         peer("bfdProfile: later"),
         peer(name="0"),
-        peer("passwordSecret: {name: s}, bfdProfile: a", annotations={"vipring.io/next-hops": "nonsense"}),
         bgp("communities: [later]"),
         bgp("aggregationLength: 8"),
         bgp("localPref: 9", "0"),

@@ -11,12 +11,13 @@ from structlog.testing import capture_logs
 
 from cluster.address import Address
 from cluster.config.model import Config
-from cluster.config.reading import read_config
+from cluster.config.reading import Refusal, read_config
 from cluster.errorlog import AGAIN_S
 from cluster.objects import ConfigMap, Node, ObjectMeta
 from cluster.watch import Deleted, Recovered, Trouble, Upserted
 from speaker.options import SpeakerOptions
 from speaker.watches import KubernetesWatches
+from tests import resources
 from tests.unit.speaker.builders import VIP, service
 from tests.unit.speaker.test_state import layer2, state
 
@@ -182,3 +183,17 @@ def test_the_ring_hears_of_a_node_that_is_gone() -> None:
     assert not gone
     feed._node(Deleted(node))
     assert gone == ["n2"]
+
+
+def test_a_speaker_that_starts_with_the_stored_pools_may_own_and_reports_the_error() -> None:
+    speaker = state()
+    feed = KubernetesWatches(
+        options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
+    )
+    stored = resources.config(resources.pool(), resources.l2())
+    speaker.partial_config = True
+    feed._configure(Refusal("overlaps", stored, "resources", stored=True))
+    assert (speaker.decider.config, speaker.lacks_config()) == (stored, False)
+    assert (speaker.config_stale, speaker.config_error) == (True, "overlaps")
+    feed._configure(Refusal("overlaps", Config(source="resources"), "resources"))
+    assert speaker.decider.config == stored, "it does not depend on the copy any more"

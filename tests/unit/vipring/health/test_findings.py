@@ -28,7 +28,7 @@ from tests.clusters import NOW, Cluster, snapshot
 from vipring.health.answers import as_brief, as_table, current_pods, teller
 from vipring.health.catalog import CATALOG
 from vipring.health.findings import findings
-from vipring.health.objects import pod_facts
+from vipring.health.objects import DatedService, pod_facts, service_facts
 from vipring.health.overview import overview
 from vipring.health.snapshot import Controller, DaemonSetFacts, ServiceFacts, Snapshot, Speaker
 from vipring.health.speakers import TOLD_ELSEWHERE
@@ -492,3 +492,22 @@ def test_a_failed_request_for_the_table_hides_no_other_finding(old_table) -> Non
     assert told(known) == [("warning", "StatusUnavailable"), ("warning", "NodeDown", "n3")]
     assert "0 of 0" not in overview(known).summary
     assert overview(without_table(snapshot())).verdict == "unknown"
+
+
+@pytest.mark.parametrize(("bgp_only", "severity"), [(False, "error"), (True, "warning")])
+def test_invalid_pools_are_an_error_though_all_addresses_answer(bgp_only, severity):
+    config = ConfigStatus(True, True, "overlaps", ("a",), "resources", bgp_only=bgp_only)
+    (found,) = findings(says(snapshot(), *ALL, config=config))
+    assert (found.severity, found.id) == (severity, "ConfigRefused")
+    assert "before" not in found.remedy, "the Pods may have restarted already"
+
+
+def test_bad_annotations_of_pools_and_services_are_findings():
+    known = snapshot()
+    known = leader_says(known, config=replace(known.leader().config, ignored=("IPAddressPool a: bad",)))
+    tree = {"metadata": {"name": "web", "namespace": "x", "annotations": {"vipring.io/spread": "yes"}}}
+    known = replace(known, services=(*known.services, service_facts(msgspec.convert(tree, DatedService))))
+    assert [(each.id, each.object) for each in findings(known)] == [
+        ("AnnotationIgnored", "the configuration"),
+        ("AnnotationIgnored", "Service x/web"),
+    ]

@@ -79,7 +79,9 @@ def test_a_bad_value_gets_one_line():
         msgspec.UNSET,
         [f"default/web: {rule}; the annotation is ignored"],
     )
-    assert any("wan" in line and rule in line for line in plan(objects(ROUTED % "yes", NODES)).errors)
+    result = plan(objects(ROUTED % "yes", NODES))
+    assert not result.errors
+    assert f"IPAddressPool wan: {rule}; the annotation is ignored" in result.remarks
 
 
 def test_a_spread_pool_gives_floating_next_hops_under_local():

@@ -1,0 +1,53 @@
+"""All processes start anew while a pool is invalid, with a real API server and the manifest's rights."""
+
+from chaos import install
+from chaos.lab.lab import Lab
+from chaos.lab.settings import LabSettings
+from chaos.stage import Stage, until
+from cluster.config.resources.kinds import STATE
+from cluster.config.resources.lastvalid import NAME
+from tests.kube.test_resources import SOON_S, Cluster
+from tests.resources import NAMESPACE, l2, pool
+
+CORE = f"/api/v1/namespaces/{NAMESPACE}"
+
+
+async def test_an_address_answers_after_all_processes_started_beside_an_invalid_pool():
+    async with Lab(2, settings=LabSettings(kubernetes="real")) as lab:
+        stage, cluster = Stage(lab), Cluster(lab)
+        for name in ("namespace.yaml", "crds.yaml", "vipring.yaml"):
+            await lab.apply(install.manifest(name))
+        await lab.apply([install.secret(install.random_key()), l2()])
+        await cluster.apply(pool(addresses="198.18.1.0/28", annotations={"vipring.io/spread": "yes"}))
+        await lab.apply(install.echo_objects(stage.nodes, {"web": ()}))
+        await stage.ring_is(stage.nodes, 90)
+        address = (await stage.external_ips(["web"], 60))["web"]
+
+        async def is_stored():
+            return bool(
+                (await lab.api.list(f"{CORE}/configmaps", dict, field_selector=f"metadata.name={NAME}"))[0]
+            )
+
+        await until("the pools are not stored", is_stored, SOON_S)
+        twice = "198.18.1.0/28, 198.18.1.8/29"
+        await cluster.apply(pool(addresses=twice, annotations={"vipring.io/spread": "yes"}))
+        await cluster.shows(STATE, lambda each: each["result"], ["Invalid"] * 3)
+
+        old = {each["metadata"]["name"] for each in (await lab.api.list(f"{CORE}/pods", dict))[0]}
+        for name in old:
+            await lab.api.delete(f"{CORE}/pods/{name}")
+
+        async def replaced():
+            pods = await stage.speaker_pods()
+            names = {each["metadata"]["name"] for each in (await lab.api.list(f"{CORE}/pods", dict))[0]}
+            return not names & old and [each.ready for each in pods.values()] == [True, True]
+
+        await until("the new speakers are not ready", replaced, 90)
+        plan = await cluster.vipring("plan", "--live")
+        assert plan["refused"]
+        await cluster.owned_by(plan["owners"][address]["node"], address)
+        await lab.apply([install.echo_service("new")])
+        await stage.external_ips(["web", "new"], SOON_S)
+        await cluster.shows(STATE, lambda each: each["result"], ["Invalid"] * 3)
+        found = {(each["severity"], each["id"]) for each in (await cluster.vipring("status"))["findings"]}
+        assert found >= {("error", "ConfigRefused"), ("warning", "AnnotationIgnored")}

@@ -1,0 +1,103 @@
+"""The controller stores the last valid pools with the manifest's rights, and a later one starts with them."""
+
+import anyio
+import pytest
+from structlog.testing import capture_logs
+
+from chaos import install
+from cluster import configwatch
+from cluster.config.resources.kinds import POOL, STATE
+from cluster.config.resources.lastvalid import NAME, decoded, text_in
+from cluster.errors import ApiError, ConfigError
+from cluster.objects import ConfigMap
+from controller import lastvalid
+from tests.resources import l2, pool
+from tests.unit.controller import test_two_api
+from tests.unit.controller.test_end_to_end import SYSTEM, controller, status, until
+from tests.unit.controller.test_resources_api import create, status_of
+from tests.unit.controller.test_two_api import apply, says
+
+pytestmark = pytest.mark.system
+
+bench = test_two_api.bench
+MAPS = f"/api/v1/namespaces/{SYSTEM}/configmaps"
+
+
+@pytest.fixture(autouse=True)
+async def one_pool(bench):
+    await apply(bench, install.manifest("crds.yaml").read_text())
+    await create(bench, pool(), l2())
+
+
+async def copy_has(bench, names):
+    async def there():
+        found, _ = await bench.admin.list(MAPS, ConfigMap, field_selector=f"metadata.name={NAME}")
+        try:
+            return [[each.metadata.name for each in decoded(text_in(one)).pools] for one in found] == [names]
+        except ConfigError:
+            return False
+
+    await until(there)
+
+
+async def test_a_controller_that_starts_allocates_from_the_stored_pools(bench):
+    await bench.service("a")
+    async with controller(bench):
+        await copy_has(bench, ["a"])
+        await bench.addresses_become({"a": ["198.18.1.0"]})
+    await create(bench, pool(name="0", addresses="198.18.0.0/23"))
+    await bench.service("b")
+    async with controller(bench) as made:
+        await bench.addresses_become({"a": ["198.18.1.0"], "b": ["198.18.1.1"]})
+        config = (await status(made)).config
+        assert (config.loaded, config.stale) == (True, True)
+        await status_of(bench, STATE, lambda each: "overlaps" in each.get("errorSummary", ""))
+        await bench.admin.delete(f"{POOL.path(SYSTEM)}/a")
+        await copy_has(bench, ["0"])
+
+
+async def test_the_copy_is_repaired_and_emptied_when_it_would_not_fit(bench, monkeypatch):
+    monkeypatch.setattr(lastvalid, "AGAIN_S", 0.05)
+    async with controller(bench):
+        await copy_has(bench, ["a"])
+        await bench.admin.patch(f"{MAPS}/{NAME}", {"data": {"resources.json": "{"}}, dict)
+        await copy_has(bench, ["a"])
+        await bench.admin.delete(f"{MAPS}/{NAME}")
+        await copy_has(bench, ["a"])
+        monkeypatch.setattr(lastvalid, "MAX_BYTES", 100)
+        await create(bench, pool(name="b", addresses="198.18.2.0/24"))
+        await copy_has(bench, [])
+
+
+@pytest.mark.parametrize("bench", [lambda: install.vipring().replace(f"[{NAME}]", "[other]")], indirect=True)
+async def test_without_the_right_to_store_allocation_goes_on(bench):
+    await bench.service("a")
+    with capture_logs() as logs:
+        async with controller(bench) as made:
+            await bench.addresses_become({"a": ["198.18.1.0"]})
+            await says(made, lambda _: any(each["event"] == "lastValidNotStored" for each in logs))
+            assert (await status(made)).api_errors == {}
+
+
+@pytest.mark.parametrize("refused", [True, False], ids=["refused", "silent"])
+async def test_a_start_does_not_hang_on_the_copy(bench, monkeypatch, refused):
+    async with controller(bench):
+        await copy_has(bench, ["a"])
+    await create(bench, pool(name="0"))
+    list_page, allowed = type(bench.admin).list_page, anyio.Event()
+
+    async def hindered(client, *arguments, **named):
+        if NAME in named.get("field_selector", "") and not allowed.is_set():
+            if refused:
+                raise ApiError(403, "Forbidden", "not this one")
+            await allowed.wait()
+        return await list_page(client, *arguments, **named)
+
+    monkeypatch.setattr(type(bench.admin), "list_page", hindered)
+    monkeypatch.setattr(configwatch, "STORED_S", 600 if refused else 0.05)
+    async with controller(bench) as made:
+        await says(made, lambda said: said.ready and said.config.stale)
+        said = await status(made)
+        assert (said.config.loaded, said.api_errors) == (False, {})
+        allowed.set()
+        await says(made, lambda said: said.config.loaded)
