@@ -8,6 +8,7 @@ from cluster.config.resources.kinds import STATE
 from cluster.config.resources.lastvalid import NAME
 from tests.kube.test_resources import SOON_S, Cluster
 from tests.resources import NAMESPACE, l2, pool
+from vipring.query.pods import RunningPod
 
 CORE = f"/api/v1/namespaces/{NAMESPACE}"
 
@@ -38,11 +39,12 @@ async def test_an_address_answers_after_all_processes_started_beside_an_invalid_
             await lab.api.delete(f"{CORE}/pods/{name}")
 
         async def replaced():
-            pods = await stage.speaker_pods()
-            names = {each["metadata"]["name"] for each in (await lab.api.list(f"{CORE}/pods", dict))[0]}
-            return not names & old and [each.ready for each in pods.values()] == [True, True]
+            pods, _ = await lab.api.list(f"{CORE}/pods", RunningPod)
+            return len(pods) == len(old) and all(
+                each.ready and each.metadata.name not in old for each in pods
+            )
 
-        await until("the new speakers are not ready", replaced, 90)
+        await until("the new Pods are not ready", replaced, 90)
         plan = await cluster.vipring("plan", "--live")
         assert plan["refused"]
         await cluster.owned_by(plan["owners"][address]["node"], address)

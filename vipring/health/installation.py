@@ -151,7 +151,7 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
             "ConfigMissing",
             f"namespace {snapshot.namespace}",
             f"the configuration is gone{effect}; running speakers keep the last one until they restart",
-            "restore it before any Pod restarts",
+            "restore it: a Pod that starts has no configuration",
             nodes=without,
             severity="warning",
         )
