@@ -167,6 +167,10 @@ rules:
   resources: [leases]
   resourceNames: [vipring-controller]    # controllers of a second --lb-class in this namespace need their Lease's name here too
   verbs: [get, patch]
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [vipring-last-valid]    # the last valid pools, for processes that start while the live ones are invalid
+  verbs: [create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -67,6 +67,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "AddressNotAnnounced": Kind("error"),
     "ConnectionFailed": Kind("error"),
     "AddressFlapping": Kind("warning"),
+    "AnnotationIgnored": Kind("warning"),
     "NotSpread": Kind("warning"),
     "RelayUnavailable": Kind("note"),
     "RelayOff": Kind("note"),

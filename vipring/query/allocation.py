@@ -49,7 +49,7 @@ def hindrance(key: str, pod: RunningPod, status: ControllerStatus | None, silenc
         return why_no_leader(status)
     if status.config.error and not status.config.bgp_only:
         stands = (
-            "the last one counts until it is restarted"
+            "the last good one counts"
             if status.config.loaded
             else "nobody gets an address until it is mended"
         )

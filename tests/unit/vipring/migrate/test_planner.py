@@ -424,7 +424,8 @@ def test_a_controller_with_a_class_may_use_its_own_lease_alone():
     paper = Paper(Installation())
     paper.controller.container["args"].append("--lb-class=inner")
     rules = moved(paper).objects[Ref("Role", SPACE, "controller-status")]["rules"]
-    (name,) = (name for rule in rules for name in rule.get("resourceNames", ()))
+    leases = (rule for rule in rules if rule["resources"] == ["leases"])
+    (name,) = (name for rule in leases for name in rule.get("resourceNames", ()))
     assert name.startswith("vipring-controller-")
     paper.add("Lease", name)
     assert not of_kind(paper.take(paper.back().actions).objects, "Lease")
