@@ -168,6 +168,17 @@ class Election:
         others = (other for other in self._eligible if other != node)
         return any(prefix is None or not self._lost.covers(other, prefix) for other in others)
 
+    def admits(self, address: Address, node: str) -> bool:
+        """Whether the Services of an address allow a node to announce it, eligible or not."""
+        nodes = self._entries[address].rule.nodes
+        return nodes is None or node in nodes
+
+    def can_serve(self, address: Address, nodes: Iterable[str]) -> bool:
+        """Whether one of these nodes is a candidate for an address, with endpoints that are not about to end."""
+        ending = self._entries[address].rule.ending
+        able = (node for node in nodes if node in self._eligible and node not in ending)
+        return any(self.admits(address, node) and not self._lost.concerns(node, address) for node in able)
+
     def owner(self, address: Address) -> str | None:
         """The node that announces `address`; None without a candidate or for an unknown address."""
         return self._owners.get(address)

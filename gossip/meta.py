@@ -59,6 +59,8 @@ class Meta:
     """Hashes of the names of members to which it cannot relay all the same (speaker/decide/relayreports.py)."""
     kube_proxy: tuple[int, ...] = ()
     """The IP versions in which the member's relay has found kube-proxy (speaker/relay/proxywait.py)."""
+    waiting: bool = False
+    """The member has just booted, and has not reached other nodes' Pods yet (speaker/boot/wait.py)."""
 
     def encode(self) -> bytes:
         """The bytes for the ring.
@@ -88,6 +90,8 @@ class Meta:
             fields["ru"] = self.unproven
         if self.kube_proxy:
             fields["k"] = self.kube_proxy
+        if self.waiting:
+            fields["w"] = True
         body: bytes = msgpack.packb(fields, use_bin_type=False)
         if len(_MAGIC) + len(body) > META_MAX_SIZE:
             raise UsageError(f"meta: {len(_MAGIC) + len(body)} bytes; {META_MAX_SIZE} are allowed")
@@ -133,6 +137,7 @@ class Meta:
             relays=_numbers(body.get(b"r")),
             unproven=_numbers(body.get(b"ru")) or (),
             kube_proxy=_numbers(body.get(b"k")) or (),
+            waiting=body.get(b"w") is True,
         )
 
 

@@ -179,7 +179,13 @@ class Prerequisite(ABC):
 
     @abstractmethod
     def is_blocked(self) -> bool:
-        """Whether they must wait for something outside the speaker. The announcer limits that time itself."""
+        """Whether they must wait for something outside the speaker. The boot wait limits that time."""
+
+    def set_wait(self, *, held: bool, expired: bool) -> None:  # noqa: B027 - optional
+        """The state of the boot wait (speaker/boot/wait.py).
+
+        `held`: this node must attract no traffic that another can serve. `expired`: `is_blocked` must be false from now on.
+        """
 
 
 def is_blocked(announcers: Iterable[Announcer]) -> bool:

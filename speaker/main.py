@@ -53,6 +53,7 @@ from speaker.bgp.announcer import Bgp
 from speaker.bgp.events import SessionEvents
 from speaker.bgp.scrape import SessionScraper
 from speaker.bgp.startup import StartupCheck, own_sessions
+from speaker.boot.shell import BootKeeper
 from speaker.decide.changes import Decisions, Offer
 from speaker.decide.decider import Decider
 from speaker.decide.lastaddresses import overwritten
@@ -105,6 +106,7 @@ class Speaker:
 
     `responder` answers ARP and `ndp` answers NDP. Without `ndp`, this node answers for no IPv6 address.
     `relay` is the process that writes the relay's rules. Without it, the relay is unavailable.
+    `booted`: the node has just booted, so the speaker checks the Pod network first.
     """
 
     def __init__(
@@ -115,6 +117,7 @@ class Speaker:
         ndp: Responder | None = None,
         relay: Child[Command, Event] | None = None,
         rng: random.Random | None = None,
+        booted: bool = False,
     ) -> None:
         self._options = options
         self._rng = rng or random.Random()  # noqa: S311  (jitter and choice of peers)
@@ -170,6 +173,7 @@ class Speaker:
             last_turn=started,
             reach=reach,
         )
+        self._boot = BootKeeper(self.state, keeper, self._write_line, booted=booted)
         self._startup = StartupCheck(self.state, lambda: self._bgp.routers, skip=options.ready_without_bgp)
         self._session_events = SessionEvents(self._events.record_on_node)
         self._ring_events: RingEventHandler = RingEventHandler(options, self.state, _write, keeper)
@@ -247,6 +251,7 @@ class Speaker:
                 await self._stop.wait()
                 await self._leave()
                 tasks.cancel_scope.cancel()
+        self._boot.close()
         for announcer in self.state.announcers:
             announcer.close()
         if self._failure is not None:
@@ -394,7 +399,7 @@ class Speaker:
             self._wake = anyio.Event()
             now = time.monotonic()
             self.state.last_turn = now
-            if now >= renewal:
+            if tick := now >= renewal:
                 for announcer in self.state.announcers:
                     announcer.tick(now)
                 renewal = now + RENEW_S
@@ -419,6 +424,7 @@ class Speaker:
                 self._update_eligibility()
             # Before it has joined the ring, this node would elect itself for every address.
             if self.state.joined and not self._leaving:
+                self._boot.update(now, tick=tick)
                 if self.state.decider.pending:
                     self._perform(self.state.decider.take(now))
                 self._apply(self._gate.try_open(self.state.announcers, now))

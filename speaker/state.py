@@ -38,6 +38,7 @@ from speaker.ring.members import PeerComplaints, SpeakerPods
 from speaker.ring.unreachable import Reachability, UnreachableSpeaker
 from speaker.status import (
     BRIEF,
+    POD_NETWORK,
     TABLE,
     AddressStatus,
     ApiStatus,
@@ -52,6 +53,7 @@ from speaker.status import (
     SpeakerStatus,
     SpreadStatus,
     VipStatus,
+    WaitStatus,
     address_status,
     briefly,
     route_status,
@@ -126,6 +128,7 @@ class SpeakerState:
     refutations: int = 0
     reach: Reachability = field(default_factory=lambda: Reachability(DEFAULT_RING_PORT))
     dialect: CompatibilityMode = field(default_factory=CompatibilityMode)
+    wait: WaitStatus | None = None
     journal: Journal = field(init=False)
 
     def __post_init__(self) -> None:
@@ -171,6 +174,8 @@ class SpeakerState:
             return f"no Pod has the ring's labels, so this speaker finds no others: {self.ring_selector}"
         if not self.joined:
             return "waiting for the ring"
+        if self.wait is not None and self.wait.reason == POD_NETWORK:
+            return "waiting for the Pod network"
         checks = (each for each in self.announcers if isinstance(each, ReadinessCheck))
         return next(filter(None, (each.why_not_ready() for each in checks)), None)
 
@@ -256,6 +261,8 @@ class SpeakerState:
 
     def _member(self, view: MemberView) -> MemberStatus:
         meta = Meta.decode(view.meta)
+        # A waiting member's prefixes are no lost links.
+        lost = meta.lost if meta is not None and view.state.present and not meta.waiting else None
         event, moment = self.last_events.get(view.name, ("", None))
         return MemberStatus(
             name=view.name,
@@ -270,7 +277,7 @@ class SpeakerState:
             watchers=self.watchers(view.name),
             last_event=event,
             last_event_at=self.wall(moment) if moment is not None else "",
-            lost=tuple(map(str, meta.lost or ())) if meta is not None and view.state.present else (),
+            lost=tuple(map(str, lost or ())),
         )
 
 
@@ -378,6 +385,7 @@ class StatusPage:
             now=state.wall(now),
             last_move=state.wall(state.last_owner_change) if state.last_owner_change is not None else "",
             view=self._view,
+            wait=state.wait,
             addresses=tuple(self._addresses),
             unserved=tuple(self._unserved),
             node_sets=tuple(tuple(sorted(each)) for each in self._node_sets),

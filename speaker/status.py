@@ -286,6 +286,17 @@ class WireStatus(NamedTuple):
     routes: tuple[PeerRoute, ...] = ()
 
 
+KUBE_PROXY: Final = "kubeProxy"
+POD_NETWORK: Final = "podNetwork"
+
+
+class WaitStatus(msgspec.Struct, frozen=True):
+    """What a speaker waits for after a boot: KUBE_PROXY, or POD_NETWORK with the `nodes` whose Pods have not answered."""
+
+    reason: str
+    nodes: tuple[str, ...] = ()
+
+
 class SpeakerStatus(msgspec.Struct, frozen=True):
     """The whole document. `maintenance`: the node's label `vipring.io/maintenance` counts, so it announces only what no other can.
 
@@ -322,6 +333,7 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
     routed_versions: tuple[int, ...] | None = None
     """The IP versions whose routes an established session carries."""
     spread: tuple[SpreadStatus, ...] = ()
+    wait: WaitStatus | None = None
 
 
 def route_status(address: Address, decider: DecisionState, wires: Sequence[WireStatus]) -> RouteStatus | None:

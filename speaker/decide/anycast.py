@@ -28,6 +28,8 @@ class AnycastAddresses:
         """Addresses that some node has announced since a Service got them."""
         self.nobodys: Final[set[Address]] = set()
         """Addresses that no node may announce."""
+        self.leaves_to = frozenset[str]()
+        """This node announces only what none of these can."""
 
     @property
     def lost(self) -> Collection[Address]:
@@ -44,11 +46,17 @@ class AnycastAddresses:
             self.nobodys.discard(address)
         else:
             self.nobodys.add(address)
-        if address in self.nobodys or any(answer.depends for answer in answers.values()):
+        if self.leaves_to or address in self.nobodys or any(answer.depends for answer in answers.values()):
             self._depending.add(address)
         else:
             self._depending.discard(address)
+        if self.leaves_to and all(self._is_left(address, each) for each in services if each.key in found):
+            return []
         return found
+
+    def _is_left(self, address: Address, service: ServiceView) -> bool:
+        answer = announces(self._election, service, address)
+        return any(answer(node).refusal is None for node in self.leaves_to & service.routed)
 
     def forget(self, address: Address) -> None:
         """The address is unused, or no longer anycast."""

@@ -221,6 +221,12 @@ class Decider(DecisionState):
         self._member_causes.update(dict.fromkeys(changed, cause))
         self._members_due = due
 
+    def leave_to(self, nodes: frozenset[str]) -> None:
+        """Announce no anycast address that one of these nodes announces. For elected addresses, the ring says the same."""
+        if nodes != self._anycast.leaves_to:
+            self._anycast.leaves_to = nodes
+            self._look_again(self.node, "membersChanged")
+
     def set_relay_reports(self, reports: RelayReports) -> None:
         """Set what each member, this one included, says about its relay."""
         self._relayed.set_reports(reports)

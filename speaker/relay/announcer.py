@@ -79,6 +79,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         self._rules_written = False
         self._proven = frozenset[bytes]()
         self._announcing = False
+        self._held = self._expired = False
         self._addresses_changed = False
         self._wake = anyio.Event()
         self._wakes_at: float | None = None
@@ -114,12 +115,18 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         self._input(partial(self._core.set_speakers, nodes))
 
     @override
+    def set_wait(self, *, held: bool, expired: bool) -> None:
+        if (held, expired) != (self._held, self._expired):
+            self._held, self._expired = held, expired
+            self._input(partial(self._core.set_wait, held=held, expired=expired))
+
+    @override
     def tick(self, now: float) -> None:
         """Log a change of availability, and ask the process for its counts."""
         if self._addresses_changed:
             self._addresses_changed = False
             self._availability.needed = {address.version for address in self._decider.in_use()}
-        self._loop.emit(filter(None, (self._availability.take_line(), self._core.kube_proxy.take_line())))
+        self._loop.emit(filter(None, [self._availability.take_line()]))
         if self._child is None or not self._availability.working:
             return
         if self._draining.count_is_due(now, in_maintenance=self._decider.in_maintenance()):
@@ -137,7 +144,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     def is_prepared(self) -> bool:
         """Whether the rules are in the kernel, or none are to be expected."""
         expected = self._availability.state == "starting" or bool(self._availability.working)
-        return self._rules_written or not expected or self._decider.config is None
+        return self._rules_written or not expected or self._held or self._decider.config is None
 
     @override
     def is_blocked(self) -> bool:

@@ -37,6 +37,7 @@ class RelayCore:
         self._neighbours = Neighbours(view.node, self._endpoints_on)
         self._planner = Planner(view)
         self.kube_proxy: Final = KubeProxyWait(view.in_use)
+        self._held = False
         self._nodes: dict[str, NodeAddresses] = {}
         self._segments: list[LocalSegment] | None = None
         self._available: dict[int, bool] = {}
@@ -54,8 +55,6 @@ class RelayCore:
         self._planner.touch(decisions.touched if self._decided else self._view.in_use())
         self._planner.read_nodes()
         self._decided = True
-        if self._view.config is not None:
-            self.kube_proxy.start(now)
         self._schedule(now)
 
     def set_segments(self, segments: Iterable[LocalSegment], now: float) -> None:
@@ -74,6 +73,13 @@ class RelayCore:
         self._available[version] = available
         self.kube_proxy.set_missing(version, missing=no_kube_proxy)
         self._neighbours.set_versions((each for each, works in self._available.items() if works), now)
+        self._schedule(now)
+
+    def set_wait(self, now: float, *, held: bool, expired: bool) -> None:
+        """`held` delays the first Commit. This node then answers no proofs, so no neighbour hands it a connection."""
+        self._held = held
+        if expired:
+            self.kube_proxy.end()
         self._schedule(now)
 
     def set_members(self, views: Iterable[MemberView], now: float) -> None:
@@ -109,7 +115,6 @@ class RelayCore:
         """Send the probes that are due, and do one slice of the planning. Pass in the waiting replies first."""
         self._neighbours.handle_timer(now)
         self._planner.set_time(now)
-        self.kube_proxy.set_time(now)
         self._work_due = None
         if self._has_work():
             first = not self.complete
@@ -126,8 +131,7 @@ class RelayCore:
         """When `handle_timer` is due. It is in the past while planning is left."""
         if self._work_due is not None:
             return self._work_due
-        deadlines = self._neighbours.next_deadline(), self.kube_proxy.deadline
-        return min((each for each in deadlines if each is not None), default=None)
+        return self._neighbours.next_deadline()
 
     def take_outputs(self) -> list[Output]:
         """The probes and commands to send, in order, and the changes to log."""
@@ -205,6 +209,7 @@ class RelayCore:
             and self._available.keys() == _VERSIONS
             and self._neighbours.settled
             and not self.kube_proxy.waiting
+            and not self._held
         )
 
     def _has_work(self) -> bool:

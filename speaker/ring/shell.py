@@ -71,6 +71,7 @@ def meta(
     relays: Collection[int] = (),
     unproven: Collection[int] = (),
     kube_proxy: Collection[int] = (),
+    waiting: bool = False,
 ) -> bytes:
     """What this speaker says of itself in the ring; `instance` tells one start of it from the next. With more lost prefixes than there
     is room for it may own no addresses. Who reads `eligible` alone announces no IPv6 address, and need not hear of lost ones."""
@@ -89,6 +90,7 @@ def meta(
         relays=tuple(sorted(relays)),
         unproven=tuple(sorted(unproven)),
         kube_proxy=tuple(sorted(kube_proxy)),
+        waiting=waiting,
     )
     try:
         return made.encode()
@@ -155,12 +157,14 @@ class RingKeeper:
         self._relays: Collection[int] = ()
         self._unproven: Collection[int] = ()
         self._kube_proxy = frozenset[int]()
+        self._waiting = False
+        self._withheld: frozenset[Network] | None = frozenset()
         self.ring: Ring | None = None
 
     @property
     def eligible(self) -> bool:
         """Whether this speaker may own addresses: it has looked at the API and has an interface to announce on."""
-        return self._looked and self._eligibility.able
+        return self._looked and self._eligibility.able and self._withheld is not None
 
     @property
     def said(self) -> Meta | None:
@@ -208,6 +212,12 @@ class RingKeeper:
         before, self._kube_proxy = self._kube_proxy, versions
         if versions != before and self.ring is not None:
             self.ring.set_meta(self._meta())
+
+    def set_waiting(self, waiting: bool, withheld: frozenset[Network] | None) -> None:
+        """Tell the ring whether this node waits after a boot, and which prefixes it leaves to others; None for all."""
+        if (waiting, withheld) != (self._waiting, self._withheld):
+            self._waiting, self._withheld = waiting, withheld
+            self._say_able(urgent=True)
 
     def _say_able(self, *, urgent: bool = False) -> None:
         if self.ring is not None:
@@ -330,10 +340,11 @@ class RingKeeper:
             ignores_label=self._ignores_label,
             always_ignores_label=self._always_ignores_label,
             label_inherited=self._label_inherited,
-            lost=self._eligibility.lost,
+            lost=self._eligibility.lost.union(self._withheld or ()),
             relays=self._relays,
             unproven=self._unproven,
             kube_proxy=self._kube_proxy,
+            waiting=self._waiting,
         )
 
     async def _become_eligible(self, ring: Ring, tasks: TaskGroup, looked: anyio.Event) -> None:

@@ -115,12 +115,13 @@ def _speaker(
     from vipring.daemon.logs import configure
 
     configure(least=process.log_level, node=options.node_name)
+    from speaker.boot.shell import has_just_booted
     from speaker.main import Speaker
     from speaker.metrics import registry
     from vipring.daemon.server import Pages, with_build_info
 
     async def main(listeners: Sequence[socket.socket]) -> None:
-        made = Speaker(options, responder, ndp=ndp, relay=relay)
+        made = Speaker(options, responder, ndp=ndp, relay=relay, booted=has_just_booted())
         pages = Pages(
             registry=with_build_info(registry(made.state, made.ready)),
             ready=made.ready,

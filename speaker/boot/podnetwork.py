@@ -1,0 +1,91 @@
+"""Whether this node reaches the Pods of other nodes, by TCP SYNs to the endpoints of Services. Sans-IO."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from ipaddress import ip_address
+from typing import Final, TypeAlias
+
+from announcer.relay.probes import EndpointAddress, Kind, Probe, version_of
+from cluster.objects import EndpointSlice
+from election.order import digest
+from speaker.decide.queries import DecisionState
+from speaker.relay.endpoints import MAX_ENDPOINTS, endpoints_to_try
+
+ROUND_S: Final = 0.5
+MAX_NODES: Final = 16
+SYNS_A_ROUND: Final = 2
+"""For each node and IP version, until one is answered."""
+OVERDUE_S: Final = 1.0
+
+Targets: TypeAlias = Mapping[tuple[str, int], Sequence[EndpointAddress]]
+"""The endpoints to try, by node and IP version."""
+
+
+def targets(decider: DecisionState, is_up: Callable[[str], bool]) -> Targets:
+    """The endpoints of Services with policy Cluster on a sample of the other nodes that are up.
+
+    An endpoint with a Node's own address is left out, because it answers without a Pod network.
+    """
+    own = {str(address) for address in decider.election.homes}
+    slices: dict[str, list[EndpointSlice]] = {}
+    for piece in _slices(decider):
+        pods = (each for each in piece.endpoints or () if own.isdisjoint(each.addresses))
+        for node in {each.node_name for each in pods if each.conditions.ready is not False}:
+            if node and node != decider.node and len(slices.setdefault(node, [])) < MAX_ENDPOINTS:
+                slices[node].append(piece)
+    found: dict[tuple[str, int], list[EndpointAddress]] = {}
+    for node in sorted(filter(is_up, slices), key=lambda name: digest(name, decider.node))[:MAX_NODES]:
+        for piece in slices[node]:
+            for endpoint in endpoints_to_try(node, [piece]):
+                if str(ip_address(endpoint.address)) not in own:
+                    found.setdefault((node, version_of(endpoint.address)), []).append(endpoint)
+    return found
+
+
+def _slices(decider: DecisionState) -> Iterator[EndpointSlice]:
+    views = (view for address in decider.in_use() for view in decider.cluster_views(address))
+    for key in dict.fromkeys(view.key for view in views):
+        yield from decider.slices(key)
+
+
+class PodNetwork:
+    """One answer is enough for each node and IP version. Times are monotonic seconds."""
+
+    def __init__(self) -> None:
+        self._targets: Targets = {}
+        self._reached: set[tuple[str, int]] = set()
+        self._first_sent: dict[tuple[str, int], float] = {}
+        self._rounds = 0
+        self.round_at = 0.0
+        """When the next `probe` is due."""
+
+    def probe(self, found: Targets, now: float) -> list[Probe]:
+        """Replace the targets, and return one round of SYNs. A NetworkPolicy may hide some endpoints, so they take turns."""
+        self._targets, self.round_at = found, now + ROUND_S
+        self._first_sent = {key: self._first_sent.get(key, now) for key in found}
+        first, self._rounds = self._rounds * SYNS_A_ROUND, self._rounds + 1
+        chosen = (
+            endpoints[(first + step) % len(endpoints)]
+            for key, endpoints in found.items()
+            if key not in self._reached
+            for step in range(min(SYNS_A_ROUND, len(endpoints)))
+        )
+        return [Probe(Kind.ECHO, each.address, 0, each) for each in chosen]
+
+    def receive_reply(self, reply: Probe) -> None:
+        """A SYN was answered."""
+        self._reached.update(key for key, endpoints in self._targets.items() if reply.endpoint in endpoints)
+
+    @property
+    def works(self) -> bool:
+        """Whether there are targets, and all have answered."""
+        return bool(self._targets) and not self.unreached()
+
+    def unreached(self) -> tuple[str, ...]:
+        """The sorted names of the nodes whose Pods have not answered yet."""
+        return tuple(sorted({node for node, _ in self._targets.keys() - self._reached}))
+
+    def is_overdue(self, now: float) -> bool:
+        """Whether some target has had the time to answer, and has not."""
+        return any(now - at >= OVERDUE_S for key, at in self._first_sent.items() if key not in self._reached)

@@ -1,0 +1,132 @@
+"""The boot wait's shell: tells a boot from a restart, sends the probes, and applies the wait to ring, Decider and relay."""
+
+from __future__ import annotations
+
+import socket
+import struct
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from announcer.relay.probesocket import ProbeSocket
+from gossip.meta import Meta
+from speaker.announcer import Prerequisite, is_blocked
+from speaker.boot.podnetwork import Targets, targets
+from speaker.boot.wait import BootWait
+from speaker.boot.withheld import withheld
+from speaker.logevents import Line
+from speaker.ring.members import seen
+from speaker.ring.shell import RingKeeper
+from speaker.state import SpeakerState
+
+BOOT_S: Final = 900.0
+"""With a longer uptime, a node has not just booted."""
+_MARK: Final = 253
+"""An ICMP type for experiments (RFC 4727). The kernel counts the sent messages of each type until it boots again."""
+
+
+def has_just_booted() -> bool:
+    """Whether the node's uptime is short, and no speaker has called `mark_started` since the boot."""
+    try:
+        counters = Path("/proc/net/snmp").read_text(encoding="ascii").split()
+    except OSError:
+        counters = []
+    return time.clock_gettime(time.CLOCK_BOOTTIME) < BOOT_S and f"OutType{_MARK}" not in counters
+
+
+def mark_started() -> None:
+    """Leave a mark for this node's later speakers: one ICMP message on the loopback interface, which the kernel ignores."""
+    with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP) as raw:
+        raw.sendto(struct.pack("!BxH4x", _MARK, 0xFFFF - (_MARK << 8)), ("127.0.0.1", 0))
+
+
+class BootKeeper:
+    """Runs in the main loop, without a task. Without a ring no other node would take over, so nothing is probed."""
+
+    def __init__(
+        self, state: SpeakerState, ring: RingKeeper | None, write: Callable[[Line], None], *, booted: bool
+    ) -> None:
+        self._state = state
+        self._ring = ring
+        self._write = write
+        self._unmarked = booted = booted and ring is not None
+        self._wait = BootWait(self._targets, booted=booted)
+        self._socket: ProbeSocket | None = None
+        self._others = frozenset[str]()
+        self._up = frozenset[str]()
+        self._read = False
+        self._applied: object = None
+        if ring is not None and booted:
+            ring.set_waiting(True, None)
+
+    def update(self, now: float, *, tick: bool) -> None:
+        """Call it before each batch of decisions. `tick`: the periodic work is due too."""
+        state, wait = self._state, self._wait
+        if wait.expired:
+            return
+        if wait.probing and (tick or not self._read):
+            self._read = True
+            self._read_members()
+        for reply in self._socket.receive() if self._socket is not None else ():
+            wait.receive_reply(reply)
+        wait.update(
+            now,
+            configured=state.decider.config is not None,
+            lacks_kube_proxy=is_blocked(state.announcers),
+            others=self._others,
+        )
+        for output in wait.take_outputs():
+            if isinstance(output, Line):
+                self._write(output)
+            else:
+                with suppress(OSError):
+                    # A socket of either version sends the SYNs of both.
+                    self._socket = self._socket or ProbeSocket(4)
+                    self._socket.send(output)
+        self._apply()
+
+    def close(self) -> None:
+        """Close the probes' sockets."""
+        if self._socket is not None:
+            self._socket.close()
+            self._socket = None
+
+    def _read_members(self) -> None:
+        members = self._ring.members() if self._ring is not None else {}
+        metas = {name: Meta.decode(view.meta) for name, view in members.items() if view.state.present}
+        self._up = frozenset(metas)
+        able = (name for name, meta in metas.items() if meta is not None and not meta.waiting)
+        others = frozenset(name for name in able if seen(members[name]) is not None)
+        # MetalLB reads no metadata, and would leave this node's addresses unannounced.
+        self._others = others - {self._state.node} if None not in metas.values() else frozenset()
+
+    def _targets(self) -> Targets | None:
+        decider = self._state.decider
+        if decider.pending:
+            return None
+        down = {pod.spec.node_name for pod in self._state.peers.pods()} - self._up
+        return targets(decider, lambda node: node not in down and not decider.node_object(node).silent)
+
+    def _apply(self) -> None:
+        state, wait, decider = self._state, self._wait, self._state.decider
+        state.wait = wait.status
+        decider.leave_to(wait.leaves_to)
+        for each in state.announcers:
+            if isinstance(each, Prerequisite):
+                each.set_wait(held=bool(wait.leaves_to), expired=wait.expired)
+        inputs = wait.unproven, wait.leaves_to, decider.batches if wait.leaves_to else 0
+        if self._ring is not None and inputs != self._applied and not (wait.leaves_to and decider.pending):
+            self._applied = inputs
+            prefixes = (
+                withheld(decider.election, state.node, wait.leaves_to, by_segment=state.dialect.by_segment)
+                if wait.leaves_to
+                else frozenset()
+            )
+            self._ring.set_waiting(wait.unproven, prefixes)
+        if self._unmarked and decider.config is not None and not wait.unproven:
+            self._unmarked = False
+            mark_started()
+        if not wait.probing:
+            self.close()

@@ -1,0 +1,102 @@
+"""Decides whether a starting speaker waits for kube-proxy or for the Pod network, under one deadline. Sans-IO."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from collections.abc import Set as AbstractSet
+from typing import Final
+
+from announcer.relay.probes import Probe
+from speaker.boot.podnetwork import PodNetwork, Targets
+from speaker.logevents import Line
+from speaker.status import KUBE_PROXY, POD_NETWORK, WaitStatus
+
+WAIT_S: Final = 30
+"""The longest wait, from the first configuration. A node may never get a kube-proxy, and a NetworkPolicy may drop every probe."""
+
+_BEGINS: Final = {KUBE_PROXY: "waitingForKubeProxy", POD_NETWORK: "waitingForPodNetwork"}
+
+
+class BootWait:
+    """`booted`: this is the node's first speaker after a boot. Any other does not check the Pod network.
+
+    `targets` returns the endpoints to probe, or None while the decisions are incomplete. Times are monotonic seconds.
+    """
+
+    def __init__(self, targets: Callable[[], Targets | None], *, booted: bool) -> None:
+        self._targets = targets
+        self._pods = PodNetwork() if booted else None
+        self._until: float | None = None
+        self._lacks_kube_proxy = False
+        self._had_no_target = False
+        self._logged: set[str] = set()
+        self._outputs: list[Probe | Line] = []
+        self.expired = False
+        """The deadline has passed."""
+        self.unproven = booted
+        """The Pod network may not work. Other waiting nodes leave no address to this one."""
+        self.leaves_to = frozenset[str]()
+        """This node announces only what none of these can."""
+
+    def update(
+        self, now: float, *, configured: bool, lacks_kube_proxy: bool, others: AbstractSet[str]
+    ) -> None:
+        """Take the current facts, a few times a second. `others` are the nodes that may own addresses and do not wait."""
+        if self._until is None and configured:
+            self._until = now + WAIT_S
+        self._lacks_kube_proxy = lacks_kube_proxy and not self.expired
+        if self._until is not None and now >= self._until and not self.expired:
+            self._expire()
+        if self._pods is not None and self._pods.works:
+            self._pods = None
+        self.unproven = self._pods is not None and configured and self._check(self._pods, now)
+        self.leaves_to = frozenset(others if self.unproven else ())
+        status = self.status
+        known = status is not None and (status.reason == KUBE_PROXY or status.nodes)
+        if status is not None and known and status.reason not in self._logged:
+            self._logged.add(status.reason)
+            self._outputs.append(Line("info", _BEGINS[status.reason], {"seconds": WAIT_S}))
+
+    def receive_reply(self, reply: Probe) -> None:
+        """A probe was answered."""
+        if self._pods is not None:
+            self._pods.receive_reply(reply)
+
+    def take_outputs(self) -> list[Probe | Line]:
+        """The probes to send, and the lines to log."""
+        outputs, self._outputs = self._outputs, []
+        return outputs
+
+    @property
+    def probing(self) -> bool:
+        """Whether the Pod network is still checked. Once false, it stays so."""
+        return self._pods is not None
+
+    @property
+    def status(self) -> WaitStatus | None:
+        """What this node waits for."""
+        if self._lacks_kube_proxy:
+            return WaitStatus(KUBE_PROXY)
+        if self._pods is not None and self.leaves_to:
+            return WaitStatus(POD_NETWORK, self._pods.unreached())
+        return None
+
+    def _check(self, pods: PodNetwork, now: float) -> bool:
+        """Probe if that is due, and return whether the Pod network is in doubt."""
+        if now >= pods.round_at and (found := self._targets()) is not None:
+            self._outputs += pods.probe(found, now)
+            self._had_no_target |= not found
+        # A node that already announces gives way only to evidence, not to each new endpoint.
+        return pods.is_overdue(now) if self._had_no_target else True
+
+    def _expire(self) -> None:
+        status = self.status
+        if status is not None and status.reason == KUBE_PROXY:
+            text = "announcing without kube-proxy, which other nodes have"
+            self._outputs.append(Line("warning", "kubeProxyMissing", {"msg": text}))
+        elif status is not None:
+            text = "announcing although the Pods on these nodes do not answer"
+            self._outputs.append(
+                Line("warning", "podNetworkUnreachable", {"nodes": list(status.nodes), "msg": text})
+            )
+        self.expired, self._lacks_kube_proxy, self._pods = True, False, None

@@ -1,0 +1,50 @@
+"""Which elected addresses a waiting node leaves to others, as prefixes that speakers of every release understand. Pure."""
+
+from __future__ import annotations
+
+from bisect import bisect
+from collections.abc import Collection, Iterable
+from collections.abc import Set as AbstractSet
+from ipaddress import ip_network
+from typing import Final
+
+from cluster.address import Address, Network
+from election.election import Election
+
+MAX_BYTES: Final = 240
+"""The room for these prefixes in the ring's metadata: 34 of IPv4, or 12 of IPv6."""
+
+
+def withheld(
+    election: Election, node: str, others: AbstractSet[str], *, by_segment: bool
+) -> frozenset[Network] | None:
+    """The prefixes whose addresses `node` leaves to `others`; None for all addresses.
+
+    It keeps what only it can announce. If the ring cannot be told that, it keeps everything: half an outage is better
+    than a whole one. `by_segment`: every member understands prefixes.
+    """
+    left: list[Address] = []
+    kept: list[Address] = []
+    for address in election.owners():
+        if election.can_serve(address, others):
+            left.append(address)
+        elif election.admits(address, node):
+            kept.append(address)
+    if not kept:
+        return None
+    prefixes = cover(left, kept)
+    size = sum(len(each.network_address.packed) + 3 for each in prefixes)
+    return prefixes if by_segment and size <= MAX_BYTES else frozenset()
+
+
+def cover(addresses: Iterable[Address], but: Collection[Address]) -> frozenset[Network]:
+    """The fewest prefixes that contain all `addresses`, and none of `but`."""
+    numbers = {version: sorted(int(each) for each in but if each.version == version) for version in (4, 6)}
+    found: dict[tuple[int, int, int], Address] = {}
+    for address in addresses:
+        number, avoided = int(address), numbers[address.version]
+        place = bisect(avoided, number)
+        nearest = avoided[max(place - 1, 0) : place + 1]
+        host_bits = min(((number ^ each).bit_length() - 1 for each in nearest), default=address.max_prefixlen)
+        found[address.version, number >> host_bits, address.max_prefixlen - host_bits] = address
+    return frozenset(ip_network((address, length), strict=False) for (*_, length), address in found.items())
