@@ -13,7 +13,6 @@ from election.order import Order
 from gossip.meta import Meta
 from speaker.decide.views import EXCLUDE_LABEL, MAINTENANCE_LABEL
 from speaker.relay.neighbours import BOOT_S, BURST, DELETED_S, State
-from speaker.relay.proxywait import WAIT_S
 from tests.resources import RACK, config, l2, peer
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.relay.simulated import (
@@ -632,7 +631,7 @@ def booting(cluster, *, missing=(4, 6), elsewhere=(4, 6)):
         core.set_available(version, False, cluster.now, no_kube_proxy=True)
     said = Meta(software="vipring", version="0.1.0", kube_proxy=elsewhere).encode()
     core.member_changed(view("n2", "", meta=said), cluster.now)
-    cluster.run(WAIT_S - 1)
+    cluster.run(29)
     return core
 
 
@@ -651,11 +650,22 @@ def test_a_booting_node_writes_no_state_before_kube_proxy_runs_in_every_version(
 
 def test_the_wait_for_kube_proxy_ends():
     core = booting(cluster := started())
-    assert core.kube_proxy.take_line().event == "waitingForKubeProxy"
-    assert core.kube_proxy.take_line() is None
-    cluster.run(2)
-    assert core.kube_proxy.take_line().event == "kubeProxyMissing"
+    core.set_wait(cluster.now, held=False, expired=True)
+    cluster.run(1)
     assert (core.kube_proxy.waiting, core.complete) == (False, True)
+
+
+def test_a_node_that_waits_for_the_pod_network_is_in_no_group():
+    cluster = started()
+    cluster.power_off("n1")
+    cluster.start("n1")
+    core = cluster["n1"].core
+    core.set_wait(cluster.now, held=True, expired=False)
+    cluster.run(20)
+    assert (core.complete, "n1" in members(cluster, on="n2")) == (False, False)
+    core.set_wait(cluster.now, held=False, expired=False)
+    cluster.run(1)
+    assert sorted(cluster.path(VIP, "n1")) == ALL
 
 
 def test_a_cluster_without_kube_proxy_does_not_wait():
@@ -670,10 +680,10 @@ def test_an_ip_version_without_services_is_not_waited_for():
     cluster = Cluster(4)
     cluster.set_service("web", VIP, on=ALL)
     core = booting(cluster.start_all())
-    assert core.kube_proxy.take_line() is not None
+    assert core.kube_proxy.waiting
     core.set_available(4, True, cluster.now)
     cluster.run(0.5)
-    assert (core.complete, core.kube_proxy.take_line()) == (True, None)
+    assert (core.complete, core.kube_proxy.waiting) == (True, False)
 
 
 def test_a_node_that_does_not_know_of_its_pod_yet_lets_no_packet_skip_a_member():

@@ -1,0 +1,184 @@
+"""The wait after a boot: whom a node probes, when it waits, and which addresses it takes meanwhile."""
+
+import random
+from dataclasses import replace
+from ipaddress import ip_address
+
+import msgspec
+import pytest
+
+from announcer.relay.probes import EndpointAddress, Probe
+from cluster.config.model import Peer
+from cluster.objects import Endpoint, EndpointPort, NodeAddress, NodeStatus
+from election.order import Order
+from gossip.meta import Meta
+from speaker.boot.podnetwork import MAX_NODES, ROUND_S, SYNS_A_ROUND, targets
+from speaker.boot.wait import WAIT_S, BootWait
+from speaker.boot.withheld import cover, withheld
+from speaker.decide.decider import Decider
+from speaker.logevents import Line
+from speaker.relay.endpoints import CONTROLLER
+from speaker.ring.members import lost_by
+from speaker.ring.shell import meta
+from speaker.status import KUBE_PROXY, POD_NETWORK, WaitStatus
+from tests.unit.speaker.builders import CONFIG, node, piece, service
+
+OTHERS = frozenset({"n2", "n3"})
+ON_N2, ON_N3 = (EndpointAddress(ip_address(f"198.19.{each}.2").packed, 80) for each in (2, 3))
+TARGETS = {("n2", 4): [ON_N2], ("n3", 4): [ON_N3]}
+
+
+class Node:
+    """A wait on a virtual clock. The endpoints in `answering` reply."""
+
+    def __init__(self, found=TARGETS, *, booted=True):
+        self.found, self.answering, self.others = found, (), OTHERS
+        self.lacks_kube_proxy, self.now, self.probes, self.lines = False, 0.0, [], []
+        self.wait = BootWait(lambda: self.found, booted=booted)
+
+    def run(self, seconds):
+        for _ in range(round(seconds / 0.25)):
+            self.wait.update(
+                self.now, configured=True, lacks_kube_proxy=self.lacks_kube_proxy, others=self.others
+            )
+            for output in self.wait.take_outputs():
+                if isinstance(output, Line):
+                    self.lines.append(output.event)
+                else:
+                    self.probes.append(output)
+                if isinstance(output, Probe) and output.endpoint in self.answering:
+                    self.wait.receive_reply(output)
+            self.now += 0.25
+        return self.wait.status
+
+
+def test_a_booted_node_waits_until_the_pods_of_every_node_answer():
+    booted = Node(None)
+    assert (booted.run(1), booted.wait.leaves_to) == (WaitStatus(POD_NETWORK), OTHERS)
+    booted.found, booted.answering = TARGETS, [ON_N2]
+    assert booted.run(20) == WaitStatus(POD_NETWORK, ("n3",))
+    booted.answering = [ON_N3]
+    assert (booted.run(1), booted.wait.leaves_to, booted.wait.probing) == (None, frozenset(), False)
+    booted.run(WAIT_S)
+    assert booted.lines == ["waitingForPodNetwork"]
+
+
+def test_a_restart_sends_no_probe_and_does_not_wait():
+    restarted = Node(booted=False)
+    assert (restarted.run(5), restarted.probes, restarted.wait.unproven) == (None, [], False)
+
+
+def test_both_waits_share_one_deadline():
+    booted = Node()
+    booted.lacks_kube_proxy = True
+    assert booted.run(20) == WaitStatus(KUBE_PROXY)
+    booted.lacks_kube_proxy = False
+    assert booted.run(WAIT_S - 20).reason == POD_NETWORK
+    assert (booted.run(1), booted.wait.expired, booted.wait.unproven) == (None, True, False)
+    assert booted.lines == ["waitingForKubeProxy", "waitingForPodNetwork", "podNetworkUnreachable"]
+    assert len(booted.probes) <= len(TARGETS) * SYNS_A_ROUND * WAIT_S / ROUND_S
+
+
+def test_the_wait_for_kube_proxy_ends_also_after_a_restart():
+    restarted = Node(booted=False)
+    restarted.lacks_kube_proxy = True
+    assert restarted.run(WAIT_S + 1) is None
+    assert restarted.lines == ["waitingForKubeProxy", "kubeProxyMissing"]
+
+
+def test_in_a_cold_start_a_node_announces_until_another_one_can_serve():
+    booted = Node()
+    booted.others = frozenset()
+    assert (booted.run(5), booted.wait.unproven) == (None, True)
+    booted.others = OTHERS
+    assert booted.run(0.25).reason == POD_NETWORK
+
+
+@pytest.mark.parametrize("answering", [(), (ON_N2, ON_N3)])
+def test_without_remote_endpoints_a_node_waits_only_when_later_ones_stay_silent(answering):
+    booted = Node({})
+    assert booted.run(5) is None
+    booted.found, booted.answering = TARGETS, answering
+    assert booted.run(0.75) is None
+    assert (booted.run(1) is None) == bool(answering)
+
+
+def test_endpoints_take_turns_because_a_network_policy_may_hide_some():
+    endpoints = [ON_N2._replace(port=port) for port in range(1, 8)]
+    booted = Node({("n2", 4): endpoints})
+    booted.answering = endpoints[-1:]
+    assert booted.run(3) is None
+
+
+def decider(*services, nodes=3):
+    """n1's Decider. A Service is its address, its policy, and its endpoints' addresses by node."""
+    made = Decider(node="n1", order=Order.CURRENT)
+    names = [f"n{number}" for number in range(1, nodes + 1)]
+    for name in names:
+        status = NodeStatus(addresses=[NodeAddress("InternalIP", f"198.18.0.{name[1:]}")])
+        made.set_node(msgspec.structs.replace(node(name), status=status))
+    made.set_config(replace(CONFIG, peers=(Peer(64512, 64513, ip_address("198.18.0.254")),)))
+    made.set_members(names, "joined")
+    for number, (address, policy, pods) in enumerate(services):
+        made.set_service(service(f"s{number}", address, policy=policy))
+        empty = piece(f"s{number}")
+        empty.metadata.labels.update([CONTROLLER])
+        endpoints = [Endpoint([ip], node_name=name) for name, ip in pods.items()]
+        made.set_slice(msgspec.structs.replace(empty, endpoints=endpoints, ports=(EndpointPort(80),)))
+    return settled(made)
+
+
+def settled(made):
+    while made.pending:
+        made.take(1.0)
+    return made
+
+
+def test_only_pods_of_policy_cluster_on_other_live_nodes_are_probed():
+    pods = {"n1": "198.19.1.2", "n2": "198.19.2.2", "n3": "198.18.0.3", "n4": "198.19.4.2"}
+    made = decider(("198.18.1.1", "Cluster", pods), ("198.18.1.2", "Local", {"n3": "198.19.3.2"}), nodes=4)
+    assert targets(made, lambda name: name != "n4") == {("n2", 4): [ON_N2]}
+
+
+def test_a_large_cluster_is_sampled():
+    pods = {f"n{each}": f"198.19.{each}.2" for each in range(1, 60)}
+    assert len(targets(decider(("198.18.1.1", "Cluster", pods), nodes=60), bool)) == MAX_NODES
+
+
+EVERYWHERE = {"n1": "198.19.1.2", "n2": "198.19.2.2"}
+ONLY_HERE = {"n1": "198.19.1.2"}
+
+
+def test_a_waiting_node_keeps_only_the_elected_addresses_that_no_other_can_serve():
+    shared = [(f"198.18.1.{each}", ("Cluster", "Local")[each % 2], EVERYWHERE) for each in range(1, 40)]
+    assert withheld(decider(*shared).election, "n1", OTHERS, by_segment=True) is None
+    made = decider(*shared, ("198.18.1.40", "Local", ONLY_HERE))
+    prefixes = withheld(made.election, "n1", OTHERS, by_segment=True)
+    said = lost_by(Meta.decode(meta("0", eligible=True, lost=prefixes, waiting=True)))
+    made.set_members({"n1": said, "n2": frozenset(), "n3": frozenset()}, "joined")
+    assert settled(made).owned() == [ip_address("198.18.1.40")]
+    assert made.unowned == 0
+    assert withheld(made.election, "n1", OTHERS, by_segment=False) == frozenset()
+
+
+def test_prefixes_that_do_not_fit_the_metadata_cause_no_outage():
+    mixed = [(f"198.18.1.{each}", "Local", (EVERYWHERE, ONLY_HERE)[each % 2]) for each in range(200)]
+    assert withheld(decider(*mixed).election, "n1", OTHERS, by_segment=True) == frozenset()
+
+
+def test_the_cover_has_every_address_and_none_of_the_others():
+    rng = random.Random(1)
+    addresses = [ip_address(base) + each for base in ("198.18.1.0", "2001:2::") for each in range(64)]
+    for kept in range(1, 20):
+        rng.shuffle(addresses)
+        prefixes = cover(addresses[kept:], addresses[:kept])
+        assert [each for each in addresses if any(each in one for one in prefixes)] == addresses[kept:]
+
+
+def test_a_waiting_node_advertises_only_the_routes_that_no_other_has():
+    made = decider(("198.18.2.1", "Cluster", EVERYWHERE), ("198.18.2.2", "Local", ONLY_HERE))
+    both = made.table
+    made.leave_to(OTHERS)
+    assert settled(made).table == {ip_address("198.18.2.2")}
+    made.leave_to(frozenset())
+    assert (settled(made).table, len(both)) == (both, 2)
