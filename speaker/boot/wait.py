@@ -14,8 +14,6 @@ from speaker.status import KUBE_PROXY, POD_NETWORK, WaitStatus
 WAIT_S: Final = 30
 """The longest wait, from the first configuration. A node may never get a kube-proxy, and a NetworkPolicy may drop every probe."""
 
-_BEGINS: Final = {KUBE_PROXY: "waitingForKubeProxy", POD_NETWORK: "waitingForPodNetwork"}
-
 
 class BootWait:
     """`booted`: this is the node's first speaker after a boot. Any other does not check the Pod network.
@@ -51,11 +49,7 @@ class BootWait:
             self._pods = None
         self.unproven = self._pods is not None and configured and self._check(self._pods, now)
         self.leaves_to = frozenset(others if self.unproven else ())
-        status = self.status
-        known = status is not None and (status.reason == KUBE_PROXY or status.nodes)
-        if status is not None and known and status.reason not in self._logged:
-            self._logged.add(status.reason)
-            self._outputs.append(Line("info", _BEGINS[status.reason], {"seconds": WAIT_S}))
+        self._log_beginning()
 
     def receive_reply(self, reply: Probe) -> None:
         """A probe was answered."""
@@ -89,6 +83,18 @@ class BootWait:
         # A node that already announces gives way only to evidence, not to each new endpoint.
         return pods.is_overdue(now) if self._had_no_target else True
 
+    def _log_beginning(self) -> None:
+        status = self.status
+        if status is None or status.reason in self._logged:
+            return
+        if status.reason == KUBE_PROXY:
+            self._outputs.append(Line("info", "waitingForKubeProxy", {"seconds": WAIT_S}))
+        elif status.nodes:
+            self._outputs.append(Line("info", "waitingForPodNetwork", {"seconds": WAIT_S}))
+        else:
+            return  # There may be nothing to probe.
+        self._logged.add(status.reason)
+
     def _expire(self) -> None:
         status = self.status
         if status is not None and status.reason == KUBE_PROXY:
@@ -97,6 +103,6 @@ class BootWait:
         elif status is not None:
             text = "announcing although the Pods on these nodes do not answer"
             self._outputs.append(
-                Line("warning", "podNetworkUnreachable", {"nodes": list(status.nodes), "msg": text})
+                Line("warning", "podNetworkUnreachable", {"nodes": ", ".join(status.nodes), "msg": text})
             )
         self.expired, self._lacks_kube_proxy, self._pods = True, False, None
