@@ -56,6 +56,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "ControllerNotReady": Kind("warning"),
     "BfdDown": Kind("warning"),
     "BgpSessionDown": Kind("warning"),
+    "BootWait": Kind("note", ("SpeakerNotReady", "PodStarting"), passing=True),
     "SpeakerNotReady": Kind("warning"),
     "UnknownPool": Kind("error"),
     "PoolExhausted": Kind("error"),

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from vipring.health import (
     addresses,
+    boot,
     controllers,
     datapath,
     environment,
@@ -31,6 +32,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     installation.check_config,
     installation.check_annotations,
     speakers.check_speakers,
+    boot.check_boot_waits,
     speakers.check_restarts,
     speakers.check_daemon_sets,
     speakers.check_links,
