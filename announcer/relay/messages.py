@@ -160,6 +160,7 @@ class Reason(StrEnum):
 
     NO_NET_ADMIN = "NoNetAdmin"
     NO_LIBRARY = "NoLibnftables"
+    LIBRARY_CRASHED = "LibnftablesCrashed"
     KERNEL = "KernelRefused"
     """The kernel lacks a module, or refused the rules for another reason."""
     NO_KUBE_PROXY = "NoKubeProxyRules"
@@ -173,7 +174,7 @@ class Available(NamedTuple):
     proxy_mode: str
     """Which rules of kube-proxy were found: nftables, iptables-nft or iptables-legacy."""
     cannot_spread: str = ""
-    """The error, if the kernel has refused the rules of spreading. Sent again when this changes."""
+    """The error, if the rules of spreading could not be loaded. Sent again when this changes."""
 
 
 class Unavailable(NamedTuple):

@@ -5,12 +5,14 @@ libnftables compiles the rules. Everything else goes by netlink, because the lib
 
 import ctypes
 import os
+import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
 from announcer.errors import AnnouncerError
-from announcer.netlink import attribute, attributes
+from announcer.netlink import aligned, attribute, attributes
+from announcer.relay import refusals
 from announcer.relay.elements import JUMPS, Change
 from announcer.relay.netlink import CREATE, NESTED, Netfilter, Request, name
 from announcer.relay.rules import TABLE
@@ -21,13 +23,15 @@ _GET_TABLE: Final = 0xA01
 _DELETE_TABLE: Final = 0xA02
 _GET_CHAIN: Final = 0xA04
 _GET_RULE: Final = 0xA07
+_GET_SET: Final = 0xA0A
 _ADD_ELEMENTS: Final = 0xA0C
+_GET_ELEMENTS: Final = 0xA0D
 _DELETE_ELEMENTS: Final = 0xA0E
 _GET_OBJECT: Final = 0xA13
 _COUNTER_OBJECT: Final = 1
 _OWN_TABLE: Final = name(1, TABLE)
-_ELEMENTS_A_MESSAGE: Final = 1_000
-"""Their attribute has a length of 16 bits."""
+_ELEMENTS_A_MESSAGE: Final = 800
+"""Their attribute has a length of 16 bits, and an element has up to 72 bytes."""
 _PACKET_HOST: Final = b"\0"
 _JUMP: Final = (-3).to_bytes(4, signed=True)
 _NO_LIBRARY: Final = 2
@@ -37,8 +41,12 @@ class NoLibraryError(AnnouncerError):
     """libnftables cannot be loaded."""
 
 
+class LibraryCrashedError(OSError):
+    """A signal ended the fork that ran libnftables."""
+
+
 def run_script(script: str) -> None:
-    """Run nft commands as one transaction. Raises NoLibraryError too.
+    """Run nft commands for one IP version as one transaction. Raises NoLibraryError too.
 
     A short-lived fork loads the library, so that its megabytes do not stay in this process.
     """
@@ -54,9 +62,12 @@ def run_script(script: str) -> None:
                     os._exit(status)
         finally:
             os.close(writer)
-        lines = errors.read().decode(errors="replace").splitlines()
-    if status := os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]):
-        detail = lines[0] if lines else f"status {status}"
+        output = errors.read().decode(errors="replace")
+    status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+    if status < 0:
+        raise LibraryCrashedError(f"signal {-status}")
+    if status:
+        detail = refusals.explain(output, 6 if "table ip6 " in script else 4) or f"status {status}"
         raise NoLibraryError(detail) if status == _NO_LIBRARY else OSError(detail)
 
 
@@ -68,7 +79,12 @@ def _call_library(script: str) -> int:
         return _NO_LIBRARY
     library.nft_ctx_new.restype = ctypes.c_void_p
     context = ctypes.c_void_p(library.nft_ctx_new(0))
-    return int(library.nft_run_cmd_from_buffer(context, script.encode()) != 0)
+    library.nft_ctx_buffer_output(context)
+    # With a buffer instead of a file, an error would quote the script's first line, and not the refused one.
+    with open(os.memfd_create("rules"), "wb") as file:
+        file.write(script.encode())
+        file.flush()
+        return int(library.nft_run_cmd_from_filename(context, b"/proc/self/fd/%d" % file.fileno()) != 0)
 
 
 def write(kernel: Netfilter, version: int, changes: Iterable[Change], timeouts: Mapping[str, float]) -> None:
@@ -81,7 +97,7 @@ def write(kernel: Netfilter, version: int, changes: Iterable[Change], timeouts: 
             _DELETE_ELEMENTS, version, change.name, _encoded([(key, b"") for key in change.delete])
         )
         requests += _about(
-            _ADD_ELEMENTS, version, change.name, _encoded(change.add, jumps=change.name == JUMPS)
+            _ADD_ELEMENTS, version, change.name, _encoded(change.add, jumps=change.name.endswith(JUMPS))
         )
     for set_name, seconds in timeouts.items():
         # Older kernels do not renew the timeout of an element that is added again.
@@ -136,6 +152,28 @@ def counters(kernel: Netfilter, version: int) -> dict[str, int]:
         for each in objects
         if int.from_bytes(each[3]) == _COUNTER_OBJECT
     }
+
+
+def has_set(kernel: Netfilter, version: int, set_name: str) -> bool:
+    """Whether the relay's table has a set or map."""
+    try:
+        return bool(kernel.ask(Request(_GET_SET, version, _OWN_TABLE + name(2, set_name))))
+    except FileNotFoundError:
+        return False
+
+
+def read(kernel: Netfilter, version: int, set_name: str) -> Change:
+    """The change that gives a set the elements that this one of the relay's table has."""
+    change = Change(set_name, True, [], [])
+    for message in list(kernel.dump(Request(_GET_ELEMENTS, version, _OWN_TABLE + name(2, set_name)))):
+        rest = attributes(message).get(3, b"")
+        while rest:
+            length = int.from_bytes(rest[:2], sys.byteorder)
+            element, rest = attributes(rest[4:length]), rest[aligned(length) :]
+            data = attributes(element.get(2, b""))
+            value = attributes(data[2])[2].rstrip(b"\0") if set_name == JUMPS else data.get(1, b"")
+            change.add.append((attributes(element[1])[1], value))
+    return change
 
 
 def has_chain(kernel: Netfilter, version: int, table: str, chain: str) -> bool:

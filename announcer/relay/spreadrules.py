@@ -9,7 +9,7 @@ from typing import Final
 from announcer.relay import unknown
 from announcer.relay.messages import BUCKETS, HOP_BITS, MAX_MAPS
 from announcer.relay.ttl import BUCKET_SEARCH, SECOND_CHANCE_LARGE, SECOND_CHOICE, SPREADING
-from announcer.relay.words import FROM_SEGMENT, Words
+from announcer.relay.words import FROM_SEGMENT, NAMED, Words
 
 CHAIN: Final = "spreading"
 """It has rules while the table spreads."""
@@ -23,8 +23,8 @@ _TARGET, _FIRST, _NEXT = (
 )
 _MAPS: Final = range(1, MAX_MAPS + 1)
 _OBJECTS: Final = {
-    "map": ("map_of", "buckets", "neighbours"),
-    "set": ("spread", *FLAGS, "other_ports"),
+    "map": ("iif_map_of", "buckets", "neighbours"),
+    "set": ("iif_spread", *(NAMED + flag for flag in FLAGS), "other_ports"),
     "counter": ("spread",),
 }
 _CHAINS: Final = (
@@ -36,7 +36,7 @@ _CHAINS: Final = (
     "choose_in_bucket",
     "look_up",
     "hash",
-    "sent",
+    "reset_priority",
 )
 
 
@@ -46,14 +46,14 @@ def map_chain(number: int) -> str:
 
 
 def removal(table: str) -> str:
-    """The commands that delete what `text` declares, from a table without rules. `table` is its family and name."""
+    """The commands that delete what `sets` and `text` declare, from a table without rules. `table` is its family and name."""
     objects = (f"delete {kind} {table} {name}\n" for kind, names in _OBJECTS.items() for name in names)
     chains = (f"delete chain {table} {name}\n" for name in (*_CHAINS, *map(map_chain, _MAPS)))
-    return f"flush map {table} map_of\n{''.join(objects)}{''.join(chains)}"
+    return f"flush map {table} iif_map_of\n{''.join(objects)}{''.join(chains)}"
 
 
 def entry(words: Words) -> str:
-    """The rule that leads here from the chain `before_dnat`."""
+    """The rule that leads here from the chain `before_mangle`."""
     return f"{_for_spread_address(words)} jump {CHAIN}"
 
 
@@ -64,25 +64,39 @@ def not_forwarded(words: Words) -> str:
 
 
 def _for_spread_address(words: Words) -> str:
-    return f"iif . {words.ip} daddr @spread meta pkttype @live {FROM_SEGMENT}"
+    return f"iifname . {words.ip} daddr @iif_spread meta pkttype @live {FROM_SEGMENT}"
 
 
 def second_choice(words: Words) -> str:
     """The rule that leads here from the chain `second_choice`, after the DNAT was undone."""
-    return f"iif . {words.ip} daddr @spread jump choose_in_bucket"
+    return f"iifname . {words.ip} daddr @iif_spread jump choose_in_bucket"
+
+
+def sets(words: Words) -> str:
+    """The sets and the counter."""
+    address = words.address
+    place = f"ifname . {address}"
+    flags = "\n".join(f"set {NAMED}{flag} {{ type {place}; }}" for flag in FLAGS)
+    return f"""
+    set iif_spread {{ type {place}; }}
+    {flags}
+    set other_ports {{ type {address} . inet_proto . inet_service; }}
+    map iif_map_of {{ type {place} : verdict; }}
+    map buckets {{ type classid : classid; }}
+    map neighbours {{ type classid : {address}; }}
+    counter spread {{ }}
+    """
 
 
 def text(words: Words) -> str:
-    """The sets and chains."""
-    address, ttl, key = words.address, words.ttl, f"iif . {words.ip} daddr"
-    place = f"iface_index . {address}"
-    flags = "\n".join(f"set {flag} {{ type {place}; }}" for flag in FLAGS)
+    """The chains."""
+    ttl, key = words.ttl, f"iifname . {words.ip} daddr"
     selectors = "\n".join(
         f"chain {map_chain(number)} {{ meta priority set meta priority | {number * BUCKETS:#x}; }}"
         for number in _MAPS
     )
     exempt = f"""
-        {key} @lingering return
+        {key} @iif_lingering return
         {words.ip} daddr . meta l4proto . th dport @other_ports return"""
 
     def send(hop: str, counter: str) -> str:
@@ -91,13 +105,6 @@ def text(words: Words) -> str:
 
     to_target = f"{ttl} > {SPREADING.floor} {ttl} set {SPREADING.top} {send(_TARGET, 'spread')}"
     return f"""
-    set spread {{ type {place}; }}
-    {flags}
-    set other_ports {{ type {address} . inet_proto . inet_service; }}
-    map map_of {{ type {place} : verdict; }}
-    map buckets {{ type classid : classid; }}
-    map neighbours {{ type classid : {address}; }}
-    counter spread {{ }}
     {selectors}
     chain {CHAIN} {{{unknown.relay_others(words, "search")}
         tcp flags & syn != 0 ct state new goto spread_new
@@ -109,17 +116,17 @@ def text(words: Words) -> str:
     chain spread_new {{{exempt}
         jump look_up
         {to_target}
-        {key} @without_endpoint jump pass_on
+        {key} @iif_without_endpoint jump pass_on
         meta priority set 0
     }}
     chain pass_on {{
         {ttl} > {SECOND_CHOICE.top} {ttl} set {SECOND_CHOICE.top}
         {ttl} {SECOND_CHOICE.top} {send(_TARGET, "spread")}
         {ttl} > {SECOND_CHOICE.floor} {send(_NEXT, "spread")}
-        {ttl} > {SECOND_CHANCE_LARGE.floor} dup to {key} map @next_hops counter name spread drop
+        {ttl} > {SECOND_CHANCE_LARGE.floor} dup to {key} map @iif_next_hops counter name spread drop
     }}
     chain search {{
-        {key} @awaiting_map drop
+        {key} @iif_awaiting_map drop
         jump look_up
         {to_target}
         {ttl} > {BUCKET_SEARCH.top} {ttl} set {BUCKET_SEARCH.top}
@@ -136,22 +143,22 @@ def text(words: Words) -> str:
     chain look_up {{
         meta priority set 0
         jump hash
-        {key} vmap @map_of
+        {key} vmap @iif_map_of
         meta priority set meta priority map @buckets return
         meta priority set 0
     }}
     chain hash {{{_hash(words)}
     }}
-    chain sent {{
-        type filter hook output priority -450;
-        meta priority != 0 ct state untracked oif . {words.ip} daddr @spread meta priority set 0
+    chain reset_priority {{
+        type filter hook output priority -455;
+        meta priority != 0 ct state untracked oifname . {words.ip} daddr @iif_spread meta priority set 0
     }}
     """
 
 
 def _hash(words: Words) -> str:
     """An ICMP error quotes a reply, so the client is the destination there. Replies have no IP options."""
-    by_client, client = f"iif . {words.ip} daddr @by_client", f"{words.ip} saddr"
+    by_client, client = f"iifname . {words.ip} daddr @iif_by_client", f"{words.ip} saddr"
     error, quoted = f"meta l4proto {words.icmp}", words.quoted_client
     cases = [
         (f"meta l4proto != {words.icmp} {by_client}", client),

@@ -45,7 +45,7 @@ def relay_others(words: Words, chain: str) -> str:
     connection = _connection(words)
     return f"""
         tcp flags & syn != 0 delete @invalid_packets {{ {connection} }} delete @ignored_packets {{ {connection} }}
-        {_TAGGABLE} ct state invalid,established jump tag
+        {_TAGGABLE} ct state invalid,established jump set_tag
         tcp flags & syn == 0 ct state != untracked goto {chain}
         {words.icmp} type {words.errors} ct state invalid goto {chain}"""
 
@@ -71,7 +71,7 @@ def text(words: Words, timeouts: Timeouts, tag: int) -> str:
         tcp flags & rst != 0 {connection} @invalid_packets return
         {renewed}
     }}
-    chain tag {{
+    chain set_tag {{
         tcp urgptr < {TAGS.start:#x} tcp urgptr set {tag:#x}
         tcp flags & (fin | rst) != 0 return
         ct state invalid update @invalid_packets {{ {connection} }}

@@ -12,6 +12,7 @@ VERSIONS: Final = (4, 6)
 _WHY: Final = {
     Reason.NO_NET_ADMIN: "the speaker lacks the capability NET_ADMIN",
     Reason.NO_LIBRARY: "libnftables cannot be loaded",
+    Reason.LIBRARY_CRASHED: "libnftables crashed",
     Reason.KERNEL: "the kernel refused the nftables rules",
     Reason.NO_KUBE_PROXY: "no iptables or nftables rules of kube-proxy were found",
     Reason.IPVS: "kube-proxy runs in IPVS mode",
@@ -66,7 +67,7 @@ class Availability:
         if isinstance(report, Unavailable):
             return _WHY[report.reason]
         detail = report.cannot_spread if report is not None else ""
-        return detail and f"the kernel refused the nftables rules for spreading ({detail})"
+        return detail and f"the nftables rules for spreading cannot be loaded ({detail})"
 
     def take_line(self) -> Line | None:
         """The log line of the current state, once for each change."""

@@ -615,10 +615,10 @@ def many_next_hops():
         # The last change meets an element that another program has deleted.
         a.commit(*(hop._replace(via=packed(b.address[version])) for hop in hops))
         assert not any(isinstance(event, Restored) for event in a.events)
-        a.nft(f"delete element {IP[version]} vipring_relay next_hops {{ eth0 . {first} }}")
+        a.nft(f"delete element {IP[version]} vipring_relay iif_next_hops {{ eth0 . {first} }}")
         a.commit(*(hop._replace(present=False) for hop in hops[:1_000]))
         a.event(Restored, version=version)
-        listed = a.nft(f"list map {IP[version]} vipring_relay next_hops")
+        listed = a.nft(f"list map {IP[version]} vipring_relay iif_next_hops")
         assert listed.count(f": {ip_address(b.address[version])}") == listed.count('"eth0"') == 4_000
 
 

@@ -1,4 +1,4 @@
-"""The relay's process and its rules on the real kernel, for IPv4 and IPv6. See relay_cases.py and spread_cases.py."""
+"""The relay's process and its rules on the real kernel, for IPv4 and IPv6. The cases are in *_cases.py."""
 
 import os
 import subprocess
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab import relay_cases, spread_cases
+from tests.lab import relay_cases, relay_host_cases, spread_cases
 
 SLOW = {
     "flush_and_restore": 11,
@@ -39,6 +39,11 @@ def test_case(name: str) -> None:
 @pytest.mark.parametrize("name", marked(spread_cases.CASES))
 def test_spreading(name: str) -> None:
     run_case(spread_cases, name)
+
+
+@pytest.mark.parametrize("name", marked(relay_host_cases.CASES | relay_host_cases.UPGRADES))
+def test_host(name: str) -> None:
+    run_case(relay_host_cases, name)
 
 
 def run_case(module, name: str) -> None:

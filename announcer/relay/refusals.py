@@ -1,0 +1,30 @@
+"""Turns the error output of libnftables into one line that names the missing module or the refused expression. Pure."""
+
+import re
+from typing import Final
+
+_MODULES: Final = {
+    r"\bdup to\b": "nft_dup_ipv{version}",
+    r"\bjhash\b": "nft_hash",
+    r"\bct \b|\bnotrack\b": "nft_ct",
+    r"\bcounter name\b": "nft_objref",
+    r"^counter (?!name)": "nft_counter",
+}
+"""The expressions that are not part of nf_tables itself in Linux 5.10."""
+_NOT_FOUND: Final = "No such file or directory"
+_SHOWN: Final = 100
+
+
+def explain(output: str, version: int) -> str:
+    """The first error. The library prints its text, the line of the script, and marks below the refused part."""
+    message, line, marks = (*output.splitlines(), "", "", "")[:3]
+    message = message.rpartition("Error: ")[2].removeprefix("Could not process rule: ")
+    if "^" not in marks:
+        return message
+    refused = " ".join(line[marks.index("^") : marks.rindex("^") + 1].split())
+    modules = [module for pattern, module in _MODULES.items() if re.search(pattern, refused)]
+    if modules and message.startswith(_NOT_FOUND):
+        return f"the module {' or '.join(modules).format(version=version)} is missing"
+    # Each node has another tag, and equal faults should read the same.
+    refused = re.sub(r"(urgptr (?:set )?)0x\w+", r"\1TAG", refused)
+    return f"{message}: `{refused[:_SHOWN]}`"

@@ -1,0 +1,198 @@
+"""Cases of tests/lab/test_relay_rules.py about what else a host has: other programs' rules, and earlier releases' tables.
+
+Each needs namespaces of its own: `python -m tests.lab.relay_host_cases NAME`.
+"""
+
+import os
+import resource
+import signal
+from pathlib import Path
+
+from announcer.netlink import attribute
+from announcer.relay import nftables, rules, table
+from announcer.relay.messages import Available, Reason, Restored
+from announcer.relay.netlink import CREATE, Netfilter, Request, name
+from tests.lab.relay_cases import BOTH, Cases, connections, proofs, survive
+from tests.lab.relay_hosts import IP, PATIENCE_S, VERSIONS, VIP, Network, Node, readable
+from tests.lab.spread_cases import CLUSTER, Spreading, all_work, nodes_of
+
+CASES = Cases()
+case = CASES.add
+RELEASED = Path(__file__).parents[1] / "released" / "relay-47aa9022"
+
+
+def released_rules(node: Node, *, spreading: bool) -> None:
+    """Do what a speaker of 47aa9022 does at its start. Its rules use maps as sets, which needs Linux 6.5."""
+    for version in VERSIONS:
+        node.nft((RELEASED / f"ipv{version}{'-spreading' * spreading}.nft").read_text())
+
+
+def released_table(node: Node, successor: Node, *, spreading: bool) -> None:
+    """Replace the table by one of 47aa9022. With spreading, all buckets lead to the successor."""
+    node.child.stop()
+    node.nft("".join(f"delete table {ip} vipring_relay\n" for ip in IP.values()))
+    released_rules(node, spreading=spreading)
+    mac = node.run("ip", "-brief", "link", "show", "eth0").split()[2]
+    for version, ip in IP.items():
+        key, via = f"eth0 . {VIP[version]}", successor.address[version]
+        elements = {
+            "live": "host timeout 110s",
+            "answering": "host timeout 85s",
+            "segments": f"eth0 . {mac} : {node.address[version]}",
+            "next_hops": f"{key} : {via}",
+        }
+        if spreading:
+            buckets = ", ".join(f"0:{bucket:x} : 0:1" for bucket in range(4096, 8192))
+            elements |= {"spread": key, "map_of": f"{key} : jump map_001"}
+            elements |= {"neighbours": f"0:1 : {via}", "buckets": buckets}
+        node.nft(
+            "".join(f"add element {ip} vipring_relay {each} {{ {elements[each]} }}\n" for each in elements)
+        )
+
+
+def loads_at_boot(node: Node) -> bool:
+    """Whether the saved ruleset loads where the node's interfaces do not exist."""
+    saved = node.nft("list ruleset")
+    return '"eth0" . ' in node.run("unshare", "--net", "sh", "-c", "nft -f - && nft list ruleset", text=saved)
+
+
+def first_event(node: Node):
+    events = []
+    with node.entered():
+        table.Table(4, events.append).sync(0)
+    return events[0]
+
+
+UPGRADES = Cases()
+"""These need a kernel that took the rules of 47aa9022."""
+
+
+@UPGRADES.add
+def upgrade_and_rollback_leave_no_gap():
+    net = Network(2)
+    a, b = net.nodes
+    net.group()
+    opened = connections(net)
+    net.move(b)
+    released_table(b, a, spreading=False)
+
+    def relays() -> bool:
+        return [each.works() for each in opened] == proofs(a, b) == BOTH
+
+    for _ in range(2):
+        assert relays()
+        b.start()
+        b.commit()
+        assert "before_dnat" not in b.nft("list ruleset")
+        assert relays(), "before the new speaker has a complete state"
+        b.commit(*b.state(a), replace=True)
+        assert relays()
+        assert loads_at_boot(b)
+        assert not any(isinstance(event, Restored) for event in b.events)
+        b.child.stop()
+        released_rules(b, spreading=False)
+    assert relays()
+
+
+@UPGRADES.add
+def upgrade_and_rollback_keep_spreading():
+    net = Spreading(2)
+    a, b = net.nodes
+    released_table(a, b, spreading=True)
+    opened = net.open(4)
+    a.start()
+    a.commit()
+    assert nodes_of([*opened, *net.open(4)]) == {b}, "before the new speaker has a complete state"
+    assert all_work(opened)
+    a.commit(*a.state(b), replace=True)
+    assert "map_of" not in a.nft("list ruleset")
+    net.spread(CLUSTER)
+    opened += net.open(20)
+    assert loads_at_boot(a)
+    a.child.stop()
+    released_rules(a, spreading=True)
+    assert all_work(opened)
+    assert nodes_of(net.open(20)) == {a, b}
+
+
+@case
+def a_saved_ruleset_loads_without_its_interfaces():
+    net = Spreading(2)
+    a, b = net.nodes
+    net.spread(CLUSTER)
+    assert proofs(a, b) == BOTH
+    assert loads_at_boot(a)
+    a.child.stop()
+    assert loads_at_boot(a)
+
+
+@case
+def elements_follow_a_renamed_interface():
+    net = Network(2)
+    a, b = net.nodes
+    net.group()
+    b.ip("link set eth0 down", "link set eth0 name lan", "link set lan up")
+    b.commit()
+    listed = b.nft("list ruleset")
+    assert '"eth0"' not in listed
+    assert f'"lan" . {VIP[4]} : {a.address[4]}' in listed
+    assert not any(isinstance(event, Restored) for event in b.events)
+
+
+@case
+def sets_of_a_newer_nft_do_no_harm():
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    net = Network(2)
+    a, b = net.nodes
+
+    def add_set(version: int, table_name: str, set_name: str) -> None:
+        """As nft 1.1.3 writes `{ type ipv4_addr; }`."""
+        numbers = b"".join(attribute(kind, value.to_bytes(4)) for kind, value in ((4, 7), (5, 4), (10, 1)))
+        user_data = attribute(13, bytes.fromhex("00040200000003080004040000000100"))
+        new_table = Request(0xA00, version, name(1, table_name), CREATE)
+        new_set = Request(0xA09, version, new_table.body + name(2, set_name) + numbers + user_data, CREATE)
+        with b.entered():
+            Netfilter().transaction([new_table, new_set])
+
+    for version in VERSIONS:
+        add_set(version, "firewall", "banned")
+        add_set(version, rules.TABLE, "live")
+    net.group()
+    assert {b.event(Available).version for _ in VERSIONS} == set(VERSIONS)
+    b.child.stop()
+    b.start()
+    b.commit()
+    assert survive(net, a, b) == BOTH, "a restart keeps the elements"
+
+
+@case
+def a_later_mangle_table_comes_after_the_relay():
+    net = Network(2)
+    b = net.nodes[1]
+    net.group()
+    opened = connections(net)
+    net.move(b)
+    for ip in IP.values():
+        b.nft(f"""table {ip} mangle {{ chain PREROUTING {{
+            type filter hook prerouting priority mangle; ct state invalid drop; }}; }}""")
+    for each in opened:
+        each.client.close()
+        assert readable([each.server], PATIENCE_S), "the FIN was dropped"
+
+
+@case
+def errors_name_their_cause():
+    (a,) = Network(1).nodes
+    script = rules.script
+    # A chain of this hook cannot translate addresses.
+    rules.script = lambda *given, **more: script(*given, **more).replace("goto answer_proof", "masquerade")
+    refused = first_event(a)
+    assert refused.reason is Reason.KERNEL
+    assert "masquerade`" in refused.detail, refused
+    rules.script = script
+    nftables._call_library = lambda _script: os.kill(os.getpid(), signal.SIGKILL)
+    assert first_event(a)[1:] == (Reason.LIBRARY_CRASHED, "signal 9")
+
+
+if __name__ == "__main__":
+    Cases(CASES | UPGRADES).main()
