@@ -269,6 +269,12 @@ spec:
         - {name: monitoring, containerPort: 7472}
         - {name: memberlist-tcp, containerPort: 7946, protocol: TCP}
         - {name: memberlist-udp, containerPort: 7946, protocol: UDP}
+        # A start on a busy node may take 3 minutes. Every second, because readiness is not probed before this passes.
+        startupProbe:
+          httpGet: {path: /healthz, port: monitoring}
+          periodSeconds: 1
+          timeoutSeconds: 2
+          failureThreshold: 180
         livenessProbe:
           httpGet: {path: /healthz, port: monitoring}
           initialDelaySeconds: 10
@@ -289,6 +295,7 @@ spec:
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
+          seccompProfile: {type: RuntimeDefault}
           capabilities:
             drop: [ALL]
             # NET_ADMIN is for the relay's nftables rules (docs/relay.md). The speaker also works without it.
@@ -313,8 +320,11 @@ spec:
   # One is at work, and the other takes over when its Lease runs out.
   replicas: 2
   revisionHistoryLimit: 3
-  # MetalLB's controller and earlier ones of vipring know no Lease. Beside one of them, an address could be handed out twice.
-  strategy: {type: Recreate}
+  # The old Pods are stopped first, because this file may be applied over a controller that knows no Lease.
+  # Recreate would also wait for their end, which a node that is down never confirms.
+  strategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 100%}
   selector:
     matchLabels: {app: metallb, component: controller}
   template:
@@ -325,15 +335,13 @@ spec:
         prometheus.io/port: "7472"
     spec:
       serviceAccountName: controller
-      # Preferred, not required: a cluster of one node runs both.
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-          - weight: 100
-            podAffinityTerm:
-              topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {app: metallb, component: controller}
+      # Preferred, not required: a cluster of one node runs both. An anti-affinity would also count Pods that are ending.
+      topologySpreadConstraints:
+      - topologyKey: kubernetes.io/hostname
+        maxSkew: 1
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector:
+          matchLabels: {app: metallb, component: controller}
       terminationGracePeriodSeconds: 10
       nodeSelector:
         kubernetes.io/os: linux
@@ -353,6 +361,11 @@ spec:
         args: [controller, --port=7472, --config=config, --require-lease]
         ports:
         - {name: monitoring, containerPort: 7472}
+        startupProbe:
+          httpGet: {path: /healthz, port: monitoring}
+          periodSeconds: 1
+          timeoutSeconds: 2
+          failureThreshold: 180
         livenessProbe:
           httpGet: {path: /healthz, port: monitoring}
           initialDelaySeconds: 10

@@ -73,7 +73,7 @@ speaker:
   # Empty: system-node-critical.
   priorityClassName: ""
   runtimeClassName: ""
-  # The Pod's. The speaker must run as root to get its capabilities.
+  # The Pod's. The speaker must run as root to get its capabilities. Without a seccompProfile, it gets RuntimeDefault.
   securityContext: {}
   # For the DaemonSet and its Pods.
   labels: {}
@@ -96,7 +96,7 @@ controller:
   tolerateMaster: true
   tolerations: []
   nodeSelector: {}
-  # Unless this has a podAntiAffinity, the replicas prefer different nodes.
+  # The replicas prefer different nodes in any case.
   affinity: {}
   # Empty: none.
   priorityClassName: ""

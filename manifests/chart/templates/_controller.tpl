@@ -9,7 +9,7 @@ metadata: {{- include "vipring.workloadMetadata" $part | nindent 2 }}
 spec:
   replicas: {{ $controller.replicas }}
   revisionHistoryLimit: 3
-  strategy: {type: Recreate}
+  strategy: {{- include "vipring.controllerStrategy" . | nindent 4 }}
   selector:
     matchLabels: {{- include "vipring.selector" $part | nindent 6 }}
   template:
@@ -21,19 +21,17 @@ spec:
       {{- end }}
       terminationGracePeriodSeconds: 10
       {{- include "vipring.podSettings" $part | nindent 6 }}
-      affinity:
-        {{- with $controller.affinity }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-        {{- if not (hasKey $controller.affinity "podAntiAffinity") }}
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-          - weight: 100
-            podAffinityTerm:
-              topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{- include "vipring.selector" $part | nindent 18 }}
-        {{- end }}
+      {{- with $controller.affinity }}
+      affinity: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      topologySpreadConstraints:
+      - topologyKey: kubernetes.io/hostname
+        maxSkew: 1
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector:
+          matchLabels: {{- include "vipring.selector" $part | nindent 12 }}
+        {{- /* The Pods that an update is about to replace do not count. */}}
+        matchLabelKeys: [pod-template-hash]
       containers:
       - name: controller
         image: {{ include "vipring.image" . | quote }}
@@ -46,6 +44,11 @@ spec:
         {{- end }}
         ports:
         - {name: monitoring, containerPort: {{ $v.prometheus.metricsPort }}}
+        startupProbe:
+          httpGet: {path: /healthz, port: monitoring}
+          periodSeconds: 1
+          timeoutSeconds: 2
+          failureThreshold: 180
         livenessProbe:
           httpGet: {path: /healthz, port: monitoring}
           initialDelaySeconds: 10
@@ -67,4 +70,30 @@ spec:
       {{- with $controller.extraContainers }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
+{{- end -}}
+
+{{/* Old Pods stay until new ones are ready, if both use the Lease (docs/decisions/060-controller-updates.md). */}}
+{{- define "vipring.controllerStrategy" -}}
+{{- $controller := (include "vipring.values" . | fromJson).controller -}}
+{{- $shared := include "vipring.requiresLease" (prepend $controller.extraArgs "--require-lease") -}}
+{{- with lookup "apps/v1" "Deployment" .Release.Namespace (print (include "vipring.fullname" .) "-controller") -}}
+  {{- $args := list -}}
+  {{- range .spec.template.spec.containers }}{{ $args = concat $args (.args | default list) }}{{ end -}}
+  {{- $shared = and $shared (include "vipring.requiresLease" $args) -}}
+{{- end -}}
+{{- if $shared -}}
+type: RollingUpdate
+rollingUpdate:
+  maxSurge: 100%
+  {{- /* A required anti-affinity may leave no node for a new Pod until an old one has gone. */}}
+  maxUnavailable: {{ if ($controller.affinity.podAntiAffinity).requiredDuringSchedulingIgnoredDuringExecution }}1{{ else }}0{{ end }}
+{{- else -}}
+type: Recreate
+{{- end -}}
+{{- end -}}
+
+{{/* Takes a controller's arguments. Not empty if it never works without the Lease. */}}
+{{- define "vipring.requiresLease" -}}
+{{- $flags := regexFindAll `-require-lease\S*` (join " " .) -1 -}}
+{{- if and $flags (regexMatch `(?i)lease(=(1|t|true))?$` (last $flags)) }}true{{ end -}}
 {{- end -}}

@@ -7,8 +7,8 @@
 {{- if $v.configInline }}
 configInline: this chart does not write a configuration, and the upgrade would delete yours. Write it as IPAddressPools and advertisements, and remove the key. See docs/configmap.md.
 {{- end }}
-{{- if and (eq (include "vipring.relay" .) "on") (not $v.speaker.netAdmin) }}
-speaker.relay: with `on`, no speaker becomes ready without NET_ADMIN. Set speaker.netAdmin=true, or speaker.relay=auto.
+{{- if $v.speaker.enabled }}
+{{- include "vipring.refusals.speaker" . }}
 {{- end }}
 {{- if and $prometheus.podMonitor.enabled $prometheus.serviceMonitor.enabled }}
 prometheus.podMonitor.enabled: with prometheus.serviceMonitor.enabled, each Pod would be scraped twice. Set one of them to false.
@@ -44,6 +44,41 @@ extraDeploy: this chart lacks Bitnami's templates {{ join ", " . }}. Write their
 {{- end }}
 {{- end -}}
 
+{{/* Values under which a speaker cannot work. */}}
+{{- define "vipring.refusals.speaker" -}}
+{{- $v := include "vipring.values" . | fromJson -}}
+{{- $speaker := $v.speaker -}}
+{{- $port := toString $v.prometheus.metricsPort -}}
+{{- range $key := list "runAsNonRoot" "runAsUser" }}
+{{- if index $speaker.securityContext $key }}
+speaker.securityContext.{{ $key }}: only root gets the capabilities that a speaker needs. Remove the key.
+{{- end }}
+{{- end }}
+{{- range $speaker.securityContext.sysctls }}
+{{- if regexMatch `^net[./]` (toString .name) }}
+speaker.securityContext.sysctls: Kubernetes refuses {{ .name }} for a Pod on the host's network. Set it on the nodes.
+{{- end }}
+{{- end }}
+{{- if and $speaker.memberlist.enabled (eq (toString $speaker.memberlist.mlBindPort) $port) }}
+speaker.memberlist.mlBindPort: {{ $port }} is also prometheus.metricsPort. Change one of them.
+{{- end }}
+{{- $surge := ($speaker.updateStrategy.rollingUpdate).maxSurge | default 0 | toString | trimSuffix "%" }}
+{{- if and (ne $surge "0") (ne (toString $speaker.updateStrategy.type) "OnDelete") }}
+speaker.updateStrategy.rollingUpdate.maxSurge: a new speaker cannot start while the old one has the node's ports. Use maxUnavailable.
+{{- end }}
+{{- /* Each flag as " -name=value ", in whichever form it was given. */}}
+{{- $flags := print (regexReplaceAll ` --?([a-z-]+)[= ]([^- ]\S*)` (print " " (join " " $speaker.extraArgs)) " -${1}=${2}") " " }}
+{{- if and (contains " -port=" $flags) (not (contains (printf " -port=%s " $port) $flags)) }}
+speaker.extraArgs: with --port, the probes would fail. Set prometheus.metricsPort instead.
+{{- end }}
+{{- if regexMatch ` -host=(localhost|127\.[0-9.]+|::1) ` $flags }}
+speaker.extraArgs: with --host on loopback, the probes would fail. Remove the flag.
+{{- end }}
+{{- if and (or (eq (include "vipring.relay" .) "on") (contains " -relay=on " $flags)) (not $speaker.netAdmin) }}
+speaker.relay: with `on`, no speaker becomes ready without NET_ADMIN. Set speaker.netAdmin=true, or speaker.relay=auto.
+{{- end }}
+{{- end -}}
+
 {{/* What an upgrade would destroy. The hook checks it too, also without `lookup`. These lines also hold with --no-hooks. */}}
 {{- define "vipring.refusals.cluster" -}}
 {{- $v := include "vipring.values" . | fromJson -}}
@@ -73,6 +108,26 @@ DaemonSet {{ .metadata.name }}: the upgrade would delete frr-k8s, and end all BG
 {{- if not (hasPrefix "metallb-" .) }}
 FRRConfiguration {{ . }}: the upgrade would delete it together with frr-k8s. Delete it, or give frr-k8s a release of its own first.
 {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/*
+After a failed hook, the Helm controller of k3s and RKE2 uninstalls the release, unless its failurePolicy says otherwise.
+A refusal here leaves no failed revision. A HelmChartConfig overrides the HelmChart of its name.
+*/}}
+{{- define "vipring.refusals.helmChart" -}}
+{{- if and (.Capabilities.APIVersions.Has "helm.cattle.io/v1/HelmChart") (eq (include "vipring.liveSpeakers" .) "other") }}
+{{- range (lookup "helm.cattle.io/v1" "HelmChart" "" "").items }}
+{{- if and (eq .metadata.name $.Release.Name) (eq ((.spec).targetNamespace | default .metadata.namespace) $.Release.Namespace) }}
+{{- $config := dict }}
+{{- if $.Capabilities.APIVersions.Has "helm.cattle.io/v1/HelmChartConfig" }}
+  {{- $config = lookup "helm.cattle.io/v1" "HelmChartConfig" .metadata.namespace .metadata.name }}
+{{- end }}
+{{- if eq (coalesce ($config.spec).failurePolicy (.spec).failurePolicy "reinstall") "reinstall" }}
+{{ if ($config.spec).failurePolicy }}HelmChartConfig{{ else }}HelmChart{{ end }} {{ .metadata.namespace }}/{{ .metadata.name }}: if this upgrade failed, the Helm controller would uninstall MetalLB. Set spec.failurePolicy to abort.
 {{- end }}
 {{- end }}
 {{- end }}

@@ -76,6 +76,11 @@ spec:
         - {name: memberlist-tcp, containerPort: {{ $ring.mlBindPort }}, protocol: TCP}
         - {name: memberlist-udp, containerPort: {{ $ring.mlBindPort }}, protocol: UDP}
         {{- end }}
+        startupProbe:
+          httpGet: {path: /healthz, port: monitoring}
+          periodSeconds: 1
+          timeoutSeconds: 2
+          failureThreshold: 180
         livenessProbe:
           httpGet: {path: /healthz, port: monitoring}
           initialDelaySeconds: 10
@@ -92,6 +97,9 @@ spec:
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
+          {{- if not $speaker.securityContext.seccompProfile }}
+          seccompProfile: {type: RuntimeDefault}
+          {{- end }}
           capabilities:
             drop: [ALL]
             add: [{{ if $speaker.netAdmin }}NET_ADMIN, {{ end }}NET_RAW]
