@@ -239,6 +239,29 @@ async def test_probes(lab: Lab) -> None:
     await delete(lab, "probed", "unlively")
 
 
+async def test_a_startup_probe_holds_back_the_liveness_probe(lab: Lab) -> None:
+    closed = {"tcpSocket": {"port": 81}, "periodSeconds": 1, "failureThreshold": 1}
+    slow = shell_pod("slow", "sleep 1000", livenessProbe=closed)
+    slow["spec"]["containers"][0]["startupProbe"] = closed | {"failureThreshold": 1000}
+    await lab.apply([slow, shell_pod("hasty", "sleep 1000", livenessProbe=closed)])
+    await until(lab, "slow", "runs", lambda p: p.status.phase == "Running")
+    await until(lab, "hasty", "restarted", lambda p: restarts(p) >= 2)
+    found = await pod(lab, "slow")
+    assert (restarts(found), found.ready, found.status.container_statuses[0].started) == (0, False, False)
+    await delete(lab, "slow", "hasty")
+
+
+async def test_the_seccomp_profile_of_a_container_goes_before_its_pods(lab: Lab) -> None:
+    for name, own, code in (("confined", {}, 1), ("free", {"seccompProfile": {"type": "Unconfined"}}, 0)):
+        # Without flags, the call needs no right and changes nothing.
+        tree = shell_pod(name, "unshare true", restartPolicy="Never", securityContext=own)
+        tree["spec"]["securityContext"] = {"seccompProfile": {"type": "RuntimeDefault"}}
+        await lab.apply(tree)
+        found = await until(lab, name, "ends", lambda p: p.finished)
+        assert found.status.container_statuses[0].state.terminated.exit_code == code
+    await delete(lab, "confined", "free")
+
+
 async def test_a_pod_that_runs_to_its_end_stays_and_says_how(lab: Lab) -> None:
     await lab.apply(
         [

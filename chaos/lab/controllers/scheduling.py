@@ -64,7 +64,7 @@ def _avoids(pod: Pod, other: Pod) -> bool:
 
 
 def choose(pod: Pod, nodes: Iterable[Node], pods: Iterable[Pod]) -> tuple[str | None, Mapping[str, int]]:
-    """The node with the fewest Pods of the same owner, then the fewest of all, then the first by name.
+    """The node with the fewest Pods of the same owner and template, then the fewest of all, then the first by name.
 
     Without one: None and how many nodes each reason keeps out.
     """
@@ -81,6 +81,9 @@ def choose(pod: Pod, nodes: Iterable[Node], pods: Iterable[Pod]) -> tuple[str | 
         if reason:
             reasons[reason] = reasons.get(reason, 0) + 1
             continue
-        same = sum(1 for p in here if own and owner_uid(p) == own and p.metadata.deletion_timestamp is None)
+        siblings = [
+            p for p in here if own and (owner_uid(p), p.metadata.labels) == (own, pod.metadata.labels)
+        ]
+        same = sum(p.metadata.deletion_timestamp is None for p in siblings)
         candidates.append((same, len(here), name))
     return (min(candidates)[2] if candidates else None), reasons

@@ -106,6 +106,12 @@ class Capabilities(Object, frozen=True):
     drop: list[str] = []
 
 
+class SeccompProfile(Object, frozen=True):
+    """securityContext.seccompProfile."""
+
+    type: str = "Unconfined"
+
+
 class SecurityContext(Object, frozen=True):
     """securityContext of a container; of a pod, with its own fields."""
 
@@ -117,6 +123,7 @@ class SecurityContext(Object, frozen=True):
     read_only_root_filesystem: bool = False
     allow_privilege_escalation: bool = True
     fs_group: int | None = None
+    seccomp_profile: SeccompProfile | None = None
 
 
 class Container(Object, frozen=True):
@@ -235,6 +242,7 @@ class ContainerStatus(Object, frozen=True):
     state: ContainerState = ContainerState()
     last_state: ContainerState = ContainerState()
     ready: bool = False
+    started: bool = False
     restart_count: int = 0
     image: str = ""
     container_id: str = msgspec.field(default="", name="containerID")

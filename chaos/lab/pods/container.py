@@ -16,6 +16,7 @@ from typing import NoReturn
 import anyio
 
 from chaos.lab import kernel
+from chaos.lab.pods import seccomp
 from chaos.lab.pods.podplan import User
 from chaos.lab.pods.rootfs import Tree, build
 from chaos.lab.tools import exited, reap
@@ -26,7 +27,8 @@ class RunSpec:
     """Everything the run of a container needs.
 
     `netns` is the file of the Pod's network namespace, None for the node's own. `one_user` says that this user
-    namespace has a single uid, so that other uids exist only inside a nested one.
+    namespace has a single uid, so that other uids exist only inside a nested one. `confined` asks for the seccomp
+    profile RuntimeDefault.
     """
 
     command: Sequence[str]
@@ -40,6 +42,7 @@ class RunSpec:
     capabilities: Collection[str]
     no_new_privileges: bool
     one_user: bool
+    confined: bool = False
 
 
 class ContainerRun:
@@ -151,16 +154,16 @@ def _become(spec: RunSpec, nothing: int, log: int) -> NoReturn:
 
 
 def _put_on(spec: RunSpec) -> None:
-    """User, groups and capabilities."""
+    """User, groups, capabilities and seccomp filter."""
     user = spec.user
-    if spec.one_user:
-        if user.uid != 0:
-            # The same user to the host; to itself and to `ps` it is the one asked for.
-            kernel.unshare(kernel.CLONE_NEWUSER)
-            kernel.map_user(user.uid, 0, user.gid, 0)
-        kernel.bound_capabilities(spec.capabilities)
-    else:
-        kernel.bound_capabilities(spec.capabilities)
+    if spec.one_user and user.uid != 0:
+        # The same user to the host; to itself and to `ps` it is the one asked for.
+        kernel.unshare(kernel.CLONE_NEWUSER)
+        kernel.map_user(user.uid, 0, user.gid, 0)
+    if spec.confined:
+        seccomp.confine(spec.capabilities)
+    kernel.bound_capabilities(spec.capabilities)
+    if not spec.one_user:
         os.setgroups([user.fs_group] if user.fs_group is not None else [])
         os.setresgid(user.gid, user.gid, user.gid)
         os.setresuid(user.uid, user.uid, user.uid)

@@ -30,6 +30,7 @@ from chaos.lab.pods.podplan import (
     NotYet,
     Sources,
     capabilities,
+    confined,
     environment,
     expand,
     user,
@@ -261,7 +262,8 @@ class PodWorker:
     async def _attend(self, container: Container, record: ContainerRecord, run: ContainerRun) -> int:
         """Probe a run until it ends; its exit code."""
         since = now_text()
-        record.ready = container.readiness_probe is None and container.startup_probe is None
+        record.started = container.startup_probe is None
+        record.ready = record.started and container.readiness_probe is None
         record.container_id = f"lab://{self.pod.metadata.uid}/{container.name}/{record.restarts}"
         self._set(record, running(since))
         self._event("Normal", "Started", f"Started container {container.name}")
@@ -269,7 +271,7 @@ class PodWorker:
             tasks.start_soon(self._probes, container, record, run)
             code = await run.wait()
             tasks.cancel_scope.cancel()
-        record.ready = False
+        record.started = record.ready = False
         reason = "Completed" if code == 0 else "Error"
         message = termination_message(container, code, run.spec.log.read_bytes() if code else b"")
         self._set(record, terminated(code, reason, since, now_text(), message))
@@ -324,6 +326,7 @@ class PodWorker:
             capabilities=capabilities(container),
             no_new_privileges=not context.allow_privilege_escalation and not context.privileged,
             one_user=self._host.one_user,
+            confined=confined(self.pod, container),
         )
 
     def _mounts(self, container: Container, image: Image) -> list[Mount]:
@@ -381,15 +384,17 @@ class PodWorker:
     # -- probes -------------------------------------------------------------------------------------------
 
     async def _probes(self, container: Container, record: ContainerRecord, run: ContainerRun) -> None:
+        """Each probe's initial delay counts from the container's start, so a startup probe adds nothing to it."""
+        begun = anyio.current_time()
         if container.startup_probe is not None:
             await self._startup(container, container.startup_probe, run)
-            record.ready = container.readiness_probe is None
+            record.started, record.ready = True, container.readiness_probe is None
             self._news.set()
         async with anyio.create_task_group() as tasks:
             if container.readiness_probe is not None:
-                tasks.start_soon(self._readiness, container, container.readiness_probe, record)
+                tasks.start_soon(self._readiness, container, container.readiness_probe, record, begun)
             if container.liveness_probe is not None:
-                tasks.start_soon(self._liveness, container, container.liveness_probe, run)
+                tasks.start_soon(self._liveness, container, container.liveness_probe, run, begun)
 
     async def _startup(self, container: Container, probe: Probe, run: ContainerRun) -> None:
         counter = probing.ProbeCounter(probe, healthy=False)
@@ -404,9 +409,11 @@ class PodWorker:
             if not counter.healthy:
                 await anyio.sleep(probe.period_seconds)
 
-    async def _readiness(self, container: Container, probe: Probe, record: ContainerRecord) -> None:
+    async def _readiness(
+        self, container: Container, probe: Probe, record: ContainerRecord, begun: float
+    ) -> None:
         counter = probing.ProbeCounter(probe, healthy=False)
-        await anyio.sleep(probe.initial_delay_seconds)
+        await anyio.sleep_until(begun + probe.initial_delay_seconds)
         while True:
             wrong = await probing.ask(container, probe, self._ips[0])
             if wrong:
@@ -417,9 +424,9 @@ class PodWorker:
             # Until it is ready, ask often: nobody should wait a period for the first good answer.
             await anyio.sleep(probe.period_seconds if counter.healthy else min(1, probe.period_seconds))
 
-    async def _liveness(self, container: Container, probe: Probe, run: ContainerRun) -> None:
+    async def _liveness(self, container: Container, probe: Probe, run: ContainerRun, begun: float) -> None:
         counter = probing.ProbeCounter(probe, healthy=True)
-        await anyio.sleep(probe.initial_delay_seconds)
+        await anyio.sleep_until(begun + probe.initial_delay_seconds)
         while True:
             wrong = await probing.ask(container, probe, self._ips[0])
             if wrong:

@@ -254,6 +254,17 @@ def user(pod: Pod, container: Container) -> User:
     return User(uid or 0, gid or 0, common.fs_group)
 
 
+def confined(pod: Pod, container: Container) -> bool:
+    """Whether the runtime's seccomp profile applies. Raises NotYet for a profile from a node's file."""
+    context = container.security_context
+    profile = context.seccomp_profile or pod.spec.security_context.seccomp_profile
+    if profile is None or profile.type == "Unconfined" or context.privileged:
+        return False
+    if profile.type != "RuntimeDefault":
+        raise NotYet("CreateContainerError", "the lab has the seccomp profiles RuntimeDefault and Unconfined")
+    return True
+
+
 def capabilities(container: Container) -> frozenset[str]:
     """The bounding set of a container. Raises NotYet for a name the kernel does not have."""
     context = container.security_context

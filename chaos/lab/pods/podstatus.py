@@ -22,6 +22,7 @@ class ContainerRecord:
     ready: bool = False
     restarts: int = 0
     container_id: str = ""
+    started: bool = False
 
     @classmethod
     def of(cls, name: str, image: str, before: ContainerStatus | None) -> ContainerRecord:
@@ -118,6 +119,6 @@ def _container(record: ContainerRecord) -> dict[str, object]:
         "state": record.state,
         "lastState": record.last_state,
         "ready": record.ready,
-        "started": record.running,
+        "started": record.started,
         "restartCount": record.restarts,
     }
