@@ -25,8 +25,21 @@ DEFAULT_EXCLUDE = (
     "^cni.*",
     "^nodelocaldns.*",
     "^lxc.*",
+    "^vxlan(-v6)?[.]calico$",
+    "^bpf(in|out)[.]cali$",
+    "^cilium_.*",
+    "^antrea-(gw|egress|ingress|l7-tap).*",
+    "^kube-(bridge|dummy-if)$",
+    "^ovn-k8s-.*",
+    "^ovn0$",
+    "^(genev|vxlan)_sys_.*",
+    "^(weave|datapath|vxlan-6784)$",
 )
-"""Names that MetalLB excludes in the metallb-excludel2 ConfigMap that it ships."""
+"""The names in MetalLB's ConfigMap metallb-excludel2, and then the tunnels and Pod bridges of more network plugins.
+
+These are Calico, Cilium, Antrea, kube-router, OVN-Kubernetes, Kube-OVN and Weave Net. A user's own VXLAN, or a bridge such as
+br-ex, may lead to clients, so no pattern matches those.
+"""
 
 # linux/if.h
 IFF_UP = 0x1

@@ -45,6 +45,14 @@ def test_selection(link: Link, carries: bool) -> None:
     assert carries_announcements(link, compile_exclude(DEFAULT_EXCLUDE)) is carries
 
 
+def test_the_interfaces_of_network_plugins_are_excluded_and_the_users_are_not() -> None:
+    plugins = ["vxlan.calico", "vxlan-v6.calico", "cilium_host", "cilium_vxlan", "antrea-gw0", "kube-bridge"]
+    plugins += ["ovn-k8s-mp0", "ovn0", "genev_sys_6081", "weave", "flannel.1"]
+    own = ["vxlan0", "vxlan100", "br-ex", "br0", "bond0.100"]
+    exclude = compile_exclude(DEFAULT_EXCLUDE)
+    assert [name for name in plugins + own if carries_announcements(GOOD._replace(name=name), exclude)] == own
+
+
 def test_exclude_matches_anywhere_and_may_be_empty() -> None:
     assert not carries_announcements(GOOD, compile_exclude(["wlan", "th"]))
     assert carries_announcements(GOOD, compile_exclude([]))
