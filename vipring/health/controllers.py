@@ -83,15 +83,7 @@ def check_controllers(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding("PodStarting", "the controller", "it has no Pod yet", WAIT)
         return
     if not having("leader", "standby", "starting", "silent", "notReady"):
-        first = next(iter(pods.values()), None)
-        yield finding(
-            "ControllerAbsent",
-            named("controller", [*pods]) if pods else "the controller",
-            f"none runs, so {_NO_ADDRESS}" + (f": {known[first.name].reason}" if first else ""),
-            pod_commands(snapshot.namespace, first)
-            if first
-            else f"see `kubectl describe deployment -n {snapshot.namespace}`",
-        )
+        yield _absent(snapshot, known)
         return
     for name in having("absent", "notReady"):
         cause = f"it is not ready: {known[name].reason}"
@@ -101,6 +93,23 @@ def check_controllers(snapshot: Snapshot) -> Iterator[Finding]:
         )
     if snapshot.leader() is None and not silent and not starting:
         yield from _without_leader(snapshot, known)
+
+
+def _absent(snapshot: Snapshot, known: dict[str, Condition]) -> Finding:
+    """A Pod on a node that is down has no log to read. It stays for minutes, and under Recreate it holds up an update."""
+    pods, namespace = [each.pod for each in snapshot.controllers], snapshot.namespace
+    cause = f"none runs, so {_NO_ADDRESS}"
+    if not pods:
+        remedy = f"see `kubectl describe deployment -n {namespace}`"
+        return finding("ControllerAbsent", "the controller", cause, remedy)
+    names = [pod.name for pod in pods]
+    first = next((pod for pod in pods if known[pod.name].state != "down"), pods[0])
+    remedy = pod_commands(namespace, first)
+    if known[first.name].state == "down":
+        remedy = f"start the node, or run `kubectl delete pod --force -n {namespace} {' '.join(names)}`"
+    return finding(
+        "ControllerAbsent", named("controller", names), f"{cause}: {known[first.name].reason}", remedy
+    )
 
 
 def _without_leader(snapshot: Snapshot, known: dict[str, Condition]) -> Iterator[Finding]:

@@ -1,0 +1,25 @@
+"""What the finding ControllerAbsent advises."""
+
+from msgspec.structs import replace
+
+from tests.unit.vipring.health.test_findings import Cluster, Controller, ago, findings, snapshot
+
+
+def advice(*pods):
+    known = snapshot()
+    nodes = tuple(replace(each, ready="Unknown") if each.name == "n2" else each for each in known.nodes)
+    controllers = tuple(Controller(pod=pod, silence="refused") for pod in pods)
+    found = findings(replace(known, nodes=nodes, controllers=controllers))
+    return next(each.remedy for each in found if each.id == "ControllerAbsent")
+
+
+LOST = replace(Cluster().pod("controller", "n2"), ready=False, terminating=True, deleted=ago(600))
+
+
+def test_a_pod_on_a_node_that_is_down_is_to_be_deleted() -> None:
+    assert advice(LOST).endswith(f"`kubectl delete pod --force -n metallb-system {LOST.name}`")
+
+
+def test_a_pod_that_fails_on_a_live_node_comes_first() -> None:
+    failing = replace(Cluster().pod("controller", "n1"), ready=False, waiting="ImagePullBackOff")
+    assert advice(LOST, failing) == f"see `kubectl describe pod -n metallb-system {failing.name}`"
