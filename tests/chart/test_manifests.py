@@ -57,7 +57,20 @@ def test_the_workloads_are_those_of_the_manifest(like_plain: dict, part: str) ->
         spec["updateStrategy"]["rollingUpdate"] = {"maxUnavailable": 1}
         port = {"name": "METALLB_ML_BIND_PORT", "value": str(DEFAULT_RING_PORT)}
         spec["template"]["spec"]["containers"][0]["env"].remove(port)
+    else:
+        # Only the chart sees which controller runs, so only it may start new Pods beside the old ones.
+        assert spec["strategy"]["rollingUpdate"] == {"maxSurge": "100%", "maxUnavailable": 0}
+        spec["strategy"]["rollingUpdate"] = {"maxSurge": 0, "maxUnavailable": "100%"}
+        assert spec["template"]["spec"]["topologySpreadConstraints"][0].pop("matchLabelKeys")
     assert spec == workload(PLAIN, part)["spec"]
+
+
+@pytest.mark.parametrize("part", PARTS)
+def test_a_slow_start_is_waited_for_and_a_quick_one_is_not_held_up(part: str) -> None:
+    probe = container(PLAIN, part)["startupProbe"]
+    assert probe["httpGet"] == container(PLAIN, part)["livenessProbe"]["httpGet"]
+    assert (probe.get("initialDelaySeconds", 0), probe["periodSeconds"]) == (0, 1)
+    assert probe["failureThreshold"] >= 120
 
 
 def rights(found: dict[str, dict], account: str) -> set[tuple[str, ...]]:

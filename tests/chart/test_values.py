@@ -173,6 +173,35 @@ def test_a_security_context_of_null_leaves_the_user_to_openshift(each_helm: Helm
         assert "securityContext" not in found[name]["spec"]["template"]["spec"]
 
 
+def test_the_speaker_has_the_runtimes_seccomp_profile_unless_the_values_name_one(
+    helm: Helm, default: dict
+) -> None:
+    assert container(default, "speaker")["securityContext"]["seccompProfile"] == {"type": "RuntimeDefault"}
+    own = {"seccompProfile": {"type": "Unconfined"}, "runAsUser": 0, "runAsNonRoot": False}
+    found = helm.render({"speaker": {"securityContext": own}})
+    assert pod(found, "speaker")["securityContext"] == own
+    assert "seccompProfile" not in container(found, "speaker")["securityContext"]
+
+
+def test_under_a_required_anti_affinity_an_old_controller_makes_room(helm: Helm) -> None:
+    apart = {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "kubernetes.io/hostname"}]}
+    found = helm.render({"controller": {"affinity": {"podAntiAffinity": apart}}})
+    assert workload(found, "controller")["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"] == 1
+
+
+@pytest.mark.parametrize(
+    "speaker",
+    [
+        {"enabled": False, "securityContext": {"runAsUser": 1000}},
+        {"extraArgs": ["--port", "7472", "--host=198.18.0.1", "--ml-bindport=7000"]},
+        {"updateStrategy": {"rollingUpdate": {"maxSurge": "0%", "maxUnavailable": 2}}},
+    ],
+    ids=str,
+)
+def test_values_that_do_no_harm_are_not_refused(helm: Helm, speaker: dict) -> None:
+    assert helm.render({"speaker": speaker})
+
+
 def test_labels_and_annotations_for_metallb_do_no_harm(helm: Helm) -> None:
     scrape = {"prometheus.io/scrape": "true", "prometheus.io/port": "9120", "prometheus.io/scheme": "https"}
     labels = {"app.kubernetes.io/part-of": "network", "team": "a"}
@@ -264,6 +293,14 @@ def test_network_policies_let_the_controller_work(helm: Helm) -> None:
     [
         ({"configInline": {"address-pools": []}}, "Write it as IPAddressPools"),
         ({"speaker": {"relay": "on", "netAdmin": False}}, "speaker.netAdmin=true"),
+        ({"speaker": {"extraArgs": ["--relay", "on"], "netAdmin": False}}, "speaker.netAdmin=true"),
+        ({"speaker": {"securityContext": {"runAsNonRoot": True}}}, "securityContext.runAsNonRoot: only root"),
+        ({"speaker": {"securityContext": {"runAsUser": 1000}}}, "securityContext.runAsUser: only root"),
+        ({"speaker": {"securityContext": {"sysctls": [{"name": "net.core.somaxconn"}]}}}, "on the nodes"),
+        ({"speaker": {"memberlist": {"mlBindPort": 7472}}}, "7472 is also prometheus.metricsPort"),
+        ({"speaker": {"updateStrategy": {"rollingUpdate": {"maxSurge": 1}}}}, "Use maxUnavailable"),
+        ({"speaker": {"extraArgs": ["--port=8000"]}}, "Set prometheus.metricsPort"),
+        ({"speaker": {"extraArgs": ["--host", "127.0.0.1"]}}, "--host on loopback"),
         ({"speaker": {"args": ["--lb-class=a"]}}, "speaker.extraArgs"),
         ({"speaker": {"nodeAffinityPreset": {"type": "hard"}}}, "speaker.affinity"),
         ({"controller": {"metrics": {"serviceMonitor": {"enabled": True}}}}, "serviceMonitor.enabled=true"),

@@ -201,8 +201,8 @@ async def test_the_foreign_controller_gives_out_an_address(emulated: Program) ->
     (controller,) = (one["spec"] for one in objects if one["kind"] == "Deployment")
     (container,) = controller["template"]["spec"]["containers"]
     controller["replicas"], container["image"] = 1, "emulated"
-    # Emulation on a busy machine starts more slowly than the probe allows.
-    del container["livenessProbe"]
+    # Emulation on a busy machine is slower than the probes allow.
+    del container["startupProbe"], container["livenessProbe"]
     program = msgspec.structs.replace(emulated, command=(*emulated.command, "/venv/bin/vipring"))
     async with Lab(1, settings=LabSettings(images={"emulated": program})) as lab:
         await lab.apply(install.manifest("namespace.yaml"))

@@ -45,8 +45,10 @@ from vipring.migrate.steps import (
     Step,
 )
 from vipring.migrate.workloads import (
+    RECREATE,
     REVISION,
     Workload,
+    controller_in,
     converted,
     is_ready,
     node_of,
@@ -280,14 +282,17 @@ class _Draft:
         return self.put(rbac.values()) + self.delete(ref for ref in reversed(others) if ref not in rbac)
 
     def controller(self, wanted: Workload) -> None:
-        """Two programs that know nothing of each other must never give out addresses at once: hence Recreate."""
+        """Two controllers must never give out addresses at once: hence Recreate, unless all of them require the Lease."""
         pods = wanted.pods(self.cluster).values()
-        actions = self._template(wanted, "strategy", {"type": "Recreate"})
-        if actions:
+        live = Workload(self.cluster.get(wanted.ref, wanted.tree))
+        shared = all(each.requires_lease for each in (wanted, live, *map(controller_in, pods)))
+        strategy = at(wanted.tree, "spec", "strategy")
+        actions = self._template(wanted, "strategy", strategy if shared else RECREATE)
+        if actions and not shared:
             self.move.refusals += checks.of_controllers(self.cluster, wanted)
         if actions or not any(revision_of(pod) == wanted.revision and is_ready(pod) for pod in pods):
             actions.append(Ready(_pods(wanted)))
-        actions += self._strategy(wanted.ref, "strategy", at(wanted.tree, "spec", "strategy"))
+        actions += self._strategy(wanted.ref, "strategy", strategy)
         self.step(f"Replace the controller by {wanted.container['image']}", actions)
 
     def speakers(self, wanted: Workload, skipped: Collection[str], troubled: Collection[str]) -> None:

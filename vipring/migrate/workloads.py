@@ -33,6 +33,8 @@ from vipring.migrate.objects import (
 
 REVISION: Final = "vipring.io/revision"
 """A label of the Pods that a move makes. Its value changes with image and manifest."""
+RECREATE: Final = {"type": "Recreate"}
+"""The strategy under which no new controller starts before all old ones have ended."""
 FRR_LOCAL_PREF: Final = 100
 """What FRR sends for an advertisement without localPref."""
 
@@ -80,6 +82,11 @@ class Workload:
     def ours(self) -> bool:
         """Whether it runs vipring."""
         return self.part in self.container.get("args", ())[:1]
+
+    @property
+    def requires_lease(self) -> bool:
+        """Whether this controller never works without the Lease, so that it may run beside another such one."""
+        return self.flags.get("require-lease", "false") in (None, "true")
 
     @property
     def program(self) -> Program:
@@ -187,6 +194,11 @@ def speaker_in(pod: Tree) -> Workload:
     return Workload({"kind": "DaemonSet", "spec": {"template": pod}})
 
 
+def controller_in(pod: Tree) -> Workload:
+    """What a controller's Pod runs."""
+    return Workload({"kind": "Deployment", "spec": {"template": pod}})
+
+
 def revision_of(pod: Tree) -> str | None:
     """The label REVISION."""
     return at(pod, "metadata", "labels").get(REVISION)
@@ -231,8 +243,15 @@ def converted(old: Workload, shipped: Workload, image: str | None, notes: list[s
     _pod(new, shipped, said)
     _environment(new, shipped)
     _ports(new, shipped)
-    if old.part == "controller" and not old.ours:
-        new.tree["spec"] |= {key: shipped.tree["spec"][key] for key in ("replicas", "strategy")}
+    if old.part == "controller":
+        spec, wanted = new.tree["spec"], shipped.tree["spec"]
+        if not old.ours:
+            spec["replicas"] = wanted["replicas"]
+        if not new.requires_lease:
+            spec["strategy"] = RECREATE
+        elif not old.ours or spec.get("strategy") == RECREATE:
+            # 0.2.0 wrote Recreate. Any other strategy of vipring's controller is the user's choice.
+            spec["strategy"] = wanted["strategy"]
     notes += [f"{old.ref}: {line}" for line in said]
     return new
 
@@ -263,12 +282,14 @@ def _flags(old: Workload, shipped: Workload, said: list[str]) -> dict[str, str |
 
 def _container(new: Workload, shipped: Workload, said: list[str]) -> None:
     container = new.container
-    for key in ("command", "startupProbe"):
-        container.pop(key, None)
-    for key in ("image", "livenessProbe", "readinessProbe"):
+    container.pop("command", None)
+    for key in ("image", "startupProbe", "livenessProbe", "readinessProbe"):
         container[key] = shipped.container[key]
     if new.part == "speaker":
+        profile = shipped.container["securityContext"].pop("seccompProfile")
         _relay_capability(new, shipped, said)
+        if not at(new.pod, "securityContext", "seccompProfile"):
+            container["securityContext"].setdefault("seccompProfile", profile)
     else:
         container.setdefault("securityContext", shipped.container["securityContext"])
     if not container.get("resources"):
@@ -315,10 +336,9 @@ def _pod(new: Workload, shipped: Workload, said: list[str]) -> None:
     pod["volumes"] = [each for each in pod.get("volumes", ()) if each["name"] in mounted]
     grace = "terminationGracePeriodSeconds"
     pod[grace] = max(pod.get(grace, 0), shipped.pod[grace])
-    if "priorityClassName" in shipped.pod:
-        pod.setdefault("priorityClassName", shipped.pod["priorityClassName"])
-    if "affinity" in shipped.pod:
-        pod["affinity"] = shipped.pod["affinity"] | at(pod, "affinity")
+    for key in ("priorityClassName", "topologySpreadConstraints"):
+        if key in shipped.pod:
+            pod.setdefault(key, shipped.pod[key])
 
 
 def _environment(new: Workload, shipped: Workload) -> None:

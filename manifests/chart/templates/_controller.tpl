@@ -94,6 +94,6 @@ type: Recreate
 
 {{/* Takes a controller's arguments. Not empty if it never works without the Lease. */}}
 {{- define "vipring.requiresLease" -}}
-{{- $flags := regexFindAll `-require-lease\S*` (join " " .) -1 -}}
-{{- if and $flags (regexMatch `(?i)lease(=(1|t|true))?$` (last $flags)) }}true{{ end -}}
+{{- $words := join " " . -}}
+{{- if and (contains "-require-lease" $words) (not (regexMatch "-require-lease[= ]false" $words)) }}true{{ end -}}
 {{- end -}}

@@ -110,6 +110,35 @@ def test_kubernetes_replaces_no_speaker_by_itself_and_never_runs_both_controller
         assert specs["Deployment"]["strategy"] == {"type": "Recreate"}
 
 
+@pytest.mark.parametrize(("flag", "strategy"), [("true", "RollingUpdate"), ("false", "Recreate")])
+def test_an_upgrade_waits_for_a_node_that_is_down_only_without_the_lease(flag, strategy):
+    paper = moved(Paper(Installation()))
+    assert paper.controller.tree["spec"]["strategy"]["type"] == "RollingUpdate"
+    # As 0.2.0 left it.
+    paper.controller.tree["spec"]["strategy"] = {"type": "Recreate"}
+    paper.controller.container["args"].append(f"--require-lease={flag}")
+    (pod,) = paper.controller.pods(paper.objects).values()
+    pod["spec"]["nodeName"], paper.objects[Ref("Node", "", "n2")]["status"] = "n2", {}
+    move = paper.forward("mirror/vipring:2")
+    (put,) = (each for each in move.actions if isinstance(each, Put) and each.tree["kind"] == "Deployment")
+    assert put.tree["spec"]["strategy"]["type"] == strategy
+    assert bool(move.refusals) == (strategy == "Recreate")
+
+
+@everywhere
+def test_the_pods_get_startup_probes_and_the_speaker_a_seccomp_profile(start):
+    paper = moved(Paper(start))
+    for each in (paper.speaker, paper.controller):
+        assert each.container["startupProbe"]["httpGet"] == {"path": "/healthz", "port": "monitoring"}
+    assert paper.speaker.container["securityContext"]["seccompProfile"] == {"type": "RuntimeDefault"}
+
+
+def test_the_users_seccomp_profile_stays():
+    paper = Paper(Installation())
+    paper.speaker.pod["securityContext"] = {"seccompProfile": {"type": "Unconfined"}}
+    assert "RuntimeDefault" not in str(moved(paper).speaker)
+
+
 def test_the_users_changes_stay():
     flags = ("-lb-class", "inner", "--ignore-exclude-lb", "--ml-bindport=7000", "--port=8000", "--fancy")
     paper = Paper(Installation(15, mode="frr", flags=flags))
@@ -141,7 +170,8 @@ def test_the_users_changes_stay():
     assert [port["containerPort"] for port in speaker.container["ports"]] == [8000, 7000, 7000]
     assert speaker.container["resources"] == {"requests": {"cpu": "1"}, "limits": {"memory": "256Mi"}}
     assert paper.controller.container["resources"] == {"limits": {"cpu": "1", "memory": "1Gi"}}
-    assert paper.controller.pod["affinity"].keys() == {"nodeAffinity", "podAntiAffinity"}
+    assert paper.controller.pod["affinity"] == {"nodeAffinity": {"mine": 1}}
+    assert paper.controller.pod["topologySpreadConstraints"]
     assert Ref("RoleBinding", SPACE, "mine") in paper.objects
     for told in ("--fancy is left out", "CPU limit", "from 100Mi", "frr, reloader, frr-metrics"):
         assert told in notes

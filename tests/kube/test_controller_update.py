@@ -1,0 +1,220 @@
+"""Kubernetes' own Deployment controller updates the controllers while a node is down (docs/decisions/060-controller-updates.md)."""
+
+import itertools
+import json
+import subprocess
+import time
+
+import pytest
+
+from chaos import released
+from chaos.lab.kubernetes.plane import HOUSEKEEPING, ControlPlane
+from tests.chart.helm import CHART, MANIFESTS, Helm, objects
+from tests.contract.kubectl import Kubectl
+from tests.kube.conftest import ROOT
+from tests.kube.test_chart import crd
+
+NUMBERS = itertools.count()
+QUICK = ("--no-hooks", "--set=crds.enabled=false")
+OLD, NEW = "v0.2.0", "next"
+
+
+@pytest.fixture(scope="module")
+def plane(tmp_path_factory):
+    controllers = (*HOUSEKEEPING, "deployment", "replicaset")
+    with ControlPlane(tmp_path_factory.mktemp("plane"), controllers=controllers) as found:
+        yield found
+
+
+@pytest.fixture(scope="module")
+def old(tmp_path_factory):
+    """The manifests of 0.2.0, whose strategy is Recreate."""
+    place = tmp_path_factory.mktemp("old")
+    archive = subprocess.check_output(["git", "archive", "47aa9022", "manifests"], cwd=ROOT)
+    subprocess.run(["tar", "-x", "-C", place], input=archive, check=True)
+    return place / "manifests"
+
+
+class Namespace:
+    """Stands in for the scheduler, and for the kubelet of the node `up`. The node `down` has none."""
+
+    def __init__(self, plane, http, version):
+        name = f"lb{next(NUMBERS)}"
+        self.helm = Helm(version, plane.directory, plane.kubeconfig, name)
+        self.kubectl = Kubectl(plane.kubeconfig, plane.directory, name)
+        self.kubectl("create", "namespace", name)
+        self._http, self._path = http, f"/api/v1/namespaces/{name}/pods"
+
+    def pods(self):
+        return self._http.get(self._path).json()["items"]
+
+    def apply(self, text, *flags, image=None):
+        """The controller's account and Deployment out of a plain manifest."""
+        trees = [objects(text)[f"{kind}/controller"] for kind in ("ServiceAccount", "Deployment")]
+        for tree in trees:
+            del tree["metadata"]["namespace"]
+        if image:
+            trees[1]["spec"]["template"]["spec"]["containers"][0]["image"] = image
+        self.kubectl("apply", *flags, "-f", "-", stdin="\n".join(map(json.dumps, trees)))
+
+    def spec(self):
+        path = f"/apis/apps/v1/namespaces/{self.helm.namespace}/deployments"
+        return self._http.get(path).json()["items"][0]["spec"]
+
+    def strategy(self):
+        return self.spec()["strategy"]["type"]
+
+    def remove(self, pod):
+        self._http.delete(f"{self._path}/{pod['metadata']['name']}", params={"gracePeriodSeconds": 0})
+
+    def return_to_old(self, replicas=2):
+        """Recreate waits for the Pod on the node that is down, so the manual has the user delete it."""
+        (lost,) = (pod for pod in self.pods() if node(pod) == "down")
+        self.remove(lost)
+        self.roll_to(OLD, replicas)
+
+    def run(self, pod, node):
+        name = pod["metadata"]["name"]
+        binding = {"metadata": {"name": name}, "target": {"name": node}}
+        self._http.post(f"{self._path}/{name}/binding", json=binding)
+        self.report(pod, ready=True)
+
+    def report(self, pod, *, ready):
+        status = {"phase": "Running", "conditions": [{"type": "Ready", "status": str(ready)}]}
+        headers = {"content-type": "application/merge-patch+json"}
+        self._http.patch(
+            f"{self._path}/{pod['metadata']['name']}/status", json={"status": status}, headers=headers
+        )
+
+    def until(self, condition):
+        """Yields the Pods at each look, until they meet the condition."""
+        deadline = time.monotonic() + 60
+        while not condition(pods := self.pods()):
+            assert time.monotonic() < deadline, [(tag(pod), node(pod), ending(pod)) for pod in pods]
+            yield pods
+            time.sleep(0.05)
+
+    def lose_a_node(self, replicas, *, noticed):
+        list(self.until(lambda pods: len(pods) == replicas))
+        first, *others = self.pods()
+        self.run(first, "down")
+        self.report(first, ready=not noticed)
+        for pod in others:
+            self.run(pod, "up")
+
+    def roll_to(self, wanted, replicas=2):
+        """Returns the fewest controllers that ran on the way."""
+        running = [replicas]
+
+        def done(pods):
+            return [(tag(pod), node(pod)) for pod in pods if not ending(pod)] == [(wanted, "up")] * replicas
+
+        for pods in self.until(done):
+            running.append(sum(node(pod) == "up" and not ending(pod) for pod in pods))
+            for pod in pods:
+                if not node(pod):
+                    self.run(pod, "up")
+                elif node(pod) == "up" and ending(pod):
+                    self.remove(pod)
+        return min(running)
+
+
+def tag(pod):
+    return pod["spec"]["containers"][0]["image"].rpartition(":")[2]
+
+
+def node(pod):
+    return pod["spec"].get("nodeName")
+
+
+def ending(pod):
+    return "deletionTimestamp" in pod["metadata"]
+
+
+@pytest.fixture
+def namespace(plane):
+    with plane.client() as http:
+        yield lambda version="helm3": Namespace(plane, http, version)
+
+
+@pytest.mark.parametrize(
+    ("version", "replicas", "noticed"), [("helm3", 2, True), ("helm4", 2, False), ("helm4", 1, True)]
+)
+def test_helm_upgrades_and_rolls_back(namespace, old, version, replicas, noticed):
+    here = namespace(version)
+    flags = (*QUICK, f"--set=controller.replicas={replicas},fullnameOverride={here.helm.namespace}")
+    here.helm("install", "vipring", old / "chart", *flags)
+    first = here.spec()
+    here.lose_a_node(replicas, noticed=noticed)
+    here.helm("upgrade", "vipring", CHART, *flags, f"--set=image.tag={NEW}")
+    assert here.roll_to(NEW, replicas) >= replicas - 1
+    here.helm("rollback", "vipring", "1")
+    here.return_to_old(replicas)
+    assert here.spec() == first
+
+
+@pytest.mark.parametrize("flags", [(), ("--server-side",)], ids=str)
+def test_kubectl_applies_the_manifest_and_the_older_one(namespace, old, flags):
+    here, before = namespace(), (old / "vipring.yaml").read_text()
+    here.apply(before, *flags)
+    first = here.spec()
+    here.lose_a_node(2, noticed=True)
+    here.apply((MANIFESTS / "vipring.yaml").read_text(), *flags, image=f"vipring:{NEW}")
+    here.roll_to(NEW)
+    here.apply(before, *flags)
+    here.return_to_old()
+    assert here.spec() == first
+
+
+def test_the_manifest_stops_a_controller_without_a_lease_before_a_new_one_is_ready(namespace):
+    here = namespace()
+    here.apply(released.manifest())
+    list(here.until(len))
+    here.run(here.pods()[0], "up")
+    here.apply((MANIFESTS / "vipring.yaml").read_text(), image=f"vipring:{NEW}")
+    list(here.until(lambda pods: [tag(pod) for pod in pods if not ending(pod)] == [NEW, NEW]))
+    assert [tag(pod) for pod in here.pods() if ending(pod)] == [released.COMMIT]
+
+
+def test_the_chart_starts_no_controller_beside_one_that_may_work_without_the_lease(namespace):
+    here = namespace("helm4")
+    flags = (*QUICK, f"--set=fullnameOverride={here.helm.namespace}")
+    here.helm("install", "vipring", CHART, *flags, "--set=controller.extraArgs={--require-lease=false}")
+    strategies = [here.strategy()]
+    for _ in range(2):
+        here.helm("upgrade", "vipring", CHART, *flags)
+        strategies.append(here.strategy())
+    assert strategies == ["Recreate", "Recreate", "RollingUpdate"]
+
+
+def test_under_a_helmchart_that_would_reinstall_a_move_leaves_no_failed_revision(plane, namespace):
+    here = namespace()
+    for kind in ("HelmChart", "HelmChartConfig"):
+        tree = crd(kind, "helm.cattle.io")
+        schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+        tree["spec"]["versions"][0] |= {"name": "v1", "schema": schema}
+        here.kubectl("create", "-f", "-", stdin=json.dumps(tree))
+    here.kubectl("wait", "--for=condition=Established", "crd", "--all")
+
+    def declare(kind, **spec):
+        tree = {
+            "apiVersion": "helm.cattle.io/v1",
+            "kind": kind,
+            "metadata": {"name": "metallb"},
+            "spec": spec,
+        }
+        Kubectl(plane.kubeconfig, plane.directory, "kube-system")("apply", "-f", "-", stdin=json.dumps(tree))
+
+    upgrade = ("upgrade", "--install", "metallb", CHART, *QUICK)
+    declare("HelmChart", targetNamespace=here.helm.namespace)
+    here.helm(*upgrade)
+    here.helm(*upgrade)
+    # Without this label, the speakers count as MetalLB's.
+    here.kubectl("label", "daemonset/metallb-speaker", "app.kubernetes.io/part-of-")
+    assert "HelmChart kube-system/metallb: " in here.helm(*upgrade, fails=True)
+    declare("HelmChart", targetNamespace=here.helm.namespace, failurePolicy="abort")
+    declare("HelmChartConfig", failurePolicy="reinstall")
+    assert "HelmChartConfig kube-system/metallb: " in here.helm(*upgrade, fails=True)
+    assert "failed" not in here.helm("history", "metallb")
+    declare("HelmChartConfig")
+    here.helm(*upgrade)
