@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.released import running, source
+from tests.released import exits, running, shipped, source
 
 FILE = Path(__file__).with_name("interface.json")
 
@@ -14,9 +14,15 @@ Interface = dict[str, object]
 def offered() -> Interface:
     """What this checkout offers."""
     return {
+        "alerts": shipped.alerts(),
         "annotations": source.annotations(),
+        "chart values": shipped.chart_values(),
+        "codes": running.codes(),
         "commands": running.commands(),
         "environment": source.variables(),
+        "exit statuses": exits.statuses(),
+        "finding ids": running.finding_ids(),
+        "journal": running.journal(),
         "json": running.documents(),
         "log events": source.log_events(),
         "make targets": source.targets(),
@@ -42,8 +48,9 @@ def gone(old: Interface, new: Interface) -> list[str]:
     # Whether a string is still a metric's name is not to be seen where it is put together.
     known = {*new["metrics"], *source.strings()}
     lines += [f"metrics: {each}" for each in old["metrics"] if each not in known]
-    for part in ("annotations", "environment", "log events", "make targets", "objects", "routes"):
-        lines += [f"{part}: {each}" for each in old[part] if each not in new[part]]
+    for part, had in sorted(old.items()):
+        if isinstance(had, list) and part != "metrics":
+            lines += [f"{part}: {each}" for each in had if each not in new[part]]
     for command, options in old["commands"].items():
         has = new["commands"].get(command)
         if has is None:

@@ -6,6 +6,7 @@ import enum
 import importlib
 import inspect
 import io
+import json
 import os
 import re
 import sys
@@ -16,25 +17,39 @@ import msgspec
 import yaml
 
 from controller.status import ControllerStatus
+from speaker.journal.causes import Cause
+from speaker.journal.entries import LOGS, OFF, AddressEntry, JournalPage, NodeEntry
 from speaker.status import SpeakerStatus
 from tests.released.source import PACKAGES, ROOT, supported_names
 from vipring.__main__ import main
 from vipring.cli import ExplainDocument, MembersDocument
+from vipring.doctor.diagnosis import Diagnosis
 from vipring.drill.report import DrillDocument
+from vipring.health.bundle import Bundle
+from vipring.health.catalog import CATALOG
+from vipring.health.overview import Overview
 from vipring.migrate.command import MigrateDocument
 from vipring.plan.planner import PlanResult
 from vipring.query.peers import PeersDocument
+from vipring.timeline.model import Timeline
 
 _DOCUMENTS = {
+    "/journal": JournalPage,
     "/status": SpeakerStatus,
     "/status of the controller": ControllerStatus,
+    "bundle": Bundle,
+    "vipring doctor": Diagnosis,
     "vipring drill": DrillDocument,
     "vipring explain": ExplainDocument,
     "vipring members": MembersDocument,
     "vipring migrate": MigrateDocument,
     "vipring peers": PeersDocument,
     "vipring plan": PlanResult,
+    "vipring status": Overview,
+    "vipring timeline": Timeline,
 }
+_HIDDEN = ("helm-hook",)
+"""Commands that the help does not list. The chart's value hook.args takes this one's flags."""
 
 
 # -- the command line -------------------------------------------------------------------------------------
@@ -57,10 +72,10 @@ def commands() -> dict[str, list[str]]:
     """Options by command."""
     names = re.findall(r"^  ([a-z][a-z-]+)  ", _help().partition("Commands:")[2], re.MULTILINE)
     found = {}
-    for name in names:
+    for name in (*names, *_HIDDEN):
         # An option is explained on a line that begins with its names, two spaces before the explanation.
         lines = re.findall(r"^ +(-.*?)(?:  |$)", _help(name), re.MULTILINE)
-        found[name] = sorted({option for line in lines for option in re.findall(r"--?[a-z][a-z0-9-]*", line)})
+        found[name] = sorted(set(re.findall(r"(?<![\w-])--?[a-z][a-z0-9-]*", " ".join(lines))))
     return found
 
 
@@ -73,30 +88,63 @@ def documents() -> dict[str, dict[str, list[str]]]:
 
 
 def _document(kind: type) -> dict[str, list[str]]:
-    whole = msgspec.json.schema(kind)
     found: dict[str, set[str]] = {}
-
-    def walk(schema: dict, at: str, above: tuple[str, ...]) -> None:
-        name = schema.get("$ref", "").rpartition("/")[2]
-        if name:
-            if name not in above:
-                walk(whole["$defs"][name], at, (*above, name))
-            return
+    for at, schema in _schemas(kind):
         if "type" in schema and at:
             found.setdefault(at, set()).add(schema["type"])
         for value in schema.get("enum", ()):
             found.setdefault(at, set()).add("null" if value is None else type(value).__name__)
+    return {at: sorted(kinds) for at, kinds in found.items()}
+
+
+def codes() -> list[str]:
+    """The values of fields that have a fixed choice: `vipring status: verdict = "well"`."""
+    return sorted(
+        {
+            f"{name}: {at} = {json.dumps(value)}"
+            for name, kind in _DOCUMENTS.items()
+            for at, schema in _schemas(kind)
+            for value in schema.get("enum", ())
+        }
+    )
+
+
+def _schemas(kind: type) -> Iterator[tuple[str, dict]]:
+    """Every place in a document, with its JSON schema."""
+    whole = msgspec.json.schema(kind)
+
+    def walk(schema: dict, at: str, above: tuple[str, ...]) -> Iterator[tuple[str, dict]]:
+        name = schema.get("$ref", "").rpartition("/")[2]
+        if name:
+            if name not in above:
+                yield from walk(whole["$defs"][name], at, (*above, name))
+            return
+        yield at, schema
         for key, inner in schema.get("properties", {}).items():
-            walk(inner, f"{at}.{key}".lstrip("."), above)
+            yield from walk(inner, f"{at}.{key}".lstrip("."), above)
         for inner in schema.get("anyOf", ()):
-            walk(inner, at, above)
+            yield from walk(inner, at, above)
         inner = [schema.get(key) for key in ("items", "additionalProperties")] + schema.get("prefixItems", [])
         for each in inner:
             if isinstance(each, dict):
-                walk(each, f"{at}[]", above)
+                yield from walk(each, f"{at}[]", above)
 
-    walk(whole, "", ())
-    return {at: sorted(kinds) for at, kinds in found.items()}
+    return walk(whole, "", ())
+
+
+def journal() -> list[str]:
+    """The parameters of /journal, the causes of moves, and the order in its entries, which are arrays."""
+    found = [f"parameter {log}{value}" for log in LOGS for value in ("", f"={OFF}")]
+    found += [f"cause {cause.value}" for cause in Cause]
+    for entry in (AddressEntry, NodeEntry):
+        found += [
+            f"{entry.__name__}[{place}] is {name}" for place, name in enumerate(entry.__struct_fields__)
+        ]
+    return sorted(found)
+
+
+def finding_ids() -> list[str]:
+    return sorted(CATALOG)
 
 
 # -- names ------------------------------------------------------------------------------------------------

@@ -57,6 +57,43 @@ def test_each_kind_of_loss_is_seen_and_the_file_only_grows(new):
     assert sorted(gone(grown(more, new), new)) == sorted(gone(more, new)), "what is gone stays in the file"
 
 
+@pytest.mark.parametrize(
+    ("part", "thing"),
+    [
+        ("alerts", "MetalLBStaleConfig"),
+        ("alerts", "MetalLBStaleConfig, label finding=ConfigRefused"),
+        ("chart values", "speaker.memberlist.mlBindPort"),
+        ("chart values", 'speaker.logLevel = "warn"'),
+        ("codes", 'vipring status: verdict = "atRisk"'),
+        ("exit statuses", "verdict unknown: 2"),
+        ("exit statuses", "vipring doctor --from BUNDLE: 1"),
+        ("finding ids", "NodeDown"),
+        ("journal", "AddressEntry[2] is address"),
+        ("journal", "parameter claims=off"),
+        ("routes", "/journal"),
+    ],
+)
+def test_the_file_holds_each_kind_and_its_loss_is_seen(new, part, thing):
+    less = {**new, part: [each for each in new[part] if each != thing]}
+    assert f"{part}: {thing}" in gone(released(), less)
+
+
+@pytest.mark.parametrize(
+    ("document", "field"),
+    [
+        ("/journal", "claims.first"),
+        ("bundle", "journals.runs[].node"),
+        ("vipring doctor", "connections[].outcome"),
+        ("vipring status", "findings[].id"),
+        ("vipring timeline", "addresses[].address"),
+    ],
+)
+def test_the_file_holds_each_document_and_a_lost_field_is_seen(new, document, field):
+    less = copy.deepcopy(new)
+    del less["json"][document][field]
+    assert f"JSON of {document}: {field}" in gone(released(), less)
+
+
 def test_a_log_event_that_is_renamed_is_gone_though_its_word_stands_elsewhere(new):
     renamed = {**new, "log events": [each for each in new["log events"] if each != "announced"]}
     assert gone(released(), renamed) == ["log events: announced"]
