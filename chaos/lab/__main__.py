@@ -18,6 +18,7 @@ import anyio
 from chaos import install
 from chaos.errors import ChaosError
 from chaos.lab.errors import LabError
+from chaos.lab.kubeconfig import name_client
 from chaos.lab.lab import Lab
 from chaos.lab.page import page
 from chaos.lab.plan import CLIENT
@@ -59,6 +60,7 @@ async def _hold(nodes: int, with_vipring: bool, image: Path | None) -> None:
         Lab(nodes, say=_say, settings=LabSettings(relay=True), archives=install.archives(image)) as lab,
         AsyncExitStack() as stack,
     ):
+        await _name_client(lab)
         if with_vipring:
             await install_vipring(lab)
         print(lab.describe(), end="\n\n")
@@ -68,9 +70,18 @@ async def _hold(nodes: int, with_vipring: bool, image: Path | None) -> None:
                 print(f"kubectl get --raw {status_path(pod)}   # {pod.spec.node_name}")
             served = page(lab.kubeconfig, lab.run_dir / "page.log")
             print(f"{await stack.enter_async_context(served)}   # the page of vipring ui")
-        print(f"{shlex.join(lab.entrance(CLIENT.name))} curl http://ADDRESS   # as the client")
+        print(
+            f"{shlex.join(lab.entrance(CLIENT.name))} curl http://ADDRESS   # as the client; drill and doctor --connect too"
+        )
         print(f"stop with Ctrl-C, or kill {os.getpid()}", flush=True)
         await anyio.sleep_forever()
+
+
+async def _name_client(lab: Lab) -> None:
+    code, said = await lab.run(CLIENT.name, ["readlink", "/proc/self/ns/net"])
+    if code:
+        raise LabError(f"no program runs in the client: {said.strip()}")
+    name_client(lab.kubeconfig, said.strip(), lab.entrance(CLIENT.name))
 
 
 async def _speakers(lab: Lab) -> list[Pod]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+from collections.abc import Sequence
 from pathlib import Path
 
 
@@ -22,6 +23,18 @@ def kubeconfig_text(url: str, ca_pem: str, token: str | Path) -> str:
         "current-context": "lab",
     }
     return json.dumps(document, indent=2) + "\n"
+
+
+def name_client(path: Path, network: str, enter: Sequence[str]) -> None:
+    """Add the lab's client to a kubeconfig: its network namespace, and the words that run a command in it.
+
+    `drill` and `doctor --connect` then refuse to run elsewhere (vipring/query/lab.py).
+    """
+    document = json.loads(path.read_text(encoding="utf-8"))
+    (entry,) = document["clusters"]
+    client = {"network": network, "enter": list(enter)}
+    entry["cluster"]["extensions"] = [{"name": "vipring.io/lab", "extension": client}]
+    write_private(path, json.dumps(document, indent=2) + "\n")
 
 
 def write_private(path: Path, text: str) -> None:

@@ -11,13 +11,15 @@ from typing import Final, NamedTuple
 
 import anyio
 from anyio.abc import SocketListener, SocketStream
+from anyio.streams.stapled import MultiListener
 
 from chaos.lab.apiserver.logs import FileLogs
 from chaos.lab.apiserver.podio import PodIo
 from chaos.lab.apiserver.server import ApiServer, listening_socket
 from chaos.lab.apiserver.store import SERVICE_NETWORK, SERVICE_NETWORK6
+from chaos.lab.kernel import inside
 from chaos.lab.kubernetes.plane import HOUSEKEEPING, ControlPlane
-from chaos.lab.plan import API_ADDRESS, API_PORT
+from chaos.lab.plan import API_ADDRESS, API_PORT, CLIENT
 from chaos.lab.pods.containerlogs import ContainerLogs
 from chaos.lab.settings import LabSettings
 
@@ -40,8 +42,13 @@ class Served(NamedTuple):
 def serving(
     settings: LabSettings, run_dir: Path, outside: socket.socket
 ) -> AbstractAsyncContextManager[Served]:
-    """Serve the API on the management network, and on a listening socket of the host's network namespace."""
-    return (_real if settings.kubernetes == "real" else _embedded)(settings, run_dir, outside)
+    """Serve the API on the management network, and on a listening socket of the host's network namespace.
+
+    The client's loopback gets the same port, so that one kubeconfig works in both places.
+    """
+    with inside(CLIENT.name):
+        of_client = listening_socket(*outside.getsockname()[:2])
+    return (_real if settings.kubernetes == "real" else _embedded)(settings, run_dir, [outside, of_client])
 
 
 def _networks(settings: LabSettings) -> tuple[IPv4Network | IPv6Network, ...]:
@@ -49,8 +56,10 @@ def _networks(settings: LabSettings) -> tuple[IPv4Network | IPv6Network, ...]:
 
 
 @asynccontextmanager
-async def _embedded(settings: LabSettings, run_dir: Path, outside: socket.socket) -> AsyncIterator[Served]:
-    listeners = [outside, listening_socket(str(API_ADDRESS), API_PORT)]
+async def _embedded(
+    settings: LabSettings, run_dir: Path, outside: list[socket.socket]
+) -> AsyncIterator[Served]:
+    listeners = [*outside, listening_socket(str(API_ADDRESS), API_PORT)]
     logs = ContainerLogs(run_dir / "logs")
     pods = PodIo(logs=FileLogs(logs.path_of, logs.running))
     async with ApiServer(listeners, pods=pods, service_networks=_networks(settings), rbac=True) as server:
@@ -58,7 +67,7 @@ async def _embedded(settings: LabSettings, run_dir: Path, outside: socket.socket
 
 
 @asynccontextmanager
-async def _real(settings: LabSettings, run_dir: Path, outside: socket.socket) -> AsyncIterator[Served]:
+async def _real(settings: LabSettings, run_dir: Path, outside: list[socket.socket]) -> AsyncIterator[Served]:
     with ControlPlane(
         run_dir,
         address=str(API_ADDRESS),
@@ -69,7 +78,8 @@ async def _real(settings: LabSettings, run_dir: Path, outside: socket.socket) ->
         manager_flags=[f"--node-monitor-grace-period={settings.node_grace_s}s"],
         kubelets=settings.kubelet,
     ) as plane:
-        async with await SocketListener.from_socket(outside) as listener, anyio.create_task_group() as tasks:
+        listeners = [await SocketListener.from_socket(each) for each in outside]
+        async with MultiListener(listeners) as listener, anyio.create_task_group() as tasks:
             tasks.start_soon(listener.serve, _relay)
             yield Served(plane.ca_pem, plane.token, lambda _: plane.token)
             tasks.cancel_scope.cancel()

@@ -17,7 +17,6 @@ from chaos.lab.routers.config import Bfd
 from chaos.stage import Stage
 from tests.lab.bgp_cluster import ROUTER
 from tests.lab.box import SETTINGS
-from tests.lab.drilling import reachable_api
 from tests.lab.test_bgp_resources import resource
 
 RING_KEY = secrets.token_hex(16)
@@ -59,7 +58,7 @@ async def empty_lab(nodes=3):
     settings = msgspec.structs.replace(
         SETTINGS, routers=("frr",), relay=True, ipv6=False, node_grace_s=10.0, restart_backoff_max_s=1.0
     )
-    async with Lab(nodes, settings=settings) as lab, reachable_api(lab):
+    async with Lab(nodes, settings=settings) as lab:
         # The router is on the nodes' segment, and would redirect the client past itself.
         await run(
             lab,

@@ -12,7 +12,6 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from urllib.parse import urlsplit
 
 import msgspec
 from anyio.abc import Process
@@ -22,7 +21,6 @@ from chaos.instruments import probe_figures, running
 from chaos.lab.lab import Lab
 from chaos.lab.settings import LabSettings
 from chaos.stage import Stage, until
-from tests.lab import relay
 from vipring.drill.report import DrillDocument
 
 SERVICE = "echo-1"
@@ -42,7 +40,7 @@ class Measured:
 
 @asynccontextmanager
 async def drilled_lab(nodes: int = 3) -> AsyncIterator[tuple[Lab, str]]:
-    """A lab with vipring and one echo Service, whose client reaches the API server; the lab and the Service's address."""
+    """A lab with vipring and one echo Service; the lab and the Service's address."""
     async with Lab(nodes, settings=SETTINGS) as lab:
         stage = Stage(lab)
         await lab.apply(install.manifest("namespace.yaml"))
@@ -62,25 +60,7 @@ async def drilled_lab(nodes: int = 3) -> AsyncIterator[tuple[Lab, str]]:
             return all(one.decided for one in relays)
 
         await until("the relay does not find its neighbours", relays_decided, 30)
-        async with reachable_api(lab):
-            yield lab, vip
-
-
-@asynccontextmanager
-async def reachable_api(lab: Lab) -> AsyncIterator[None]:
-    api, path = urlsplit(lab.api.server), str(lab.run_dir / "api.sock")
-
-    async def accepted(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        await relay.join((reader, writer), await asyncio.open_connection(api.hostname, api.port))
-
-    server = await asyncio.start_unix_server(accepted, path)
-    code, text = await lab.run("client", ["ip", "link", "set", "lo", "up"])
-    assert code == 0, text
-    await lab.start("client", [sys.executable, "-I", "-S", relay.__file__, str(api.port), path])
-    try:
-        yield
-    finally:
-        server.close()
+        yield lab, vip
 
 
 Act = Callable[[Process], Awaitable[object]]

@@ -28,6 +28,7 @@ from vipring.health.overview import EXIT_STATUS
 from vipring.health.render import show_finding, show_verdict
 from vipring.health.resilience import FLAPPING_S
 from vipring.health.snapshot import Snapshot
+from vipring.query import lab
 from vipring.query.client import SourceError, Where
 from vipring.query.installation import locate
 from vipring.terminal import console, fail, print_json, tell
@@ -58,6 +59,8 @@ def from_bundle(path: Path, where: Where, *, as_json: bool) -> int:
 
 def from_cluster(where: Where, namespace: str | None, wanted: Wanted, *, as_json: bool) -> int:
     """Print the diagnosis of a cluster, and save its bundle if one is wanted. Returns the exit status."""
+    if wanted.connect and (refusal := lab.refusal(where)):
+        fail(refusal, 2)
     try:
         where = locate(where, namespace, assume=tell)
         with _progress() as progress:

@@ -69,16 +69,20 @@ def drill(
     Exit 1 where it was refused or something is not as it was.
     """
     from vipring.drill.run import How
+    from vipring.query import lab
     from vipring.query.client import SourceError, Where
     from vipring.query.installation import locate
 
     key = service_key(service)
     how = How(rate=rate, question=udp_question.encode() if udp_question else None, warm=warm, by_hand=by_hand)
+    where = Where(kubeconfig=kubeconfig, context=context)
+    if refusal := lab.refusal(where):
+        fail(refusal)
     if not yes and not sys.stdin.isatty():
         fail("there is no terminal to ask at: --yes begins without a question", 2)
     end_as_interrupted()
     try:
-        where = locate(Where(kubeconfig=kubeconfig, context=context), namespace)
+        where = locate(where, namespace)
         aim, played = _drill(where, key, how, yes=yes)
     except SourceError as error:
         fail(str(error))
