@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import compileall
 import io
+import re
 import shutil
 import subprocess
 import sys
@@ -20,14 +21,14 @@ COMMIT: Final = "2f8cadb"
 """Format version 1: ring, claims, statuses and annotations as they were here stay usable."""
 IMAGE: Final = f"vipring/vipring:{COMMIT}"
 """What the lab calls its image."""
-LATEST: Final = "4d36986"
+SECOND: Final = "4d36986"
 """Format version 2: also resources and their CRDs, the Lease, and the Secret `vipring-migration`."""
-CHART: Final = "47aa9022"
-"""Format version 3: also Helm releases, bundles and the relay's tables."""
+LATEST: Final = "47aa9022"
+"""Version 0.2.0: also the relay and its table, journals, bundles and the chart."""
 
 _ROOT: Final = Path(chaos.__file__).resolve().parent.parent
 _KEPT: Final = _ROOT / "build" / "released"
-_RELEASED: Final = "image: vipring/vipring:v0.1.0"
+_RELEASED: Final = re.compile(r"image: \S+/vipring:v[\d.]+")
 
 
 def images(commit: str = COMMIT) -> dict[str, Program]:
@@ -40,9 +41,10 @@ def images(commit: str = COMMIT) -> dict[str, Program]:
 def manifest(commit: str = COMMIT) -> str:
     """manifests/vipring.yaml of a release, with the name of its image."""
     text = (sources(commit) / "manifests/vipring.yaml").read_text(encoding="utf-8")
-    if _RELEASED not in text:
-        raise ChaosError(f"manifests/vipring.yaml of {commit} does not say {_RELEASED!r}")
-    return text.replace(_RELEASED, f"image: {_image(commit)}")
+    text, replaced = _RELEASED.subn(f"image: {_image(commit)}", text)
+    if not replaced:
+        raise ChaosError(f"manifests/vipring.yaml of {commit} names no image of vipring")
+    return text
 
 
 def _image(commit: str) -> str:
