@@ -115,7 +115,7 @@ async def _roll_back(site: Site) -> None:
 @contextlib.asynccontextmanager
 async def _on_release(site: Site) -> AsyncIterator[None]:
     await site.arrange()
-    if site.helm.revisions[-1] != released.CHART:
+    if site.helm.revisions[-1] != released.LATEST:
         await _install_release(site)
     yield
 
@@ -130,13 +130,13 @@ async def _install_release(site: Site) -> None:
 
     await until("vipring's Pods do not end", gone, WITHIN_S)
     await cases.delete_relay_tables(site)
-    await site.helm.install(released.CHART)
+    await site.helm.install(released.LATEST)
     await site.arrange()
 
 
 @contextlib.asynccontextmanager
 async def _upgraded_from_release(site: Site) -> AsyncIterator[None]:
-    if site.helm.revisions[-2:] != [released.CHART, None]:
+    if site.helm.revisions[-2:] != [released.LATEST, None]:
         async with _on_release(site):
             await _upgrade(site)
     await site.arrange()
@@ -260,7 +260,7 @@ _ALL: Final = (
     _NODE_DOWN,
     Case(
         name="helm-upgrade",
-        summary=f"`helm upgrade` from {released.CHART}",
+        summary=f"`helm upgrade` from {released.LATEST}",
         setting=_on_release,
         act=_upgrade,
     ),
@@ -273,7 +273,7 @@ _ALL: Final = (
     replace(
         _NODE_DOWN,
         name="upgrade-standby-down",
-        summary=f"`helm upgrade` from {released.CHART} while the other controller's node is down",
+        summary=f"`helm upgrade` from {released.LATEST} while the other controller's node is down",
         setting=_on_release,
         act=partial(_controller_dies, leader=False),
     ),

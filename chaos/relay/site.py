@@ -345,7 +345,7 @@ async def _lab(variant: Variant) -> Lab:
     )
     if not variant.helm:
         return Lab(variant.nodes, settings=settings)
-    archives = {"today": await build_image(), released.CHART: await build_image(released.CHART)}
+    archives = {"today": await build_image(), released.LATEST: await build_image(released.LATEST)}
     settings = msgspec.structs.replace(settings, kubelet=True, ipv6=False)
     return Lab(variant.nodes, settings=settings, archives=archives)
 
