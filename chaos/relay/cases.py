@@ -276,7 +276,7 @@ async def _sources_filtered(site: Site) -> AsyncIterator[None]:
 
 async def _use(site: Site, *, release: bool) -> None:
     await site.lab.apply(
-        install.documents(released.manifest(released.LATEST) if release else site.variant.manifest)
+        install.documents(released.manifest(released.SECOND) if release else site.variant.manifest)
     )
     await speakers_rolled(site.stage)
     await site.settled()
@@ -442,14 +442,14 @@ _ALL: Final = (
     ),
     Case(
         name="upgrade",
-        summary=f"today's speakers replace those of {released.LATEST}",
+        summary=f"today's speakers replace those of {released.SECOND}",
         setting=_on_release,
         act=partial(_use, release=False),
         keeps_connections=False,
     ),
     Case(
         name="downgrade",
-        summary=f"the speakers of {released.LATEST} replace today's",
+        summary=f"the speakers of {released.SECOND} replace today's",
         setting=_upgraded_afterwards,
         act=partial(_use, release=True),
         keeps_connections=False,

@@ -340,7 +340,7 @@ async def _lab(variant: Variant) -> Lab:
         restart_backoff_s=1.0,
         images={
             _IMAGE: Program((sys.executable, "-I", "-S", backend.__file__)),
-            **released.images(released.LATEST),
+            **released.images(released.SECOND),
         },
     )
     if not variant.helm:

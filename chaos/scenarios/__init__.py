@@ -34,6 +34,7 @@ def _all() -> Iterable[Scenario]:
     yield deaf_host.SCENARIO
     yield from kill_speaker.SCENARIOS
     yield from restart_speaker.SCENARIOS
+    yield upgrade.FROM_LATEST
     yield upgrade.SCENARIO
     yield upgrade.FROM_FIRST
     yield drain.SCENARIO
