@@ -5,14 +5,13 @@ All of it happens in the node's own mount namespace. Every function raises OSErr
 
 from __future__ import annotations
 
-import time
 import uuid
 from pathlib import Path
 from typing import Final
 
 from chaos.lab import kernel
+from chaos.lab.node.uptime import set_uptime
 
-_CLONE_NEWTIME: Final = 0x80
 _MS_SHARED: Final = 1 << 20
 _TREE: Final = kernel.MS_BIND | kernel.MS_REC
 _KUBELETS_SYSCTLS: Final = {
@@ -27,7 +26,7 @@ _KUBELETS_SYSCTLS: Final = {
 
 
 def isolate(disk: Path) -> None:
-    """`disk` outlives a loss of power, and /run does not. The uptime of children starts at zero."""
+    """`disk` outlives a loss of power, and /run does not. The uptime starts at zero."""
     kernel.mount("tmpfs", "/run", "tmpfs", data="mode=0755")
     for name in ("lib", "log"):
         (disk / name).mkdir(parents=True, exist_ok=True)
@@ -37,9 +36,7 @@ def isolate(disk: Path) -> None:
     _protect_sysfs()
     # Containers see the volumes that the kubelet mounts. The mounts are private already, so none reaches the machine.
     kernel.mount("none", "/", flags=kernel.MS_REC | _MS_SHARED)
-    kernel.unshare(_CLONE_NEWTIME)
-    uptime = int(time.clock_gettime(time.CLOCK_BOOTTIME))
-    Path("/proc/self/timens_offsets").write_text(f"boottime -{uptime} 0\n", encoding="ascii")
+    set_uptime(fresh=True)
 
 
 def _protect_sysctls() -> None:

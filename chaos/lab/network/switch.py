@@ -184,7 +184,8 @@ def node_script(node: NodePlan, plan: LabPlan) -> list[str]:
         *_interface("mgmt0", node.mgmt_address, node.mgmt_mac, ipv6=plan.ipv6),
         *_route("default", "default", ROUTER, ipv6=plan.ipv6),
         # As Calico does. A packet for a Pod that is not up yet would circle between this node and the router.
-        f"route add blackhole {node.pod_network}",
+        # A bridge's own route wins over it.
+        f"route add blackhole {node.pod_network} metric 1000",
         *([f"route add blackhole {node.pod_network6}"] if plan.ipv6 else []),
     ]
     for other in plan.nodes:

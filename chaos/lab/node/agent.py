@@ -26,7 +26,7 @@ from chaos.lab.kubernetes.proxy import KUBE_PROXY, KubeProxy
 from chaos.lab.node.applier import Applier
 from chaos.lab.node.conntrack import forget_all
 from chaos.lab.node.dataplane import KUBE_PROXY_TABLE, TABLE
-from chaos.lab.node.uptime import set_uptime
+from chaos.lab.node.uptime import FRESH_BOOTS, set_uptime
 from chaos.lab.objects.nodes import Node
 from chaos.lab.objects.pods import Pod
 from chaos.lab.objects.services import EndpointSlice, Service
@@ -320,7 +320,7 @@ def main() -> int:
     """Run one node until the engine has gone."""
     log_elsewhere()
     settings = msgspec.json.decode(Path(sys.argv[1]).read_bytes(), type=AgentSettings)
-    set_uptime(Path(settings.run_dir))
+    set_uptime(fresh=Path(settings.run_dir, FRESH_BOOTS).exists())
     anyio.run(_run, settings)
     return 0
 

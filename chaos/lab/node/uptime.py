@@ -14,9 +14,8 @@ _DAY_S: Final = 86400
 _CLONE_NEWTIME: Final = 0x80
 
 
-def set_uptime(run_dir: Path) -> None:
+def set_uptime(*, fresh: bool) -> None:
     """Set the uptime of this process and its children. CLOCK_MONOTONIC stays. The caller must have no threads."""
-    fresh = (run_dir / FRESH_BOOTS).exists()
     offset_s = -int(time.clock_gettime(time.CLOCK_BOOTTIME)) if fresh else _DAY_S
     offsets = Path("/proc/self/timens_offsets")
     if not offsets.exists():
