@@ -637,7 +637,9 @@ def other_tables_are_untouched():
     a.child.send(Remove(99))
     a.event(Applied, serial=99)
     assert a.nft("list ruleset") == before
-    assert a.run("cat", "/proc/net/ip_tables_names", "/proc/net/ip6_tables_names") == ""
+    with a.entered():
+        # The files are missing until the modules of iptables-legacy are loaded.
+        assert not any(each.read_text() for each in Path("/proc/self/net").glob("ip*_tables_names"))
 
 
 @case
