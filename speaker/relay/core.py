@@ -14,7 +14,6 @@ from gossip.member import MemberView
 from speaker.decide.changes import Decisions
 from speaker.decide.readonly import DecisionView
 from speaker.relay.avoidance import AvoidedEndpoint
-from speaker.relay.booted import BootedMembers
 from speaker.relay.endpoints import endpoints_to_try
 from speaker.relay.neighbours import Neighbour, NeighbourChanged, Neighbours
 from speaker.relay.planner import Group, Planner
@@ -38,7 +37,6 @@ class RelayCore:
         self._neighbours = Neighbours(view.node, self._endpoints_on)
         self._planner = Planner(view)
         self.kube_proxy: Final = KubeProxyWait(view.in_use)
-        self._booted = BootedMembers()
         self._held = False
         self._nodes: dict[str, NodeAddresses] = {}
         self._segments: list[LocalSegment] | None = None
@@ -90,16 +88,12 @@ class RelayCore:
         for view in views:
             states[view.name] = view.state
             self.kube_proxy.see(view)
-            self._booted.see(view, now)
-        self._neighbours.set_booted(self._booted.names(now))
         self._neighbours.set_members(states, now)
         self._schedule(now)
 
     def member_changed(self, view: MemberView, now: float) -> None:
         """A member joined, left or changed."""
         self.kube_proxy.see(view)
-        self._booted.see(view, now)
-        self._neighbours.set_booted(self._booted.names(now))
         self._neighbours.member_changed(view.name, view.state, now)
         self._schedule(now)
 
@@ -119,7 +113,6 @@ class RelayCore:
 
     def handle_timer(self, now: float) -> None:
         """Send the probes that are due, and do one slice of the planning. Pass in the waiting replies first."""
-        self._neighbours.set_booted(self._booted.names(now))
         self._neighbours.handle_timer(now)
         self._planner.set_time(now)
         self._work_due = None
@@ -138,8 +131,7 @@ class RelayCore:
         """When `handle_timer` is due. It is in the past while planning is left."""
         if self._work_due is not None:
             return self._work_due
-        deadlines = (self._neighbours.next_deadline(), self._booted.next_deadline())
-        return min((each for each in deadlines if each is not None), default=None)
+        return self._neighbours.next_deadline()
 
     def take_outputs(self) -> list[Output]:
         """The probes and commands to send, in order, and the changes to log."""

@@ -91,7 +91,7 @@ class Verdicts:
     proven: Mapping[Link, Mapping[str, bytes]] = field(default_factory=dict)
     """The packed address of each proven neighbour."""
     avoided: frozenset[str] = frozenset()
-    """The nodes that the ring has given up, and whose kernel does not answer or has only just returned. Also members that have just booted."""
+    """The nodes that the ring has given up, and whose kernel does not answer or has only just returned."""
     dead: frozenset[str] = frozenset()
     """The avoided nodes that have answered before, and are silent now, as are their endpoints. Empty if most nodes are avoided."""
 
@@ -144,7 +144,6 @@ class Neighbours:
         self._lost: set[str] = set()
         """Former members of the ring."""
         self._speakers: frozenset[str] = frozenset()
-        self._booted: frozenset[str] = frozenset()
         self._targets: dict[bytes, _Target] = {}
         self._by_node: dict[str, list[_Target]] = {}
         self._shared_addresses = False
@@ -179,11 +178,6 @@ class Neighbours:
         speakers = frozenset(nodes)
         if speakers != self._speakers:
             self._speakers, self._verdicts = speakers, None
-
-    def set_booted(self, names: frozenset[str]) -> None:
-        """Set the members whose endpoints are avoided because they have just booted."""
-        if names != self._booted:
-            self._booted, self._verdicts = names, None
 
     def set_members(self, members: Mapping[str, MemberState], now: float) -> None:
         """Replace the list of ring members."""
@@ -311,8 +305,7 @@ class Neighbours:
             )
             # A node that reaches less than half of the cluster may have a firewall that drops all probes, but forwards.
             in_majority = 2 * len(avoided) <= len(self._by_node) + 1
-            booted = self._booted - {self._node}
-            self._verdicts = Verdicts(proven, booted.union(avoided), frozenset(dead if in_majority else ()))
+            self._verdicts = Verdicts(proven, frozenset(avoided), frozenset(dead if in_majority else ()))
         return self._verdicts
 
     def describe(self) -> list[Neighbour]:

@@ -62,7 +62,7 @@ def _view(node: str, relay: RelayStatus) -> Iterator[str]:
         if not each.groups:
             yield f"{each.address}  no relay group on {node}: no other Node has an address on its segment"
         for endpoint, where in each.avoided.items():
-            yield f"{each.address}  avoids the endpoint {endpoint}: its node {where} is down, or has just booted"
+            yield f"{each.address}  avoids the endpoint {endpoint}: its node {where} is down"
     for neighbour in relay.neighbours:
         if neighbour.state == "alive" and neighbour.interface:
             yield f"{node} does not relay to {neighbour.node} ({neighbour.address}): relayed probes get no answer"

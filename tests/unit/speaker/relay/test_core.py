@@ -12,7 +12,6 @@ from election import relay
 from election.order import Order
 from gossip.meta import Meta
 from speaker.decide.views import EXCLUDE_LABEL, MAINTENANCE_LABEL
-from speaker.relay.booted import STALE_S
 from speaker.relay.neighbours import BOOT_S, BURST, DELETED_S, State
 from tests.resources import RACK, config, l2, peer
 from tests.unit.speaker.builders import view
@@ -375,19 +374,6 @@ def test_after_a_reboot_endpoints_are_avoided_until_the_speaker_is_back(returns)
     cluster.run(0.03 if returns else BOOT_S)
     assert not kernel.avoided
     assert ("n2" in members(cluster)) == returns
-
-
-def test_a_booted_member_is_avoided_while_it_waits_and_a_little_longer():
-    cluster = started()
-    core, kernel = cluster["n1"].core, cluster["n1"].kernel
-    for waiting, seconds in ((True, 4 * STALE_S), (False, STALE_S - 0.1)):
-        said = Meta(software="vipring", version="0.3.0", waiting=waiting).encode()
-        core.member_changed(view("n2", "", meta=said), cluster.now)
-        cluster.run(seconds)
-        assert (kernel.avoided, kernel.dropped) == ({pod_ip("n2")}, set())
-        assert "n2" in members(cluster)
-    cluster.run(0.2)
-    assert not kernel.avoided
 
 
 def test_a_speaker_that_starts_after_a_death_avoids_but_never_drops():
