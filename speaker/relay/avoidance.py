@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from ipaddress import ip_address
 from socket import AF_INET, AF_INET6, inet_pton  # noqa: TID251 - it only parses text
-from typing import NamedTuple, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from announcer.relay.messages import Avoided, DeleteFlows, Dropped
 from cluster.address import Address
 from cluster.objects import Endpoint
 from speaker.relay.neighbours import Verdicts
+
+PROXY_LAG_S: Final = 5.0
+"""A margin. kube-proxy applies a change of endpoints up to a second after this process, and later on a busy node."""
 
 
 class AvoidedEndpoint(NamedTuple):
@@ -69,6 +72,8 @@ class Avoidance:
         self._by_address: dict[bytes, Found] = {}
         self._users: dict[bytes, int] = {}
         self._flows: dict[bytes, bool] = {}
+        self._removed: dict[tuple[bytes, bytes], float] = {}
+        """Until when an endpoint that a Service's address has lost stays avoided."""
 
     def __len__(self) -> int:
         """The number of avoided endpoints."""
@@ -82,6 +87,26 @@ class Avoidance:
         """The avoided endpoints of a Service's address, in numerical order."""
         found = self._by_address.get(address, {})
         return [AvoidedEndpoint(ip_address(endpoint), *found[endpoint]) for endpoint in sorted(found)]
+
+    def with_removed(self, address: bytes, found: Found, avoided: Collection[str], now: float) -> Found:
+        """`found`, and for PROXY_LAG_S those of its former endpoints whose nodes are still avoided. They are not dropped.
+
+        After a quick reboot, the kubelet withdraws Pods that kube-proxy still takes for ready.
+        """
+        result = dict(found)
+        for endpoint, (node, _) in self._by_address.get(address, {}).items():
+            until = self._removed.pop((address, endpoint), now + PROXY_LAG_S)
+            if endpoint not in found and node in avoided and now < until:
+                result[endpoint], self._removed[address, endpoint] = (node, False), until
+        return result
+
+    def expired(self, now: float) -> list[bytes]:
+        """The addresses for which `with_removed` has another result by now."""
+        return [address for (address, _), until in self._removed.items() if until <= now]
+
+    def next_deadline(self) -> float | None:
+        """When `expired` has an address."""
+        return min(self._removed.values(), default=None)
 
     def set(self, address: bytes, after: Found) -> list[Avoided | Dropped]:
         """Replace the avoided endpoints of a Service's address. Returns the changes of the rules."""
@@ -103,6 +128,7 @@ class Avoidance:
                     self._flows[endpoint] = True
         for endpoint, (_, dropped) in before.items():
             if endpoint not in after:
+                self._removed.pop((address, endpoint), None)
                 if dropped:
                     entries.append(Dropped(address, endpoint, present=False))
                 self._users[endpoint] -= 1

@@ -131,7 +131,8 @@ class RelayCore:
         """When `handle_timer` is due. It is in the past while planning is left."""
         if self._work_due is not None:
             return self._work_due
-        return self._neighbours.next_deadline()
+        deadlines = (self._neighbours.next_deadline(), self._planner.next_deadline())
+        return min((each for each in deadlines if each is not None), default=None)
 
     def take_outputs(self) -> list[Output]:
         """The probes and commands to send, in order, and the changes to log."""

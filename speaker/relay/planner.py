@@ -8,6 +8,7 @@ from __future__ import annotations
 import zlib
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from ipaddress import ip_address
 from typing import Final, NamedTuple
 
 from announcer.relay.messages import Command, Commit, NextHop, OtherPort, Segment, ServiceAddress
@@ -91,6 +92,7 @@ class Planner:
         self._to_avoid: dict[_Planned, None] = {}
         self._commands: list[Command] = []
         self._uncommitted = True
+        self._now = 0.0
         self._serial = 0
         self._start_slices = 0
 
@@ -112,7 +114,9 @@ class Planner:
 
     def set_time(self, now: float) -> None:
         """Call it before `step`, and every few seconds."""
+        self._now = now
         self._spreading.set_time(now)
+        self.touch(map(ip_address, self._avoidance.expired(now)))
 
     def read_nodes(self) -> None:
         """Other nodes may be eligible or in maintenance now. That matters only to spread addresses."""
@@ -155,6 +159,10 @@ class Planner:
     def committed(self) -> bool:
         """Whether the first state is complete and committed."""
         return self._serial > 0
+
+    def next_deadline(self) -> float | None:
+        """When `set_time` is due."""
+        return self._avoidance.next_deadline()
 
     def step(self, *, may_commit: bool) -> list[Command]:
         """Do one slice of the work, and return its entries. A Commit follows if no work is left.
@@ -320,6 +328,7 @@ class Planner:
         # Without an avoided node, no endpoint needs to be read.
         services = list(map(self._view.endpoints, planned.keys)) if self.verdicts.avoided else []
         found = avoided_endpoints(services, planned.address.version, self.verdicts)
+        found = self._avoidance.with_removed(planned.packed, found, self.verdicts.avoided, self._now)
         self._commands += self._avoidance.set(planned.packed, found)
         return _AVOID_WORK + sum(map(len, services))
 

@@ -12,6 +12,7 @@ from election import relay
 from election.order import Order
 from gossip.meta import Meta
 from speaker.decide.views import EXCLUDE_LABEL, MAINTENANCE_LABEL
+from speaker.relay.avoidance import PROXY_LAG_S
 from speaker.relay.neighbours import BOOT_S, BURST, DELETED_S, State
 from tests.resources import RACK, config, l2, peer
 from tests.unit.speaker.builders import view
@@ -313,7 +314,7 @@ def test_a_dead_node_leaves_the_groups_and_its_endpoints_are_avoided_at_the_ring
     assert cluster["n1"].core.avoided(VIP) == [(pod_ip("n2"), "n2", True)]
     cluster.set_service("web", VIP, VIP6, on=["n1"])
     cluster.run(0)
-    assert not kernel.avoided | kernel.dropped
+    assert not kernel.dropped
 
 
 def test_a_verdict_is_committed_before_other_work(monkeypatch):
@@ -374,6 +375,18 @@ def test_after_a_reboot_endpoints_are_avoided_until_the_speaker_is_back(returns)
     cluster.run(0.03 if returns else BOOT_S)
     assert not kernel.avoided
     assert ("n2" in members(cluster)) == returns
+
+
+def test_a_removed_endpoint_stays_avoided_until_kube_proxy_has_caught_up():
+    cluster = started()
+    kernel = cluster["n1"].kernel
+    cluster.power_off("n2")
+    cluster.run(1)
+    cluster.set_service("web", VIP, VIP6, on=["n1", "n3"])
+    cluster.run(PROXY_LAG_S - 0.1)
+    assert (kernel.avoided, kernel.dropped) == ({pod_ip("n2")}, set())
+    cluster.run(0.2)
+    assert not kernel.avoided
 
 
 def test_a_speaker_that_starts_after_a_death_avoids_but_never_drops():
