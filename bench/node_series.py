@@ -16,7 +16,7 @@ SERIES: Final[Mapping[str, Series]] = {
     "second": Series(Variant(nodes=3, helm="helm3", proxy_mode="iptables"), tuple(CASES)),
     "third": Series(Variant(nodes=3, helm="helm4"), tuple(CASES)),
 }
-_LEFT_OUT: Final = ("restart", "other-dies", "reboot", "upgrade-leader-down")
+_LEFT_OUT: Final = ("restart", "other-dies", "upgrade-leader-down")
 MAIN: Final = Series(SERIES["first"].variant, [case for case in CASES if case not in _LEFT_OUT])
 """What CI plays. Each case that it leaves out is much like another."""
 DEATHS: Final = ("owner-dies", "other-dies")

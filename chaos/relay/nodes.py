@@ -6,8 +6,7 @@ import contextlib
 import itertools
 import signal
 import time
-from collections.abc import AsyncIterator
-from dataclasses import replace
+from collections.abc import AsyncIterator, Sequence
 from functools import partial
 from typing import Final
 
@@ -151,7 +150,7 @@ class _Lease(msgspec.Struct):
     spec: _Holder
 
 
-async def _controller_dies(site: Site, *, leader: bool) -> None:
+async def _controller_dies(site: Site, *, leader: bool) -> str:
     api = site.lab.api
     lease = await api.get(f"/apis/coordination.k8s.io/v1/{_NAMESPACE}/leases/vipring-controller", _Lease)
     pods, _ = await api.list(f"/api/v1/{_NAMESPACE}/pods", Pod, label_selector="component=controller")
@@ -160,17 +159,26 @@ async def _controller_dies(site: Site, *, leader: bool) -> None:
     if node is None:
         raise ChaosError(f"no node has the {'leading' if leader else 'other'} controller alone")
     await site.power_off(node)
+    return node
+
+
+async def _leader_dies(site: Site) -> None:
+    await _controller_dies(site, leader=True)
+
+
+async def _standby_is_down(site: Site) -> None:
+    node = await _controller_dies(site, leader=False)
 
     async def noticed() -> bool:
-        conditions = (await api.get(f"/api/v1/nodes/{node}", Node)).status.conditions
+        conditions = (await site.lab.api.get(f"/api/v1/nodes/{node}", Node)).status.conditions
         return any((one.type, one.status) == ("Ready", "Unknown") for one in conditions)
 
     await until(f"{node} stays Ready", noticed, WITHIN_S)
 
 
-async def _new_services_after_upgrade(site: Site) -> Wait:
+async def _new_services_after_upgrade(site: Site, *, options: Sequence[str] = ()) -> Wait:
     """Services are created for a while, because a controller may serve the first one and then be deleted."""
-    await site.helm.upgrade(f"--set-string=controller.podAnnotations.restarted={next(_numbers)}")
+    await site.helm.upgrade(f"--set-string=controller.podAnnotations.restarted={next(_numbers)}", *options)
     longest_s, end = 0.0, time.monotonic() + ADDRESS_WITHIN_S
     while (began := time.monotonic()) < end:
         name = f"new-{next(_numbers)}"
@@ -218,13 +226,6 @@ async def _nothing(_: Site) -> None:
     """The survey acts itself."""
 
 
-_NODE_DOWN: Final = Case(
-    name="upgrade-leader-down",
-    summary="`helm upgrade` changes the controllers while the leader's node is down",
-    act=partial(_controller_dies, leader=True),
-    clients=(),
-    surveys=[_new_services_after_upgrade],
-)
 _ALL: Final = (
     *(cases.CASES[name] for name in ("maintenance", "maintenance-ends", "restart", "rolling-update")),
     *(
@@ -257,7 +258,14 @@ _ALL: Final = (
         clients=(),
         surveys=[_cold_start],
     ),
-    _NODE_DOWN,
+    Case(
+        name="upgrade-leader-down",
+        summary="`helm upgrade --no-hooks` changes the controllers just after the leader's node has lost power",
+        act=_leader_dies,
+        clients=(),
+        # The node still counts as Ready. If the hook's Job went there, Helm would wait and change nothing.
+        surveys=[partial(_new_services_after_upgrade, options=["--no-hooks"])],
+    ),
     Case(
         name="helm-upgrade",
         summary=f"`helm upgrade` from {released.LATEST}",
@@ -270,12 +278,13 @@ _ALL: Final = (
         setting=_upgraded_from_release,
         act=_roll_back,
     ),
-    replace(
-        _NODE_DOWN,
+    Case(
         name="upgrade-standby-down",
         summary=f"`helm upgrade` from {released.LATEST} while the other controller's node is down",
         setting=_on_release,
-        act=partial(_controller_dies, leader=False),
+        act=_standby_is_down,
+        clients=(),
+        surveys=[_new_services_after_upgrade],
     ),
 )
 CASES: Final = {case.name: case for case in _ALL}
