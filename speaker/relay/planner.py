@@ -328,7 +328,8 @@ class Planner:
         # Without an avoided node, no endpoint needs to be read.
         services = list(map(self._view.endpoints, planned.keys)) if self.verdicts.avoided else []
         found = avoided_endpoints(services, planned.address.version, self.verdicts)
-        found = self._avoidance.with_removed(planned.packed, found, self.verdicts.avoided, self._now)
+        if planned.keys:
+            found = self._avoidance.with_removed(planned.packed, found, self.verdicts.avoided, self._now)
         self._commands += self._avoidance.set(planned.packed, found)
         return _AVOID_WORK + sum(map(len, services))
 
