@@ -179,6 +179,12 @@ class Election:
         able = (node for node in nodes if node in self._eligible and node not in ending)
         return any(self.admits(address, node) and not self._lost.concerns(node, address) for node in able)
 
+    def would_win(self, address: Address, node: str) -> bool:
+        """Whether a node would own an address if it were eligible, and had lost no segment."""
+        entry = self._entries[address]
+        rank = *self._preference(entry.rule, node), digest(node, entry.rule.text)
+        return self.admits(address, node) and (entry.best is None or rank <= entry.best)
+
     def owner(self, address: Address) -> str | None:
         """The node that announces `address`; None without a candidate or for an unknown address."""
         return self._owners.get(address)

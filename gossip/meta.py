@@ -61,6 +61,8 @@ class Meta:
     """The IP versions in which the member's relay has found kube-proxy (speaker/relay/proxywait.py)."""
     waiting: bool = False
     """The member has just booted, and has not reached other nodes' Pods yet (speaker/boot/wait.py)."""
+    gave_up: bool = False
+    """The member's wait ended at the deadline, without an answer from those Pods."""
 
     def encode(self) -> bytes:
         """The bytes for the ring.
@@ -92,6 +94,8 @@ class Meta:
             fields["k"] = self.kube_proxy
         if self.waiting:
             fields["w"] = True
+        if self.gave_up:
+            fields["wx"] = True
         body: bytes = msgpack.packb(fields, use_bin_type=False)
         if len(_MAGIC) + len(body) > META_MAX_SIZE:
             raise UsageError(f"meta: {len(_MAGIC) + len(body)} bytes; {META_MAX_SIZE} are allowed")
@@ -138,6 +142,7 @@ class Meta:
             unproven=_numbers(body.get(b"ru")) or (),
             kube_proxy=_numbers(body.get(b"k")) or (),
             waiting=body.get(b"w") is True,
+            gave_up=body.get(b"wx") is True,
         )
 
 

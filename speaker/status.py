@@ -288,13 +288,19 @@ class WireStatus(NamedTuple):
 
 KUBE_PROXY: Final = "kubeProxy"
 POD_NETWORK: Final = "podNetwork"
+BOOT_WAIT_S: Final = 120
+"""The longest wait, from the first configuration. A node may never get a kube-proxy, and a NetworkPolicy may drop every probe."""
 
 
 class WaitStatus(msgspec.Struct, frozen=True):
-    """What a speaker waits for after a boot: KUBE_PROXY, or POD_NETWORK with the `nodes` whose Pods have not answered."""
+    """What a speaker waits for after a boot: KUBE_PROXY, or POD_NETWORK with the `nodes` whose Pods have not answered.
+
+    `keeps_addresses`: it cannot tell the ring which layer 2 addresses it leaves to others, so it leaves none.
+    """
 
     reason: str
     nodes: tuple[str, ...] = ()
+    keeps_addresses: bool = False
 
 
 class SpeakerStatus(msgspec.Struct, frozen=True):

@@ -17,6 +17,8 @@ MAX_NODES: Final = 16
 SYNS_A_ROUND: Final = 2
 """For each node and IP version, until one is answered."""
 OVERDUE_S: Final = 1.0
+REST_S: Final = 5.0
+"""How long the other nodes get to answer, once half have. Routes arrive one by one, but a node may also be broken."""
 
 Targets: TypeAlias = Mapping[tuple[str, int], Sequence[EndpointAddress]]
 """The endpoints to try, by node and IP version."""
@@ -56,6 +58,7 @@ class PodNetwork:
         self._targets: Targets = {}
         self._reached: set[tuple[str, int]] = set()
         self._first_sent: dict[tuple[str, int], float] = {}
+        self._half_since: float | None = None
         self._rounds = 0
         self.round_at = 0.0
         """When the next `probe` is due."""
@@ -64,6 +67,10 @@ class PodNetwork:
         """Replace the targets, and return one round of SYNs. A NetworkPolicy may hide some endpoints, so they take turns."""
         self._targets, self.round_at = found, now + ROUND_S
         self._first_sent = {key: self._first_sent.get(key, now) for key in found}
+        if not found or 2 * len(self.unreached()) > len({node for node, _ in found}):
+            self._half_since = None
+        elif self._half_since is None:
+            self._half_since = now
         first, self._rounds = self._rounds * SYNS_A_ROUND, self._rounds + 1
         chosen = (
             endpoints[(first + step) % len(endpoints)]
@@ -77,10 +84,16 @@ class PodNetwork:
         """A SYN was answered."""
         self._reached.update(key for key, endpoints in self._targets.items() if reply.endpoint in endpoints)
 
-    @property
-    def works(self) -> bool:
-        """Whether there are targets, and all have answered."""
+    def works(self, now: float) -> bool:
+        """Whether all nodes with targets have answered, or at least half of them did REST_S ago."""
+        if self._half_since is not None and now - self._half_since >= REST_S:
+            return True
         return bool(self._targets) and not self.unreached()
+
+    def suspects(self) -> tuple[str, ...]:
+        """The nodes whose Pods do not answer while another node's do. If none answer, the fault is probably here."""
+        unreached = self.unreached()
+        return unreached if any(node not in unreached for node, _ in self._targets) else ()
 
     def unreached(self) -> tuple[str, ...]:
         """The sorted names of the nodes whose Pods have not answered yet."""

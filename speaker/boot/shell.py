@@ -10,16 +10,20 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from msgspec.structs import replace
+
 from announcer.relay.probesocket import ProbeSocket
+from cluster.address import Network
 from gossip.meta import Meta
 from speaker.announcer import Prerequisite, is_blocked
 from speaker.boot.podnetwork import Targets, targets
 from speaker.boot.wait import BootWait
-from speaker.boot.withheld import withheld
+from speaker.boot.withheld import fits, withheld
 from speaker.logevents import Line
 from speaker.ring.members import seen
 from speaker.ring.shell import RingKeeper
 from speaker.state import SpeakerState
+from speaker.status import POD_NETWORK
 
 BOOT_S: Final = 900.0
 """With a longer uptime, a node has not just booted."""
@@ -56,6 +60,8 @@ class BootKeeper:
         self._socket: ProbeSocket | None = None
         self._others = frozenset[str]()
         self._up = frozenset[str]()
+        self._seen_waiting: set[str] = set()
+        self._keeps_addresses = False
         self._read = False
         self._applied: object = None
         if ring is not None and booted:
@@ -97,7 +103,14 @@ class BootKeeper:
         members = self._ring.members() if self._ring is not None else {}
         metas = {name: Meta.decode(view.meta) for name, view in members.items() if view.state.present}
         self._up = frozenset(metas)
-        able = (name for name, meta in metas.items() if meta is not None and not meta.waiting)
+        ours = {name: meta for name, meta in metas.items() if meta is not None}
+        self._seen_waiting.update(name for name, meta in ours.items() if meta.waiting)
+        # A node that gave up during this wait has only booted earlier. One that gave up before it has been serving.
+        able = (
+            name
+            for name, meta in ours.items()
+            if not meta.waiting and not (meta.gave_up and name in self._seen_waiting)
+        )
         others = frozenset(name for name in able if seen(members[name]) is not None)
         # MetalLB reads no metadata, and would leave this node's addresses unannounced.
         self._others = others - {self._state.node} if None not in metas.values() else frozenset()
@@ -111,22 +124,32 @@ class BootKeeper:
 
     def _apply(self) -> None:
         state, wait, decider = self._state, self._wait, self._state.decider
-        state.wait = wait.status
         decider.leave_to(wait.leaves_to)
         for each in state.announcers:
             if isinstance(each, Prerequisite):
                 each.set_wait(held=bool(wait.leaves_to), expired=wait.expired)
         inputs = wait.unproven, wait.leaves_to, decider.batches if wait.leaves_to else 0
-        if self._ring is not None and inputs != self._applied and not (wait.leaves_to and decider.pending):
+        # Until it knows what to keep, a booted node goes on withholding everything.
+        decided = decider.config is not None and not (wait.leaves_to and decider.pending)
+        if self._ring is not None and inputs != self._applied and decided:
             self._applied = inputs
-            prefixes = (
-                withheld(decider.election, state.node, wait.leaves_to, by_segment=state.dialect.by_segment)
-                if wait.leaves_to
-                else frozenset()
-            )
-            self._ring.set_waiting(wait.unproven, prefixes)
+            self._ring.set_waiting(wait.unproven, self._withhold(), gave_up=wait.gave_up)
+        state.wait = status = wait.status
+        if status is not None and status.reason == POD_NETWORK and self._keeps_addresses:
+            state.wait = replace(status, keeps_addresses=True)
         if self._unmarked and decider.config is not None and not wait.unproven:
             self._unmarked = False
             mark_started()
         if not wait.probing:
             self.close()
+
+    def _withhold(self) -> frozenset[Network] | None:
+        """The prefixes for the ring. If they do not fit, none: half an outage is better than a whole one."""
+        state, others = self._state, self._wait.leaves_to
+        prefixes = withheld(state.decider.election, state.node, others) if others else frozenset()
+        keeps = not fits(prefixes or (), by_segment=state.dialect.by_segment)
+        if keeps and not self._keeps_addresses:
+            text = "announcing without the Pod network, because the ring cannot be told which addresses to take over"
+            self._write(Line("warning", "bootWaitKeepsAddresses", {"msg": text}))
+        self._keeps_addresses = keeps
+        return frozenset() if keeps else prefixes

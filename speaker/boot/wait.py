@@ -4,15 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from collections.abc import Set as AbstractSet
-from typing import Final
 
 from announcer.relay.probes import Probe
 from speaker.boot.podnetwork import PodNetwork, Targets
 from speaker.logevents import Line
-from speaker.status import KUBE_PROXY, POD_NETWORK, WaitStatus
-
-WAIT_S: Final = 30
-"""The longest wait, from the first configuration. A node may never get a kube-proxy, and a NetworkPolicy may drop every probe."""
+from speaker.status import BOOT_WAIT_S, KUBE_PROXY, POD_NETWORK, WaitStatus
 
 
 class BootWait:
@@ -31,6 +27,8 @@ class BootWait:
         self._outputs: list[Probe | Line] = []
         self.expired = False
         """The deadline has passed."""
+        self.gave_up = False
+        """It passed while the Pod network was in doubt."""
         self.unproven = booted
         """The Pod network may not work. Other waiting nodes leave no address to this one."""
         self.leaves_to = frozenset[str]()
@@ -41,14 +39,15 @@ class BootWait:
     ) -> None:
         """Take the current facts, a few times a second. `others` are the nodes that may own addresses and do not wait."""
         if self._until is None and configured:
-            self._until = now + WAIT_S
+            self._until = now + BOOT_WAIT_S
         self._lacks_kube_proxy = lacks_kube_proxy and not self.expired
         if self._until is not None and now >= self._until and not self.expired:
             self._expire()
-        if self._pods is not None and self._pods.works:
+        if self._pods is not None and self._pods.works(now):
             self._pods = None
         self.unproven = self._pods is not None and configured and self._check(self._pods, now)
-        self.leaves_to = frozenset(others if self.unproven else ())
+        suspects = self._pods.suspects() if self._pods is not None else ()
+        self.leaves_to = frozenset(others if self.unproven else ()).difference(suspects)
         self._log_beginning()
 
     def receive_reply(self, reply: Probe) -> None:
@@ -88,9 +87,9 @@ class BootWait:
         if status is None or status.reason in self._logged:
             return
         if status.reason == KUBE_PROXY:
-            self._outputs.append(Line("info", "waitingForKubeProxy", {"seconds": WAIT_S}))
+            self._outputs.append(Line("info", "waitingForKubeProxy", {"seconds": BOOT_WAIT_S}))
         elif status.nodes:
-            self._outputs.append(Line("info", "waitingForPodNetwork", {"seconds": WAIT_S}))
+            self._outputs.append(Line("info", "waitingForPodNetwork", {"seconds": BOOT_WAIT_S}))
         else:
             return  # There may be nothing to probe.
         self._logged.add(status.reason)
@@ -105,4 +104,5 @@ class BootWait:
             self._outputs.append(
                 Line("warning", "podNetworkUnreachable", {"nodes": ", ".join(status.nodes), "msg": text})
             )
+        self.gave_up = self.unproven
         self.expired, self._lacks_kube_proxy, self._pods = True, False, None

@@ -15,13 +15,10 @@ MAX_BYTES: Final = 240
 """The room for these prefixes in the ring's metadata: 34 of IPv4, or 12 of IPv6."""
 
 
-def withheld(
-    election: Election, node: str, others: AbstractSet[str], *, by_segment: bool
-) -> frozenset[Network] | None:
+def withheld(election: Election, node: str, others: AbstractSet[str]) -> frozenset[Network] | None:
     """The prefixes whose addresses `node` leaves to `others`; None for all addresses.
 
-    It keeps what only it can announce. If the ring cannot be told that, it keeps everything: half an outage is better
-    than a whole one. `by_segment`: every member understands prefixes.
+    It keeps what only it can announce. An address that it would not win anyway needs no prefix.
     """
     left: list[Address] = []
     kept: list[Address] = []
@@ -32,9 +29,12 @@ def withheld(
             kept.append(address)
     if not kept:
         return None
-    prefixes = cover(left, kept)
-    size = sum(len(each.network_address.packed) + 3 for each in prefixes)
-    return prefixes if by_segment and size <= MAX_BYTES else frozenset()
+    return cover((each for each in left if election.would_win(each, node)), kept)
+
+
+def fits(prefixes: Collection[Network], *, by_segment: bool) -> bool:
+    """Whether the ring can be told these prefixes. `by_segment`: every member understands prefixes."""
+    return sum(len(each.network_address.packed) + 3 for each in prefixes) <= (MAX_BYTES if by_segment else 0)
 
 
 def cover(addresses: Iterable[Address], but: Collection[Address]) -> frozenset[Network]:

@@ -72,6 +72,7 @@ def meta(
     unproven: Collection[int] = (),
     kube_proxy: Collection[int] = (),
     waiting: bool = False,
+    gave_up: bool = False,
 ) -> bytes:
     """What this speaker says of itself in the ring; `instance` tells one start of it from the next. With more lost prefixes than there
     is room for it may own no addresses. Who reads `eligible` alone announces no IPv6 address, and need not hear of lost ones."""
@@ -91,6 +92,7 @@ def meta(
         unproven=tuple(sorted(unproven)),
         kube_proxy=tuple(sorted(kube_proxy)),
         waiting=waiting,
+        gave_up=gave_up,
     )
     try:
         return made.encode()
@@ -157,7 +159,7 @@ class RingKeeper:
         self._relays: Collection[int] = ()
         self._unproven: Collection[int] = ()
         self._kube_proxy = frozenset[int]()
-        self._waiting = False
+        self._waiting = self._gave_up = False
         self._withheld: frozenset[Network] | None = frozenset()
         self.ring: Ring | None = None
 
@@ -213,10 +215,12 @@ class RingKeeper:
         if versions != before and self.ring is not None:
             self.ring.set_meta(self._meta())
 
-    def set_waiting(self, waiting: bool, withheld: frozenset[Network] | None) -> None:
+    def set_waiting(
+        self, waiting: bool, withheld: frozenset[Network] | None, *, gave_up: bool = False
+    ) -> None:
         """Tell the ring whether this node waits after a boot, and which prefixes it leaves to others; None for all."""
-        if (waiting, withheld) != (self._waiting, self._withheld):
-            self._waiting, self._withheld = waiting, withheld
+        if (waiting, withheld, gave_up) != (self._waiting, self._withheld, self._gave_up):
+            self._waiting, self._withheld, self._gave_up = waiting, withheld, gave_up
             self._say_able(urgent=True)
 
     def _say_able(self, *, urgent: bool = False) -> None:
@@ -345,6 +349,7 @@ class RingKeeper:
             unproven=self._unproven,
             kube_proxy=self._kube_proxy,
             waiting=self._waiting,
+            gave_up=self._gave_up,
         )
 
     async def _become_eligible(self, ring: Ring, tasks: TaskGroup, looked: anyio.Event) -> None:

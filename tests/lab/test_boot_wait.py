@@ -59,7 +59,11 @@ async def test_a_booted_node_takes_only_what_no_other_can_serve_until_it_reaches
         await lab.power_on("n2")
 
         async def waits():
-            return (await page())["wait"] == {"reason": "podNetwork", "nodes": ["n1"]}
+            return (await page())["wait"] == {
+                "reason": "podNetwork",
+                "nodes": ["n1"],
+                "keeps_addresses": False,
+            }
 
         await until("n2 does not wait", waits, 60)
         await owners_are({WEB: "n1", LOCAL: "n2"})

@@ -12,15 +12,15 @@ from cluster.config.model import Peer
 from cluster.objects import Endpoint, EndpointPort, NodeAddress, NodeStatus
 from election.order import Order
 from gossip.meta import Meta
-from speaker.boot.podnetwork import MAX_NODES, ROUND_S, SYNS_A_ROUND, targets
-from speaker.boot.wait import WAIT_S, BootWait
-from speaker.boot.withheld import cover, withheld
+from speaker.boot.podnetwork import MAX_NODES, REST_S, ROUND_S, SYNS_A_ROUND, targets
+from speaker.boot.wait import BootWait
+from speaker.boot.withheld import cover, fits, withheld
 from speaker.decide.decider import Decider
 from speaker.logevents import Line
 from speaker.relay.endpoints import CONTROLLER
 from speaker.ring.members import lost_by
 from speaker.ring.shell import meta
-from speaker.status import KUBE_PROXY, POD_NETWORK, WaitStatus
+from speaker.status import BOOT_WAIT_S, KUBE_PROXY, POD_NETWORK, WaitStatus
 from tests.unit.speaker.builders import CONFIG, node, piece, service
 
 OTHERS = frozenset({"n2", "n3"})
@@ -56,11 +56,25 @@ def test_a_booted_node_waits_until_the_pods_of_every_node_answer():
     booted = Node(None)
     assert (booted.run(1), booted.wait.leaves_to) == (WaitStatus(POD_NETWORK), OTHERS)
     booted.found, booted.answering = TARGETS, [ON_N2]
-    assert booted.run(20) == WaitStatus(POD_NETWORK, ("n3",))
+    assert booted.run(REST_S) == WaitStatus(POD_NETWORK, ("n3",))
     booted.answering = [ON_N3]
     assert (booted.run(1), booted.wait.leaves_to, booted.wait.probing) == (None, frozenset(), False)
-    booted.run(WAIT_S)
+    booted.run(BOOT_WAIT_S)
     assert booted.lines == ["waitingForPodNetwork"]
+
+
+def test_one_broken_node_gets_no_address_and_delays_a_boot_only_briefly():
+    booted = Node()
+    booted.answering = [ON_N2]
+    booted.run(1)
+    assert booted.wait.leaves_to == {"n2"}
+    assert (booted.run(REST_S + 1), booted.wait.probing) == (None, False)
+
+
+def test_a_minority_of_answers_is_no_proof():
+    booted = Node(TARGETS | {("n4", 4): [ON_N3._replace(port=81)]})
+    booted.answering = [ON_N2]
+    assert booted.run(100) == WaitStatus(POD_NETWORK, ("n3", "n4"))
 
 
 def test_a_restart_sends_no_probe_and_does_not_wait():
@@ -73,16 +87,16 @@ def test_both_waits_share_one_deadline():
     booted.lacks_kube_proxy = True
     assert booted.run(20) == WaitStatus(KUBE_PROXY)
     booted.lacks_kube_proxy = False
-    assert booted.run(WAIT_S - 20).reason == POD_NETWORK
+    assert booted.run(BOOT_WAIT_S - 20).reason == POD_NETWORK
     assert (booted.run(1), booted.wait.expired, booted.wait.unproven) == (None, True, False)
     assert booted.lines == ["waitingForKubeProxy", "waitingForPodNetwork", "podNetworkUnreachable"]
-    assert len(booted.probes) <= len(TARGETS) * SYNS_A_ROUND * WAIT_S / ROUND_S
+    assert len(booted.probes) <= len(TARGETS) * SYNS_A_ROUND * BOOT_WAIT_S / ROUND_S
 
 
 def test_the_wait_for_kube_proxy_ends_also_after_a_restart():
     restarted = Node(booted=False)
     restarted.lacks_kube_proxy = True
-    assert restarted.run(WAIT_S + 1) is None
+    assert restarted.run(BOOT_WAIT_S + 1) is None
     assert restarted.lines == ["waitingForKubeProxy", "kubeProxyMissing"]
 
 
@@ -151,19 +165,24 @@ ONLY_HERE = {"n1": "198.19.1.2"}
 
 def test_a_waiting_node_keeps_only_the_elected_addresses_that_no_other_can_serve():
     shared = [(f"198.18.1.{each}", ("Cluster", "Local")[each % 2], EVERYWHERE) for each in range(1, 40)]
-    assert withheld(decider(*shared).election, "n1", OTHERS, by_segment=True) is None
+    assert withheld(decider(*shared).election, "n1", OTHERS) is None
     made = decider(*shared, ("198.18.1.40", "Local", ONLY_HERE))
-    prefixes = withheld(made.election, "n1", OTHERS, by_segment=True)
+    prefixes = withheld(made.election, "n1", OTHERS)
     said = lost_by(Meta.decode(meta("0", eligible=True, lost=prefixes, waiting=True)))
     made.set_members({"n1": said, "n2": frozenset(), "n3": frozenset()}, "joined")
     assert settled(made).owned() == [ip_address("198.18.1.40")]
     assert made.unowned == 0
-    assert withheld(made.election, "n1", OTHERS, by_segment=False) == frozenset()
+    assert withheld(made.election, "n1", OTHERS) == prefixes
+    assert not fits(prefixes, by_segment=False)
 
 
-def test_prefixes_that_do_not_fit_the_metadata_cause_no_outage():
-    mixed = [(f"198.18.1.{each}", "Local", (EVERYWHERE, ONLY_HERE)[each % 2]) for each in range(200)]
-    assert withheld(decider(*mixed).election, "n1", OTHERS, by_segment=True) == frozenset()
+def test_only_addresses_that_the_node_would_win_take_room_in_the_metadata():
+    kinds = [("Cluster", EVERYWHERE) if each % 20 else ("Local", ONLY_HERE) for each in range(200)]
+    made = decider(*((f"198.18.1.{each}", *kind) for each, kind in enumerate(kinds)))
+    prefixes = withheld(made.election, "n1", OTHERS)
+    assert fits(prefixes, by_segment=True)
+    made.set_members({"n1": prefixes, "n2": frozenset(), "n3": frozenset()}, "joined")
+    assert set(settled(made).owned()) == {ip_address(f"198.18.1.{each}") for each in range(0, 200, 20)}
 
 
 def test_the_cover_has_every_address_and_none_of_the_others():

@@ -10,7 +10,14 @@ from vipring.health.findings import findings
 
 @pytest.mark.parametrize(
     ("wait", "words"),
-    [(WaitStatus(KUBE_PROXY), "kube-proxy"), (WaitStatus(POD_NETWORK, ("far",)), "the Pods on far")],
+    [
+        (WaitStatus(KUBE_PROXY), "kube-proxy"),
+        (WaitStatus(POD_NETWORK, ("far",)), "leaves its addresses to other nodes: the Pods on far"),
+        (
+            WaitStatus(POD_NETWORK, ("far",), keeps_addresses=True),
+            "but announces its layer 2 addresses: the Pods on far",
+        ),
+    ],
 )
 def test_the_wait_is_named_from_its_code(wait, words):
     made = Cluster(3, 2).snapshot()
@@ -19,3 +26,4 @@ def test_the_wait_is_named_from_its_code(wait, words):
     (found,) = findings(replace(made, speakers=(first, *others)))
     assert (found.id, found.node) == ("BootWait", first.node)
     assert words in found.cause
+    assert "within 120 s" in found.remedy

@@ -1,0 +1,123 @@
+"""BootKeeper: what a booted node tells the ring, given what the other members say."""
+
+import random
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from gossip.member import MemberState, MemberView
+from gossip.meta import Meta
+from speaker.boot import shell
+from speaker.decide.decider import Decider
+from speaker.options import RingOptions
+from speaker.ring.members import PeerComplaints, SpeakerPods, lost_by
+from speaker.ring.shell import RingKeeper, meta
+from speaker.state import SpeakerState
+from speaker.status import BOOT_WAIT_S, POD_NETWORK, WaitStatus
+from tests.unit.speaker.test_boot import EVERYWHERE, ONLY_HERE, decider, settled
+
+WEB = ("198.18.1.250", "Cluster", EVERYWHERE)
+RUNNING = Meta.decode(meta("0", eligible=True))
+WAITING, GAVE_UP = replace(RUNNING, waiting=True), replace(RUNNING, gave_up=True)
+ALL, NOTHING = None, frozenset()
+
+
+@pytest.fixture(autouse=True)
+def no_packets(monkeypatch):
+    """No probe leaves the machine or is answered, and the machine's kernel gets no mark."""
+    silent = SimpleNamespace(send=lambda _: None, receive=list, close=lambda: None)
+    monkeypatch.setattr(shell, "ProbeSocket", lambda _: silent)
+    monkeypatch.setattr(shell, "mark_started", lambda: None)
+
+
+class Booted:
+    """n1 after it has joined the ring. `others` is what the other members say."""
+
+    def __init__(self, made: Decider, **others):
+        self.others, self.now, self.lines = others, 0.0, []
+        peers = SpeakerPods(own_address="198.18.0.1")
+        self.ring = RingKeeper(
+            node="n1",
+            version="0",
+            options=RingOptions(bind_address="198.18.0.1", labels="a=b", namespace="x"),
+            peers=peers,
+            rng=random.Random(1),
+            on_event=lambda _: None,
+            on_joined=lambda: None,
+            on_keys=lambda _: None,
+            others=lambda _: True,
+        )
+        self.ring._looked = True
+        self.ring.members = lambda: {
+            name: MemberView(name, "", 0, MemberState.ALIVE, 1, said.encode(), None, 0.0)
+            for name, said in self.others.items()
+        }
+        self.state = SpeakerState(
+            node="n1",
+            version="0",
+            started=0.0,
+            wall=str,
+            decider=made,
+            peers=peers,
+            complaints=PeerComplaints(),
+            ring_enabled=True,
+            ring_encrypted=False,
+            joined=True,
+        )
+        self.keeper = shell.BootKeeper(self.state, self.ring, self.lines.append, booted=True)
+
+    def withholds(self, after=1.0):
+        self.now += after
+        self.keeper.update(self.now, tick=True)
+        return lost_by(self.ring.said)
+
+
+def test_a_node_that_gave_up_says_so():
+    booted = Booted(decider(WEB), n2=RUNNING)
+    assert (booted.withholds(), booted.withholds(70), booted.ring.said.gave_up) == (ALL, ALL, False)
+    assert booted.withholds(BOOT_WAIT_S - 70) == NOTHING
+    assert (booted.ring.said.waiting, booted.ring.said.gave_up, booted.state.wait) == (False, True, None)
+
+
+@pytest.mark.parametrize(("then", "withheld"), [(GAVE_UP, NOTHING), (RUNNING, ALL)])
+def test_in_a_cold_start_a_node_gives_way_only_to_one_with_proof(then, withheld):
+    booted = Booted(decider(WEB), n2=WAITING)
+    assert booted.withholds() == NOTHING
+    booted.others["n2"] = then
+    assert booted.withholds() == withheld
+
+
+def test_a_returning_node_leaves_its_addresses_to_one_that_gave_up_earlier():
+    assert Booted(decider(WEB), n2=GAVE_UP).withholds() == ALL
+
+
+def test_a_late_configuration_does_not_make_the_node_eligible():
+    made = decider(WEB)
+    config, made.config = made.config, None
+    booted = Booted(made, n2=RUNNING)
+    assert booted.withholds() == ALL
+    made.set_config(config)
+    assert (booted.withholds(), made.pending) == (ALL, True)
+    settled(made)
+    assert booted.withholds() == ALL
+
+
+def test_a_cluster_without_a_configuration_has_ready_speakers():
+    made = decider()
+    config, made.config = made.config, None
+    booted = Booted(made, n2=WAITING)
+    booted.withholds()
+    assert booted.state.why_not_ready() is None
+    made.set_config(config)
+    assert booted.withholds() == NOTHING
+
+
+def test_prefixes_that_do_not_fit_cause_no_outage_and_are_reported():
+    mixed = [(f"198.18.1.{each}", "Local", (EVERYWHERE, ONLY_HERE)[each % 2]) for each in range(200)]
+    booted = Booted(decider(WEB, *mixed), n2=RUNNING)
+    assert booted.withholds() == NOTHING
+    booted.others["n3"] = RUNNING
+    assert booted.withholds() == NOTHING
+    assert booted.state.wait == WaitStatus(POD_NETWORK, ("n2",), keeps_addresses=True)
+    assert [each.event for each in booted.lines] == ["waitingForPodNetwork", "bootWaitKeepsAddresses"]
