@@ -42,13 +42,12 @@ class Served(NamedTuple):
 def serving(
     settings: LabSettings, run_dir: Path, outside: socket.socket
 ) -> AbstractAsyncContextManager[Served]:
-    """Serve the API on the management network, and on a listening socket of the host's network namespace.
-
-    The client's loopback gets the same port, so that one kubeconfig works in both places.
-    """
-    with inside(CLIENT.name):
-        of_client = listening_socket(*outside.getsockname()[:2])
-    return (_real if settings.kubernetes == "real" else _embedded)(settings, run_dir, [outside, of_client])
+    """Serve the API on the management network, and on a listening socket of the host's network namespace."""
+    listeners = [outside]
+    if settings.api_in_client:
+        with inside(CLIENT.name):
+            listeners.append(listening_socket(*outside.getsockname()[:2]))
+    return (_real if settings.kubernetes == "real" else _embedded)(settings, run_dir, listeners)
 
 
 def _networks(settings: LabSettings) -> tuple[IPv4Network | IPv6Network, ...]:

@@ -55,6 +55,8 @@ class LabSettings(msgspec.Struct, frozen=True):
     """The mode of Kubernetes' own kube-proxy."""
     relay: bool = False
     """The embedded lab's stand-in for kube-proxy gives its table kube-proxy's name, so the speakers run their relay."""
+    api_in_client: bool = True
+    """The API server also listens on the client's loopback, so the kubeconfig works there. That takes one of the client's ports."""
     kubelet: bool = False
     """Real kubelets run the Pods with containerd, and kube-proxy is a DaemonSet. It needs `kubernetes="real"`, root and no IPv6.
     Only the images of the lab's `archives` exist then. The kubelet's timers have their defaults, and no Pod may be privileged."""

@@ -336,6 +336,8 @@ async def _lab(variant: Variant) -> Lab:
         kubernetes="real",
         proxy_mode=variant.proxy_mode,
         routers=() if variant.announce == "layer2" else ("frr",),
+        # The clients bind nearly every port in turn.
+        api_in_client=False,
         restart_s=1.0,
         restart_backoff_s=1.0,
         images={
