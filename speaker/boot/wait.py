@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from collections.abc import Set as AbstractSet
+from typing import Final
 
 from announcer.relay.probes import Probe
 from speaker.boot.podnetwork import PodNetwork, Targets
 from speaker.logevents import Line
 from speaker.status import BOOT_WAIT_S, KUBE_PROXY, POD_NETWORK, WaitStatus
+
+_RESTART_WAIT_S: Final = 30
+"""A node that never gets kube-proxy waits for it at every start of its speaker."""
 
 
 class BootWait:
@@ -20,6 +24,7 @@ class BootWait:
     def __init__(self, targets: Callable[[], Targets | None], *, booted: bool) -> None:
         self._targets = targets
         self._pods = PodNetwork() if booted else None
+        self._limit_s = BOOT_WAIT_S if booted else _RESTART_WAIT_S
         self._until: float | None = None
         self._lacks_kube_proxy = False
         self._had_no_target = False
@@ -39,7 +44,7 @@ class BootWait:
     ) -> None:
         """Take the current facts, a few times a second. `others` are the nodes that may own addresses and do not wait."""
         if self._until is None and configured:
-            self._until = now + BOOT_WAIT_S
+            self._until = now + self._limit_s
         self._lacks_kube_proxy = lacks_kube_proxy and not self.expired
         if self._until is not None and now >= self._until and not self.expired:
             self._expire()
@@ -87,9 +92,9 @@ class BootWait:
         if status is None or status.reason in self._logged:
             return
         if status.reason == KUBE_PROXY:
-            self._outputs.append(Line("info", "waitingForKubeProxy", {"seconds": BOOT_WAIT_S}))
+            self._outputs.append(Line("info", "waitingForKubeProxy", {"seconds": self._limit_s}))
         elif status.nodes:
-            self._outputs.append(Line("info", "waitingForPodNetwork", {"seconds": BOOT_WAIT_S}))
+            self._outputs.append(Line("info", "waitingForPodNetwork", {"seconds": self._limit_s}))
         else:
             return  # There may be nothing to probe.
         self._logged.add(status.reason)

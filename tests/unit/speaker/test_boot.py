@@ -96,7 +96,8 @@ def test_both_waits_share_one_deadline():
 def test_the_wait_for_kube_proxy_ends_also_after_a_restart():
     restarted = Node(booted=False)
     restarted.lacks_kube_proxy = True
-    assert restarted.run(BOOT_WAIT_S + 1) is None
+    assert restarted.run(29).reason == KUBE_PROXY
+    assert restarted.run(2) is None
     assert restarted.lines == ["waitingForKubeProxy", "kubeProxyMissing"]
 
 
