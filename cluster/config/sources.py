@@ -236,11 +236,16 @@ class Sources:
         return dataclasses.replace(reading, found=found, advertisements=verdict.advertisements)
 
     def _outdated(self, stored: Config, valid_part: Config) -> bool:
-        """Whether an address in use is missing in the stored pools, or lacks an advertisement that the live objects give it."""
+        """Whether an address in use is missing in the stored pools, or lacks an advertisement that the live objects give it.
+
+        A stored pool that was deleted or renamed since counts as missing: running speakers still announce its addresses.
+        """
+        networks = (network for each in self.stored.pools for network in networks_in(each))
+        before = Pool("", networks=tuple(networks))
         for service in self._shown.values():
             from_pool = service.metadata.annotations.get(FROM_POOL) in self.resources[POOL]
             for address in reserved_addresses(service) or _addresses(service):
-                if from_pool and not stored.allows(address):
+                if (from_pool or before.contains(address)) and not stored.allows(address):
                     return True
                 if _is_advertised(valid_part, address) and not _is_advertised(stored, address):
                     return True

@@ -90,6 +90,21 @@ def test_a_copy_from_before_a_rollback_changes_nothing(copy, live):
     assert started(copy, *live, using="198.18.1.5").reading() == sources(*live).reading()
 
 
+@pytest.mark.parametrize("b", [B, with_uid(pool(name="b", addresses="x"))], ids=["valid", "invalid"])
+def test_a_renamed_pool_in_use_makes_the_copy_only_a_fallback(b):
+    given = stored(A, B, ALL), with_uid(pool(name="a2", addresses="198.18.1.0/244")), b, ALL
+    assert applied(started(*given)) == config(B, ALL)
+    made = started(*given, using="198.18.1.5")
+    other = {
+        "spec": {"type": "LoadBalancer"},
+        "status": {"loadBalancer": {"ingress": [{"ip": "198.18.2.5"}]}},
+    }
+    made.set_service("other", msgspec.convert(other, Service))
+    found = made.reading().found
+    assert applicable(found) is None
+    assert found.rest.pools == config(B, ALL).pools
+
+
 def test_only_services_of_the_own_class_show_that_a_copy_is_outdated():
     given = stored(B, ALL), A, B, ALL, OVERLAP
     assert applied(started(*given, using="198.18.1.200", of_class="x")) == config(B, ALL)
