@@ -44,12 +44,12 @@ def bad_flags(annotations: Mapping[str, str], *keys: str) -> Iterator[str]:
             yield ignored(error)
 
 
-def is_on(annotations: Mapping[str, str], key: str) -> bool:
-    """Whether `flag` is true. A bad value counts as absent."""
+def is_on(annotations: Mapping[str, str], key: str, last_good: bool = False) -> bool:
+    """Whether `flag` is true. A bad value counts as `last_good`."""
     try:
         return bool(flag(annotations, key))
     except ConfigError:
-        return False
+        return last_good
 
 
 def reserved_addresses(service: Service) -> tuple[Address, ...]:

@@ -38,10 +38,11 @@ from cluster.text import quoted, shown
 DATA_KEY: Final = "config"
 
 
-def config_of(config_map: ConfigMap) -> Config:
+def config_of(config_map: ConfigMap, last_good: Config | None = None) -> Config:
     """The configuration in a ConfigMap's `config` key; empty, or a ConfigMap without any key, is the empty configuration.
 
     Raises ConfigError, also where there are other keys only: after a slip of the pen no address may be taken back.
+    Bad next hops count as those of `last_good`.
     """
     data = config_map.data or {}
     if config_map.binary_data and DATA_KEY not in data:
@@ -58,7 +59,9 @@ def config_of(config_map: ConfigMap) -> Config:
     try:
         hops, bad = next_hops_of(annotations.get(ANNOTATION, "")), []
     except ConfigError as error:
-        hops, bad = [], [f"ConfigMap {name}: {ignored(error)}"]
+        before = last_good.peers if last_good is not None else ()
+        hops = list(dict.fromkeys(peer.next_hops for peer in before if peer.next_hops is not None))
+        bad = [f"ConfigMap {name}: {ignored(error)}"]
     next_hops = given(config.peers, hops, remarks)
     peers = tuple(dataclasses.replace(peer, next_hops=next_hops.get(peer)) for peer in config.peers)
     pools, more = pinged(config.pools, annotations.get(PING, ""), name)

@@ -47,12 +47,12 @@ def applicable(found: Config | Refusal) -> Config | None:
     return found.rest if found.bgp_only or found.stored else None
 
 
-def read_config(config_map: ConfigMap | None) -> Config | Refusal:
+def read_config(config_map: ConfigMap | None, last_good: Config | None = None) -> Config | Refusal:
     """The configuration that the objects describe. `config_map` is None where there is none; that is MISSING."""
     if config_map is None:
         return MISSING
     try:
-        return config_of(config_map)
+        return config_of(config_map, last_good)
     except ConfigError as error:
         return Refusal(str(error))
 

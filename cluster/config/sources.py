@@ -98,7 +98,7 @@ class Sources:
 
     def set_config_map(self, config_map: ConfigMap | None) -> bool:
         """The ConfigMap came or changed; None: it is gone."""
-        self._config_map, self._of_config_map = config_map, read_config(config_map)
+        self._config_map, self._of_config_map = config_map, read_config(config_map, self._last_good)
         self._had_config_map |= config_map is not None
         if isinstance(self._of_config_map, Config):
             self._last_good = self._of_config_map
@@ -207,13 +207,13 @@ class Sources:
     def reading(self) -> Reading:
         """What is in force from now on."""
         reading = self._reading()
-        valid = applicable(reading.found) is not None
-        self._had_valid |= valid
+        config = applicable(reading.found)
+        self._had_valid |= config is not None
         if self._last != "resources":
             return reading
         reading = dataclasses.replace(reading, advertisements=self.verdict().advertisements)
-        if valid:
-            return dataclasses.replace(reading, valid=lastvalid.last_valid_of(self.resources))
+        if config is not None:
+            return dataclasses.replace(reading, valid=lastvalid.last_valid_of(self.resources, config))
         return reading if self._had_valid else self._with_stored(reading)
 
     def _verdict_on(self, stored: lastvalid.LastValid) -> Verdict:

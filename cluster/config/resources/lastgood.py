@@ -1,4 +1,4 @@
-"""What stays of a BGP object that has become invalid: its last good state, as long as the object and the process exist. Pure."""
+"""What stays of a BGP object or an annotation that has become invalid: its last good state, as long as the object and the process exist. Pure."""
 
 from __future__ import annotations
 
@@ -25,9 +25,10 @@ class Routed(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class LastGood:
-    """The BGP part of the configuration that was applied last, by name."""
+    """The BGP part and the pools of the configuration that was applied last, by name. `next_hops` are the annotations of the BGPPeers."""
 
     peers: Mapping[str, Peer] = field(default_factory=dict)
+    next_hops: Mapping[str, str] = field(default_factory=dict)
     aliases: Mapping[str, int | LargeCommunity] = field(default_factory=dict)
     routed: Mapping[str, Routed] = field(default_factory=dict)
     _homes: Lookup[Routed] = field(init=False, repr=False, compare=False)

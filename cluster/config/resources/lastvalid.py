@@ -5,13 +5,17 @@ docs/decisions/058-stored-pools.md has the reasons.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final, Literal
 
 import msgspec
 from msgspec.structs import replace
 
+from cluster.annotations import SPREAD
+from cluster.config.model import Config
+from cluster.config.ping import ANNOTATION as PING
 from cluster.config.resources.kinds import L2_ADVERTISEMENT, POOL, DatedMeta, Resource
-from cluster.config.resources.pools import FLAGS, networks_in
+from cluster.config.resources.pools import networks_in
 from cluster.config.resources.whole import Resources, read_resources
 from cluster.errors import ConfigError
 from cluster.objects import ConfigMap
@@ -35,19 +39,23 @@ class LastValid(msgspec.Struct, frozen=True, rename="camel"):
 NOTHING: Final = LastValid(1, (), ())
 
 
-def last_valid_of(resources: Resources) -> LastValid:
-    """What is stored of valid resources. Annotations of other programs stay out, because they can hold secrets."""
-    pools, advertisements = (
-        tuple(_reduced(each) for _, each in sorted(resources[kind].items()))
-        for kind in (POOL, L2_ADVERTISEMENT)
+def last_valid_of(resources: Resources, config: Config) -> LastValid:
+    """What is stored of valid resources, with the annotations that are in force in their `config`.
+
+    Annotations of other programs stay out, because they can hold secrets.
+    """
+    flags = {pool.name: {PING: pool.ping, SPREAD: pool.spread} for pool in config.pools}
+    return LastValid(
+        1,
+        tuple(_reduced(each, flags[name]) for name, each in sorted(resources[POOL].items())),
+        tuple(_reduced(each, {}) for _, each in sorted(resources[L2_ADVERTISEMENT].items())),
     )
-    return LastValid(1, pools, advertisements)
 
 
-def _reduced(resource: Resource) -> Resource:
+def _reduced(resource: Resource, flags: Mapping[str, bool]) -> Resource:
     meta = resource.metadata
-    flags = {key: value for key, value in meta.annotations.items() if key in FLAGS}
-    return Resource(DatedMeta(meta.name, uid=meta.uid, labels=meta.labels, annotations=flags), resource.spec)
+    on = {key: "true" for key, value in flags.items() if value}
+    return Resource(DatedMeta(meta.name, uid=meta.uid, labels=meta.labels, annotations=on), resource.spec)
 
 
 def encoded(valid: LastValid) -> str:

@@ -36,8 +36,8 @@ class WrittenPool(NamedTuple):
             yield from (Prefix(network, self.pool.name, f"spec.addresses[{number}]") for network in entry)
 
 
-def pool_of(resource: Resource) -> WrittenPool:
-    """What the object says. Raises ConfigError."""
+def pool_of(resource: Resource, last_good: Pool | None = None) -> WrittenPool:
+    """What the object says. A bad value of an annotation counts as that of `last_good`. Raises ConfigError."""
     spec = spec_of(resource, PoolSpec)
     entries, count = [], 0
     for number, text in enumerate(spec.addresses):
@@ -57,8 +57,8 @@ def pool_of(resource: Resource) -> WrittenPool:
         avoid_buggy_ips=spec.avoid_buggy_ips,
         priority=allocation.priority if allocation is not None else 0,
         reservation=_reservation(allocation) if allocation is not None else None,
-        ping=is_on(resource.metadata.annotations, PING),
-        spread=is_on(resource.metadata.annotations, SPREAD),
+        ping=is_on(resource.metadata.annotations, PING, last_good is not None and last_good.ping),
+        spread=is_on(resource.metadata.annotations, SPREAD, last_good is not None and last_good.spread),
     )
     return WrittenPool(pool, resource.metadata.labels, entries, largest_blocks(entries))
 

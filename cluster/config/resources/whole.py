@@ -85,7 +85,7 @@ def read_resources(
     """The configuration that the objects describe. `nodes` are the labels of each Node, if they are known. Never raises.
 
     Where two objects contradict each other both have the error, and one is left out of `Refusal.rest`: mostly the younger.
-    An invalid BGP object has its state of `last_good` there.
+    An invalid BGP object or annotation has its state of `last_good` there.
     """
     reader = _Reader(resources, secrets, nodes, last_good)
     config, applied = reader.config()
@@ -160,7 +160,7 @@ class _Reader:
         config = Config(
             pools, tuple(peers[name] for name in sorted(peers)), MappingProxyType(plain), source="resources"
         )
-        return config, LastGood(sessions, aliases, routed)
+        return config, LastGood(sessions, hops, aliases, routed)
 
     def _oldest_first(self, kind: Kind) -> dict[str, Resource]:
         found = sorted(self._resources.get(kind, {}).values(), key=lambda each: each.metadata.age)
@@ -196,7 +196,8 @@ class _Reader:
 
     def _pools(self) -> dict[str, WrittenPool]:
         pools, count = {}, 0
-        for name, each in self._each(POOL, pool_of).items():
+        last = {name: each.pool for name, each in self._last.routed.items()}
+        for name, each in self._each(POOL, lambda one: pool_of(one, last.get(one.metadata.name))).items():
             annotations = self._resources[POOL][name].metadata.annotations
             self.ignored += [Finding(POOL, name, text) for text in bad_flags(annotations, *FLAGS)]
             if count + len(each.pool.networks) > MAX_PREFIXES:
@@ -238,6 +239,8 @@ class _Reader:
                 hops = _with_hops(hops, name, text)
             except ConfigError as error:
                 self.ignored.append(Finding(PEER, name, ignored(error)))
+                with suppress(ConfigError, KeyError):
+                    hops = _with_hops(hops, name, self._last.next_hops[name])
         return hops
 
     def _peers(self) -> dict[str, Peer]:

@@ -165,10 +165,55 @@ def test_neither_passwords_nor_foreign_annotations_are_stored():
     ("make", "key"),
     [(pool, "vipring.io/spread"), (pool, "vipring.io/ping"), (peer, "vipring.io/next-hops")],
 )
-def test_a_bad_annotation_is_ignored(make, key):
+def test_a_bad_annotation_counts_as_absent_at_the_start(make, key):
     plain = pool(), l2(), peer()
     found = config(*plain, make(annotations={key: "yes"}))
     assert (found.pools, found.peers) == (config(*plain).pools, config(*plain).peers)
     (line,) = found.ignored
     assert f" a: metadata.annotations.{key}: " in line
     assert line in found.remarks
+
+
+HOPS = "198.18.0.10/24"
+
+
+@pytest.mark.parametrize(
+    ("make", "key", "good", "bad"),
+    [
+        (pool, "vipring.io/spread", "True", "yes"),
+        (pool, "vipring.io/ping", "TRUE", "ture"),
+        (peer, "vipring.io/next-hops", HOPS, f"{HOPS}, 198.18.0.11"),
+    ],
+)
+def test_a_running_process_keeps_the_last_good_value_of_an_annotation(make, key, good, bad):
+    plain = pool(), l2(), peer()
+    made = sources(*plain, make(annotations={key: good}))
+    before = made.reading()
+    assert not before.found.ignored
+    assert before.found != config(*plain)
+    for text in (bad, f"{bad}!"):
+        after = sources(make(annotations={key: text}), into=made).reading()
+        assert (after.found.pools, after.found.peers) == (before.found.pools, before.found.peers)
+        assert len(after.found.ignored) == 1
+        assert after.valid == before.valid, "the stored copy keeps it too"
+    assert applied(sources(make(), into=made)) == config(*plain)
+    assert applied(sources(make(annotations={key: bad}), into=made)).pools == config(*plain).pools
+
+
+def test_a_running_process_keeps_the_last_good_next_hops_of_a_config_map():
+    made = Sources()
+
+    def read(text):
+        tree = {
+            "metadata": {"annotations": {"vipring.io/next-hops": text}},
+            "data": {"config": "peers: [{my-asn: 64512, peer-asn: 64500, peer-address: 198.18.0.1}]"},
+        }
+        made.set_config_map(msgspec.convert(tree, ConfigMap))
+        return made.reading().found
+
+    before = read(HOPS)
+    assert before.peers[0].next_hops is not None
+    for text in (f"{HOPS}, 198.18.0.11", "x"):
+        after = read(text)
+        assert (after.peers, len(after.ignored)) == (before.peers, 1)
+    assert read("").peers[0].next_hops is None
