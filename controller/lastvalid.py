@@ -25,7 +25,7 @@ _APPLY: Final = "application/apply-patch+yaml"
 
 
 class LastValidWriter:
-    """Writes while this controller leads. It asks nothing of the API server before the resources were valid once."""
+    """Writes while this controller leads. It asks nothing of the API server before it has valid objects, live or stored."""
 
     def __init__(self, client: ApiClient, namespace: str, lease: LeaderElection, rng: random.Random) -> None:
         self._client = client
@@ -54,6 +54,11 @@ class LastValidWriter:
         if text != self._wanted:
             self._wanted = text
             self._news.set()
+
+    def keep(self, copy: LastValid) -> None:
+        """This stored copy is in force. It is written only if somebody deletes it."""
+        self._wanted = self._written = encoded(copy)
+        self._news.set()
 
     async def run(self) -> Never:
         """Run until cancelled."""

@@ -235,6 +235,8 @@ class Leader:
 
     def _configure(self, last_valid: LastValidWriter, reading: Reading) -> None:
         last_valid.want(reading.valid)
+        if reading.copy is not None:
+            last_valid.keep(reading.copy)
         self._counts.updates += 1
         self._about = reading.about or self._about
         self._named = {"configmap": self._options.config_name} if reading.source == "configmap" else {}

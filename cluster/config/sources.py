@@ -41,7 +41,7 @@ class Reading:
 
     `about` is the object for Events on the configuration: the ConfigMap where there is one, else the first pool.
     Where `found` is MISSING, `source` is the one that the user is taken to write. `advertisements`: see `Verdict`.
-    `valid` is what the controller stores, if the live pools and L2Advertisements are in force.
+    `valid` is what the controller stores, if the live pools and L2Advertisements are in force. `copy` is the stored one, if that is.
     """
 
     found: Config | Refusal
@@ -50,6 +50,7 @@ class Reading:
     about: ObjectReference | None = None
     advertisements: tuple[Attached[Advertisement], ...] = ()
     valid: lastvalid.LastValid | None = None
+    copy: lastvalid.LastValid | None = None
 
 
 class Sources:
@@ -233,7 +234,9 @@ class Sources:
             return dataclasses.replace(reading, found=dataclasses.replace(refusal, rest=rest))
         self._last_good_bgp = verdict.last_good
         found = dataclasses.replace(refusal, rest=config, stored=True)
-        return dataclasses.replace(reading, found=found, advertisements=verdict.advertisements)
+        return dataclasses.replace(
+            reading, found=found, advertisements=verdict.advertisements, copy=self.stored
+        )
 
     def _outdated(self, stored: Config, valid_part: Config) -> bool:
         """Whether an address in use is missing in the stored pools, or lacks an advertisement that the live objects give it.

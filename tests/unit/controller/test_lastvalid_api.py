@@ -56,6 +56,17 @@ async def test_a_controller_that_starts_allocates_from_the_stored_pools(bench):
         await copy_has(bench, ["0"])
 
 
+async def test_a_controller_that_started_from_the_copy_restores_it(bench, monkeypatch):
+    monkeypatch.setattr(lastvalid, "AGAIN_S", 0.05)
+    async with controller(bench):
+        await copy_has(bench, ["a"])
+    await create(bench, pool(name="0"))
+    async with controller(bench) as made:
+        await says(made, lambda said: said.config.loaded)
+        await bench.admin.delete(f"{MAPS}/{NAME}")
+        await copy_has(bench, ["a"])
+
+
 async def test_the_copy_is_repaired_and_emptied_when_it_would_not_fit(bench, monkeypatch):
     monkeypatch.setattr(lastvalid, "AGAIN_S", 0.05)
     async with controller(bench):
