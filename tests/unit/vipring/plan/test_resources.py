@@ -57,10 +57,9 @@ def test_the_plan_says_what_running_speakers_do_beside_an_invalid_object(run, br
 
 def test_the_plan_shows_the_stored_pools_that_processes_start_with(run):
     valid = [with_uid(pool()), with_uid(l2())]
-    gone = with_uid(pool(name="gone", addresses="198.18.2.0/24"))
     old = {**install.echo_service("old"), "status": {"loadBalancer": {"ingress": [{"ip": "198.18.2.0"}]}}}
     old["metadata"]["annotations"] = {"metallb.io/ip-allocated-from-pool": "gone"}
-    cluster = [*CLUSTER, old, *valid, stored(*valid, gone), pool(name="0")]
+    cluster = [*CLUSTER, old, *valid, stored(*valid), pool(name="0")]
     said = run("plan --json", cluster, code=1)
     assert (said["refused"], list(said["owners"])) == (True, ["198.18.1.0"])
     assert said["allocations"]["default/old"]["ips"] == ["198.18.2.0"], "its grace period does not run"
