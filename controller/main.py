@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import socket
 import time
 from collections.abc import Mapping
 from functools import partial
@@ -14,14 +15,18 @@ import msgspec
 import structlog
 from prometheus_client import CollectorRegistry
 
+from cluster.backoff import MAX_RETRY_AFTER_S
 from cluster.client import ApiClient
 from cluster.errorlog import ErrorLogFilter
+from cluster.errors import ApiError, ClusterError, UnreachableError
 from cluster.events import EventRecorder
 from cluster.watch import ObjectSkipped, Recovered, Trouble
 from controller.leader import Leader
-from controller.leaderelection import LeaderElection
+from controller.leaderelection import ANSWER_S, LeaderElection
+from controller.lease import LOOK_S
 from controller.metrics import Counts, Duty, EventCounts, registry
 from controller.options import ControllerOptions
+from controller.predecessors import OF_DEPLOYMENTS, OwnedPod, predecessors, why_waiting
 from controller.status import controller_status
 
 log = structlog.get_logger()
@@ -45,6 +50,7 @@ class Controller:
         self._stop = anyio.Event()
         self._api_errors: dict[str, str] = {}
         self._troubles = ErrorLogFilter()
+        self._blocked = ""
 
     # For vipring/daemon/server.py
 
@@ -57,13 +63,18 @@ class Controller:
         return EventCounts() if events is None else EventCounts(events.posted, events.pending, events.dropped)
 
     def _duty(self) -> Duty:
-        candidate = self._lease.candidate
-        return Duty(self._term.core, self._lease.may_write(), candidate.standing_by, candidate.holder)
+        return Duty(
+            self._term.core, self._lease.may_write(), self._standing_by(), self._lease.candidate.holder
+        )
+
+    def _standing_by(self) -> bool:
+        """Such a controller is ready. A rolling update would otherwise never end its predecessors."""
+        return self._lease.candidate.standing_by or bool(self._blocked)
 
     def ready(self) -> str | None:
         """None once services and configuration were read from the API, or another controller is at work; else what is missing."""
         core, errors = self._term.core, self._api_errors
-        if self._lease.candidate.standing_by:
+        if self._standing_by():
             return None
         why = next(iter(errors.values()), "waiting for the API server")
         if not core.services_synced:
@@ -89,6 +100,7 @@ class Controller:
                 api_errors=dict(self._api_errors),
                 events=self._event_counts(),
                 contested=self._term.contests.present(time.monotonic()),
+                blocked=self._blocked,
             )
         )
 
@@ -111,7 +123,7 @@ class Controller:
             tasks.start_soon(events.run)
             finished = False
             async with anyio.create_task_group() as work:
-                work.start_soon(self._lease.run, lease_client)
+                work.start_soon(self._elect, lease_client)
                 work.start_soon(self._work, client, events)
                 await self._stop.wait()
                 finished = await self._term.finish()
@@ -121,6 +133,38 @@ class Controller:
             await events.flush(FLUSH_S)
             tasks.cancel_scope.cancel()
         events.give_up()
+
+    async def _elect(self, client: ApiClient) -> None:
+        """Ask for the Lease, once no Pod is left that may work without it."""
+        namespace = self._options.namespace or client.namespace
+        while True:
+            try:
+                found = await self._list_predecessors(client, namespace)
+            except ClusterError as error:
+                self._trouble("leases", Trouble(str(error), 0.0, error.status))
+                await anyio.sleep(max(LOOK_S, min(error.wait_s, MAX_RETRY_AFTER_S)))
+                continue
+            self._trouble("leases", Recovered())
+            before, self._blocked = self._blocked, why_waiting(found, namespace) if found else ""
+            if not found:
+                break
+            if self._blocked != before:
+                log.warning("waitingForOldController", pods=found, reason=self._blocked)
+            await anyio.sleep(LOOK_S)
+        await self._lease.run(client)
+
+    async def _list_predecessors(self, client: ApiClient, namespace: str) -> list[str]:
+        """Empty without the right to list Pods, which the roles of earlier versions lack."""
+        path = f"/api/v1/namespaces/{namespace}/pods"
+        with anyio.move_on_after(ANSWER_S):
+            try:
+                pods, _ = await client.list(path, OwnedPod, label_selector=OF_DEPLOYMENTS)
+            except ApiError as error:
+                if error.status != 403:
+                    raise
+                return []
+            return predecessors(pods, self._options.pod_name or socket.gethostname())
+        raise UnreachableError(f"GET {client.shown}{path}: no answer within {ANSWER_S:g} s")
 
     async def _work(self, client: ApiClient, events: EventRecorder) -> None:
         """One term after the other."""

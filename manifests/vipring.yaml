@@ -171,6 +171,9 @@ rules:
   resources: [configmaps]
   resourceNames: [vipring-last-valid]    # the last valid pools, for processes that start while the live ones are invalid
   verbs: [create, patch]
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [list]    # at the start, to wait for the end of a controller that knows no Lease
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -320,8 +323,8 @@ spec:
   # One is at work, and the other takes over when its Lease runs out.
   replicas: 2
   revisionHistoryLimit: 3
-  # The old Pods are stopped first, because this file may be applied over a controller that knows no Lease.
-  # Recreate would also wait for their end, which a node that is down never confirms.
+  # Recreate would wait for the end of every old Pod, which a node that is down never confirms.
+  # A new controller itself waits for those that know no Lease.
   strategy:
     type: RollingUpdate
     rollingUpdate: {maxSurge: 0, maxUnavailable: 100%}

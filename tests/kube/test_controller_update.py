@@ -5,10 +5,12 @@ import json
 import subprocess
 import time
 
+import msgspec
 import pytest
 
 from chaos import released
 from chaos.lab.kubernetes.plane import HOUSEKEEPING, ControlPlane
+from controller.predecessors import OF_DEPLOYMENTS, OwnedPod, predecessors
 from tests.chart.helm import CHART, MANIFESTS, Helm, objects
 from tests.contract.kubectl import Kubectl
 from tests.kube.conftest import ROOT
@@ -17,6 +19,7 @@ from tests.kube.test_chart import crd
 NUMBERS = itertools.count()
 QUICK = ("--no-hooks", "--set=crds.enabled=false")
 OLD, NEW = "v0.2.0", "next"
+SLOW = pytest.mark.slow(seconds=10)
 
 
 @pytest.fixture(scope="module")
@@ -45,8 +48,8 @@ class Namespace:
         self.kubectl("create", "namespace", name)
         self._http, self._path = http, f"/api/v1/namespaces/{name}/pods"
 
-    def pods(self):
-        return self._http.get(self._path).json()["items"]
+    def pods(self, **params):
+        return self._http.get(self._path, params=params).json()["items"]
 
     def apply(self, text, *flags, image=None):
         """The controller's account and Deployment out of a plain manifest."""
@@ -138,7 +141,12 @@ def namespace(plane):
 
 
 @pytest.mark.parametrize(
-    ("version", "replicas", "noticed"), [("helm3", 2, True), ("helm4", 2, False), ("helm4", 1, True)]
+    ("version", "replicas", "noticed"),
+    [
+        pytest.param("helm3", 2, True, marks=SLOW),
+        ("helm4", 2, False),
+        pytest.param("helm4", 1, True, marks=SLOW),
+    ],
 )
 def test_helm_upgrades_and_rolls_back(namespace, old, version, replicas, noticed):
     here = namespace(version)
@@ -153,7 +161,7 @@ def test_helm_upgrades_and_rolls_back(namespace, old, version, replicas, noticed
     assert here.spec() == first
 
 
-@pytest.mark.parametrize("flags", [(), ("--server-side",)], ids=str)
+@pytest.mark.parametrize("flags", [(), pytest.param(("--server-side",), marks=SLOW)], ids=str)
 def test_kubectl_applies_the_manifest_and_the_older_one(namespace, old, flags):
     here, before = namespace(), (old / "vipring.yaml").read_text()
     here.apply(before, *flags)
@@ -166,7 +174,7 @@ def test_kubectl_applies_the_manifest_and_the_older_one(namespace, old, flags):
     assert here.spec() == first
 
 
-def test_the_manifest_stops_a_controller_without_a_lease_before_a_new_one_is_ready(namespace):
+def test_the_manifest_stops_a_controller_without_a_lease_and_the_new_ones_wait_for_its_end(namespace):
     here = namespace()
     here.apply(released.manifest())
     list(here.until(len))
@@ -174,8 +182,14 @@ def test_the_manifest_stops_a_controller_without_a_lease_before_a_new_one_is_rea
     here.apply((MANIFESTS / "vipring.yaml").read_text(), image=f"vipring:{NEW}")
     list(here.until(lambda pods: [tag(pod) for pod in pods if not ending(pod)] == [NEW, NEW]))
     assert [tag(pod) for pod in here.pods() if ending(pod)] == [released.COMMIT]
+    pods = here.pods(labelSelector=OF_DEPLOYMENTS)
+    (before,) = (pod["metadata"]["name"] for pod in pods if ending(pod))
+    seen = msgspec.convert(pods, list[OwnedPod])
+    waits = [predecessors(seen, pod["metadata"]["name"]) for pod in pods if not ending(pod)]
+    assert waits == [[before], [before]]
 
 
+@SLOW
 def test_the_chart_starts_no_controller_beside_one_that_may_work_without_the_lease(namespace):
     here = namespace("helm4")
     flags = (*QUICK, f"--set=fullnameOverride={here.helm.namespace}")

@@ -7,7 +7,6 @@ import re
 from typing import Annotated, Final
 
 import anyio
-import msgspec
 import typer
 import yaml
 
@@ -20,10 +19,10 @@ from vipring.install.objects import RING_KEY_NAME, adapted, containers, create_o
 from vipring.manifests import NAMESPACE, documents, path
 from vipring.migrate.objects import Tree
 from vipring.migrate.ringsecret import random_key
-from vipring.migrate.workloads import RECREATE, REVISION, controller_in
+from vipring.migrate.workloads import REVISION
 from vipring.query.client import SourceError, Where
 from vipring.query.installation import locate
-from vipring.query.pods import RunningPod, controllers, speakers
+from vipring.query.pods import RunningPod, speakers
 from vipring.terminal import Context, Kubeconfig, Namespace, examples, fail, print_json, tell
 
 EXAMPLES: Final = examples(
@@ -68,14 +67,11 @@ def manifests(
         )
     if image is not None and not re.fullmatch(r"[A-Za-z0-9\[][-\w.:/@\]]*", image, re.ASCII):
         fail(f"--image: {quoted(image)} is no image; allowed: [HOST/]NAME[:TAG][@DIGEST]", 2)
-    home, has_secret, shared = namespace or NAMESPACE, False, True
+    home, has_secret = namespace or NAMESPACE, False
     running: list[RunningPod] = []
     if not offline:
-        home, running, has_secret, shared = _look(Where(kubeconfig=kubeconfig, context=context), namespace)
+        home, running, has_secret = _look(Where(kubeconfig=kubeconfig, context=context), namespace)
     first, *trees = adapted(_shipped(), home, image)
-    if not shared:
-        tell("the running controller works without the Lease, so it has to end before a new one starts")
-        next(tree for tree in trees if tree["kind"] == "Deployment")["spec"]["strategy"] = RECREATE
     if image is None:
         _check_default(next(each["image"] for tree in trees for each in containers(tree)), running)
     if has_secret:
@@ -109,8 +105,8 @@ def _check_default(default: str, running: list[RunningPod]) -> None:
     tell(f"no node can pull {default}: import it on each node, or name another one with --image")
 
 
-def _look(where: Where, namespace: str | None) -> tuple[str, list[RunningPod], bool, bool]:
-    """The namespace to install in, its speakers, whether it shows the ring's Secret, and whether its controllers require the Lease.
+def _look(where: Where, namespace: str | None) -> tuple[str, list[RunningPod], bool]:
+    """The namespace to install in, its speakers, and whether it shows the ring's Secret.
 
     Ends the command if the output would do harm, or if the cluster cannot be read: kubectl may reach it all the same.
     """
@@ -120,24 +116,16 @@ def _look(where: Where, namespace: str | None) -> tuple[str, list[RunningPod], b
             "there is no kubeconfig, so no cluster was checked. Do not apply this over MetalLB or a Helm release; "
             "--kubeconfig checks that (k3s: /etc/rancher/k3s/k3s.yaml)"
         )
-        return namespace or NAMESPACE, [], False, True
+        return namespace or NAMESPACE, [], False
     try:
         where = locate(where, namespace, assume=tell)
         pods, has_secret = anyio.run(_present, where)
-        shared = anyio.run(_require_lease, where)
     except (SourceError, ClusterError) as error:
         fail(f"{error}; {blind}")
     if refusal := next(filter(None, map(_installed_otherwise, pods)), None):
         fail(where.advice(f"{refusal}; --offline prints the manifests all the same"))
     here = [pod for pod in pods if pod.metadata.namespace == where.namespace]
-    return where.namespace, here, has_secret, shared
-
-
-async def _require_lease(where: Where) -> bool:
-    """Whether all controllers of the namespace do."""
-    async with where.client() as client:
-        pods = await controllers(client, where.namespace, ())
-    return all(controller_in({"spec": msgspec.to_builtins(pod.spec)}).requires_lease for pod in pods)
+    return where.namespace, here, has_secret
 
 
 async def _present(where: Where) -> tuple[list[RunningPod], bool]:

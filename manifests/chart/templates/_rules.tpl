@@ -71,6 +71,9 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
   resources: [configmaps]
   resourceNames: [vipring-last-valid]
   verbs: [create, patch]
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [list]
 {{- end -}}
 
 {{- define "vipring.rules.Role.speaker" -}}

@@ -1,0 +1,67 @@
+"""The Pods whose end a new controller waits for, because they know no Lease (docs/decisions/060-controller-updates.md). Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from cluster.objects import Object, PodSpec, PodStatus
+
+OF_DEPLOYMENTS: Final = "pod-template-hash"
+"""A label selector for the Pods of all Deployments. It leaves out the speakers, which may be thousands."""
+
+
+class _Owner(Object, frozen=True):
+    kind: str = ""
+    name: str = ""
+
+
+class _Metadata(Object, frozen=True):
+    name: str = ""
+    owner_references: tuple[_Owner, ...] = ()
+
+
+class OwnedPod(Object, frozen=True):
+    """A v1 Pod with its owners."""
+
+    metadata: _Metadata = _Metadata()
+    spec: PodSpec = PodSpec()
+    status: PodStatus = PodStatus()
+
+    @property
+    def replica_set(self) -> str:
+        """The name of its Deployment, a dash and the hash of its template; empty if it has no ReplicaSet."""
+        return next((each.name for each in self.metadata.owner_references if each.kind == "ReplicaSet"), "")
+
+    @property
+    def requires_lease(self) -> bool:
+        """Whether it never works without the Lease. The last such flag counts."""
+        words = " ".join(word for each in self.spec.containers for word in (*each.command, *each.args))
+        values = re.findall(r"-require-lease(?:[= ](\w+))?", words)
+        return bool(values) and values[-1].lower() != "false"
+
+
+def predecessors(pods: Sequence[OwnedPod], name: str) -> list[str]:
+    """The Pods that may work without the Lease, of other revisions of the Deployment that has the Pod `name`.
+
+    A Pod that is being deleted counts: on a node that is cut off, it runs on.
+    """
+    own = next((pod.replica_set for pod in pods if pod.metadata.name == name), "")
+    return sorted(
+        pod.metadata.name
+        for pod in pods
+        if pod.replica_set not in ("", own)
+        and pod.replica_set.rpartition("-")[0] == own.rpartition("-")[0]
+        and pod.status.phase not in ("Succeeded", "Failed")
+        and not pod.requires_lease
+    )
+
+
+def why_waiting(names: Sequence[str], namespace: str) -> str:
+    """The reason and the remedy, for the log and /status."""
+    pods = " ".join(names)
+    return (
+        f"waiting for the end of Pod {pods}, which may assign addresses without the Lease; "
+        f"if its node is switched off, run `kubectl delete pod --force -n {namespace} {pods}`"
+    )
