@@ -1,0 +1,70 @@
+"""Process 1 of a guest. It runs the cases that guest.py names on the second serial port.
+
+Each case is a fork, because importing takes seconds under emulation.
+"""
+
+import gc
+import importlib
+import json
+import os
+import select
+import signal
+import tempfile
+import traceback
+import tty
+from collections.abc import Callable
+from typing import NoReturn
+
+from announcer.child import start
+from chaos.lab import kernel
+from tests.kernels import forking
+
+LIMIT_S = 300
+"""By the guest's clock."""
+
+
+def run(case: Callable[[], None]) -> tuple[int, str]:
+    """The exit status and output of a case, which is process 1 of its own namespaces."""
+    with tempfile.TemporaryFile() as output:
+        kernel.unshare(kernel.CLONE_NEWPID)
+        if not (pid := os.fork()):
+            _child(case, output.fileno())
+        kernel.enter("/proc/self/ns/pid", kernel.CLONE_NEWPID)
+        with open(os.pidfd_open(pid), "rb") as ended:
+            if not select.select([ended], [], [], LIMIT_S)[0]:
+                os.write(output.fileno(), f"killed after {LIMIT_S} s".encode())
+                os.kill(pid, signal.SIGKILL)
+        status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+        output.seek(0)
+        return status, output.read().decode(errors="replace")
+
+
+def _child(case: Callable[[], None], output: int) -> NoReturn:
+    try:
+        os.dup2(output, 1)
+        os.dup2(output, 2)
+        kernel.unshare(kernel.CLONE_NEWNET | kernel.CLONE_NEWNS)
+        kernel.mount("proc", "/proc", "proc")
+        gc.freeze()
+        gc.enable()
+        case()
+    except BaseException:  # noqa: BLE001 - the test shows it
+        traceback.print_exc()
+        os._exit(1)
+    os._exit(0)
+
+
+def main() -> None:
+    assert os.getpid() == 1, "this runs only in a guest"
+    start.spawn = forking.spawn
+    gc.disable()
+    with open("/dev/ttyS1") as requests, open("/dev/ttyS1", "w") as answers:
+        tty.setraw(requests)
+        print(json.dumps(os.uname().release), file=answers, flush=True)
+        for line in requests:
+            module, name = json.loads(line)
+            print(json.dumps(run(importlib.import_module(module).CASES[name])), file=answers, flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,60 @@
+"""The rules load with the manifest's capabilities. These cases run first, so the kernel must load each module on demand."""
+
+import tempfile
+from pathlib import Path
+
+from announcer.child import privileges
+from announcer.relay import nftables, spreadrules
+from announcer.relay.messages import Available, SpreadAddress, Unavailable
+from announcer.relay.netlink import Netfilter
+from announcer.relay.rules import TABLE
+from announcer.relay.table import Table
+from tests.lab.relay_cases import Cases
+from tests.lab.relay_hosts import IP, VERSIONS, VIP, packed
+
+CASES = Cases()
+case = CASES.add
+
+
+def begin() -> None:
+    assert "nft_dup_ipv4" not in Path("/proc/modules").read_text(), "an earlier case has loaded the rules"
+    # Of the manifest's two capabilities, the relay's process keeps this one.
+    privileges.keep_only({"NET_ADMIN"})
+    for ip in IP.values():
+        nftables.run_script(f"table {ip} kube-proxy {{ chain services {{ accept; }}; }}")
+
+
+def load(version: int, *, spreading: bool) -> Available | Unavailable:
+    """Write one rule set, and return what the speaker would learn."""
+    events = []
+    table = Table(version, events.append)
+    table.remove()
+    if spreading:
+        table.entries.stage(SpreadAddress(1, packed(VIP[version]), 0))
+    table.commit(replace=True)
+    table.sync(0)
+    (event,) = events
+    return event
+
+
+@case
+def missing_modules():
+    begin()
+    with tempfile.NamedTemporaryFile("w", dir="/etc/modprobe.d", suffix=".conf") as settings:
+        print("blacklist nft_dup_ipv4", "blacklist nft_hash", sep="\n", file=settings, flush=True)
+        refused, partly = load(4, spreading=False), load(6, spreading=True)
+    assert isinstance(refused, Unavailable), refused
+    assert "nft_dup_ipv4" in refused.detail, refused
+    # Only spreading needs nft_hash.
+    assert isinstance(partly, Available), partly
+    assert "nft_hash" in partly.cannot_spread, partly
+
+
+@case
+def four_rule_sets():
+    begin()
+    for version in VERSIONS:
+        for spreading in (False, True):
+            event = load(version, spreading=spreading)
+            assert event == Available(version, "nftables"), f"{spreading=}: {event}"
+            assert bool(nftables.rules_of(Netfilter(), version, TABLE, spreadrules.CHAIN)) == spreading

@@ -1,0 +1,105 @@
+"""A whole lab in the guest: an API server, a controller, and two nodes with their speakers."""
+
+import socket
+
+import anyio
+
+from chaos import install
+from chaos.lab import kernel
+from chaos.lab.lab import Lab
+from chaos.lab.settings import LabSettings
+from chaos.scenarios.maintenance import label
+from chaos.stage import Stage, until
+from tests.lab.relay_cases import Cases
+
+CASES = Cases()
+CONNECTIONS = 100
+WITHIN_S = 90
+
+
+async def install_with_service(stage: Stage) -> str:
+    """Returns the Service's address."""
+    objects = list(install.documents(install.vipring()))
+    for each in objects:
+        if each["kind"] == "Deployment":
+            each["spec"]["replicas"] = 1
+    *pods, service = install.echo_objects(stage.nodes, {"echo": ()})
+    service["spec"]["ports"][0]["protocol"] = "TCP"
+    await stage.lab.apply(install.manifest("namespace.yaml"))
+    await stage.lab.apply([install.secret(install.random_key()), *install.documents(install.pool_config())])
+    await stage.lab.apply([*objects, *pods, service])
+    await stage.ring_is(stage.nodes, WITHIN_S)
+
+    async def proven() -> bool:
+        views = (await stage.statuses(stage.nodes)).values()
+        return all({one.state for one in view.relay.neighbours} == {"proven"} for view in views)
+
+    await until("the relays do not prove each other", proven, WITHIN_S)
+    return (await stage.external_ips(["echo"], WITHIN_S))["echo"]
+
+
+async def announcer(stage: Stage, address: str, among: set[str]) -> str:
+    """Wait until one of these nodes announces the address, and no other."""
+
+    async def alone() -> str | None:
+        views = await stage.statuses(stage.nodes)
+        nodes = [
+            n for n, view in views.items() for vip in view.vips if vip.address == address and vip.announcing
+        ]
+        return nodes[0] if len(nodes) == 1 and nodes[0] in among else None
+
+    return await stage.lab.wait(alone, WITHIN_S, f"one of {among} announces {address}")
+
+
+def client_sockets(lab: Lab) -> list[socket.socket]:
+    with open("/proc/self/ns/net", "rb") as before:
+        kernel.enter(lab.entrance("client")[1].removeprefix("--net="), kernel.CLONE_NEWNET)
+        try:
+            return [socket.socket() for _ in range(CONNECTIONS)]
+        finally:
+            kernel.enter(f"/proc/self/fd/{before.fileno()}", kernel.CLONE_NEWNET)
+
+
+def answers(connection: socket.socket) -> bool:
+    try:
+        connection.sendall(b"?\n")
+        return connection.recv(100).endswith(b"?\n")
+    except OSError:
+        return False
+
+
+async def play(lab: Lab) -> None:
+    stage = Stage(lab)
+    address = await install_with_service(stage)
+    owner = await announcer(stage, address, set(lab.nodes))
+    connections = client_sockets(lab)
+    for each in connections:
+        each.settimeout(10)
+        each.connect((address, install.ECHO_PORT))
+    assert sum(map(answers, connections)) == CONNECTIONS
+
+    for value, among in (("true", set(lab.nodes) - {owner}), (None, {owner})):
+        await label(stage, owner, value)
+        node = await announcer(stage, address, among)
+
+        async def client_follows(node: str = node) -> bool:
+            return lab.node_mac(node) in (await lab.run("client", ["ip", "neighbour", "show", address]))[1]
+
+        await until(f"the client does not send to {node}", client_follows, WITHIN_S)
+        kept = sum(map(answers, connections))
+        print(f"{kept} of {CONNECTIONS} connections work through {node}")
+        assert kept == CONNECTIONS
+
+
+@CASES.add
+def maintenance():
+    async def main() -> None:
+        async with Lab(2, settings=LabSettings(relay=True)) as lab:
+            try:
+                await play(lab)
+            except Exception:
+                for log in lab.run_dir.rglob("*.log"):
+                    print(log, log.read_text()[-2000:])
+                raise
+
+    anyio.run(main)

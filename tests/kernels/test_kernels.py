@@ -1,0 +1,34 @@
+"""The relay and the responders on Debian's kernels. One guest for each kernel runs all its cases, in this order."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.kernels import link_cases, loading_cases, speaker_cases
+from tests.kernels.guest import Guest, booted
+from tests.kernels.packages import SUITES
+from tests.lab import relay_cases, relay_host_cases, spread_cases
+
+# Cases have their limits by the guest's clock. This one only ends a guest that hangs.
+pytestmark = [pytest.mark.kernels, pytest.mark.timeout(3600)]
+
+MODULES = (loading_cases, link_cases, relay_cases, relay_host_cases, spread_cases, speaker_cases)
+CASES = [
+    pytest.param(version, module, name, id=f"{version}-{module.__name__.rpartition('.')[2]}-{name}")
+    for version in SUITES
+    for module in MODULES
+    for name in module.CASES
+    # A whole speaker takes minutes.
+    if module is not speaker_cases or version == "6.1"
+]
+
+
+@pytest.fixture(scope="module")
+def guest(request: pytest.FixtureRequest) -> Iterator[Guest]:
+    with booted(request.param) as running:
+        yield running
+
+
+@pytest.mark.parametrize(("guest", "module", "name"), CASES, indirect=["guest"], scope="module")
+def test_case(guest: Guest, module, name: str) -> None:
+    guest.run(module, name)
