@@ -10,7 +10,7 @@ VENV   := .venv
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.stamp
 
-.PHONY: help setup tools test-tools image-tools image push wheel check-tag demo lab check check-tests test test-all test-interop kube-programs kube-tools test-kube test-relay test-spread node-programs test-nodes test-bgp test-claims bench bench-failover fuzz lint lock
+.PHONY: help setup tools test-tools image-tools image push wheel check-tag demo lab check check-tests test test-all test-interop kube-programs kube-tools test-kube test-kernels test-relay test-spread node-programs test-nodes test-bgp test-claims bench bench-failover fuzz lint lock
 
 help:  ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -87,11 +87,12 @@ test: setup  ## unit tests, simulations and the lab (12 minutes; SLOW=sample add
 	@$(MAKE) --no-print-directory kube-tools || echo "the tests that need these tools will fail"
 	$(call stages,$(STAGES))
 
-test-all:  ## every test: test, test-claims, test-interop and test-kube, with the slow tests and all of test-bgp
+test-all:  ## every test: test, test-claims, test-interop, test-kube and test-kernels, with the slow tests and all of test-bgp
 	$(MAKE) test SLOW=all
 	$(MAKE) test-claims
 	VIPRING_WHOLE_BGP=1 $(MAKE) test-interop SLOW=all
 	$(MAKE) test-kube SLOW=all
+	$(MAKE) test-kernels
 	$(MAKE) test-relay
 	$(MAKE) test-spread
 	$(MAKE) test-nodes
@@ -109,6 +110,10 @@ kube-tools: $(STAMP)  ## Helm 3 and 4, kustomize and actionlint for the tests (f
 test-kube: SYSTEM_JOBS = $(JOBS)
 test-kube: setup kube-programs kube-tools  ## tests on a real Kubernetes
 	$(call stages,$(filter-out check heavy,$(STAGES)),-m kube tests/kube)
+
+test-kernels: tools $(STAMP)  ## the relay and the responders on Debian's Linux 5.10, 6.1 and 6.12 in QEMU (15 minutes; ARGS="-k 6.1")
+	@PYTHON=$(PYTHON) ./setup-tools.sh kernels
+	$(BIN)/python -m pytest -m kernels tests/kernels $(ARGS)
 
 test-relay: setup kube-programs  ## failed requests and broken connections with real kube-proxy, and docs/figures/relay.md (90 minutes; ARGS=--help)
 	$(BIN)/python -m bench.services $(ARGS)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the system packages that the lab uses, or names them when it may not. Arguments: "test" for those that only tests
 # use too; "image" for what `make image` uses instead, and "base" for what makes a base image where no registry is reachable.
-# "venv" asks for Python's venv module alone, and "nodes" for what real kubelets need.
+# "venv" asks for Python's venv module alone; "nodes" and "kernels" for what `make test-nodes` and `make test-kernels` use.
 set -euo pipefail
 
 # command:package, or file:package
@@ -12,6 +12,8 @@ test) wanted="$lab ping:iputils-ping iptables-legacy:iptables tcpdump:tcpdump ku
   wanted="$wanted chromium:chromium npm:npm promtool:prometheus" ;;
 image) wanted="buildah:buildah newuidmap:uidmap" ;;
 nodes) wanted="containerd:containerd runc:runc /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox-static" ;;
+kernels) wanted="qemu-system-x86_64:qemu-system-x86 modprobe:kmod iptables-legacy:iptables"
+  wanted="$wanted /usr/share/keyrings/debian-archive-keyring.gpg:debian-archive-keyring" ;;
 venv) wanted="" ;;
 base) wanted="mmdebstrap:mmdebstrap" ;;
 *) wanted="$lab" ;;

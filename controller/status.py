@@ -42,6 +42,7 @@ class ControllerStatus(msgspec.Struct, frozen=True):
     another controller writes, with what it puts there. `events` counts the Kubernetes Events of this process.
     `warnings` is what else is wrong, by service. `holder` is the pod that has the Lease. A controller that stands by
     is not `at_work`, and knows no pools or services. `waiting` names the services in their grace period, with the reason.
+    `blocked` says why it does not ask for the Lease yet, with the remedy.
     """
 
     version: str
@@ -59,6 +60,7 @@ class ControllerStatus(msgspec.Struct, frozen=True):
     at_work: bool = True
     holder: str = ""
     waiting: dict[str, str] = {}
+    blocked: str = ""
 
 
 def controller_status(
@@ -70,6 +72,7 @@ def controller_status(
     api_errors: dict[str, str],
     contested: dict[str, list[str]],
     events: EventCounts,
+    blocked: str = "",
 ) -> ControllerStatus:
     """The document as of now. `api_errors` are the present failures by kind of object."""
     core = duty.core
@@ -100,4 +103,5 @@ def controller_status(
         at_work=duty.at_work,
         holder=duty.holder,
         waiting=dict(sorted(core.grace.waiting.items())),
+        blocked=blocked,
     )

@@ -15,10 +15,10 @@ import pytest
 from tests.seed import resolved_seed
 
 TESTS = Path(__file__).parent
-ORDER = ("unit", "released", "property", "simulation", "fuzz", "chart", "contract", "lab", "interop", "kube")
+ORDER = ("unit", "released", "property", "simulation", "fuzz", "chart", "contract", "lab", "interop", "kube", "kernels")
 STAGES = ("alone", "heavy", "system", "check")
 """A test with several markers belongs to the first stage that matches."""
-SYSTEM_FOLDERS = ("chart", "contract", "lab", "interop", "kube")
+SYSTEM_FOLDERS = ("chart", "contract", "lab", "interop", "kube", "kernels")
 """Every test in these folders has the marker `system`."""
 
 

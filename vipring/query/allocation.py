@@ -68,7 +68,7 @@ def hindrance(key: str, pod: RunningPod, status: ControllerStatus | None, silenc
 
 def why_no_leader(standby: ControllerStatus) -> str:
     """Why no controller is at work, by one that stands by."""
-    why = standby.api_errors.get("leases", "one takes the Lease over within some 10 s")
+    why = standby.api_errors.get("leases", standby.blocked or "one takes the Lease over within some 10 s")
     return f"no controller is at work: {shown(why, 500)}"
 
 
