@@ -67,6 +67,9 @@ KEPT = {
         "controller: get services",
         "controller: update services/status",
     },
+    "a server-side apply needs it for a new object, but is audited as a patch": {
+        "controller: create configmaps",
+    },
 }
 """Rights that this test need not see in use, by the reason why they stay."""
 
