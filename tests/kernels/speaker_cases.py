@@ -8,8 +8,10 @@ from chaos import install
 from chaos.lab import kernel
 from chaos.lab.lab import Lab
 from chaos.lab.settings import LabSettings
+from chaos.lab.waiting import wait
 from chaos.scenarios.maintenance import label
-from chaos.stage import Stage, until
+from chaos.stage import Stage
+from cluster.errors import ClusterError
 from tests.lab.relay_cases import Cases
 
 CASES = Cases()
@@ -17,9 +19,14 @@ CONNECTIONS = 100
 WITHIN_S = 90
 
 
+async def until(what: str, condition):
+    """Ask rarely, because all processes share one emulated CPU."""
+    return await wait(condition, WITHIN_S, what, every_s=2, excused=(ClusterError,))
+
+
 async def install_with_service(stage: Stage) -> str:
     """Returns the Service's address."""
-    objects = list(install.documents(install.vipring()))
+    objects = list(install.documents(install.vipring(["--fast-lane-pace=1s"])))
     for each in objects:
         if each["kind"] == "Deployment":
             each["spec"]["replicas"] = 1
@@ -28,13 +35,13 @@ async def install_with_service(stage: Stage) -> str:
     await stage.lab.apply(install.manifest("namespace.yaml"))
     await stage.lab.apply([install.secret(install.random_key()), *install.documents(install.pool_config())])
     await stage.lab.apply([*objects, *pods, service])
-    await stage.ring_is(stage.nodes, WITHIN_S)
 
     async def proven() -> bool:
         views = (await stage.statuses(stage.nodes)).values()
-        return all({one.state for one in view.relay.neighbours} == {"proven"} for view in views)
+        states = [{one.state for one in view.relay.neighbours} for view in views if view.ready]
+        return states == [{"proven"}] * len(stage.nodes)
 
-    await until("the relays do not prove each other", proven, WITHIN_S)
+    await until("ready speakers that prove each other", proven)
     return (await stage.external_ips(["echo"], WITHIN_S))["echo"]
 
 
@@ -48,7 +55,7 @@ async def announcer(stage: Stage, address: str, among: set[str]) -> str:
         ]
         return nodes[0] if len(nodes) == 1 and nodes[0] in among else None
 
-    return await stage.lab.wait(alone, WITHIN_S, f"one of {among} announces {address}")
+    return await until(f"one of {among} announces {address}", alone)
 
 
 def client_sockets(lab: Lab) -> list[socket.socket]:
@@ -85,7 +92,7 @@ async def play(lab: Lab) -> None:
         async def client_follows(node: str = node) -> bool:
             return lab.node_mac(node) in (await lab.run("client", ["ip", "neighbour", "show", address]))[1]
 
-        await until(f"the client does not send to {node}", client_follows, WITHIN_S)
+        await until(f"the client sends to {node}", client_follows)
         kept = sum(map(answers, connections))
         print(f"{kept} of {CONNECTIONS} connections work through {node}")
         assert kept == CONNECTIONS

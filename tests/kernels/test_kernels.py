@@ -1,6 +1,8 @@
 """The relay and the responders on Debian's kernels. One guest for each kernel runs all its cases, in this order."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from functools import lru_cache
 
 import pytest
 
@@ -24,11 +26,18 @@ CASES = [
 
 
 @pytest.fixture(scope="module")
-def guest(request: pytest.FixtureRequest) -> Iterator[Guest]:
-    with booted(request.param) as running:
-        yield running
+def guest_with() -> Iterator[Callable[[str], Guest]]:
+    """Keeps the latest guest running. With a parametrised fixture, pytest would reorder the cases."""
+    with ExitStack() as running:
+
+        @lru_cache(maxsize=1)
+        def switch_to(version: str) -> Guest:
+            running.close()
+            return running.enter_context(booted(version))
+
+        yield switch_to
 
 
-@pytest.mark.parametrize(("guest", "module", "name"), CASES, indirect=["guest"], scope="module")
-def test_case(guest: Guest, module, name: str) -> None:
-    guest.run(module, name)
+@pytest.mark.parametrize(("version", "module", "name"), CASES)
+def test_case(guest_with, version: str, module, name: str) -> None:
+    guest_with(version).run(module, name)
