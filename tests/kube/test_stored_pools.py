@@ -29,7 +29,12 @@ async def test_an_address_answers_after_all_processes_started_beside_an_invalid_
                 (await lab.api.list(f"{CORE}/configmaps", dict, field_selector=f"metadata.name={NAME}"))[0]
             )
 
+        async def findings():
+            return {(each["severity"], each["id"]) for each in (await cluster.vipring("status"))["findings"]}
+
         await until("the pools are not stored", is_stored, SOON_S)
+        # The copy holds the values in force, so processes that start from it do not see this one.
+        assert ("warning", "AnnotationIgnored") in await findings()
         twice = "198.18.1.0/28, 198.18.1.8/29"
         await cluster.apply(pool(addresses=twice, annotations={"vipring.io/spread": "yes"}))
         await cluster.shows(STATE, lambda each: each["result"], ["Invalid"] * 3)
@@ -51,5 +56,4 @@ async def test_an_address_answers_after_all_processes_started_beside_an_invalid_
         await lab.apply([install.echo_service("new")])
         await stage.external_ips(["web", "new"], SOON_S)
         await cluster.shows(STATE, lambda each: each["result"], ["Invalid"] * 3)
-        found = {(each["severity"], each["id"]) for each in (await cluster.vipring("status"))["findings"]}
-        assert found >= {("error", "ConfigRefused"), ("warning", "AnnotationIgnored")}
+        assert ("error", "ConfigRefused") in await findings()
