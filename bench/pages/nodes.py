@@ -36,6 +36,8 @@ def _effect(found: Found, case: str) -> str:
 
 def measured(found: Found) -> list[str]:
     """The table, where it comes from, and what was not kept."""
+    if not found:
+        return ["No series is recorded. `make test-nodes` writes its table here."]
     runs = {name: len(node_series.results(found, name)) for name in CASES}
     rows = [[CASES[name].summary, str(count), _effect(found, name)] for name, count in runs.items() if count]
     broken = [f"* {line}" for line in node_series.SUITE.complaints(found)]
