@@ -15,7 +15,19 @@ import pytest
 from tests.seed import resolved_seed
 
 TESTS = Path(__file__).parent
-ORDER = ("unit", "released", "property", "simulation", "fuzz", "chart", "contract", "lab", "interop", "kube", "kernels")
+ORDER = (
+    "unit",
+    "released",
+    "property",
+    "simulation",
+    "fuzz",
+    "chart",
+    "contract",
+    "lab",
+    "interop",
+    "kube",
+    "kernels",
+)
 STAGES = ("alone", "heavy", "system", "check")
 """A test with several markers belongs to the first stage that matches."""
 SYSTEM_FOLDERS = ("chart", "contract", "lab", "interop", "kube", "kernels")
