@@ -159,7 +159,10 @@ async def there_and_back(metallb, kind=User, routers=()):
             yield user
             ended = anyio.current_time()
             await user.all_is_kept()
-            assert await user.installed() == before
+            after = await user.installed()
+            # The stored pools stay by design (docs/decisions/058-stored-pools.md).
+            after.pop(Ref("ConfigMap", metallb.namespace, "vipring-last-valid"), None)
+            assert after == before
             assert "/vipring:" not in await user.kubectl("get pods -o jsonpath={..image}")
             await until("no steady echoes", steady, 30)
             assert len(probes) >= 2
