@@ -53,7 +53,7 @@ PLAN: Final[Mapping[str, Plan]] = {
     "power-off-backend": Plan(run_s=60, beside=True),
     "rolling-restart": Plan(run_s=14.5),
     "rolling-restart-cold": Plan(run_s=14.5),
-    "upgrade-latest": Plan(1, 100, beside=True),
+    "upgrade-latest": Plan(1, 100),
     "upgrade": Plan(1, 100, beside=True),
     "upgrade-first": Plan(1, 70),
     "drain": Plan(1, 25, beside=True),
