@@ -78,11 +78,16 @@ def sets(words: Words) -> str:
     place = f"ifname . {address}"
     flags = "\n".join(f"set {NAMED}{flag} {{ type {place}; }}" for flag in FLAGS)
     return f"""
+    # The spread addresses, and a set for each flag of a SpreadAddress in announcer/relay/messages.py.
     set iif_spread {{ type {place}; }}
     {flags}
+    # The ports of Services that share a spread address, but are not spread.
     set other_ports {{ type {address} . inet_proto . inet_service; }}
+    # A spread address : the chain that selects its map.
     map iif_map_of {{ type {place} : verdict; }}
+    # A map's number and a bucket : the numbers of three neighbours, with {HOP_BITS} bits each.
     map buckets {{ type classid : classid; }}
+    # A number, in any of those three places : that neighbour's address.
     map neighbours {{ type classid : {address}; }}
     counter spread {{ }}
     """
@@ -105,26 +110,33 @@ def text(words: Words) -> str:
 
     to_target = f"{ttl} > {SPREADING.floor} {ttl} set {SPREADING.top} {send(_TARGET, 'spread')}"
     return f"""
+    # Each adds its map's number to the bucket.
     {selectors}
+    # A packet from the segment for a spread address, of no connection that this node has.
     chain {CHAIN} {{{unknown.relay_others(words, "search")}
         tcp flags & syn != 0 ct state new goto spread_new
         meta l4proto udp goto spread_new
     }}
+    # A SYN that kube-proxy has left alone. It may not know this node's endpoint yet.
     chain not_forwarded {{{exempt}
         goto second_choice
     }}
+    # Sends a new connection to its bucket's target. A "dup" does nothing if the bucket has no such hop.
     chain spread_new {{{exempt}
         jump look_up
         {to_target}
         {key} @iif_without_endpoint jump pass_on
         meta priority set 0
     }}
+    # This node has no endpoint: on to its own target, round the bucket's group, and at last round the address's.
     chain pass_on {{
         {ttl} > {SECOND_CHOICE.top} {ttl} set {SECOND_CHOICE.top}
         {ttl} {SECOND_CHOICE.top} {send(_TARGET, "spread")}
         {ttl} > {SECOND_CHOICE.floor} {send(_NEXT, "spread")}
         {ttl} > {SECOND_CHANCE_LARGE.floor} dup to {key} map @iif_next_hops counter name spread drop
     }}
+    # Looks for an open connection: at the target, at the start of the bucket's group, and round that.
+    # Afterwards the packet returns to before_mangle, and goes round the address's group.
     chain search {{
         {key} @iif_awaiting_map drop
         jump look_up
@@ -132,14 +144,17 @@ def text(words: Words) -> str:
         {ttl} > {BUCKET_SEARCH.top} {ttl} set {BUCKET_SEARCH.top}
         {ttl} {BUCKET_SEARCH.top} {send(_FIRST, "relayed")}
         {ttl} > {BUCKET_SEARCH.floor} {send(_NEXT, "relayed")}
+        # The map still names a neighbour that is gone. The client sends the packet again.
         {ttl} > {BUCKET_SEARCH.floor} {_NEXT} != 0 drop
         meta priority set 0
     }}
+    # The second choice of a spread address stays in the bucket's group, where later packets look for it.
     chain choose_in_bucket {{
         jump look_up
         {send(_NEXT, "second_choices")}
         meta priority set 0
     }}
+    # Puts the bucket's three hops into the packet's priority, or 0. A lookup's result cannot be a key in any other way.
     chain look_up {{
         meta priority set 0
         jump hash
@@ -147,8 +162,10 @@ def text(words: Words) -> str:
         meta priority set meta priority map @buckets return
         meta priority set 0
     }}
+    # Puts the bucket into the priority. An ICMP error is hashed by the client in the reply that it quotes.
     chain hash {{{_hash(words)}
     }}
+    # A copy must not leave with the hops as its priority, which selects a queue.
     chain reset_priority {{
         type filter hook output priority -455;
         meta priority != 0 ct state untracked oifname . {words.ip} daddr @iif_spread meta priority set 0

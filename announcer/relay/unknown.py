@@ -36,6 +36,7 @@ class Timeouts(NamedTuple):
 def accept_known(timeouts: Timeouts) -> str:
     """The rules that accept a packet of this node's connections."""
     return f"""
+        # An open connection: its entry lives at least as long as that of one that has just closed.
         ct status confirmed ct expiration >= {_renewed(timeouts.closed)} accept
         ct status confirmed jump expiring"""
 
@@ -44,6 +45,7 @@ def relay_others(words: Words, chain: str) -> str:
     """The rules that lead the remaining packets to a chain, if they cannot begin a connection. A SYN must pass them too."""
     connection = _connection(words)
     return f"""
+        # A SYN begins another connection with these ports.
         tcp flags & syn != 0 delete @invalid_packets {{ {connection} }} delete @ignored_packets {{ {connection} }}
         {_TAGGABLE} ct state invalid,established jump set_tag
         tcp flags & syn == 0 ct state != untracked goto {chain}
@@ -61,16 +63,21 @@ def text(words: Words, timeouts: Timeouts, tag: int) -> str:
     kind = f"type {end} . {end}; size 16384; flags dynamic, timeout; timeout 2m;"
     renewed = "\n".join(f"ct expiration {_renewed(each)}-{each}s accept" for each in timeouts.shorter)
     return f"""
+    # The connections of which a packet did not fit the entry of conntrack.
     set invalid_packets {{ {kind} }}
     set ignored_packets {{ {kind} }}
+    # The entry expires soon. Accepts a packet that belongs to it, and returns for one that may not.
     chain expiring {{
         meta l4proto != tcp accept
         tcp flags & (syn | urg) != 0 accept
+        # This node has tagged it, and no other has taken it.
         tcp urgptr {tag:#x} {words.ttl} < {_RETURNED_TTL} accept
         {connection} @ignored_packets return
         tcp flags & rst != 0 {connection} @invalid_packets return
+        # Conntrack has just renewed the entry to one of its timeouts, so the packet fits.
         {renewed}
     }}
+    # Tags a packet in its urgent pointer, which means nothing without the flag URG.
     chain set_tag {{
         tcp urgptr < {TAGS.start:#x} tcp urgptr set {tag:#x}
         tcp flags & (fin | rst) != 0 return

@@ -28,9 +28,10 @@ REVIEWED_NAMES = """
 @pytest.fixture(params=itertools.product((4, 6), (False, True)), ids=str)
 def script(request) -> str:
     version, spreading = request.param
-    return rules.script(
+    text = rules.script(
         version, timeouts=Timeouts(120, (10, 60)), tag=0x8123, keep_elements=True, spreading=spreading
     )
+    return re.sub(r"#.*", "", text)
 
 
 def test_no_map_is_used_as_a_set(script):
