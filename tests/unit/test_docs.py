@@ -95,11 +95,6 @@ def test_pages_are_short_and_leave_commits_to_the_generated_ones(page: Path) -> 
     assert not [word for word in words if re.search("[0-9]", word) and re.search("[a-f]", word)]
 
 
-def test_the_manual_keeps_its_word_budget() -> None:
-    words = sum(len(page.read_text().split()) for page in MANUAL)
-    assert words <= 20_000, "move details that an operator rarely needs to docs/internals/"
-
-
 @pytest.mark.parametrize(
     ("term", "page"),
     [("ECMP", "bgp.md"), ("gratuitous ARP", "layer2.md"), ("connection reset", "failover.md")],
