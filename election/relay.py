@@ -116,6 +116,15 @@ class Shortlist:
         place = bisect(group, digest(node, rule.text), key=lambda each: digest(each, rule.text))
         return group[place % len(group)] if group else None
 
+    def ranks_after(self, node: str, other: str) -> bool:
+        """Whether `node` comes later in the order than `other`. True too if both are beyond the list."""
+        return node not in self._ranked or other in self._ranked[: self._ranked.index(node)]
+
+    def leaving(self, nodes: frozenset[str]) -> frozenset[str]:
+        """The admitted nodes that `update` would lose with these `nodes`, whether they are members or not."""
+        removed = _difference(self._nodes, nodes)[0]
+        return removed if self._rule.nodes is None else removed & self._rule.nodes
+
     def _length(self) -> int:
         """The length of the full group. It is more than that of `_ranked` if that has too few nodes."""
         length = self._rule.size

@@ -17,6 +17,8 @@ MAX_MAPS: Final = 64
 """The most BucketMaps of one IP version."""
 HOP_BITS: Final = 10
 """The size of a Neighbour's number."""
+NODE_NUMBERS: Final = range(1, 0x8000)
+"""Each node has one of these in the whole cluster. A packet carries that of the node at which its search began."""
 
 
 class Segment(NamedTuple):
@@ -29,7 +31,7 @@ class Segment(NamedTuple):
 
 
 class ServiceAddress(NamedTuple):
-    """An address of a Service, with or without a next hop. Only its conntrack entries are counted or deleted."""
+    """An address of a Service, with or without a next hop. Only its connections are counted, deleted or reset."""
 
     address: Packed
     present: bool = True
@@ -60,6 +62,34 @@ class Dropped(NamedTuple):
     address: Packed
     endpoint: Packed
     present: bool = True
+
+
+class Rejected(NamedTuple):
+    """A TCP packet of an unknown connection gets a reset if kube-proxy picks this endpoint for it."""
+
+    endpoint: Packed
+    present: bool = True
+
+
+class InGrace(NamedTuple):
+    """A silent node may have connections to this address. So TCP packets of unknown ones are dropped, and cause no reset."""
+
+    address: Packed
+    present: bool = True
+
+
+class Origin(NamedTuple):
+    """A search that began at the proven neighbour with this number returns to `via`. Key: IP version, number."""
+
+    number: Annotated[int, NODE_NUMBERS]
+    via: Packed
+    present: bool = True
+
+
+class OwnNumber(NamedTuple):
+    """This node's number, from the next Commit on. It is part of the rules, so a change writes them again."""
+
+    number: Annotated[int, NODE_NUMBERS]
 
 
 class SpreadAddress(NamedTuple):
@@ -127,14 +157,16 @@ class Remove(NamedTuple):
 
 
 class DeleteFlows(NamedTuple):
-    """Delete unreplied TCP entries of conntrack from a ServiceAddress to this endpoint. Send it after the Commit.
+    """Delete the unreplied TCP and UDP entries of conntrack from a ServiceAddress to this endpoint. Send it after the Commit.
 
     Commands that are sent together share one pass over the conntrack table. The answer is FlowsDeleted.
     """
 
     endpoint: Packed
     udp: bool = False
-    """Delete all such UDP entries too."""
+    """Delete the other UDP entries too."""
+    tcp: bool = False
+    """Delete the other TCP entries too."""
 
 
 class ReadCounters(NamedTuple):
@@ -150,9 +182,21 @@ class CountConnections(NamedTuple):
 
 
 Entry: TypeAlias = (
-    Segment | ServiceAddress | NextHop | Avoided | Dropped | SpreadAddress | OtherPort | Neighbour
+    Segment
+    | ServiceAddress
+    | NextHop
+    | Origin
+    | InGrace
+    | Avoided
+    | Dropped
+    | Rejected
+    | SpreadAddress
+    | OtherPort
+    | Neighbour
 )
-Command: TypeAlias = Entry | BucketMap | Commit | Remove | DeleteFlows | ReadCounters | CountConnections
+Command: TypeAlias = (
+    Entry | BucketMap | OwnNumber | Commit | Remove | DeleteFlows | ReadCounters | CountConnections
+)
 
 
 class Reason(StrEnum):

@@ -109,7 +109,7 @@ def write(kernel: Netfilter, version: int, changes: Iterable[Change], timeouts: 
 
 
 def _encoded(elements: Sequence[tuple[bytes, bytes]], *, jumps: bool = False) -> list[bytes]:
-    """All keys of a set have one length, a multiple of 4, and so have all values. So their headers are built once."""
+    """All keys of a set have one length, and all values one that is a multiple of 4. So their headers are built once."""
     if not elements:
         return []
     if jumps:
@@ -118,6 +118,7 @@ def _encoded(elements: Sequence[tuple[bytes, bytes]], *, jumps: bool = False) ->
     key_part = attribute(1 | NESTED, attribute(1, key))
     value_part = attribute(2 | NESTED, attribute(2 | NESTED if jumps else 1, value)) if value else b""
     before_key, before_value = attribute(1 | NESTED, key_part + value_part)[:12], value_part[:8]
+    before_value = bytes(aligned(len(key)) - len(key)) + before_value
     return [before_key + key + before_value + value for key, value in elements]
 
 

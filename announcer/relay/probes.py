@@ -51,6 +51,8 @@ class Probe(NamedTuple):
     """16 bits."""
     endpoint: EndpointAddress | None = None
     """With this, the echo is a TCP SYN to an endpoint on the other node. A SYN-ACK or a reset answers it."""
+    service: bytes | None = None
+    """A Service's address, as the destination of a proof's firewall test. An answer has none."""
 
 
 def version_of(address: bytes) -> int:
@@ -78,7 +80,8 @@ def _request(address: bytes, fields: tuple[int, int, bytes, bytes]) -> bytes:
 def firewall_test(address: bytes) -> bytes:
     """An IP packet with a TCP ACK from the foreign source, to send just before a proof. It never leaves the node.
 
-    Output firewalls often pass all ICMP, but only tracked TCP. The rules send a proof only after this packet got through.
+    Output firewalls often pass all ICMP, but only tracked TCP, or only packets to other nodes. So `address` should be
+    a Service's. The rules send a proof only after this packet got through.
     """
     version = version_of(address)
     if version == 4:

@@ -57,7 +57,7 @@ class ProbeSocket:
         target = socket.inet_ntop(self._family, probe.address), 0
         sends = [(self._socket, request) for request in probes.requests(probe, self._identifier, self._token)]
         if probe.kind is Kind.PROOF:
-            sends.insert(0, (self._packets, probes.firewall_test(probe.address)))
+            sends.insert(0, (self._packets, probes.firewall_test(probe.service or probe.address)))
         for sender, data in sends:
             # A packet that the rules drop or replace gives EPERM.
             with contextlib.suppress(OSError):

@@ -5,6 +5,7 @@ from typing import Final
 
 _MODULES: Final = {
     r"\bdup to\b": "nft_dup_ipv{version}",
+    r"\breject\b": "nft_reject_ipv{version}",
     r"\bjhash\b": "nft_hash",
     r"\bct \b|\bnotrack\b": "nft_ct",
     r"\bcounter name\b": "nft_objref",

@@ -13,7 +13,7 @@ from typing import Final
 from announcer.child import privileges
 from announcer.child.channel import Channel, Link
 from announcer.child.setup import inherited_link, setup
-from announcer.relay import conntrack
+from announcer.relay import conntrack, unknown
 from announcer.relay.elements import version_of_entry
 from announcer.relay.messages import (
     Applied,
@@ -24,6 +24,7 @@ from announcer.relay.messages import (
     Counters,
     DeleteFlows,
     Event,
+    OwnNumber,
     ReadCounters,
     Remove,
 )
@@ -55,6 +56,7 @@ class _Shell:
         self._check_at: float | None = None
         """None before the first Commit, and after Remove."""
         self._endpoints: dict[bytes, bool] = {}
+        self._all_tcp: set[bytes] = set()
         """The DeleteFlows that no job has begun."""
         self._count_at = -math.inf
         """Earlier requests for a count are skipped. Infinite while one is under way."""
@@ -93,8 +95,13 @@ class _Shell:
                 for table in self._tables.values():
                     table.remove()
                 self._channel.send(Applied(serial, monotonic() - started))
-            case DeleteFlows(endpoint, udp):
+            case DeleteFlows(endpoint, udp, tcp):
                 self._endpoints[endpoint] = udp or self._endpoints.get(endpoint, False)
+                if tcp:
+                    self._all_tcp.add(endpoint)
+            case OwnNumber(number):
+                for table in self._tables.values():
+                    table.tag = unknown.TAGS[number]
             case ReadCounters():
                 total = sum((table.counters() for table in self._tables.values()), Counter[str]())
                 self._channel.send(Counters._make(total[name] for name in Counters._fields))
@@ -129,8 +136,8 @@ class _Shell:
     def _step(self) -> None:
         """Do a little of the work on conntrack. Deleting goes before counting."""
         if self._endpoints:
-            self._jobs.appendleft(conntrack.delete_flows(self._endpoints, self._addresses()))
-            self._endpoints = {}
+            self._jobs.appendleft(conntrack.delete_flows(self._endpoints, self._addresses(), self._all_tcp))
+            self._endpoints, self._all_tcp = {}, set()
         try:
             next(self._jobs[0])
         except StopIteration as done:

@@ -93,16 +93,17 @@ def sets(words: Words) -> str:
     """
 
 
-def text(words: Words) -> str:
-    """The chains."""
+def text(words: Words, tag: int = unknown.TAGS.start) -> str:
+    """The chains. `tag` is this node's."""
     ttl, key = words.ttl, f"iifname . {words.ip} daddr"
     selectors = "\n".join(
         f"chain {map_chain(number)} {{ meta priority set meta priority | {number * BUCKETS:#x}; }}"
         for number in _MAPS
     )
-    exempt = f"""
-        {key} @iif_lingering return
-        {words.ip} daddr . meta l4proto . th dport @other_ports return"""
+    not_spread = f"{key} @iif_lingering", f"{words.ip} daddr . meta l4proto . th dport @other_ports"
+    exempt = "".join(f"\n{each} return" for each in not_spread)
+    begin_search = unknown.begin_search(tag)
+    begin_here = "\n".join(f"{each} {begin_search}" for each in not_spread)
 
     def send(hop: str, counter: str) -> str:
         """The rule ends without effect if the bucket has no such hop, or if that neighbour is no longer proven."""
@@ -140,7 +141,10 @@ def text(words: Words) -> str:
     chain search {{
         {key} @iif_awaiting_map drop
         jump look_up
+        # The search begins, and ends, where a new connection would go: here if that is not spread, or else at the target.
+        {begin_here}
         {to_target}
+        {begin_search}
         {ttl} > {BUCKET_SEARCH.top} {ttl} set {BUCKET_SEARCH.top}
         {ttl} {BUCKET_SEARCH.top} {send(_FIRST, "relayed")}
         {ttl} > {BUCKET_SEARCH.floor} {send(_NEXT, "relayed")}

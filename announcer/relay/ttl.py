@@ -1,6 +1,7 @@
 """The TTL plan. Each relay hop lowers a packet's TTL by one, and each kind of relaying has a band of its own.
 
-No rule raises a TTL, and none relays at its floor. So no packet is relayed without end, whatever the nodes believe.
+No rule raises a TTL, and none relays below its floor. So no packet is relayed without end, whatever the nodes believe.
+Only a search has a hop at the floor: the one back to where it began.
 """
 
 from typing import Final, NamedTuple

@@ -12,7 +12,10 @@ from announcer.relay.ttl import BUCKET_SEARCH
 from announcer.relay.words import Words
 
 TAGS: Final = range(0x8000, 0x10000)
-"""Values of the urgent pointer, which means nothing without the flag URG. Each node chooses one."""
+"""Values of the urgent pointer, which means nothing without the flag URG. A node's tag is its number with the highest bit set.
+
+Without that bit, the number only says where a search began.
+"""
 _TAGGABLE: Final = "tcp flags & (syn | urg) == 0"
 TAGGED: Final = f"{_TAGGABLE} tcp urgptr >= {TAGS.start:#x}"
 _RETURNED_TTL: Final = (BUCKET_SEARCH.top + BUCKET_SEARCH.floor) // 2
@@ -52,6 +55,16 @@ def relay_others(words: Words, chain: str) -> str:
         {words.icmp} type {words.errors} ct state invalid goto {chain}"""
 
 
+def tag_untagged(tag: int) -> str:
+    """The end of a rule that tags a packet, unless another node has."""
+    return f"{_TAGGABLE} tcp urgptr < {TAGS.start:#x} tcp urgptr set {tag:#x}"
+
+
+def begin_search(tag: int) -> str:
+    """The end of a rule that writes this node's number into a packet that has none."""
+    return f"{_TAGGABLE} tcp urgptr 0 tcp urgptr set {tag - TAGS.start:#x}"
+
+
 def text(words: Words, timeouts: Timeouts, tag: int) -> str:
     """The sets and chains that those rules use.
 
@@ -79,7 +92,7 @@ def text(words: Words, timeouts: Timeouts, tag: int) -> str:
     }}
     # Tags a packet in its urgent pointer, which means nothing without the flag URG.
     chain set_tag {{
-        tcp urgptr < {TAGS.start:#x} tcp urgptr set {tag:#x}
+        {tag_untagged(tag)}
         tcp flags & (fin | rst) != 0 return
         ct state invalid update @invalid_packets {{ {connection} }}
         ct state established update @ignored_packets {{ {connection} }}

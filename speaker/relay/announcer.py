@@ -202,7 +202,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         if not self._runs:
             await _remove_rules(child)
             return
-        child.send(messages.Commit(0))
+        child.send(*self._core.first_commands())
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._run_timer, child)
             tasks.start_soon(

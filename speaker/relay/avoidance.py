@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Container, Iterable, Mapping
 from ipaddress import ip_address
 from socket import AF_INET, AF_INET6, inet_pton  # noqa: TID251 - it only parses text
 from typing import Final, NamedTuple, TypeAlias
 
-from announcer.relay.messages import Avoided, DeleteFlows, Dropped
+from announcer.relay.messages import Avoided, DeleteFlows, Dropped, Rejected
 from cluster.address import Address
 from cluster.objects import Endpoint
 from speaker.relay.neighbours import Verdicts
@@ -71,7 +71,11 @@ class Avoidance:
     def __init__(self) -> None:
         self._by_address: dict[bytes, Found] = {}
         self._users: dict[bytes, int] = {}
+        self._rejected: set[bytes] = set()
+        self._emptied: set[bytes] = set()
+        """The rejected endpoints whose open flows were deleted."""
         self._flows: dict[bytes, bool] = {}
+        """The endpoints whose unreplied flows are to be deleted, and whether the open ones too."""
         self._removed: dict[tuple[bytes, bytes], float] = {}
         """Until when an endpoint that a Service's address has lost stays avoided."""
 
@@ -108,13 +112,18 @@ class Avoidance:
         """When `expired` has an address."""
         return min(self._removed.values(), default=None)
 
-    def set(self, address: bytes, after: Found) -> list[Avoided | Dropped]:
-        """Replace the avoided endpoints of a Service's address. Returns the changes of the rules."""
+    def set(
+        self, address: bytes, after: Found, in_grace: Container[str] = ()
+    ) -> list[Avoided | Dropped | Rejected]:
+        """Replace the avoided endpoints of a Service's address. Returns the changes of the rules.
+
+        New flows are steered away at once. Open ones are deleted or reset only once their node is not `in_grace`.
+        """
         before = self._by_address.pop(address, {})
         if after:
             self._by_address[address] = after
-        entries: list[Avoided | Dropped] = []
-        for endpoint, (_, dropped) in after.items():
+        entries: list[Avoided | Dropped | Rejected] = []
+        for endpoint, (node, dropped) in after.items():
             old = before.get(endpoint)
             if old is None:
                 users = self._users[endpoint] = self._users.get(endpoint, 0) + 1
@@ -123,9 +132,13 @@ class Avoidance:
                     entries.append(Avoided(endpoint))
             if dropped != (old is not None and old[1]):
                 entries.append(Dropped(address, endpoint, dropped))
-                # A UDP flow gains from a new choice only if that cannot be the same endpoint again.
                 if dropped:
-                    self._flows[endpoint] = True
+                    self._flows.setdefault(endpoint, False)
+            entries += self._reject(endpoint, rejected=node not in in_grace)
+            # An open flow gains from a new choice only if that cannot be the same endpoint again.
+            if dropped and endpoint in self._rejected and endpoint not in self._emptied:
+                self._emptied.add(endpoint)
+                self._flows[endpoint] = True
         for endpoint, (_, dropped) in before.items():
             if endpoint not in after:
                 self._removed.pop((address, endpoint), None)
@@ -135,10 +148,17 @@ class Avoidance:
                 if not self._users[endpoint]:
                     del self._users[endpoint]
                     self._flows.pop(endpoint, None)
-                    entries.append(Avoided(endpoint, present=False))
+                    entries += [Avoided(endpoint, present=False), *self._reject(endpoint, rejected=False)]
         return entries
 
     def take_flows(self) -> list[DeleteFlows]:
         """The conntrack entries to delete once the changes so far are committed."""
         flows, self._flows = self._flows, {}
-        return [DeleteFlows(endpoint, udp) for endpoint, udp in flows.items()]
+        return [DeleteFlows(endpoint, udp=every, tcp=every) for endpoint, every in flows.items()]
+
+    def _reject(self, endpoint: bytes, *, rejected: bool) -> list[Rejected]:
+        if rejected == (endpoint in self._rejected):
+            return []
+        self._rejected ^= {endpoint}
+        self._emptied.discard(endpoint)
+        return [Rejected(endpoint, rejected)]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final, TypeAlias
 
-from announcer.relay.messages import Command
+from announcer.relay.messages import Command, Commit, OwnNumber
 from announcer.relay.probes import EndpointAddress, Probe
 from announcer.relay.segments import LocalSegment
 from cluster.address import Address
@@ -16,9 +16,10 @@ from speaker.decide.readonly import DecisionView
 from speaker.relay.avoidance import AvoidedEndpoint
 from speaker.relay.endpoints import endpoints_to_try
 from speaker.relay.neighbours import Neighbour, NeighbourChanged, Neighbours
+from speaker.relay.origins import node_numbers
 from speaker.relay.planner import Group, Planner
 from speaker.relay.proxywait import KubeProxyWait
-from speaker.relay.topology import Link, NodeAddresses, node_segments
+from speaker.relay.topology import Link, NodeAddresses, link_of, node_segments
 
 Output: TypeAlias = Probe | Command | NeighbourChanged
 
@@ -34,12 +35,14 @@ class RelayCore:
 
     def __init__(self, view: DecisionView) -> None:
         self._view = view
-        self._neighbours = Neighbours(view.node, self._endpoints_on)
+        self._neighbours = Neighbours(view.node, self._endpoints_on, self._service_on)
         self._planner = Planner(view)
         self.kube_proxy: Final = KubeProxyWait(view.in_use)
         self._held = False
         self._nodes: dict[str, NodeAddresses] = {}
         self._segments: list[LocalSegment] | None = None
+        self._services: dict[Link, bytes | None] = {}
+        """The results of `_service_on`."""
         self._available: dict[int, bool] = {}
         self._decided = False
         self._work_due: float | None = None
@@ -52,6 +55,8 @@ class RelayCore:
         if decisions.peers_changed or not self._decided:
             self._read_nodes(now)
             self._planner.touch_routed()
+        if decisions.touched:
+            self._services = {}
         self._planner.touch(decisions.touched if self._decided else self._view.in_use())
         self._planner.read_nodes()
         self._decided = True
@@ -61,7 +66,7 @@ class RelayCore:
         """Replace the list of this node's segments. The same list again costs nothing."""
         found = list(segments)
         if found != self._segments:
-            self._segments = found
+            self._segments, self._services = found, {}
             self._neighbours.set_segments(found, now)
             self._plan_segments()
             self._schedule(now)
@@ -127,6 +132,11 @@ class RelayCore:
 
     # Results
 
+    def first_commands(self) -> list[Command]:
+        """What makes a new process write the rules, so that proofs can be sent."""
+        node = self._view.node
+        return [OwnNumber(node_numbers([node])[node]), Commit(0)]
+
     def next_deadline(self) -> float | None:
         """When `handle_timer` is due. It is in the past while planning is left."""
         if self._work_due is not None:
@@ -180,6 +190,15 @@ class RelayCore:
         keys = self._planner.services_on(node)
         return endpoints_to_try(node, (piece for key in keys for piece in self._view.slices(key)))
 
+    def _service_on(self, link: Link) -> bytes | None:
+        """The lowest address of a Service on this link, or else the lowest of its IP version."""
+        if link not in self._services:
+            networks = [each.address.network for each in self._segments or () if link_of(each) == link]
+            found = sorted((each for each in self._view.in_use() if each.version == link.version), key=int)
+            inside = (each for each in found if any(each in network for network in networks))
+            self._services[link] = next(inside, found[0]).packed if found else None
+        return self._services[link]
+
     def _read_nodes(self, now: float) -> None:
         views = self._view.node_views()
         self._planner.set_uncounted(frozenset(each.name for each in views if each.excluded))
@@ -188,6 +207,7 @@ class RelayCore:
             # A Node's own address is never relayed.
             self._planner.touch(_all_addresses(nodes.values()) ^ _all_addresses(self._nodes.values()))
             self._nodes = nodes
+            self._planner.set_names(nodes)
             self._neighbours.set_nodes(nodes, now)
             self._plan_segments()
 

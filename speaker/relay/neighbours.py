@@ -30,6 +30,11 @@ WATCH_S: Final = 0.1
 WATCHED_AT_FULL_RATE: Final = 10
 SILENT_S: Final = 0.5
 """The interval for a silent node. It grows to STEADY_S. Also the shortest for a node of which only an endpoint answers."""
+GRACE_S: Final = 4.5
+"""A short cut looks like a death, so a silent node's open flows are spared for this long: about 5 s from the cut on.
+
+It leaves 2 s to notice the end of a cut of 3 s. And it ends before TCP's fifth retransmission, which comes after 6.2 s.
+"""
 STEADY_S: Final = 10.0
 STEADY_AT_FULL_RATE: Final = 50
 """The interval for ring members, and for proofs. With more addresses to probe, it grows in proportion."""
@@ -94,6 +99,8 @@ class Verdicts:
     """The nodes that the ring has given up, and whose kernel does not answer or has only just returned."""
     dead: frozenset[str] = frozenset()
     """The avoided nodes that have answered before, and are silent now, as are their endpoints. Empty if most nodes are avoided."""
+    in_grace: frozenset[str] = frozenset()
+    """The nodes that became silent less than GRACE_S ago. One that answers again stays here, so that all nodes can notice."""
 
 
 @dataclass(slots=True)
@@ -118,6 +125,7 @@ class _Target:
     proof_misses: int = 0
     proof_pending: bool = False
     booting_until: float | None = None
+    grace_until: float | None = None
     pings_fail: bool = False
     """An echo was missed since the last ICMP reply, so each echo also goes to an endpoint."""
     endpoint_pending: bool = False
@@ -129,11 +137,17 @@ class _Target:
 class Neighbours:
     """Probes the other Nodes. Until `set_members` is called the ring counts as off, and no node is avoided.
 
-    `endpoints_on` returns a few endpoints of a node.
+    `endpoints_on` returns a few endpoints of a node, and `service_on` the address of any Service of a link.
     """
 
-    def __init__(self, node: str, endpoints_on: Callable[[str], Sequence[EndpointAddress]]) -> None:
+    def __init__(
+        self,
+        node: str,
+        endpoints_on: Callable[[str], Sequence[EndpointAddress]],
+        service_on: Callable[[Link], bytes | None] = lambda _: None,
+    ) -> None:
         self._node = node
+        self._service_on = service_on
         self._endpoints_on = endpoints_on
         self._nodes: Mapping[str, NodeAddresses] = {}
         self._deleted: dict[str, tuple[NodeAddresses, float]] = {}
@@ -305,7 +319,10 @@ class Neighbours:
             )
             # A node that reaches less than half of the cluster may have a firewall that drops all probes, but forwards.
             in_majority = 2 * len(avoided) <= len(self._by_node) + 1
-            self._verdicts = Verdicts(proven, frozenset(avoided), frozenset(dead if in_majority else ()))
+            in_grace = (each.place.node for each in self._targets.values() if each.grace_until is not None)
+            self._verdicts = Verdicts(
+                proven, frozenset(avoided), frozenset(dead if in_majority else ()), frozenset(in_grace)
+            )
         return self._verdicts
 
     def describe(self) -> list[Neighbour]:
@@ -365,11 +382,15 @@ class Neighbours:
                 self._set_state(target, State.ALIVE)
         if target.booting_until is not None and target.booting_until <= now:
             target.booting_until = self._verdicts = None
+        # By the time of the last probe, and not the clock: the node may have returned during a stall of this process.
+        if target.grace_until is not None and target.grace_until <= min(now, target.sent + SILENT_S + LATE_S):
+            target.grace_until = self._verdicts = None
 
     def _judge_silence(self, target: _Target, now: float) -> None:
         quick = target.answered and target.place.node in self._lost and not target.outlives_speaker
         if target.state is not State.SILENT and target.misses >= (QUICK_MISSES if quick else PATIENT_MISSES):
             target.failing_since, target.booting_until = now, None
+            target.grace_until = now + GRACE_S if target.answered else None
             self._set_state(target, State.SILENT)
 
     def _send(self, target: _Target, now: float) -> None:
@@ -383,13 +404,14 @@ class Neighbours:
             endpoint = endpoints[target.turn % len(endpoints)]
             self._outputs.append(Probe(Kind.ECHO, address, target.sequence, endpoint))
         silent = target.state is State.SILENT
-        target.proof_pending = target.place.link is not None and not silent and target.proof_due <= now
-        if target.proof_pending:
-            self._outputs.append(Probe(Kind.PROOF, address, target.sequence))
+        link = target.place.link
+        target.proof_pending = link is not None and not silent and target.proof_due <= now
+        if link is not None and target.proof_pending:
+            self._outputs.append(Probe(Kind.PROOF, address, target.sequence, service=self._service_on(link)))
             failing = target.state is State.ALIVE
             target.proof_due = now + (self._backoff(target, PROOF_RETRY_S) if failing else PROOF_RETRY_S)
         if silent:
-            target.due = now + self._backoff(target, SILENT_S)
+            target.due = now + (self._backoff(target, SILENT_S) if target.grace_until is None else SILENT_S)
         else:
             target.due = now + (RETRY_S if target.misses < QUICK_MISSES else WATCH_S)
 
@@ -409,5 +431,7 @@ class Neighbours:
         else:
             outside = len((self._lost | self._speakers) - self._present)
             interval = WATCH_S * max(1.0, outside / WATCHED_AT_FULL_RATE)
+        if target.grace_until is not None:
+            interval = min(interval, SILENT_S)
         due = target.sent + (max(interval, SILENT_S) if target.pings_fail else interval)
         return due if target.place.link is None else min(due, target.proof_due)

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address
 from typing import Final, NamedTuple
 
-from announcer.relay.messages import Command, Commit, NextHop, OtherPort, Segment, ServiceAddress
+from announcer.relay.messages import Command, Commit, InGrace, NextHop, OtherPort, Segment, ServiceAddress
 from announcer.relay.segments import LocalSegment
 from announcer.relay.ttl import SMALL_GROUP
 from cluster.address import Address
@@ -20,6 +20,7 @@ from election.spread import Spread
 from speaker.decide.readonly import DecisionView
 from speaker.relay.avoidance import Avoidance, AvoidedEndpoint, avoided_endpoints
 from speaker.relay.neighbours import Verdicts
+from speaker.relay.origins import Origins
 from speaker.relay.spreading import SpreadPlanner
 from speaker.relay.topology import Link, link_of
 
@@ -32,6 +33,7 @@ _VISIT_WORK: Final = 3
 _AVOID_WORK: Final = 5
 _PROTOCOLS: Final = {"TCP": 6, "UDP": 17}
 """Those that are spread, with their numbers."""
+_NOBODY: Final = frozenset[str]()
 
 
 class Group(NamedTuple):
@@ -64,6 +66,8 @@ class _Planned:
     """Its Services with policy Cluster."""
     hosts: int = 0
     """The `_bits` of the nodes on which kube-proxy may pick an endpoint."""
+    awaited: frozenset[str] = _NOBODY
+    """The nodes in their grace period for which its unknown connections wait."""
 
 
 @dataclass(slots=True)
@@ -86,6 +90,7 @@ class Planner:
         self._uncounted: frozenset[str] = frozenset()
         self._planned: dict[Address, _Planned] = {}
         self._avoidance = Avoidance()
+        self._origins = Origins(view.node)
         self._spreading = SpreadPlanner(view.node)
         self._to_read: dict[Address, None] = {}
         self._to_regroup: list[_Planned] = []
@@ -105,6 +110,10 @@ class Planner:
     def touch_routed(self) -> None:
         """Other nodes may have BGP peers now."""
         self.touch(each.address for each in self._planned.values() if each.rule and each.rule.size == LARGE)
+
+    def set_names(self, nodes: Iterable[str]) -> None:
+        """Set the names of all Nodes."""
+        self._commands += self._origins.set_names(nodes)
 
     def set_uncounted(self, nodes: frozenset[str]) -> None:
         """Set the nodes that do not count towards a group's size."""
@@ -143,9 +152,13 @@ class Planner:
             return
         self._settle_members()
         self._spreading.set_proven(verdicts.proven)
+        self._commands += self._origins.set_proven(verdicts.proven)
         # Even if no group changes: the speaker tells the ring of its proven neighbours when a Commit is applied.
         self._uncommitted |= before.proven != verdicts.proven
-        if changed := _bits((before.avoided ^ verdicts.avoided) | (before.dead ^ verdicts.dead)):
+        graced = before.in_grace ^ verdicts.in_grace
+        if graced:
+            self._to_regroup += (each for each in self._planned.values() if each.awaited & graced)
+        if changed := _bits((before.avoided ^ verdicts.avoided) | (before.dead ^ verdicts.dead) | graced):
             self._to_avoid.update((each, None) for each in self._planned.values() if each.hosts & changed)
 
     # Results
@@ -308,15 +321,33 @@ class Planner:
 
     def _regroup(self, planned: _Planned) -> int:
         work = _VISIT_WORK
+        awaited = planned.awaited & self.verdicts.in_grace if planned.hops else _NOBODY
         for hop in planned.hops:
             # A link that has gone is removed by `_read`.
             if (members := self._links.get(hop.link)) is not None:
+                if self.verdicts.in_grace:
+                    awaited |= self._to_await(planned, hop.shortlist, members.nodes)
                 work += hop.shortlist.update(members.nodes, self._uncounted)
                 group = hop.shortlist.group()
                 node = hop.shortlist.next_hop(group, self._view.node)
                 via = members.addresses[node] if node is not None else None
                 self._write(planned, hop, via, large=via is not None and len(group) > SMALL_GROUP)
+        if bool(awaited) != bool(planned.awaited):
+            self._commands.append(InGrace(planned.packed, bool(awaited)))
+        planned.awaited = awaited or _NOBODY
         return work
+
+    def _to_await(self, planned: _Planned, shortlist: Shortlist, nodes: frozenset[str]) -> set[str]:
+        """The silent nodes that leave now, and may have connections of this address.
+
+        Nothing waits for the owner: without the relay, its connections are reset at once too. The address may have
+        moved already, so every node that ranks before today's owner counts as one.
+        """
+        leaving = shortlist.leaving(nodes) & self.verdicts.in_grace
+        if leaving and planned.address not in self._spreading:
+            leaving = leaving.intersection(shortlist.group())
+        owner = self._view.owner(planned.address) if leaving else None
+        return {node for node in leaving if owner is None or shortlist.ranks_after(node, owner)}
 
     def _write(self, planned: _Planned, hop: _Hop, via: bytes | None, *, large: bool) -> None:
         if via != hop.via or large != hop.large:
@@ -330,7 +361,7 @@ class Planner:
         found = avoided_endpoints(services, planned.address.version, self.verdicts)
         if planned.keys:
             found = self._avoidance.with_removed(planned.packed, found, self.verdicts.avoided, self._now)
-        self._commands += self._avoidance.set(planned.packed, found)
+        self._commands += self._avoidance.set(planned.packed, found, self.verdicts.in_grace)
         return _AVOID_WORK + sum(map(len, services))
 
 

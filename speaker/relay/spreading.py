@@ -153,6 +153,10 @@ class SpreadPlanner:
         """Whether any address is spread, or lingers."""
         return bool(self._addresses)
 
+    def __contains__(self, address: Address) -> bool:
+        """Whether this address is spread, or lingers."""
+        return address in self._addresses
+
     @property
     def pending(self) -> bool:
         """Whether `step` or `take_commands` has work to do."""

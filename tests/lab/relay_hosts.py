@@ -5,12 +5,14 @@ enters a namespace only to make a socket or a process there. Use it in a network
 """
 
 import contextlib
+import fcntl
 import itertools
 import os
 import select
 import socket
 import subprocess
 import sys
+import termios
 import time
 from collections.abc import Callable, Iterator, Sequence
 from ipaddress import ip_address
@@ -219,7 +221,7 @@ class Node(Host):
         endpoint = EndpointAddress(packed(other.endpoint[version]), port) if port else None
         probe = Probe(kind, packed(other.address[version]), next(self._serials), endpoint)
         with self.entered():
-            prober.send(probe)
+            prober.send(probe._replace(service=packed(VIP[version])) if kind is Kind.PROOF else probe)
         while readable([prober], QUIET_S):
             if probe in prober.receive():
                 return True
@@ -230,6 +232,11 @@ class Connection(NamedTuple):
     client: socket.socket
     server: socket.socket
     node: Node
+
+    @property
+    def idle(self) -> bool:
+        """Whether the client has acknowledged all that the server sent."""
+        return fcntl.ioctl(self.server, termios.TIOCOUTQ, bytes(4)) == bytes(4)
 
     def works(self, size: int = 10) -> bool:
         """Whether bytes pass to the server and back. False after a reset; a connection that hangs raises."""

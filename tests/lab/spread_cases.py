@@ -28,6 +28,7 @@ from tests.lab.relay_hosts import (
     address,
     packed,
     readable,
+    wait,
 )
 
 CASES = Cases()
@@ -247,17 +248,18 @@ def nodes_that_name_each_other_cause_no_loop():
     a, b = net.nodes
     net.spread(local({b: 1}), on=[a])
     net.spread(local({a: 1}), on=[b])
-    for version in VERSIONS:
+    # They stay open: a reply that came late would cause an ICMP error, which is spread too.
+    flows = [net.client.socket(version, socket.SOCK_DGRAM) for version in VERSIONS]
+    for flow in flows:
         before = net.total().spread
-        with net.client.socket(version, socket.SOCK_DGRAM) as flow:
-            assert net.datagram(flow)
+        assert net.datagram(flow)
         assert net.total().spread - before == ttl.SPREADING.top - ttl.SECOND_CHANCE_LARGE.floor
     net.spread(CLUSTER)
     for version in VERSIONS:
         before = net.total()
         bare_ack(net, version, 1234)
+        wait("the end of the search", lambda before=before: net.total().unknown > before.unknown)
         assert net.total().relayed - before.relayed == ttl.LARGE_GROUP + ttl.SMALL_GROUP
-        assert net.total().unknown > before.unknown
 
 
 @case

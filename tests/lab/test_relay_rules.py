@@ -7,12 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab import relay_cases, relay_host_cases, spread_cases
+from tests.lab import relay_cases, relay_host_cases, relay_process_cases, search_cases, spread_cases
 
 SLOW = {
     "flush_and_restore": 11,
     "a_syn_is_dropped_without_a_next_hop": 2,
     "conntrack": 2,
+    "a_search_ends_where_it_began_in_a_group_of_any_size": 10,
     "a_closed_entry_catches_nothing_while_it_counts_down": 5,
     "many_next_hops": 2,
     "more_nodes_than_a_buckets_group": 10,
@@ -34,6 +35,16 @@ def marked(cases):
 @pytest.mark.parametrize("name", marked(relay_cases.CASES))
 def test_case(name: str) -> None:
     run_case(relay_cases, name)
+
+
+@pytest.mark.parametrize("name", marked(search_cases.CASES))
+def test_search(name: str) -> None:
+    run_case(search_cases, name)
+
+
+@pytest.mark.parametrize("name", marked(relay_process_cases.CASES))
+def test_process(name: str) -> None:
+    run_case(relay_process_cases, name)
 
 
 @pytest.mark.parametrize("name", marked(spread_cases.CASES))

@@ -167,4 +167,4 @@ def test_a_large_verdict_changes_all_groups_at_once_and_needs_few_frames(monkeyp
     assert all(each == hops[-1] for each in hops)
     assert len(kernel.dropped) == count
     assert list(map(type, sent[-count - 1 :])) == [Commit, *[DeleteFlows] * count]
-    assert len(COMMANDS.encode(sent)) <= 4 * len(hops)
+    assert len(COMMANDS.encode(sent)) <= 6 * len(hops)

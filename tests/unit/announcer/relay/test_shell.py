@@ -27,8 +27,8 @@ class Process:
             yield
         return Connections(serial, 0)
 
-    def _delete(self, endpoints, _addresses):
-        self.deleted.append(endpoints)
+    def _delete(self, endpoints, _addresses, tcp):
+        self.deleted.append((endpoints, tcp))
         yield
         return FlowsDeleted(0, 0)
 
@@ -67,6 +67,8 @@ def test_slow_counts_take_a_tenth_of_the_time(process):
 def test_deletions_share_one_pass_that_overtakes_a_count(process):
     process.shell._obey(CountConnections(1))
     process.shell._step()
-    events = process.finish(DeleteFlows(ENDPOINT, udp=True), DeleteFlows(ENDPOINT), DeleteFlows(bytes(4)))
+    events = process.finish(
+        DeleteFlows(ENDPOINT, udp=True, tcp=True), DeleteFlows(ENDPOINT), DeleteFlows(bytes(4))
+    )
     assert events == [FlowsDeleted(0, 0), Connections(1, 0)]
-    assert process.deleted == [{ENDPOINT: True, bytes(4): False}]
+    assert process.deleted == [({ENDPOINT: True, bytes(4): False}, {ENDPOINT})]

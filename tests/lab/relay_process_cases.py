@@ -1,0 +1,230 @@
+"""Cases of tests/lab/test_relay_rules.py about the relay's process, and how it keeps its tables.
+
+Each needs namespaces of its own: `python -m tests.lab.relay_process_cases NAME`.
+"""
+
+import os
+from ipaddress import ip_address
+from pathlib import Path
+
+from announcer.child import privileges
+from announcer.relay import launch, nftables, table
+from announcer.relay.elements import version_of_entry
+from announcer.relay.messages import (
+    Applied,
+    Available,
+    Counters,
+    NextHop,
+    Reason,
+    Remove,
+    Restored,
+    Unavailable,
+)
+from tests.lab.relay_cases import BOTH, NEITHER, Cases, connections, dropped, proofs, survive
+from tests.lab.relay_hosts import (
+    IP,
+    VERSIONS,
+    Network,
+    address,
+    packed,
+    wait,
+)
+
+CASES = Cases()
+case = CASES.add
+
+
+@case
+def restart():
+    net = Network(2)
+    a, b = net.nodes
+    net.group()
+    opened = connections(net)
+    net.move(b)
+    assert all(each.works() for each in opened)
+    b.nft("\n".join(f"flush set {ip} vipring_relay answering" for ip in IP.values()))
+    b.child.stop()
+    assert b.child.status == 0
+    assert proofs(a, b) == BOTH, "the process renews the rules when it exits"
+    assert all(each.works() for each in opened)
+    wait("the clients' delayed ACKs, which are relayed too", lambda: all(each.idle for each in opened))
+    b.start()
+    b.commit()
+    assert b.counters() == Counters()
+    assert all(each.works() for each in opened)
+    assert proofs(a, b) == BOTH
+    b.commit(*b.state(None), replace=True)
+    assert [each.works() for each in opened] == NEITHER
+
+
+@case
+def flush_and_restore():
+    net = Network(2)
+    a, b = net.nodes
+    net.group()
+    saved = b.nft("list ruleset")
+    assert survive(net, a, b) == BOTH
+    for damage in ("delete table {} vipring_relay", "flush table {} vipring_relay"):
+        relayed = b.counters().relayed
+        b.nft("\n".join(map(damage.format, IP.values())))
+        assert {b.event(Restored).version for _ in VERSIONS} == set(VERSIONS)
+        assert survive(net, a, b) == BOTH
+        assert b.counters().relayed > relayed
+    # A firewall that loads a saved ruleset brings old elements back.
+    b.commit(*b.state(None), replace=True)
+    b.nft(f"flush ruleset\n{saved}")
+    assert {b.event(Restored).version for _ in VERSIONS} == set(VERSIONS)
+    assert survive(net, a, b) == NEITHER
+    # kube-proxy's rules go too, and come back later.
+    net.group()
+    b.events.clear()
+    b.nft("flush ruleset")
+    b.event(Unavailable, version=6, reason=Reason.NO_KUBE_PROXY)
+    b.proxy(b)
+    for version in VERSIONS:
+        b.event(Available, version=version)
+    assert survive(net, a, b) == BOTH
+
+
+@case
+def many_next_hops():
+    net = Network(2)
+    a, b = net.nodes
+    for version in VERSIONS:
+        first = ip_address(address(version, 100, 0))
+        hops = [NextHop(a.eth0, (first + n).packed, packed(a.address[version])) for n in range(5_000)]
+        a.commit(*hops, replace=True)
+        # The last change meets an element that another program has deleted.
+        a.commit(*(hop._replace(via=packed(b.address[version])) for hop in hops))
+        assert not any(isinstance(event, Restored) for event in a.events)
+        a.nft(f"delete element {IP[version]} vipring_relay iif_next_hops {{ eth0 . {first} }}")
+        a.commit(*(hop._replace(present=False) for hop in hops[:1_000]))
+        a.event(Restored, version=version)
+        listed = a.nft(f"list map {IP[version]} vipring_relay iif_next_hops")
+        assert listed.count(f": {ip_address(b.address[version])}") == listed.count('"eth0"') == 4_000
+
+
+@case
+def other_tables_are_untouched():
+    net = Network(1)
+    (a,) = net.nodes
+    a.nft("table inet vipring { chain ping { counter; }; }")
+    before = a.nft("list ruleset")
+    # A table of another release, with a set of another type.
+    a.nft("table ip vipring_relay { set avoided { type inet_service; }; }")
+    a.commit(*a.state(a), replace=True)
+    assert {a.event(Available).version for _ in VERSIONS} == set(VERSIONS)
+    a.child.stop()
+    a.start()
+    a.child.send(Remove(99))
+    a.event(Applied, serial=99)
+    assert a.nft("list ruleset") == before
+    with a.entered():
+        # The files are missing until the modules of iptables-legacy are loaded.
+        assert not any(each.read_text() for each in Path("/proc/self/net").glob("ip*_tables_names"))
+
+
+@case
+def expiry():
+    net = Network(2)
+    a, b = net.nodes
+    net.group()
+    b.child.stop()
+    assert table.RENEW_S < table.TIMEOUTS_S["answering"] < table.TIMEOUTS_S["live"] < 120
+    tables = [table.Table(version, lambda _event: None) for version in VERSIONS]
+    for version, each in zip(VERSIONS, tables, strict=True):
+        for entry in [*b.state(a), *dropped(b)]:
+            if version_of_entry(entry) == version:
+                each.entries.stage(entry)
+        each.commit(replace=True)
+
+    def renew(now: float, **timeouts: float) -> None:
+        table.TIMEOUTS_S.update(timeouts)
+        with b.entered():
+            for each in tables:
+                each.sync(now)
+
+    renew(0, answering=0.01)
+    wait("no answer", lambda: proofs(a, b) == NEITHER)
+    assert survive(net, a, b) == BOTH
+    renew(table.RENEW_S - 1, answering=60)
+    assert proofs(a, b) == NEITHER
+    renew(table.RENEW_S)
+    assert proofs(a, b) == BOTH
+    renew(2 * table.RENEW_S, live=0.01)
+    wait("expiry", lambda: "host" not in b.nft("list set ip6 vipring_relay live"))
+    assert survive(net, a, b) == NEITHER
+    assert [each.node for each in connections(net)] == [b, b]
+
+
+_IPTABLES_MODE = """*filter
+:KUBE-EXTERNAL-SERVICES - [0:0]
+-A INPUT -m comment --comment "kubernetes externally-visible service portals" -j KUBE-EXTERNAL-SERVICES
+COMMIT
+*nat
+:KUBE-SERVICES - [0:0]
+:KUBE-NODEPORTS - [0:0]
+-A PREROUTING -j KUBE-SERVICES
+COMMIT
+"""
+_IPVS_MODE = "*filter\n:KUBE-NODE-PORT - [0:0]\nCOMMIT\n*nat\n:KUBE-SERVICES - [0:0]\n-A PREROUTING -j KUBE-SERVICES\nCOMMIT\n"
+
+
+@case
+def kube_proxy_is_detected():
+    net = Network(1, proxy=False)
+    (a,) = net.nodes
+
+    def status() -> list:
+        a.commit()
+        found, a.events = a.events, []
+        return found
+
+    def load(backend: str, text: str) -> None:
+        for program in ("iptables", "ip6tables"):
+            a.run(f"{program}-{backend}-restore", text=text)
+
+    missing = [Unavailable(version, Reason.NO_KUBE_PROXY) for version in VERSIONS]
+    assert status() == missing
+    assert a.nft("list ruleset") == ""
+    for backend in ("nft", "legacy"):
+        load(backend, _IPTABLES_MODE)
+        assert status() == [Available(version, f"iptables-{backend}") for version in VERSIONS]
+        load(backend, _IPVS_MODE)
+        assert status() == missing
+    a.proxy(a)
+    assert status() == [Available(version, "nftables") for version in VERSIONS]
+    a.ip("link add kube-ipvs0 type bridge")
+    assert status() == [Unavailable(version, Reason.IPVS) for version in VERSIONS]
+    assert "vipring" not in a.nft("list ruleset")
+
+
+@case
+def privileges_and_library():
+    net = Network(1)
+    (a,) = net.nodes
+    a.counters()
+    assert "CapPrm:\t0000000000001000" in Path(f"/proc/{a.child.pid}/status").read_text()
+    assert "vipring" not in a.nft("list ruleset"), "nothing is written before a Commit"
+    a.commit()
+    assert "libnftables" not in Path(f"/proc/{a.child.pid}/maps").read_text()
+
+    def first_event():
+        events = []
+        with a.entered():
+            table.Table(4, events.append).sync(0)
+        return events[0]
+
+    nftables.LIBRARY = "libnftables.so.missing"
+    assert first_event().reason is Reason.NO_LIBRARY
+    with a.entered():
+        if not (pid := os.fork()):
+            events = []
+            privileges.keep_only({"NET_RAW"})
+            table.Table(4, events.append).sync(0)
+            os._exit(launch.launch() is not None or events[0].reason is not Reason.KERNEL)
+    assert os.waitpid(pid, 0)[1] == 0
+
+
+if __name__ == "__main__":
+    CASES.main()

@@ -1,0 +1,191 @@
+"""Cases of tests/lab/test_relay_rules.py about packets whose connection no node has, and about silent nodes.
+
+Each needs namespaces of its own: `python -m tests.lab.search_cases NAME`.
+"""
+
+import socket
+
+from announcer.relay import ttl
+from announcer.relay.messages import DeleteFlows, FlowsDeleted, InGrace, Origin, OwnNumber, Rejected
+from announcer.relay.netlink import Netfilter, Request
+from election.relay import next_hop
+from tests.lab.relay_cases import BOTH, NEITHER, Cases, avoided, connections, dropped, proofs
+from tests.lab.relay_hosts import IP, QUIET_S, VERSIONS, VIP, Network, Node, packed, readable
+from tests.lab.spread_cases import Spreading, all_work, local, nodes_of
+
+CASES = Cases()
+case = CASES.add
+
+
+def number(net: Network) -> None:
+    """Tell each node its own number, and those of the others."""
+    for node in net.nodes:
+        others = (each for each in net.nodes if each is not node)
+        origins = (
+            Origin(each.number, packed(each.address[version])) for each in others for version in VERSIONS
+        )
+        node.commit(OwnNumber(node.number), *origins)
+
+
+def lose_entries(*nodes: Node) -> None:
+    for node in nodes:
+        with node.entered():
+            for version in VERSIONS:
+                Netfilter().ask(Request(0x102, version))
+
+
+def without_snat(net: Network) -> None:
+    """As under policy Local. So a connection goes on if its own node picks it up, and is reset by any other."""
+    for node in net.nodes:
+        node.nft("".join(f"flush chain {ip} kube-proxy postrouting\n" for ip in IP.values()))
+
+
+def ends_at_the_owner(nodes: int) -> None:
+    """The first node is outside each group. A connection on it or on the second survives the loss of its entry."""
+    net = Network(nodes)
+    outsider, *candidates = net.nodes
+    net.group()
+    number(net)
+    without_snat(net)
+    for size in range(1, nodes):
+        group = candidates[:size]
+        for node in (outsider, *group):
+            node.commit(*node.state(next_hop(group, node), large=size > ttl.SMALL_GROUP))
+        # The only member of a group has no next hop, and keeps the packet.
+        for owner in (group[0], outsider)[:size]:
+            net.move(owner)
+            opened = connections(net)
+            lose_entries(owner)
+            assert all_work(opened), f"{size} members"
+
+
+@case
+def a_search_ends_where_it_began():
+    ends_at_the_owner(1 + ttl.SMALL_GROUP)
+
+
+@case
+def a_search_ends_where_it_began_in_a_group_of_any_size():
+    ends_at_the_owner(1 + ttl.LARGE_GROUP)
+
+
+@case
+def a_stale_connection_is_reset_although_the_other_nodes_drop_it():
+    net = Network()
+    a, *others = net.nodes
+    net.group()
+    number(net)
+    opened = connections(net)
+    lose_entries(a)
+    for each in opened:
+        each.server.setsockopt(socket.IPPROTO_TCP, 19, 1)  # TCP_REPAIR, so that it ends in silence
+        each.server.close()
+    for node in others:
+        node.nft("table inet unready { chain only { type filter hook forward priority 0; policy drop; }; }")
+    assert [is_reset(each) for each in opened] == BOTH
+
+
+@case
+def a_spread_search_ends_where_a_new_connection_would_go():
+    net = Spreading(3, group=3)
+    a = net.nodes[0]
+    number(net)
+    without_snat(net)
+    net.spread(local(dict.fromkeys(net.nodes, 1)))
+    opened = net.open(15)
+    assert nodes_of(opened) == set(net.nodes)
+    lose_entries(*net.nodes)
+    assert all_work(opened)
+    net.spread(None)
+    opened = net.open(15)
+    lose_entries(a)
+    assert all_work(opened)
+
+
+def is_reset(connection) -> bool:
+    try:
+        connection.client.sendall(b"?")
+        connection.client.recv(1)
+    except ConnectionResetError:
+        return True
+    return False
+
+
+@case
+def a_dead_owners_connection_is_reset_if_kube_proxy_picks_its_dead_pod():
+    net = Network(2)
+    a, b = net.nodes
+    opened = connections(net)
+    a.ip("link set eth0 down")
+    b.proxy(a)
+    b.commit(*b.state(None), *avoided(a), replace=True)
+    net.move(b)
+    for each in opened:
+        each.client.sendall(b"?")
+    assert not readable([each.client for each in opened], QUIET_S), "in the grace period they wait"
+    b.commit(*(Rejected(packed(a.endpoint[version])) for version in VERSIONS))
+    assert [is_reset(each) for each in opened] == BOTH
+
+
+@case
+def unknown_connections_wait_in_the_grace_period():
+    net = Network()
+    a, b, c = net.nodes
+    net.move(c)
+    opened = connections(net)
+    net.group(a, b)
+    number(net)
+    net.move(a)
+    # Only the node in the middle has the verdict, and the one at the end would pick the silent node's Pod.
+    b.commit(*(InGrace(packed(vip)) for vip in VIP.values()))
+    for node in (a, b):
+        node.proxy(c)
+        node.commit(*avoided(c), *dropped(c))
+    for each in opened:
+        each.client.sendall(b"?")
+    assert not readable([end for each in opened for end in (each.client, each.server)], QUIET_S)
+    net.group()
+    assert [each.server.recv(1) for each in opened] == [b"?", b"?"]
+
+
+@case
+def a_client_that_returns_from_the_same_port_reaches_a_living_pod():
+    net = Network(2)
+    a, b = net.nodes
+    net.group()
+    a.proxy(b)
+    opened = connections(net)
+    b.ip("link set eth0 down")
+    ports = [each.client.getsockname()[1] for each in opened]
+    for each in opened:
+        each.client.setsockopt(socket.IPPROTO_TCP, 19, 1)  # TCP_REPAIR, so that it ends in silence
+        each.client.close()
+    a.proxy(a)
+    a.child.send(*(DeleteFlows(packed(b.endpoint[version]), tcp=True) for version in VERSIONS))
+    deleted = 0
+    while deleted < len(opened):
+        deleted += a.event(FlowsDeleted).tcp
+    assert [net.connect(version, port=port).node for version, port in zip(VERSIONS, ports, strict=True)] == [
+        a,
+        a,
+    ]
+
+
+@case
+def a_node_that_cannot_pass_packets_on_is_no_neighbour():
+    net = Network(2)
+    a, b = net.nodes
+    net.group()
+    # It lets the node talk to all nodes, and answer what it was asked.
+    a.nft(f"""table inet firewall {{ chain output {{ type filter hook output priority 0; policy drop;
+        ct state established,related accept; icmpv6 type {{ nd-neighbor-solicit, nd-neighbor-advert }} accept;
+        ip daddr {b.address[4]} accept; ip6 daddr {b.address[6]} accept; }}; }}""")
+    assert proofs(b, a) == BOTH, "it has not tested its firewall yet"
+    assert proofs(a, b) == NEITHER
+    assert proofs(b, a) == NEITHER
+    a.nft("delete table inet firewall")
+    assert proofs(a, b) == proofs(b, a) == BOTH
+
+
+if __name__ == "__main__":
+    CASES.main()

@@ -1,0 +1,39 @@
+"""What the tests of the relay's core share."""
+
+from ipaddress import ip_address
+
+from tests.unit.speaker.relay.simulated import Cluster, addresses_of
+
+VIP, VIP6, ROUTED = map(ip_address, ("198.18.1.1", "2001:2::1:1", "198.19.0.1"))
+ALL = ["n1", "n2", "n3", "n4"]
+
+
+def started(count=4, **options):
+    cluster = Cluster(count, **options)
+    cluster.set_service("web", VIP, VIP6, on=cluster.machines)
+    return cluster.start_all()
+
+
+def members(cluster, address=VIP, on="n1"):
+    (group,) = cluster[on].core.groups(address)
+    return group.members
+
+
+def commits(cluster):
+    return sum(each.kernel.commits for each in cluster.machines.values())
+
+
+def keep_whole(cluster, nodes, address=VIP):
+    """From now on, fail if a commit lets a packet miss one of these nodes."""
+
+    def check():
+        for start in nodes:
+            assert set(cluster.path(address, start)) >= set(nodes)
+
+    check()
+    cluster.after_commit = check
+
+
+def to(*names):
+    addresses = {each.ip.packed for name in names for each in addresses_of(name)}
+    return lambda _, probe: probe.address in addresses

@@ -1,0 +1,111 @@
+"""A silent node's open flows are spared for a grace period, and each node knows the way back to where a search began."""
+
+import pytest
+
+from announcer.relay.messages import NODE_NUMBERS, InGrace, Origin, OwnNumber, Rejected
+from announcer.relay.probes import Kind
+from speaker.relay.neighbours import GRACE_S, SILENT_S
+from speaker.relay.origins import Origins, node_numbers
+from tests.unit.speaker.relay.common import ROUTED, VIP, members, started
+from tests.unit.speaker.relay.simulated import ALIVE, Cluster, addresses_of, pod_ip
+
+
+def silenced(place, *, count=4, address=VIP, spread=False):
+    """The cluster, the kernel of a survivor, and the node that had this place in the order and is silent now."""
+    cluster = Cluster(count)
+    cluster.set_service("web", address, on=cluster.machines, spread=spread)
+    group = members(cluster.start_all(), address)
+    victim = [*group, *cluster.machines.keys() - set(group)][place]
+    cluster.power_off(victim)
+    cluster.run(0)
+    return cluster, cluster[group[2]].kernel, victim
+
+
+def test_new_flows_are_steered_away_at_once_and_open_ones_end_after_the_grace_period():
+    cluster, kernel, victim = silenced(1)
+    pod = pod_ip(victim)
+    cluster.run(GRACE_S - 0.1)
+    assert (kernel.dropped, kernel.keys(InGrace)) == ({(VIP, pod)}, {VIP.packed})
+    assert (kernel.deleted_flows, kernel.of(Rejected)) == ([(pod, False)], [])
+    cluster.run(0.2)
+    assert (kernel.of(InGrace), kernel.keys(Rejected)) == ([], {pod.packed})
+    cluster.run(60)
+    assert kernel.deleted_flows == [(pod, False), (pod, True)]
+    cluster.set_service("web", VIP, on=cluster.machines.keys() - {victim})
+    cluster.run(10)
+    assert not kernel.of(Rejected)
+
+
+def test_a_node_that_returns_in_time_loses_no_open_flow_and_is_awaited_until_all_can_know():
+    cluster, kernel, victim = silenced(1)
+    cluster.run(2.6)
+    cluster[victim].powered = cluster[victim].foreign = True
+    cluster.report(victim, ALIVE)
+    cluster.run(0.1)
+    assert (kernel.avoided, kernel.keys(InGrace)) == (set(), {VIP.packed})
+    cluster.run(GRACE_S)
+    assert (kernel.deleted_flows, kernel.of(InGrace)) == ([(pod_ip(victim), False)], [])
+
+
+@pytest.mark.parametrize(
+    ("place", "options", "waits"),
+    [
+        (0, {}, False),
+        (0, {"spread": True}, False),
+        (3, {}, True),
+        (4, {"count": 5}, False),
+        (4, {"count": 5, "spread": True}, True),
+        (0, {"address": ROUTED}, True),
+    ],
+    ids=["owner", "spreading owner", "member", "no member", "has a share", "BGP"],
+)
+def test_unknown_connections_wait_only_for_a_node_that_may_have_them_and_is_not_the_owner(
+    place, options, waits
+):
+    cluster, kernel, _ = silenced(place, **options)
+    for _ in range(2):
+        assert bool(kernel.of(InGrace)) == waits
+        cluster.set_service(
+            "web", options.get("address", VIP), on=cluster.machines, spread="spread" in options
+        )
+        cluster.run(1)
+
+
+def test_a_stall_does_not_end_the_grace_period_of_a_node_that_has_returned_meanwhile():
+    cluster, kernel, victim = silenced(1)
+    cluster.run(1.1)
+    for machine in cluster.running():
+        machine.stalled_until = cluster.now + 2 * GRACE_S
+    cluster[victim].powered = True
+    cluster.run(2 * GRACE_S + 4 * SILENT_S)
+    assert kernel.deleted_flows == [(pod_ip(victim), False)]
+
+
+def test_the_firewall_is_tested_with_a_services_address_of_the_same_link():
+    cluster, tested = Cluster(2), set()
+    cluster.set_service("far", ROUTED)
+    cluster.set_service("near", VIP + 1, VIP)
+    cluster.lost = lambda _, probe: (
+        probe.kind is Kind.PROOF and tested.add((len(probe.address), probe.service))
+    )
+    cluster.start_all()
+    assert tested == {(4, VIP.packed), (16, None)}
+
+
+def test_each_node_knows_the_numbers_of_its_proven_neighbours():
+    cluster = started()
+    cluster.power_off("n4")
+    cluster.run(0)
+    numbers = node_numbers(cluster.machines)
+    assert cluster["n1"].core.first_commands()[0] == OwnNumber(numbers["n1"])
+    expected = {Origin(numbers[node], each.ip.packed) for node in ("n2", "n3") for each in addresses_of(node)}
+    assert set(cluster["n1"].kernel.of(Origin)) == expected
+
+
+def test_numbers_differ_and_are_those_of_every_release():
+    assert node_numbers(["n1", "n2"]) == {"n1": 11235, "n2": 27192}
+    names = [f"worker-{number}.example" for number in range(5000)]
+    numbers = node_numbers(names)
+    assert len(set(numbers.values()) & set(NODE_NUMBERS)) == len(names)
+    moved = next(name for name in names if numbers[name] != node_numbers([name])[name])
+    assert Origins(moved).set_names(names) == [OwnNumber(numbers[moved])]
