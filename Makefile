@@ -10,7 +10,7 @@ VENV   := .venv
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.stamp
 
-.PHONY: help setup tools test-tools image-tools image push wheel check-tag demo lab check check-tests test test-all test-interop kube-programs kube-tools test-kube test-kernels test-relay test-spread node-programs test-nodes test-bgp test-claims bench bench-failover fuzz lint lock
+.PHONY: help setup tools test-tools image-tools image push wheel check-tag demo lab check check-tests test test-all test-interop kube-programs kube-tools test-kube test-kernels test-differential test-relay test-spread node-programs test-nodes test-bgp test-claims bench bench-failover fuzz lint lock
 
 help:  ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -93,6 +93,7 @@ test-all:  ## every test: test, test-claims, test-interop, test-kube and test-ke
 	VIPRING_WHOLE_BGP=1 $(MAKE) test-interop SLOW=all
 	$(MAKE) test-kube SLOW=all
 	$(MAKE) test-kernels
+	$(MAKE) test-differential
 	$(MAKE) test-relay
 	$(MAKE) test-spread
 	$(MAKE) test-nodes
@@ -114,6 +115,9 @@ test-kube: setup kube-programs kube-tools  ## tests on a real Kubernetes
 test-kernels: tools $(STAMP)  ## the relay and the responders on Debian's Linux 5.10, 6.1 and 6.12 in QEMU (up to an hour; ARGS="-k 5.10")
 	@PYTHON=$(PYTHON) ./setup-tools.sh kernels
 	$(BIN)/python -m pytest -m kernels tests/kernels $(ARGS)
+
+test-differential: setup  ## 500 situations with the relay and without, on the real rules, as root (10 minutes; ARGS=--help)
+	$(BIN)/python -m tests.lab.differential $(ARGS)
 
 test-relay: setup kube-programs  ## failed requests and broken connections with real kube-proxy, and docs/figures/relay.md (90 minutes; ARGS=--help)
 	$(BIN)/python -m bench.services $(ARGS)

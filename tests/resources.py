@@ -5,7 +5,6 @@ from typing import NamedTuple
 import msgspec
 import yaml
 
-from cluster.config.resources import lastvalid
 from cluster.config.resources.kinds import KINDS, Resource, Secret
 from cluster.config.sources import Sources
 from cluster.yamlfiles import FileLoader
@@ -76,6 +75,9 @@ def with_uid(tree, generation="first"):
 
 def stored(*trees):
     """The ConfigMap that the controller writes for these objects."""
+    # tests/lab/differential imports this file beside a release that lacks the module.
+    from cluster.config.resources import lastvalid
+
     data = {lastvalid.KEY: lastvalid.encoded(sources(*trees).reading().valid)}
     metadata = {"name": lastvalid.NAME, "namespace": NAMESPACE}
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}

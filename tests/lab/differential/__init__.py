@@ -1,0 +1,1 @@
+"""The relay is never worse than none: seeded situations are played with it and without, on the real rules."""

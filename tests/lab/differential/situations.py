@@ -1,0 +1,90 @@
+"""What a seed makes happen, and how the outcomes of two plays compare."""
+
+import random
+from enum import IntEnum
+from typing import NamedTuple
+
+MAX_NODES = 7
+EVENTS = {
+    "maintenance": 2,  # of the owner
+    "owner-dies": 2,
+    "other-dies": 1,  # a cut that is longer than the grace period
+    "owner-cut": 2,
+    "other-cut": 4,
+    "owner-loses-entries": 2,
+    "all-lose-entries": 1,
+    "stale": 2,  # Pods and conntrack forget the connections, and the clients are not told
+}
+"""With their weights."""
+FIREWALLS = {"": 6, "tracked-output": 1, "output-to-nodes": 1, "forward": 1}
+PODS = {"ready": 6, "unready": 2, "terminating": 1, "none": 1}
+
+
+class Outcome(IntEnum):
+    """Higher is better. A UDP flow counts as reset if another Pod answers it."""
+
+    HANGS = 0
+    RESET = 1
+    GOES_ON = 2
+
+
+class Situation(NamedTuple):
+    seed: int
+    version: int
+    bgp: bool
+    local: bool
+    spread: bool
+    pods: tuple[str, ...]
+    """The state of each node's Pod."""
+    firewall: str
+    events: tuple[str, ...]
+    cut_s: float
+
+    def choose(self, purpose: str, nodes):
+        """The same choice in both plays."""
+        return random.Random(f"{self.seed}/{purpose}").choice(sorted(nodes))
+
+
+def situation_of(seed: int) -> Situation:
+    rng = random.Random(seed)
+
+    def draw(weights, count):
+        return rng.choices(list(weights), list(weights.values()), k=count)
+
+    pods = ["ready", *draw(PODS, rng.choice([1, 2, 2, 2, 3, 4, 5, MAX_NODES - 1]))]
+    rng.shuffle(pods)
+    return Situation(
+        seed,
+        version=rng.choice([4, 6]),
+        bgp=rng.random() < 0.25,
+        local=rng.random() < 0.5,
+        spread=rng.random() < 0.4,
+        pods=tuple(pods),
+        firewall=draw(FIREWALLS, 1)[0],
+        events=tuple(draw(EVENTS, rng.choice([1, 1, 2]))),
+        cut_s=rng.choice([1.0, 2.0, 3.0]),
+    )
+
+
+class Difference(NamedTuple):
+    """A flow that fared worse with the relay."""
+
+    situation: Situation
+    flow: str
+    without: Outcome
+    relayed: Outcome
+
+    @property
+    def excuse(self) -> str:
+        """Which of the two stated limits explains it, if any."""
+        events = set(self.situation.events)
+        # Only spreading and a second choice bring a new connection to another node's forward chain.
+        second_choice = not self.situation.local and any(each.endswith(("dies", "cut")) for each in events)
+        if self.situation.firewall == "forward" and (self.situation.spread or second_choice):
+            return "a forward chain that the proof cannot see"
+        if "other-dies" in events and self.situation.spread and self.relayed is Outcome.RESET:
+            return "a cut longer than the grace period"
+        return ""
+
+    def __str__(self) -> str:
+        return f"{self.flow}: {self.without.name} without the relay, {self.relayed.name} with it; {self.situation}"
