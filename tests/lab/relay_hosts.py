@@ -101,7 +101,7 @@ class Host:
     def nft(self, text: str) -> str:
         return self.run("nft", "-f", "-", text=text)
 
-    def sysctl(self, name: str, value: int) -> None:
+    def sysctl(self, name: str, value: int | str) -> None:
         with self.entered():
             Path("/proc/sys/net", name).write_text(str(value))
 

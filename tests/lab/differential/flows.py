@@ -93,7 +93,10 @@ class Udp(Flow):
 
 
 class Clients:
-    """The flows of one play. `epoch` goes into each packet's traffic class, and so into kube-proxy's choice."""
+    """The flows of one play. `epoch` goes into each packet's traffic class, and so into kube-proxy's choice.
+
+    It changes once the flows are open, so that a new choice differs from the first.
+    """
 
     def __init__(self, host, version: int, first_port: int) -> None:
         self.host, self.version, self.epoch = host, version, 0

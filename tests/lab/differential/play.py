@@ -99,18 +99,18 @@ class Play(Cluster):
         silent = add(Tcp, "silent", FLOWS) + add(Udp, "silent", FLOWS)
         self._use(busy + silent)
         self._finish()
-        for event in self.situation.events:
-            self.clients.epoch += 1
-            self._happen(event, busy)
+        self.clients.epoch = 1
+        for number, event in enumerate(self.situation.events, 1):
+            self._happen(number, event, busy)
             self._finish()
         self._use(busy + silent + add(Tcp, "new", FLOWS) + add(Udp, "new", FLOWS))
         self._finish()
 
-    def _happen(self, event: str, busy: list) -> None:
+    def _happen(self, number: int, event: str, busy: list) -> None:
         others = self.machines.keys() - self.away - {self.ingress}
         victim = self.ingress
         if event.startswith("other") and others:
-            victim = self.situation.choose(f"victim {self.clients.epoch}", others)
+            victim = self.situation.choose(f"victim {number}", others)
         if event == "maintenance":
             self.maintenance.add(victim)
             self.set_node(victim, {MAINTENANCE_LABEL: "true"}, [self[victim].segments[0].address.ip])

@@ -30,6 +30,8 @@ class Site(Network):
             with node.entered():
                 self._netfilter[name] = Netfilter()
                 self.probes[name] = {version: ProbeSocket(version) for version in VERSIONS}
+            # Above the flows' ports: the SYN of a probe can leave a half-open connection in a Pod.
+            node.sysctl("ipv4/ip_local_port_range", "62000 65000")
             node.listener.setblocking(False)
             node.datagrams.setblocking(False)
         self._fix_neighbours()
@@ -131,7 +133,9 @@ class Site(Network):
             services = f"{for_service} dnat to {node.endpoint[version]} : 8080"
         else:
             services = f"{for_service} drop"
-        masquerade = "" if situation.local else "ct status dnat masquerade fully-random;"
+        # kube-proxy takes a random port, so a connection that it picks up gets another. This has the same effect.
+        picked_up = "ct status dnat tcp flags & syn == 0 masquerade to :1-1000;"
+        masquerade = "" if situation.local else f"{picked_up} ct status dnat masquerade;"
         return f"""
         flush table {ip} kube-proxy
         table {ip} kube-proxy {{

@@ -82,7 +82,9 @@ class Difference(NamedTuple):
         second_choice = not self.situation.local and any(each.endswith(("dies", "cut")) for each in events)
         if self.situation.firewall == "forward" and (self.situation.spread or second_choice):
             return "a forward chain that the proof cannot see"
-        if "other-dies" in events and self.situation.spread and self.relayed is Outcome.RESET:
+        # A UDP flow hangs if the stand-in picks the dead Pod: unlike kube-proxy, it does so again for each datagram.
+        ends = self.relayed is Outcome.RESET or (self.flow.endswith("UDP") and not self.situation.local)
+        if "other-dies" in events and self.situation.spread and ends:
             return "a cut longer than the grace period"
         return ""
 
