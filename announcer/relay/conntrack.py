@@ -55,22 +55,31 @@ def is_established(fields: Mapping[int, bytes]) -> bool:
 
 
 def delete_flows(
-    endpoints: Mapping[bytes, bool], addresses: Mapping[int, Container[bytes]], tcp: Container[bytes] = ()
+    endpoints: Mapping[bytes, bool],
+    addresses: Mapping[int, Container[bytes]],
+    tcp: Container[bytes] = (),
+    unreplied_udp: Container[bytes] = (),
 ) -> Generator[None, None, FlowsDeleted]:
-    """Delete the unreplied entries from these addresses to these endpoints.
+    """Delete unreplied TCP entries from these addresses to these endpoints, and UDP entries where the value is True.
 
-    Delete all UDP entries where the value is True, and all TCP entries to the endpoints in `tcp`.
+    The other arguments have the endpoints for which a DeleteFlows has that flag.
     """
+
+    def is_meant(flow: _Flow) -> bool:
+        unreplied = not flow.status & _SEEN_REPLY
+        if flow.protocol == _TCP:
+            return unreplied or flow.endpoint in tcp
+        return flow.protocol == _UDP and (
+            endpoints[flow.endpoint] or (unreplied and flow.endpoint in unreplied_udp)
+        )
+
     deleted = {_TCP: 0, _UDP: 0}
     with suppress(OSError), closing(Netfilter()) as kernel:
         for version in set(map(version_of, endpoints)):
             for flow in _flows(version, addresses[version], _DNAT):
                 if flow is None:
                     yield
-                elif flow.endpoint in endpoints and flow.protocol in deleted:
-                    replied_too = endpoints[flow.endpoint] if flow.protocol == _UDP else flow.endpoint in tcp
-                    if flow.status & _SEEN_REPLY and not replied_too:
-                        continue
+                elif flow.endpoint in endpoints and is_meant(flow):
                     # The id spares a newer entry with the same ports.
                     which = attribute(_ORIGINAL | NESTED, flow.fields[_ORIGINAL]) + b"".join(
                         attribute(kind, flow.fields[kind]) for kind in (_ID, _ZONE) if kind in flow.fields

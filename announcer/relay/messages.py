@@ -157,16 +157,18 @@ class Remove(NamedTuple):
 
 
 class DeleteFlows(NamedTuple):
-    """Delete the unreplied TCP and UDP entries of conntrack from a ServiceAddress to this endpoint. Send it after the Commit.
+    """Delete unreplied TCP entries of conntrack from a ServiceAddress to this endpoint. Send it after the Commit.
 
     Commands that are sent together share one pass over the conntrack table. The answer is FlowsDeleted.
     """
 
     endpoint: Packed
     udp: bool = False
-    """Delete the other UDP entries too."""
+    """Delete all such UDP entries too."""
     tcp: bool = False
     """Delete the other TCP entries too."""
+    unreplied_udp: bool = False
+    """Delete at least the UDP entries that have seen no reply."""
 
 
 class ReadCounters(NamedTuple):

@@ -55,8 +55,7 @@ class _Shell:
         self._tables = {version: Table(version, self._channel.send) for version in (4, 6)}
         self._check_at: float | None = None
         """None before the first Commit, and after Remove."""
-        self._endpoints: dict[bytes, bool] = {}
-        self._all_tcp: set[bytes] = set()
+        self._deletions: list[DeleteFlows] = []
         """The DeleteFlows that no job has begun."""
         self._count_at = -math.inf
         """Earlier requests for a count are skipped. Infinite while one is under way."""
@@ -66,7 +65,7 @@ class _Shell:
         poll = select.poll()
         while True:
             poll.register(self._channel, select.POLLIN | (0 if self._channel.flush() else select.POLLOUT))
-            if self._jobs or self._endpoints:
+            if self._jobs or self._deletions:
                 self._step()
             else:
                 poll.poll(None if self._check_at is None else max(self._check_at - monotonic(), 0) * 1000)
@@ -95,10 +94,8 @@ class _Shell:
                 for table in self._tables.values():
                     table.remove()
                 self._channel.send(Applied(serial, monotonic() - started))
-            case DeleteFlows(endpoint, udp, tcp):
-                self._endpoints[endpoint] = udp or self._endpoints.get(endpoint, False)
-                if tcp:
-                    self._all_tcp.add(endpoint)
+            case DeleteFlows():
+                self._deletions.append(command)
             case OwnNumber(number):
                 for table in self._tables.values():
                     table.tag = unknown.TAGS[number]
@@ -135,9 +132,16 @@ class _Shell:
 
     def _step(self) -> None:
         """Do a little of the work on conntrack. Deleting goes before counting."""
-        if self._endpoints:
-            self._jobs.appendleft(conntrack.delete_flows(self._endpoints, self._addresses(), self._all_tcp))
-            self._endpoints, self._all_tcp = {}, set()
+        if self._deletions:
+            asked, self._deletions = self._deletions, []
+            udp = {each.endpoint for each in asked if each.udp}
+            job = conntrack.delete_flows(
+                {each.endpoint: each.endpoint in udp for each in asked},
+                self._addresses(),
+                {each.endpoint for each in asked if each.tcp},
+                {each.endpoint for each in asked if each.unreplied_udp},
+            )
+            self._jobs.appendleft(job)
         try:
             next(self._jobs[0])
         except StopIteration as done:

@@ -74,8 +74,7 @@ class Avoidance:
         self._rejected: set[bytes] = set()
         self._emptied: set[bytes] = set()
         """The rejected endpoints whose open flows were deleted."""
-        self._flows: dict[bytes, bool] = {}
-        """The endpoints whose unreplied flows are to be deleted, and whether the open ones too."""
+        self._flows: dict[bytes, DeleteFlows] = {}
         self._removed: dict[tuple[bytes, bytes], float] = {}
         """Until when an endpoint that a Service's address has lost stays avoided."""
 
@@ -127,18 +126,18 @@ class Avoidance:
             old = before.get(endpoint)
             if old is None:
                 users = self._users[endpoint] = self._users.get(endpoint, 0) + 1
-                self._flows.setdefault(endpoint, False)
+                self._delete(endpoint)
                 if users == 1:
                     entries.append(Avoided(endpoint))
             if dropped != (old is not None and old[1]):
                 entries.append(Dropped(address, endpoint, dropped))
+                # A flow gains from a new choice only if that cannot be the same endpoint again.
                 if dropped:
-                    self._flows.setdefault(endpoint, False)
+                    self._delete(endpoint, unreplied_udp=True)
             entries += self._reject(endpoint, rejected=node not in in_grace)
-            # An open flow gains from a new choice only if that cannot be the same endpoint again.
             if dropped and endpoint in self._rejected and endpoint not in self._emptied:
                 self._emptied.add(endpoint)
-                self._flows[endpoint] = True
+                self._delete(endpoint, udp=True, tcp=True)
         for endpoint, (_, dropped) in before.items():
             if endpoint not in after:
                 self._removed.pop((address, endpoint), None)
@@ -154,7 +153,10 @@ class Avoidance:
     def take_flows(self) -> list[DeleteFlows]:
         """The conntrack entries to delete once the changes so far are committed."""
         flows, self._flows = self._flows, {}
-        return [DeleteFlows(endpoint, udp=every, tcp=every) for endpoint, every in flows.items()]
+        return list(flows.values())
+
+    def _delete(self, endpoint: bytes, **flags: bool) -> None:
+        self._flows[endpoint] = self._flows.get(endpoint, DeleteFlows(endpoint))._replace(**flags)  # type: ignore[arg-type]
 
     def _reject(self, endpoint: bytes, *, rejected: bool) -> list[Rejected]:
         if rejected == (endpoint in self._rejected):

@@ -35,6 +35,8 @@ GRACE_S: Final = 4.5
 
 It leaves 2 s to notice the end of a cut of 3 s. And it ends before TCP's fifth retransmission, which comes after 6.2 s.
 """
+RETURN_S: Final = 2.0
+"""A margin. The grace period ends this long after the node is proven again, when all other nodes have proven it too."""
 STEADY_S: Final = 10.0
 STEADY_AT_FULL_RATE: Final = 50
 """The interval for ring members, and for proofs. With more addresses to probe, it grows in proportion."""
@@ -100,7 +102,7 @@ class Verdicts:
     dead: frozenset[str] = frozenset()
     """The avoided nodes that have answered before, and are silent now, as are their endpoints. Empty if most nodes are avoided."""
     in_grace: frozenset[str] = frozenset()
-    """The nodes that became silent less than GRACE_S ago. One that answers again stays here, so that all nodes can notice."""
+    """The nodes that became silent less than GRACE_S ago. One that is proven again stays for RETURN_S at most."""
 
 
 @dataclass(slots=True)
@@ -254,6 +256,8 @@ class Neighbours:
         elif reply.kind is Kind.PROOF:
             target.proof_misses, target.proof_pending, target.booting_until = 0, False, None
             target.failing_since = now
+            if target.grace_until is not None:
+                target.grace_until = min(target.grace_until, now + RETURN_S)
             watched = self._ring and target.place.node not in self._present
             target.proof_due = now + self._steady_s() * (NO_RING_SHARE if watched else 1)
             self._set_state(target, State.PROVEN)
@@ -390,7 +394,7 @@ class Neighbours:
         quick = target.answered and target.place.node in self._lost and not target.outlives_speaker
         if target.state is not State.SILENT and target.misses >= (QUICK_MISSES if quick else PATIENT_MISSES):
             target.failing_since, target.booting_until = now, None
-            target.grace_until = now + GRACE_S if target.answered else None
+            target.grace_until = now + GRACE_S
             self._set_state(target, State.SILENT)
 
     def _send(self, target: _Target, now: float) -> None:

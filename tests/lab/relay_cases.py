@@ -533,6 +533,14 @@ def conntrack():
     a.commit(*a.state(b))
     assert delete(c, udp=False) == (2, 0)
     assert [net.datagram(flow) for flow in flows] == [c, c]
+    one_way = net.client.socket(4, socket.SOCK_DGRAM)
+    a.proxy(c)
+    one_way.sendto(b"?", (VIP[4], 80))
+    c.datagrams.recv(1)
+    a.proxy(b)
+    assert delete(c, udp=False) == (0, 0)
+    a.child.send(DeleteFlows(packed(c.endpoint[4]), unreplied_udp=True))
+    assert a.event(FlowsDeleted) == (0, 1)
     assert delete(c, udp=True) == (0, 2)
     assert [net.datagram(flow) for flow in flows] == [b, b]
     assert all(each.works() for each in established)

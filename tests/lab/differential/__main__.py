@@ -30,18 +30,18 @@ def compare(seeds) -> int:
     # Spreading on or off writes the rules again, so equal situations follow each other.
     situations = sorted(map(situation_of, seeds), key=lambda each: (each.spread, each.version))
     # These come first, because the relay's processes write no rule before their first command.
-    baselines = [Play(site, each, relay=False).outcomes() for each in situations]
+    baselines = [Play(site, each, relay=False).fates() for each in situations]
     for done, (situation, baseline) in enumerate(zip(situations, baselines, strict=True), 1):
         worse = Counter()
-        for port, (flow, relayed) in Play(site, situation, relay=True).outcomes().items():
-            without = baseline[port][1]
-            if relayed < without:
-                worse[Difference(situation, flow, without, relayed)] += 1
+        for port, fate in Play(site, situation, relay=True).fates().items():
+            without = baseline[port].outcome
+            if fate.outcome < without:
+                worse[Difference(situation, without, fate)] += 1
             else:
-                counts["better" if relayed > without else f"the same ({relayed.name})"] += 1
+                counts["better" if fate.outcome > without else f"the same ({without.name})"] += 1
         for difference, count in worse.items():
-            counts[f"worse ({difference.excuse or 'no stated limit'})"] += count
-            if not difference.excuse:
+            counts[f"worse ({difference.relayed.excuse or 'no stated limit'})"] += count
+            if not difference.relayed.excuse:
                 failed.add(situation.seed)
                 print(f"WORSE: {count} {difference}", flush=True)
         if not done % 50:

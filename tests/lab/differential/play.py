@@ -8,7 +8,7 @@ from cluster.objects import Endpoint, EndpointConditions
 from speaker.decide.views import MAINTENANCE_LABEL
 from tests.lab.differential.flows import Clients, Tcp, Udp
 from tests.lab.differential.site import Site
-from tests.lab.differential.situations import Situation
+from tests.lab.differential.situations import FORWARD_CHAIN, LONG_CUT, Fate, Outcome, Situation
 from tests.lab.relay_hosts import PREFIX, VIP, Node
 from tests.resources import bgp, config, l2, peer, pool
 from tests.unit.speaker.builders import view
@@ -53,16 +53,25 @@ class Play(Cluster):
         self.address = ip_address(VIP[situation.version])
         self.pods = dict(zip(self.machines, situation.pods, strict=True))
         self.away, self.maintenance, self.ingress = set(), set(), None
+        self.on_dead_nodes = set()
+        """The ports of the flows that a node other than the owner had when it died."""
         self.clients = Clients(site.client, situation.version, 1024 + situation.seed % 300 * 200)
 
-    def outcomes(self) -> dict[int, tuple]:
-        """The name and the outcome of each flow, by its port."""
+    def fates(self) -> dict[int, Fate]:
+        """That of each flow, by its port."""
         try:
             self._set_up()
             self._play()
         finally:
             self.clients.close()
-        return {port: (flow.name, flow.outcome) for port, flow in self.clients.flows.items()}
+        excuses = dict.fromkeys(self.site.refused_ports(), FORWARD_CHAIN)
+        for port, flow in self.clients.flows.items():
+            # A UDP flow hangs if the stand-in picks the dead Pod: unlike kube-proxy, it does so for each datagram.
+            may_hang = isinstance(flow, Udp) and not self.situation.local
+            if port in self.on_dead_nodes and (flow.outcome is Outcome.RESET or may_hang):
+                excuses[port] = LONG_CUT
+        flows = self.clients.flows.items()
+        return {port: Fate(flow.name, flow.outcome, excuses.get(port, "")) for port, flow in flows}
 
     def _set_up(self) -> None:
         situation, version, nodes = self.situation, self.situation.version, self.site.named
@@ -128,6 +137,8 @@ class Play(Cluster):
         """The ring doubts a member after 0.1 s, and declares it dead after 0.4 s. So does the victim with all others."""
         self.site.set_cut(victim, cut=True)
         rest = sorted(self.machines.keys() - self.away - {victim})
+        if for_good and victim != self.ingress:
+            self.on_dead_nodes |= self.site.ports_on(victim, self.situation.version)
         if for_good:
             self[victim].core = self[victim].decider = None
         pairs = [(name, victim) for name in rest] + [(victim, name) for name in rest if not for_good]

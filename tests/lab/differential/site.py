@@ -1,8 +1,11 @@
 """The kernels' side of a play: the network of tests/lab/relay_hosts.py, a stand-in for kube-proxy, and firewalls."""
 
 import os
+import re
 import socket
 from contextlib import suppress
+from ipaddress import ip_address
+from pathlib import Path
 
 from announcer.relay import nftables
 from announcer.relay.elements import Change
@@ -47,6 +50,7 @@ class Site(Network):
 
     def prepare(self, situation: Situation, firewalled: str) -> None:
         """Remove what the last play left, and set up the nodes of this one."""
+        self._forward_chain = self.named[firewalled] if situation.firewall == "forward" else None
         self.forget_connections()
         for name in list(self._cut):
             self.set_cut(name, cut=False)
@@ -61,6 +65,17 @@ class Site(Network):
             for each in ("answering", "oif_unfiltered", "oif_filtered"):
                 with suppress(FileNotFoundError):
                     nftables.write(self._netfilter[name], situation.version, [Change(each, True, [], [])], {})
+
+    def refused_ports(self) -> set[int]:
+        """The clients' ports of which the firewall's forward chain has dropped a packet."""
+        listed = self._forward_chain.nft("list set inet host refused") if self._forward_chain else ""
+        return set(map(int, re.findall(r"\d+", listed.partition("elements")[2])))
+
+    def ports_on(self, name: str, version: int) -> set[int]:
+        """The clients' ports for which a node has a conntrack entry."""
+        with self.named[name].entered():
+            entries = Path("/proc/thread-self/net/nf_conntrack").read_text()
+        return set(map(int, re.findall(rf"dst={ip_address(VIP[version]).exploded} sport=(\d+)", entries)))
 
     def route_to(self, name: str) -> None:
         if name != self._route:
@@ -161,8 +176,9 @@ def _firewall(situation: Situation) -> str:
             "meta l4proto { icmp, icmpv6 } accept; ct state new,established,related accept",
         ),
         "output-to-nodes": ("output", f"{_ND}; {replies}; {ip} daddr {cluster} accept"),
-        "forward": ("forward", f"{replies}; {ip} saddr {cluster} accept"),
+        "forward": ("forward", f"{replies}; {ip} saddr {cluster} accept; add @refused {{ th sport }}"),
     }[situation.firewall]
-    return (
-        f"table inet host {{ chain only {{ type filter hook {hook} priority 0; policy drop; {rules}; }}; }}"
-    )
+    return f"""table inet host {{
+        set refused {{ type inet_service; size 1024; flags dynamic; }}
+        chain only {{ type filter hook {hook} priority 0; policy drop; {rules}; }}
+    }}"""

@@ -66,27 +66,25 @@ def situation_of(seed: int) -> Situation:
     )
 
 
+class Fate(NamedTuple):
+    """What became of a flow. `excuse` is the stated limit that it has met, if any."""
+
+    flow: str
+    outcome: Outcome
+    excuse: str
+
+
+FORWARD_CHAIN = "a forward chain that the proof cannot see"
+LONG_CUT = "a cut longer than the grace period"
+
+
 class Difference(NamedTuple):
     """A flow that fared worse with the relay."""
 
     situation: Situation
-    flow: str
     without: Outcome
-    relayed: Outcome
-
-    @property
-    def excuse(self) -> str:
-        """Which of the two stated limits explains it, if any."""
-        events = set(self.situation.events)
-        # Only spreading and a second choice bring a new connection to another node's forward chain.
-        second_choice = not self.situation.local and any(each.endswith(("dies", "cut")) for each in events)
-        if self.situation.firewall == "forward" and (self.situation.spread or second_choice):
-            return "a forward chain that the proof cannot see"
-        # A UDP flow hangs if the stand-in picks the dead Pod: unlike kube-proxy, it does so again for each datagram.
-        ends = self.relayed is Outcome.RESET or (self.flow.endswith("UDP") and not self.situation.local)
-        if "other-dies" in events and self.situation.spread and ends:
-            return "a cut longer than the grace period"
-        return ""
+    relayed: Fate
 
     def __str__(self) -> str:
-        return f"{self.flow}: {self.without.name} without the relay, {self.relayed.name} with it; {self.situation}"
+        flow, outcome, _ = self.relayed
+        return f"{flow}: {self.without.name} without the relay, {outcome.name} with it; {self.situation}"

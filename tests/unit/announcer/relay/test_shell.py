@@ -27,7 +27,7 @@ class Process:
             yield
         return Connections(serial, 0)
 
-    def _delete(self, endpoints, _addresses, tcp):
+    def _delete(self, endpoints, _addresses, tcp, _unreplied_udp):
         self.deleted.append((endpoints, tcp))
         yield
         return FlowsDeleted(0, 0)
@@ -36,7 +36,7 @@ class Process:
         """The events that follow from these commands and the unfinished work."""
         for command in commands:
             self.shell._obey(command)
-        while self.shell._jobs or self.shell._endpoints:
+        while self.shell._jobs or self.shell._deletions:
             self.shell._step()
         events, self.events[:] = list(self.events), []
         return events

@@ -2,9 +2,10 @@
 
 import pytest
 
+from announcer.relay import table
 from announcer.relay.messages import NODE_NUMBERS, InGrace, Origin, OwnNumber, Rejected
 from announcer.relay.probes import Kind
-from speaker.relay.neighbours import GRACE_S, SILENT_S
+from speaker.relay.neighbours import GRACE_S, RETURN_S, SILENT_S
 from speaker.relay.origins import Origins, node_numbers
 from tests.unit.speaker.relay.common import ROUTED, VIP, members, started
 from tests.unit.speaker.relay.simulated import ALIVE, Cluster, addresses_of, pod_ip
@@ -38,12 +39,12 @@ def test_new_flows_are_steered_away_at_once_and_open_ones_end_after_the_grace_pe
 
 def test_a_node_that_returns_in_time_loses_no_open_flow_and_is_awaited_until_all_can_know():
     cluster, kernel, victim = silenced(1)
-    cluster.run(2.6)
+    cluster.run(0.6)
     cluster[victim].powered = cluster[victim].foreign = True
     cluster.report(victim, ALIVE)
     cluster.run(0.1)
     assert (kernel.avoided, kernel.keys(InGrace)) == (set(), {VIP.packed})
-    cluster.run(GRACE_S)
+    cluster.run(RETURN_S + SILENT_S)
     assert (kernel.deleted_flows, kernel.of(InGrace)) == ([(pod_ip(victim), False)], [])
 
 
@@ -79,6 +80,17 @@ def test_a_stall_does_not_end_the_grace_period_of_a_node_that_has_returned_meanw
     cluster[victim].powered = True
     cluster.run(2 * GRACE_S + 4 * SILENT_S)
     assert kernel.deleted_flows == [(pod_ip(victim), False)]
+
+
+def test_a_speaker_that_starts_in_the_grace_period_resets_nothing_before_its_end():
+    cluster, kernel, _ = silenced(1)
+    cluster.start(next(name for name, each in cluster.machines.items() if each.kernel is kernel))
+    cluster.run(GRACE_S)
+    assert (len(kernel.avoided), kernel.of(Rejected)) == (1, [])
+
+
+def test_the_rules_end_a_grace_period_soon_after_the_speaker_would():
+    assert GRACE_S + 2 * SILENT_S < table.TIMEOUTS_S["just_renewed"] < 2 * GRACE_S
 
 
 def test_the_firewall_is_tested_with_a_services_address_of_the_same_link():
