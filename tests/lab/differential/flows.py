@@ -9,6 +9,8 @@ from tests.lab.relay_hosts import CLIENTS, VIP, address, packed
 
 PATIENCE_S = 10.0
 """A flow hangs if it has no answer after this time."""
+EPOCHS = 4
+"""In each, the stand-in for kube-proxy picks the next Pod for a port."""
 _SYN, _RST, _ACK = 0x02, 0x04, 0x10
 _SEGMENT = struct.Struct("!HHIIBBHHH")
 
@@ -82,7 +84,9 @@ class Udp(Flow):
         self.socket.setblocking(False)
 
     def send(self, _waited_s: float) -> float:
-        self.clients.send(self.socket, b"?", 80)
+        # kube-proxy picks again for each datagram that left no entry. The stand-in does so only after any short cut.
+        left_s = self._deadline - self.due
+        self.clients.send(self.socket, b"?", 80, later=round(left_s) % (EPOCHS - 1) if left_s < 4 else 0)
         return 1.0
 
     def receive(self) -> None:
@@ -111,13 +115,13 @@ class Clients:
         self.flows.update((each.port, each) for each in added)
         return added
 
-    def send(self, sender: socket.socket, data: bytes, port: int) -> None:
+    def send(self, sender: socket.socket, data: bytes, port: int, later: int = 0) -> None:
         option = (
             (socket.IPPROTO_IP, socket.IP_TOS)
             if self.version == 4
             else (socket.IPPROTO_IPV6, socket.IPV6_TCLASS)
         )
-        sender.setsockopt(*option, self.epoch << 2)
+        sender.setsockopt(*option, self.epoch + later << 2)
         sender.sendto(data, (VIP[self.version], port))
 
     def receive(self) -> None:

@@ -54,7 +54,7 @@ class Play(Cluster):
         self.pods = dict(zip(self.machines, situation.pods, strict=True))
         self.away, self.maintenance, self.ingress = set(), set(), None
         self.on_dead_nodes = set()
-        """The ports of the flows that a node other than the owner had when it died."""
+        """The ports of the flows that a node other than the first owner had when it died."""
         self.clients = Clients(site.client, situation.version, 1024 + situation.seed % 300 * 200)
 
     def fates(self) -> dict[int, Fate]:
@@ -65,11 +65,8 @@ class Play(Cluster):
         finally:
             self.clients.close()
         excuses = dict.fromkeys(self.site.refused_ports(), FORWARD_CHAIN)
-        for port, flow in self.clients.flows.items():
-            # A UDP flow hangs if the stand-in picks the dead Pod: unlike kube-proxy, it does so for each datagram.
-            may_hang = isinstance(flow, Udp) and not self.situation.local
-            if port in self.on_dead_nodes and (flow.outcome is Outcome.RESET or may_hang):
-                excuses[port] = LONG_CUT
+        reset = {port for port, flow in self.clients.flows.items() if flow.outcome is Outcome.RESET}
+        excuses |= dict.fromkeys(reset & self.on_dead_nodes, LONG_CUT)
         flows = self.clients.flows.items()
         return {port: Fate(flow.name, flow.outcome, excuses.get(port, "")) for port, flow in flows}
 
@@ -100,6 +97,7 @@ class Play(Cluster):
                 machine.kernel.apply(command)
         self.run(5)
         self._route()
+        self.first_ingress = self.ingress
 
     def _play(self) -> None:
         add = self.clients.add
@@ -137,7 +135,7 @@ class Play(Cluster):
         """The ring doubts a member after 0.1 s, and declares it dead after 0.4 s. So does the victim with all others."""
         self.site.set_cut(victim, cut=True)
         rest = sorted(self.machines.keys() - self.away - {victim})
-        if for_good and victim != self.ingress:
+        if for_good and victim != self.first_ingress:
             self.on_dead_nodes |= self.site.ports_on(victim, self.situation.version)
         if for_good:
             self[victim].core = self[victim].decider = None

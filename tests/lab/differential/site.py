@@ -11,6 +11,7 @@ from announcer.relay import nftables
 from announcer.relay.elements import Change
 from announcer.relay.netlink import Netfilter, Request
 from announcer.relay.probesocket import ProbeSocket
+from tests.lab.differential.flows import EPOCHS
 from tests.lab.differential.situations import MAX_NODES, Situation
 from tests.lab.relay_hosts import IP, PODS, ROUTER, SEGMENT, VERSIONS, VIP, Network, Node, address
 
@@ -38,7 +39,6 @@ class Site(Network):
             node.listener.setblocking(False)
             node.datagrams.setblocking(False)
         self._fix_neighbours()
-        self.client.sysctl("ipv6/auto_flowlabels", 0)
         self.client.nft(
             "table inet own_tcp { chain out { type filter hook output priority 0; tcp flags rst drop; }; }"
         )
@@ -136,14 +136,19 @@ class Site(Network):
         for_service = f"{ip} daddr {VIP[version]} meta l4proto {{ tcp, udp }} th dport 80"
         if not situation.local:
             ready = [each.endpoint[version] for each, state in states.items() if state == "ready"]
-            choices = ", ".join(f"{place}: {each}" for place, each in enumerate(ready))
-            ttl, traffic_class = ("ip ttl", "@nh,8,8") if version == 4 else ("ip6 hoplimit", "@nh,0,16")
-            hashed, pick = (
-                f"jhash th sport . {traffic_class}",
-                f"mod {len(ready)} seed 1 map {{ {choices} }} : 8080",
-            )
-            services = f"""tcp flags syn {ttl} < 36 {for_service} dnat to {hashed} . {ttl} {pick}
-                {for_service} dnat to {hashed} {pick}"""
+            ttl = "ip ttl" if version == 4 else "ip6 hoplimit"
+
+            def dnat(hashed: str, epoch: int) -> str:
+                choices = ", ".join(
+                    f"{(place + epoch) % len(ready)}: {each}" for place, each in enumerate(ready)
+                )
+                return (
+                    f"{for_service} dnat to jhash {hashed} mod {len(ready)} seed 1 map {{ {choices} }} : 8080"
+                )
+
+            second_choice = f"tcp flags syn {ttl} < 36 {dnat(f'th sport . {ttl}', 0)}"
+            others = (f"{ip} dscp {epoch} {dnat('th sport', epoch)}" for epoch in range(EPOCHS))
+            services = "\n".join([second_choice, *others])
         elif states[node] in ("ready", "terminating"):
             services = f"{for_service} dnat to {node.endpoint[version]} : 8080"
         else:
