@@ -220,6 +220,13 @@ class PodStatus(Object, frozen=True):
     host_ip: str = ""
 
 
+class Variable(Object, frozen=True):
+    """One entry of Container.env. `value` is a string, except in a file that the API server would refuse."""
+
+    name: str = ""
+    value: object = ""
+
+
 class Container(Object, frozen=True):
     """One entry of Pod.spec.containers: which program runs, and how."""
 
@@ -227,6 +234,7 @@ class Container(Object, frozen=True):
     image: str = ""
     command: list[str] = []
     args: list[str] = []
+    env: list[Variable] | None = None
 
 
 class PodSpec(Object, frozen=True):

@@ -13,17 +13,21 @@ from election.order import Order
 
 
 class Answer(NamedTuple):
-    """Why a node does not announce, None where it does. `depends`: it may be another one as other nodes come or go."""
+    """Why a node does not announce, None where it does. `depends`: it may be another one as other nodes come or go.
+
+    `backup`: the node announces, but routers are to use its route only if they have no other.
+    """
 
     refusal: Reason | None
     depends: bool = False
+    backup: bool = False
 
 
 def announces(election: Election, service: ServiceView, address: Address) -> Callable[[str], Answer]:
     """Tells of a node whether it announces an address for the sake of this Service. Its own speaker need not be in the ring.
 
     A node in maintenance, and one whose endpoints are ending, announces only where nobody better can. A node without a
-    peer cannot.
+    peer cannot. A cordon withdraws no route, because the other nodes' sessions may be down: it makes the route a backup.
     """
     return partial(_answer, election, service, address, rule_of([service], Order.CURRENT))
 
@@ -46,13 +50,20 @@ def _answer(election: Election, service: ServiceView, address: Address, rule: Ru
         spared = MAINTENANCE if election.in_maintenance(name) else 0
         return spared + (ENDING if name in rule.ending else 0)
 
-    own = makeshift(node)
-    if not own:
+    def without_cordon(name: str) -> int:
+        return makeshift(name) - (MAINTENANCE if election.cordoned(name) else 0)
+
+    if not makeshift(node):
         return Answer(None)
     others = election.eligible if rule.nodes is None else election.eligible & rule.nodes
     if node in service.routed:
         others = others & service.routed
-    if not any(makeshift(other) < own for other in others if other != node):
-        return Answer(None, depends=True)
-    reason = Reason.NO_READY_ENDPOINT if own >= ENDING else Reason.NODE_IN_MAINTENANCE
+
+    def outranked(rank: Callable[[str], int]) -> bool:
+        own = rank(node)
+        return own > 0 and any(rank(other) < own for other in others)
+
+    if not outranked(without_cordon):
+        return Answer(None, depends=True, backup=outranked(makeshift))
+    reason = Reason.NO_READY_ENDPOINT if node in rule.ending else Reason.NODE_IN_MAINTENANCE
     return Answer(reason, depends=True)

@@ -235,6 +235,10 @@ class Election:
         """Whether the node is in maintenance, and that counts."""
         return node in self._spared
 
+    def cordoned(self, node: str) -> bool:
+        """Whether the node is in maintenance only because it is cordoned."""
+        return node in self._spared and self._nodes[node].cordoned
+
     def ranking(self, address: Address) -> Ranking:
         """All candidates of `address`, best first, and a reason for every other known node.
 

@@ -53,6 +53,7 @@ class NodeView:
     `node.kubernetes.io/exclude-from-external-load-balancers`.
 
     `maintenance`: its addresses are to move to other nodes. `addresses` are its own, which no other node may announce.
+    `cordoned`: only its cordon puts it into maintenance.
     """
 
     name: str
@@ -60,6 +61,7 @@ class NodeView:
     excluded: bool = False
     maintenance: bool = False
     addresses: frozenset[Address] = frozenset()
+    cordoned: bool = False
 
 
 class Reason(enum.StrEnum):

@@ -49,6 +49,8 @@ class Meta:
     """It does so whatever MetalLB did."""
     label_inherited: bool = False
     """The label counts for the member in spite of `ignores_label`, because it counted for the MetalLB that was there."""
+    heeds_cordon: bool = False
+    """The member was started so that a cordon counts as maintenance."""
     lost: tuple[Network, ...] | None = None
     """The prefixes whose addresses the member cannot announce, since it has lost their segments; None where it does not know that
     one can say so. Who reads `eligible` alone knows of IPv4 only, and takes it for a member without any address: that is False where one
@@ -84,6 +86,8 @@ class Meta:
             fields |= {"o": self.order, "og": self.order_given}
         label = {"x": self.ignores_label, "xa": self.always_ignores_label, "xi": self.label_inherited}
         fields |= {key: True for key, said in label.items() if said}
+        if self.heeds_cordon:
+            fields["c"] = True
         if self.lost is not None:
             fields["l"] = [prefix.network_address.packed + bytes([prefix.prefixlen]) for prefix in self.lost]
         if self.relays is not None:
@@ -137,6 +141,7 @@ class Meta:
             ignores_label=body.get(b"x") is True,
             always_ignores_label=body.get(b"xa") is True,
             label_inherited=body.get(b"xi") is True,
+            heeds_cordon=body.get(b"c") is True,
             lost=_prefixes(body.get(b"l")),
             relays=_numbers(body.get(b"r")),
             unproven=_numbers(body.get(b"ru")) or (),

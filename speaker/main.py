@@ -319,6 +319,7 @@ class Speaker:
             reach=reach,
             ignores_label=self._options.ignore_exclude_lb,
             always_ignores_label=self._options.always_ignore_exclude_lb,
+            heeds_cordon=self._options.cordon_is_maintenance,
         )
 
     async def _without_ring(self) -> None:

@@ -80,7 +80,7 @@ class SpeakerCollector(Collector):
         )
         yield GaugeMetricFamily(
             "vipring_maintenance",
-            "1 while this node is in maintenance by its label.",
+            "1 while this node is in maintenance.",
             value=int(self._state.decider.in_maintenance()),
         )
 

@@ -15,6 +15,8 @@ DEFAULT_KEY_OVERLAP_S = 600.0
 DEFAULT_RING_CONFIG = "/etc/metallb/memberlist/config.json"
 ALWAYS = "always"
 """The value of `--ignore-exclude-lb` that does not give way to the MetalLB that is found (speaker/ring/compatibility.py)."""
+CORDON_FLAG = "cordon-is-maintenance"
+CORDON_VARIABLE = "VIPRING_CORDON_IS_MAINTENANCE"
 RELAY_MODES = ("auto", "on", "off")
 LOCAL_PREF_ALLOWED = (0, 2**32 - 1)
 MAX_SECRET_BYTES = 64 * 1024
@@ -69,6 +71,7 @@ class SpeakerOptions:
     `lb_class` is the `loadBalancerClass` of the Services that are announced. `pod_name` is the speaker's own pod, empty if unknown.
     `default_local_pref` is the LOCAL_PREF of advertisements that have none. `ready_without_bgp` makes a new speaker ready although it
     has none of the BGP sessions that other speakers have. `relay` is one of RELAY_MODES (docs/relay.md).
+    `cordon_is_maintenance`: a cordoned node is in maintenance, once every speaker of the ring has this option.
     """
 
     node_name: str
@@ -90,3 +93,4 @@ class SpeakerOptions:
     default_local_pref: int = 0
     ready_without_bgp: bool = False
     relay: str = "auto"
+    cordon_is_maintenance: bool = False

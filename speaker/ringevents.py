@@ -218,6 +218,7 @@ class RingEventHandler:
             before=before.order,
             always_ignores=self._options.always_ignore_exclude_lb,
             inherited=before.label_inherited,
+            heeds_cordon=self._options.cordon_is_maintenance,
         )
         self._state.decider.set_dialect(
             found.order,
@@ -227,6 +228,7 @@ class RingEventHandler:
             cause="orderChanged",
         )
         self._state.decider.ignore_exclude_label(found.ignores_label)
+        self._state.decider.heed_cordon(found.heeds_cordon)
         if found.order is not before.order:
             log.info("orderChanged", order=str(found.order), reason=found.because)
         if self.ring is not None:

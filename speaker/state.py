@@ -380,6 +380,7 @@ class StatusPage:
             responder=ResponderStatus(),
             service=service_diagnosis(decider.diagnose(self._key)) if self._key is not None else None,
             maintenance=decider.in_maintenance(),
+            cordoned=decider.election.cordoned(state.node),
             routes=tuple(self._routes),
             not_ready=not_ready or "",
             now=state.wall(now),

@@ -124,7 +124,7 @@ class PeerRoute(msgspec.Struct, frozen=True):
 class RouteStatus(msgspec.Struct, frozen=True):
     """One address that is announced by BGP: `nodes` are those that announce it, `excluded` says why the others do not.
 
-    `announcing` and `routes` are of this speaker.
+    `backups` are the cordoned ones among `nodes`, whose routes routers use last. `announcing` and `routes` are of this speaker.
     """
 
     address: str
@@ -133,6 +133,7 @@ class RouteStatus(msgspec.Struct, frozen=True):
     announcing: bool
     excluded: dict[str, str] = {}
     routes: tuple[PeerRoute, ...] = ()
+    backups: tuple[str, ...] = ()
 
 
 class AddressStatus(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -304,7 +305,7 @@ class WaitStatus(msgspec.Struct, frozen=True):
 
 
 class SpeakerStatus(msgspec.Struct, frozen=True):
-    """The whole document. `maintenance`: the node's label `vipring.io/maintenance` counts, so it announces only what no other can.
+    """The whole document. `maintenance`: the node is in maintenance, so it announces only what no other can.
 
     `vips` are the addresses for which one node is elected, `routes` those that every node announces that can. `responder` answers
     ARP and `ndp` NDP, which a speaker of the first release did not. `not_ready` is the text of /readyz, and `now` the speaker's
@@ -340,6 +341,8 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
     """The IP versions whose routes an established session carries."""
     spread: tuple[SpreadStatus, ...] = ()
     wait: WaitStatus | None = None
+    cordoned: bool = False
+    """Only its cordon puts the node into maintenance."""
 
 
 def route_status(address: Address, decider: DecisionState, wires: Sequence[WireStatus]) -> RouteStatus | None:
@@ -354,6 +357,7 @@ def route_status(address: Address, decider: DecisionState, wires: Sequence[WireS
         announcing=any(wire.announcing and wire.routes for wire in wires),
         excluded={node: str(reason) for node, reason in nodes.items() if reason is not None},
         routes=tuple(route for wire in wires for route in wire.routes),
+        backups=tuple(decider.backups(address, nodes)),
     )
 
 

@@ -35,6 +35,8 @@ speaker:
   # May nodes with the label node.kubernetes.io/exclude-from-external-load-balancers announce? true, false or always.
   # Unset is true. With true, new speakers heed the label as long as the running ones do; `always` ends that.
   ignoreExcludeLB: null
+  # Move addresses off a cordoned node, so that `kubectl drain` prepares a reboot. Leave it off if cordoned nodes are to serve.
+  cordonIsMaintenance: false
   # LOCAL_PREF for iBGP peers where an advertisement has none.
   # Unset is 0, or FRR's 100 if speaker.frr.enabled, frrk8s.enabled or frrk8s.external is true.
   defaultLocalPref: null

@@ -137,7 +137,8 @@ class Bgp(Announcer, Advertiser):
         changed: set[Prefix] = set()
         for address in addresses:
             self._leaving_at.pop(address, None)
-            changed |= self._routes.set_leaving(address, leaving=False)
+            backup = bool(self._decider.backups(address, [self._node]))
+            changed |= self._routes.set_leaving(address, leaving=backup)
             pool, local = self._decider.advertised(address, self._node), self._decider.is_local(address)
             changed |= self._routes.set_address(address, pool, local=local)
         return changed

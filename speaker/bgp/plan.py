@@ -206,11 +206,13 @@ class _Planner:
             for node, refusal in decider.everywhere(address).items():
                 if refusal is None:
                     announced.setdefault(node, []).append(number)
+        backups = [frozenset(decider.backups(each, announced)) for each in addresses]
         blocks: dict[object, _Block] = {}
         facts = [(each, self._alike_pools(each), decider.why_local(each)) for each in addresses]
         for node, numbers in announced.items():
             local = {number for number in numbers if facts[number][2](node)}
-            key = alike[node], frozenset(local), *numbers
+            backup = {number for number in numbers if node in backups[number]}
+            key = alike[node], frozenset(local), frozenset(backup), *numbers
             if key not in blocks:
                 blocks[key] = _Block(Routes())
                 for number in numbers:
@@ -218,6 +220,7 @@ class _Planner:
                     if alike[node] not in pools:
                         pools[alike[node]] = decider.advertised(address, node)
                     blocks[key].table.set_address(address, pools[alike[node]], local=number in local)
+                    blocks[key].table.set_leaving(address, leaving=number in backup)
             self._blocks[node].append(blocks[key])
 
     def _alike_pools(self, address: Address) -> dict[str, Pool | None]:

@@ -46,7 +46,7 @@ class Routes:
         return {prefix for prefix, _ in (*before, *found)}
 
     def set_leaving(self, address: Address, *, leaving: bool = True) -> set[Prefix]:
-        """Ask routers to use other nodes for an address, which this one gives up soon (RFC 8326), or no more."""
+        """Ask routers to use other nodes for an address (RFC 8326), or no more. The route ends soon, or is a backup."""
         if leaving == (address in self._leaving):
             return set()
         (self._leaving.add if leaving else self._leaving.discard)(address)

@@ -92,6 +92,15 @@ class AnycastAddresses:
             found.append(known[alike])
         return found[0] if len(found) == 1 else frozenset().union(*found)
 
+    def backups(self, address: Address, services: Collection[ServiceView], among: Iterable[str]) -> list[str]:
+        """Those of these nodes that announce the address, but for no Service as more than a backup."""
+        answers = [announces(self._election, each, address) for each in services]
+
+        def is_backup(node: str) -> bool:
+            return {one.backup for answer in answers if (one := answer(node)).refusal is None} == {True}
+
+        return list(filter(is_backup, among))
+
     def nodes(self, address: Address, services: Collection[ServiceView]) -> dict[str, Reason | None]:
         """For each eligible node, why it does not announce the address; None if it does."""
         found: dict[str, Reason | None] = {}

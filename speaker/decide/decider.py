@@ -76,6 +76,7 @@ class Decider(DecisionState):
         self._now = 0.0
         self._reborn: set[str] = set()
         self._ignore_exclude_label = ignore_exclude_label
+        self._heed_cordon = False
         self._relabelled: set[str] = set()
         self._dirty: dict[str, str] = {}
         self._causes: dict[Address, str] = {}
@@ -133,7 +134,7 @@ class Decider(DecisionState):
         """A Node was added or changed."""
         before = self._nodes.get(node.metadata.name)
         self._nodes[node.metadata.name] = node
-        view = node_view(node, ignore_exclude_label=self._ignore_exclude_label)
+        view = node_view(node, ignore_exclude_label=self._ignore_exclude_label, heed_cordon=self._heed_cordon)
         known = self.election.node(view.name)
         if view.addresses != (known.addresses if known is not None else frozenset()):
             self._over_nodes = None
@@ -157,6 +158,13 @@ class Decider(DecisionState):
         """Set whether nodes with `EXCLUDE_LABEL` may own addresses."""
         if ignored != self._ignore_exclude_label:
             self._ignore_exclude_label = ignored
+            for node in list(self._nodes.values()):
+                self.set_node(node)
+
+    def heed_cordon(self, heeded: bool) -> None:
+        """Set whether a cordon counts as maintenance."""
+        if heeded != self._heed_cordon:
+            self._heed_cordon = heeded
             for node in list(self._nodes.values()):
                 self.set_node(node)
 

@@ -155,7 +155,10 @@ def in_maintenance(decider: DecisionState, announced: Collection[Address]) -> li
     kept = [
         f"{one} ({', '.join(decider.users(one)) or 'a next hop'})"
         for one in sorted(decider.table, key=by_number)
+        if decider.owner(one) == decider.node or not decider.backups(one, [decider.node])
     ]
+    if not kept:
+        return ["in maintenance: no address is announced here any more, except by backup routes"]
     return [f"in maintenance, but still announced here, as no other node can: {_few(kept)}"]
 
 

@@ -156,6 +156,13 @@ class DecisionState:
             return {}
         return self._anycast.nodes(address, self._services_of(address))
 
+    def backups(self, address: Address, among: Iterable[str]) -> list[str]:
+        """Those of these nodes whose routes to an anycast address are only backups, because they are cordoned."""
+        cordoned = list(filter(self.election.cordoned, among))
+        if not cordoned or not self.goes_everywhere(address):
+            return []
+        return self._anycast.backups(address, self._services_of(address), cordoned)
+
     def announcing(self, address: Address, known: Alike) -> frozenset[str]:
         """The nodes that announce an anycast address to a peer. With the same `known`, it is cheap for many addresses."""
         return self._anycast.announcing(address, self._services_of(address), known)

@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from typing import Protocol
 
@@ -46,6 +46,7 @@ class DecisionView(Protocol):
     def node_object(self, name: str) -> Node: ...
     def in_maintenance(self) -> bool: ...
     def gives_way(self) -> bool: ...
+    def backups(self, address: Address, among: Iterable[str]) -> list[str]: ...
 
     # Elected addresses
 

@@ -109,8 +109,13 @@ def _counted(slices: Iterable[EndpointSlice]) -> dict[_Kind, int]:
     return found
 
 
-def node_view(node: Node, *, ignore_exclude_label: bool = False) -> NodeView:
-    """What the election needs of a Node; `ignore_exclude_label` lets nodes with EXCLUDE_LABEL announce."""
+def node_view(node: Node, *, ignore_exclude_label: bool = False, heed_cordon: bool = False) -> NodeView:
+    """What the election needs of a Node.
+
+    `ignore_exclude_label` lets nodes with EXCLUDE_LABEL announce. With `heed_cordon`, a cordon counts as maintenance.
+    """
+    asked = node.metadata.labels.get(MAINTENANCE_LABEL, "false") != "false" or _shuts_down(node)
+    cordoned = heed_cordon and node.spec.unschedulable and not asked
     return NodeView(
         name=node.metadata.name,
         network_unavailable=any(
@@ -118,7 +123,8 @@ def node_view(node: Node, *, ignore_exclude_label: bool = False) -> NodeView:
             for condition in node.status.conditions
         ),
         excluded=not ignore_exclude_label and EXCLUDE_LABEL in node.metadata.labels,
-        maintenance=node.metadata.labels.get(MAINTENANCE_LABEL, "false") != "false" or _shuts_down(node),
+        maintenance=asked or cordoned,
+        cordoned=cordoned,
         addresses=frozenset(_valid(entry.address for entry in node.status.addresses)),
     )
 

@@ -17,7 +17,7 @@ from cluster.objects import Container, Pod
 from cluster.text import shown
 from election.order import Order
 from gossip.meta import Meta
-from speaker.options import ALWAYS
+from speaker.options import ALWAYS, CORDON_FLAG, CORDON_VARIABLE
 
 T = TypeVar("T", bound=Pod)
 
@@ -46,7 +46,8 @@ _COMPONENT: Final = ("component", "app.kubernetes.io/component")
 class Program(NamedTuple):
     """What the speaker of a pod runs. `version` is MetalLB's, None for vipring and where the image does not tell it; `order`
     is the flag that the speaker was started with, `names_config` whether it was told its ConfigMap, `told_to_ignore` whether it has
-    the flag `--ignore-exclude-lb`, `always_ignores` whether with the value `always`."""
+    the flag `--ignore-exclude-lb`, `always_ignores` whether with the value `always`. `heeds_cordon`: it has
+    `--cordon-is-maintenance`, as a flag or as a variable with a literal value."""
 
     image: str
     ours: bool
@@ -55,6 +56,7 @@ class Program(NamedTuple):
     names_config: bool
     told_to_ignore: bool
     always_ignores: bool = False
+    heeds_cordon: bool = False
 
     @property
     def serves_alike(self) -> bool:
@@ -104,8 +106,8 @@ class CompatibilityMode:
 
     `serving_alike`: terminating endpoints that still serve count as ready. `maintenance`: the maintenance label
     applies. `by_segment`: a node that has lost one segment may own addresses on the others. `ignores_label`: the
-    exclude label does not apply (`--ignore-exclude-lb`). A label applies only while every speaker in the ring honours
-    it.
+    exclude label does not apply (`--ignore-exclude-lb`). `heeds_cordon`: a cordon counts as maintenance. A label or
+    a cordon applies only while every speaker in the ring honours it.
 
     `given`: the order comes from this speaker's own flag. `label_inherited`: the exclude label applies in spite of
     the flag, because it did for MetalLB. `unread` are the MetalLB speakers of unknown version, grouped by image.
@@ -122,6 +124,7 @@ class CompatibilityMode:
     unread: tuple[SpeakerGroup, ...] = ()
     against: tuple[SpeakerGroup, ...] = ()
     label_inherited: bool = False
+    heeds_cordon: bool = False
 
 
 def compatibility_mode(
@@ -133,6 +136,7 @@ def compatibility_mode(
     before: Order = Order.CURRENT,
     always_ignores: bool = False,
     inherited: bool = False,
+    heeds_cordon: bool = False,
 ) -> CompatibilityMode:
     """What counts with these speaker pods.
 
@@ -149,6 +153,7 @@ def compatibility_mode(
         before: the order that this speaker has followed so far.
         always_ignores: this speaker was started with `--ignore-exclude-lb=always`.
         inherited: `label_inherited` so far.
+        heeds_cordon: this speaker was started with `--cordon-is-maintenance`.
     """
     running: dict[str, Program] = {}
     silent: list[Program] = []
@@ -175,6 +180,7 @@ def compatibility_mode(
         by_segment=all(meta.lost is not None for meta in metas.values()),
         ignores_label=ignored and not inherited,
         label_inherited=inherited,
+        heeds_cordon=heeds_cordon and not plain and all(meta.heeds_cordon for meta in said),
         because=because,
         given=flag is not None,
         unread=_grouped(
@@ -277,6 +283,7 @@ def program_of(pod: Pod) -> Program | None:
     words = chosen.command + chosen.args
     flags = {name.lstrip("-"): value.lower() for name, _, value in (word.partition("=") for word in words)}
     ignore = flags.get("ignore-exclude-lb")
+    variables = {each.name: each.value for each in chosen.env or ()}
     return Program(
         image=chosen.image,
         ours=ours,
@@ -285,6 +292,7 @@ def program_of(pod: Pod) -> Program | None:
         names_config=any(word.startswith("--config") for word in words),
         told_to_ignore=ignore in _TRUE,
         always_ignores=ignore == ALWAYS,
+        heeds_cordon=_switch(words, CORDON_FLAG, default=variables.get(CORDON_VARIABLE) == "true"),
     )
 
 
@@ -303,6 +311,15 @@ def _name_and_tag(image: str) -> tuple[str, str]:
 def _is_ours(container: Container) -> bool:
     """`vipring speaker`, whatever the image is called: MetalLB's speaker is a program of its own."""
     return container.args[:1] == ["speaker"] or container.command[1:2] == ["speaker"]
+
+
+def _switch(words: list[str], name: str, *, default: bool) -> bool:
+    """The last value of a flag that may stand alone, in any of its forms."""
+    for word, following in pairwise([*words, ""]):
+        flag, _, value = word.partition("=")
+        if flag == f"--{name}":
+            default = (value or following) != "false"
+    return default
 
 
 def _order_flag(words: list[str]) -> Order | None:

@@ -73,6 +73,7 @@ def meta(
     kube_proxy: Collection[int] = (),
     waiting: bool = False,
     gave_up: bool = False,
+    heeds_cordon: bool = False,
 ) -> bytes:
     """What this speaker says of itself in the ring; `instance` tells one start of it from the next. With more lost prefixes than there
     is room for it may own no addresses. Who reads `eligible` alone announces no IPv6 address, and need not hear of lost ones."""
@@ -93,6 +94,7 @@ def meta(
         kube_proxy=tuple(sorted(kube_proxy)),
         waiting=waiting,
         gave_up=gave_up,
+        heeds_cordon=heeds_cordon,
     )
     try:
         return made.encode()
@@ -126,6 +128,7 @@ class RingKeeper:
         reach: Reachability | None = None,
         ignores_label: bool = False,
         always_ignores_label: bool = False,
+        heeds_cordon: bool = False,
         timing: JoinTiming = JoinTiming(),
     ) -> None:
         self._node = node
@@ -155,6 +158,7 @@ class RingKeeper:
         self._order_given = False
         self._ignores_label = ignores_label
         self._always_ignores_label = always_ignores_label
+        self._heeds_cordon = heeds_cordon
         self._label_inherited = False
         self._relays: Collection[int] = ()
         self._unproven: Collection[int] = ()
@@ -350,6 +354,7 @@ class RingKeeper:
             kube_proxy=self._kube_proxy,
             waiting=self._waiting,
             gave_up=self._gave_up,
+            heeds_cordon=self._heeds_cordon,
         )
 
     async def _become_eligible(self, ring: Ring, tasks: TaskGroup, looked: anyio.Event) -> None:

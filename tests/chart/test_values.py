@@ -234,6 +234,8 @@ def test_the_programs_understand_their_settings(helm: Helm) -> None:
 @pytest.mark.parametrize(
     ("values", "option", "expected"),
     [
+        ({}, "cordon_is_maintenance", False),
+        ({"speaker": {"cordonIsMaintenance": True}}, "cordon_is_maintenance", True),
         ({}, "ignore_exclude_lb", True),
         ({"speaker": {"ignoreExcludeLB": True}}, "ignore_exclude_lb", True),
         ({"speaker": {"ignoreExcludeLB": False}}, "ignore_exclude_lb", False),

@@ -26,6 +26,8 @@ from gossip.fastconfig import (
 )
 from speaker.options import (
     ALWAYS,
+    CORDON_FLAG,
+    CORDON_VARIABLE,
     DEFAULT_HTTP_PORT,
     DEFAULT_KEY_OVERLAP_S,
     DEFAULT_RING_CONFIG,
@@ -234,6 +236,14 @@ def speaker_parser() -> argparse.ArgumentParser:
         "as kubeadm's control-plane nodes do; where the ring comes from a MetalLB for which the label counts, only `always` does",
     )
     parser.add_argument(
+        f"--{CORDON_FLAG}",
+        metavar="BOOL",
+        nargs="?",
+        const="true",
+        help="move addresses off a cordoned node, as `kubectl drain` leaves it; applies once all speakers have it "
+        f"({CORDON_VARIABLE}; false)",
+    )
+    parser.add_argument(
         "--gratuitous-rate",
         metavar="N",
         help="announcements a second at most by ARP, and as many by NDP, {} to {} ".format(
@@ -330,6 +340,7 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
         default_local_pref=source.number("default-local-pref", 0, LOCAL_PREF_ALLOWED),
         ready_without_bgp=source.switch("ready-without-bgp"),
         relay=source.one_of("relay", "VIPRING_RELAY", RELAY_MODES, "auto"),
+        cordon_is_maintenance=source.switch(CORDON_FLAG, CORDON_VARIABLE),
         version=__version__,
     )
 

@@ -86,6 +86,6 @@ class Source:
                 f"{name}: {value!r} is no list of addresses or networks (write 10.0.0.11,10.1.0.0/16)"
             ) from None
 
-    def switch(self, flag: str) -> bool:
+    def switch(self, flag: str, variable: str = "") -> bool:
         """A flag that may stand alone, as Go's do: --flag, --flag=true or --flag=false."""
-        return self.one_of(flag, "", ("true", "false"), "false") == "true"
+        return self.one_of(flag, variable, ("true", "false"), "false") == "true"

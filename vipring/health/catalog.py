@@ -75,6 +75,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "CpuLimit": Kind("warning"),
     "MixedVersions": Kind("note"),
     "SingleNodeService": Kind("note"),
+    "CordonedNodeAnnounces": Kind("note"),
     "PoolAlmostFull": Kind("note"),
     "Maintenance": Kind("note"),
     "PodStarting": Kind("note", passing=True),

@@ -48,6 +48,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     reachability.check_reachability,
     environment.check_environment,
     resilience.check_single_nodes,
+    resilience.check_cordons,
     resilience.check_flapping,
     datapath.check_connections,
 )

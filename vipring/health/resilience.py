@@ -48,6 +48,31 @@ def _single(nodes: Mapping[str, str], why: str, remedy: str) -> Iterator[Finding
         yield finding("SingleNodeService", what, cause, remedy, nodes=nodes.values(), services=nodes)
 
 
+def check_cordons(snapshot: Snapshot) -> Iterator[Finding]:
+    """Cordoned nodes that go on announcing, because the cordon does not count as maintenance."""
+    if snapshot.inspection is None or snapshot.table is None or len(snapshot.speakers) < 2:
+        return
+    table, heard = snapshot.table, snapshot.heard()
+    cordoned = {each.name for each in snapshot.nodes if each.cordoned and each.name in heard}
+    unheeded = {node for node in cordoned if not heard[node].maintenance}
+    nodes: set[str] = set()
+    services: set[str] = set()
+    for row in table.addresses:
+        routed = row.nodes if row.node_set is None else table.node_sets[row.node_set]
+        if found := unheeded.intersection((row.owner, *routed)):
+            nodes |= found
+            services.update(row.services)
+    if nodes:
+        yield finding(
+            "CordonedNodeAnnounces",
+            named("node", sorted(nodes)),
+            "it is cordoned but still announces addresses, so it accepts new connections until a reboot breaks them",
+            "unless it is meant to serve, give all speakers --cordon-is-maintenance (Helm: speaker.cordonIsMaintenance=true)",
+            nodes=nodes,
+            services=services,
+        )
+
+
 def check_flapping(snapshot: Snapshot) -> Iterator[Finding]:
     """Addresses whose owners keep failing."""
     moved = snapshot.inspection.flapping if snapshot.inspection else ()

@@ -30,6 +30,8 @@ _NO_SESSION: Final = "no BGP session yet"
 _NO_RELAY: Final = "the relay is unavailable"
 TOLD_ELSEWHERE: Final = (*NO_CONFIG, *NO_LINK, _NO_SESSION, _NO_RELAY)
 """Beginnings of the texts of /readyz (docs/http.md) that have a finding of their own."""
+_UNCORDON: Final = "kubectl uncordon {}"
+_UNLABEL: Final = "kubectl label node {} vipring.io/maintenance-"
 _CREATING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 
 
@@ -185,12 +187,14 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
         # While no speaker is ready, nobody may be announcing.
         severity: Severity = "note" if nodes("ready") or nodes("maintenance") else "warning"
         yield finding("PodStarting", named("node", starting), cause, WAIT, nodes=starting, severity=severity)
-    if spared := nodes("maintenance"):
+    heard = snapshot.heard()
+    ends = ((_UNCORDON if heard[node].cordoned else _UNLABEL, node) for node in nodes("maintenance"))
+    for command, spared in grouped(ends):
         yield finding(
             "Maintenance",
             named("node", spared),
             "it is in maintenance, and announces only what no other node can",
-            f"afterwards, run `kubectl label node {spared[0]} vipring.io/maintenance-`",
+            f"afterwards, run `{command.format(spared[0])}`",
             nodes=spared,
         )
 

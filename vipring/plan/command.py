@@ -131,6 +131,13 @@ def plan(
             help="That of the speakers (default: as their pods tell).",
         ),
     ] = None,
+    cordon_is_maintenance: Annotated[
+        bool,
+        typer.Option(
+            "--cordon-is-maintenance",
+            help="Cordoned nodes are in maintenance (default: as the speaker pods tell).",
+        ),
+    ] = False,
     all_routes: Annotated[
         bool, typer.Option("--all-routes", help="List every BGP route, in place of a summary for each peer.")
     ] = False,
@@ -152,6 +159,7 @@ def plan(
         members=alive,
         order=Order(order.value) if order else None,
         ignore_exclude_label=ignore_exclude_lb,
+        heed_cordon=cordon_is_maintenance,
         namespace=namespace,
         lb_class=lb_class,
         default_local_pref=default_local_pref,

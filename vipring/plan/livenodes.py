@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from cluster.text import few
-from speaker.ring.compatibility import speaker_of
+from speaker.ring.compatibility import program_of, speaker_of
 from vipring.plan.scheduling import PlacedNode
 from vipring.query.pods import RunningPod
 
@@ -20,6 +20,12 @@ class Speakers:
 
     live: tuple[str, ...] | None
     remarks: tuple[str, ...] = ()
+
+    def heed_cordon(self, pods: Collection[RunningPod]) -> bool:
+        """Whether there are live speakers among these pods, and all have `--cordon-is-maintenance`."""
+        live = set(self.live or ())
+        programs = [program_of(pod) for pod in pods if pod.spec.node_name in live and _runs(pod)]
+        return bool(programs) and all(each is not None and each.heeds_cordon for each in programs)
 
 
 def live_speakers(pods: Collection[RunningPod], nodes: Mapping[str, PlacedNode]) -> Speakers:

@@ -168,6 +168,7 @@ def plan(
     default_local_pref: int | None = None,
     observe: Callable[[], Observed] = Observed,
     has_crds: bool = False,
+    heed_cordon: bool = False,
 ) -> PlanResult:
     """What the cluster of `objects` comes to, as after a restart of controller and speakers.
 
@@ -177,6 +178,7 @@ def plan(
     the speakers' `--ignore-exclude-lb` where no pod of vipring tells it. The next four are the flags `--config`, `--namespace`,
     `--lb-class` and `--default-local-pref`; pods tell them too. `observe` asks running speakers, and is called only for BGP and `interfaces`.
     `has_crds`: the cluster has the metallb.io CRDs, so a missing configuration is a missing IPAddressPool.
+    `heed_cordon`: the speakers have `--cordon-is-maintenance`, whatever their pods tell.
     """
     running = installed(objects.pods.values())
     config_name = config_name or running.config_name or CONFIG_NAME
@@ -201,7 +203,13 @@ def plan(
     home = running.namespace or both.namespace
     pods = speaker_pods(pod for pod in objects.pods.values() if pod.metadata.namespace == home)
     told = any(program is not None and program.ours for program in map(program_of, pods))
-    dialect = compatibility_mode(pods, flag=order, ignores_label=ignore_exclude_label and not told)
+    speakers = Speakers(tuple(members)) if members is not None else live_speakers(pods, objects.nodes)
+    dialect = compatibility_mode(
+        pods,
+        flag=order,
+        ignores_label=ignore_exclude_label and not told,
+        heeds_cordon=heed_cordon or speakers.heed_cordon(pods),
+    )
     decider = Decider(
         node="",
         order=dialect.order,
@@ -213,13 +221,13 @@ def plan(
     decider.set_dialect(
         dialect.order, serving_alike=dialect.serving_alike, maintenance=dialect.maintenance, cause="plan"
     )
+    decider.heed_cordon(dialect.heeds_cordon)
     of_service: dict[str, list[Step]] = {}
     for step in steps:
         of_service.setdefault(step.service.metadata.key, []).append(step)
     outcomes = {
         key: taken[-1].outcome for key, taken in of_service.items() if is_ours(taken[-1].service, lb_class)
     }
-    speakers = Speakers(tuple(members)) if members is not None else live_speakers(pods, objects.nodes)
     _decide(decider, core.config, objects, outcomes, speakers.live)
     if ignore_exclude_label and not dialect.ignores_label:
         remarks += _excluded_remarks(objects)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
-from cluster.objects import Container, Object, ObjectMeta, Pod, PodSpec, PodStatus
+from cluster.objects import Object, ObjectMeta, Pod, PodSpec, PodStatus
 from speaker.ring.compatibility import program_of, speaker_of
 
 if TYPE_CHECKING:
@@ -18,18 +18,6 @@ CONTROLLER_LABELS: Final = "app=metallb,component=controller"
 _COMPONENT: Final = "app.kubernetes.io/component"
 _RELEASE: Final = ("app.kubernetes.io/name", "app.kubernetes.io/instance")
 """The labels of MetalLB's and Bitnami's charts. The user chooses the values of the last two."""
-
-
-class Variable(Object, frozen=True):
-    """One entry of Container.env."""
-
-    name: str = ""
-
-
-class RunningContainer(Container, frozen=True):
-    """A container with the names of its variables."""
-
-    env: list[Variable] | None = None
 
 
 class FieldRequirement(Object, frozen=True):
@@ -64,9 +52,8 @@ class Affinity(Object, frozen=True):
 
 
 class RunningSpec(PodSpec, frozen=True):
-    """Pod.spec with such containers."""
+    """Pod.spec with the Pod's affinity."""
 
-    containers: tuple[RunningContainer, ...] = ()  # type: ignore[assignment]  # a list cannot be narrowed
     affinity: Affinity = Affinity()
 
 
@@ -181,7 +168,7 @@ async def speakers(client: ApiClient, namespace: str) -> list[RunningPod]:
     found += [
         pod
         for pod in await _listed(client, namespace, f"{_COMPONENT}=speaker")
-        if any(Variable("METALLB_NODE_NAME") in (each.env or ()) for each in pod.spec.containers)
+        if any(one.name == "METALLB_NODE_NAME" for each in pod.spec.containers for one in each.env or ())
     ]
     return _each_once(found)
 

@@ -24,7 +24,7 @@ _REASONS = {
     "speakerNotAlive": "no live speaker there, or it may not own addresses now (its page /readyz says why)",
     "segmentLost": "no working link there to the segment of the address (its page /readyz says which)",
     "nodeNetworkUnavailable": "the node's network is not available",
-    "nodeInMaintenance": "in maintenance (its label vipring.io/maintenance), or shutting down: announces only what no other node can",
+    "nodeInMaintenance": "in maintenance (its label vipring.io/maintenance, or a cordon), or shutting down: announces only what no other node can",
     "noMatchingAdvertisement": "no advertisement of the pool selects both this node and the Service",
     "sharedIPWithServiceSelector": "the Service has allow-shared-ip, and an L2Advertisement with serviceSelectors selects it",
     "conflictingAdvertisements": "two BGPAdvertisements with different localPref select both this node and the Service",
@@ -63,6 +63,11 @@ def show_route(
     nobody = "no node that was heard" if unknown else "no node"
     names = f"{count}: {', '.join(route.nodes)}" if route.nodes else nobody
     say(console, f"{route.address}  by BGP from {names}", "bold")
+    if backups := [name for name in route.backups if name in route.nodes]:
+        say(
+            console,
+            f"  only as a backup from {', '.join(backups)}: cordoned, so routers prefer the other nodes",
+        )
     rows = table("  PEER", "PREFIX", "NEXT HOP", "WHY NOT")
     for told in route.routes:
         add_row(rows, f"  {told.peer}", told.prefix, told.next_hop or "-", told.why or "-")

@@ -17,6 +17,7 @@ speaker:
   relay: auto
   netAdmin: true
   ignoreExcludeLB: null
+  cordonIsMaintenance: false
   defaultLocalPref: null
   secretName: ""
   memberlist:

@@ -42,6 +42,9 @@ spec:
         {{- if ne (include "vipring.relay" .) "auto" }}
         - --relay={{ include "vipring.relay" . }}
         {{- end }}
+        {{- if $speaker.cordonIsMaintenance }}
+        - --cordon-is-maintenance
+        {{- end }}
         {{- if $speaker.wanConfig }}
         - --ml-wan-config
         {{- end }}

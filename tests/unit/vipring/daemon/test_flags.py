@@ -348,3 +348,17 @@ def test_the_relay_is_automatic_unless_the_flag_or_its_variable_says_otherwise()
     assert parse_speaker(["--insecure-ring"], off).relay == "off"
     assert parse_speaker(["--insecure-ring", "--relay=on"], off).relay == "on"
     assert "allowed: auto, on, off" in str(refused(["--insecure-ring", "--relay=true"], RING))
+
+
+@pytest.mark.parametrize(
+    ("argv", "variable", "heeded"),
+    [
+        ([], "", False),
+        (["--cordon-is-maintenance"], "", True),
+        ([], "true", True),
+        (["--cordon-is-maintenance=false"], "true", False),
+    ],
+)
+def test_a_cordon_is_maintenance_only_on_request(argv: list[str], variable: str, heeded: bool) -> None:
+    env = {**RING, "VIPRING_CORDON_IS_MAINTENANCE": variable}
+    assert parse_speaker([*argv, "--insecure-ring"], env).cordon_is_maintenance is heeded

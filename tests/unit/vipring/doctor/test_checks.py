@@ -192,3 +192,19 @@ def test_only_repeated_failures_are_flapping(cause, count, flaps):
     move = Move(at=1, address="198.19.0.0", services=(SERVICE,), previous="n1", owner="n2", cause=cause)
     moves = facts.unplanned_moves(Timeline(since=0, until=2, moves=(move,) * count))
     assert ids(flapping=moves) == ["AddressFlapping"] * flaps
+
+
+def test_a_cordoned_owner_gets_a_note_until_its_cordon_counts():
+    def cordoned(name):
+        return replace(CLUSTER, nodes=tuple(replace(one, cordoned=one.name == name) for one in CLUSTER.nodes))
+
+    owner = CLUSTER.table.addresses[0].owner
+    (found,) = findings(replace(cordoned(owner), inspection=Inspection()))
+    assert (found.id, found.severity, found.node) == ("CordonedNodeAnnounces", "note", owner)
+    assert "--cordon-is-maintenance" in found.remedy
+    assert findings(cordoned(owner)) == []
+    rows = tuple(row for row in CLUSTER.table.addresses if row.owner != owner)
+    assert ids(replace(cordoned(owner), table=replace(CLUSTER.table, addresses=rows))) == []
+    heeded = with_status(cordoned(owner), owner, maintenance=True, cordoned=True)
+    (found,) = findings(replace(heeded, inspection=Inspection()))
+    assert (found.id, found.remedy) == ("Maintenance", f"afterwards, run `kubectl uncordon {owner}`")

@@ -328,6 +328,36 @@ def test_a_node_in_maintenance_stands_back():
     assert result.owners["198.18.1.10"].excluded == {"node-b": "nodeInMaintenance"}
 
 
+FLAG = "args: [speaker, --cordon-is-maintenance]"
+VARIABLE = "env: [{name: VIPRING_CORDON_IS_MAINTENANCE, value: 'true'}]"
+
+
+@pytest.mark.parametrize(
+    ("other", "phase", "heeded"),
+    [
+        (FLAG, "Running", True),
+        (f"args: [speaker], {VARIABLE}", "Running", True),
+        (f"args: [speaker, --cordon-is-maintenance, 'false'], {VARIABLE}", "Running", False),
+        ("args: [speaker]", "Running", False),
+        ("args: [speaker]", "Pending", True),
+    ],
+)
+def test_a_cordon_counts_if_all_live_speakers_have_the_flag(other, phase, heeded):
+    pod = """---
+kind: Pod
+metadata: {name: speaker-%s, namespace: metallb-system, labels: {component: speaker}}
+spec: {nodeName: node-%s, containers: [{image: any, %s}]}
+status: {phase: %s}
+"""
+    nodes = "".join(
+        f"---\nkind: Node\nmetadata: {{name: node-{name}}}\nspec: {{unschedulable: {name == 'b'}}}\n"
+        for name in "abc"
+    )
+    pods = (("a", "a", FLAG, "Running"), ("b", "b", FLAG, "Running"), ("c", "c", other, phase))
+    result = read(config(LAN) + service("web", "", "node-a") + nodes + "".join(pod % each for each in pods))
+    assert result.owners["198.18.1.10"].excluded.get("node-b") == ("nodeInMaintenance" if heeded else None)
+
+
 def test_pods_of_vipring_tell_what_they_read():
     pod = """---
 kind: Pod
