@@ -6,19 +6,27 @@ from typing import Final
 
 from bench.facts import RESULTS
 from bench.series import MEDIAN_S, SINGLE_RUN_S, Facts, Series, Suite
-from chaos.relay.nodes import CASES
+from chaos.relay.nodes import CASES, CORDON_CASES
 from chaos.relay.play import Result, broken_promises
 from chaos.relay.site import CLUSTER, Variant
 
+_CORDONS: Final = tuple(case.name for case in CORDON_CASES)
+_OTHERS: Final = tuple(name for name in CASES if name not in _CORDONS)
 # Each run has a lab of its own, because the ring is more patient with a node that has come back.
 SERIES: Final[Mapping[str, Series]] = {
-    "first": Series(Variant(nodes=3, helm="helm4", proxy_mode="iptables"), tuple(CASES)),
-    "second": Series(Variant(nodes=3, helm="helm3", proxy_mode="iptables"), tuple(CASES)),
-    "third": Series(Variant(nodes=3, helm="helm4"), tuple(CASES)),
+    "first": Series(Variant(nodes=3, helm="helm4", proxy_mode="iptables"), _OTHERS),
+    "second": Series(Variant(nodes=3, helm="helm3", proxy_mode="iptables"), _OTHERS),
+    "third": Series(Variant(nodes=3, helm="helm4"), _OTHERS),
+    "drain": Series(Variant(nodes=3, helm="helm4", proxy_mode="iptables"), _CORDONS),
 }
-_LEFT_OUT: Final = ("restart", "other-dies", "upgrade-leader-down")
+_LEFT_OUT: Final = (
+    "restart",
+    "other-dies",
+    "upgrade-leader-down",
+    *set(_CORDONS) - {"cordon-flag", "all-cordoned"},
+)
 MAIN: Final = Series(SERIES["first"].variant, [case for case in CASES if case not in _LEFT_OUT])
-"""What CI plays. Each case that it leaves out is much like another."""
+"""What CI plays. Each case that it leaves out is much like another, or takes a minute."""
 DEATHS: Final = ("owner-dies", "other-dies")
 
 

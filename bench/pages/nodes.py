@@ -18,7 +18,7 @@ def _effect(found: Found, case: str) -> str:
         return f"{waits[0].what} took {', '.join(f'{one.seconds:.1f}' for one in waits)} s"
     seen = [one for result in results for one in result.figures if one.service != CLOSED]
     requests, connections = (
-        [one for one in seen if one.mode == mode] for mode in ("requests", "connections")
+        [one for one in seen if one.mode in modes] for modes in (("requests",), ("connections", "arrivals"))
     )
     if case in node_series.DEATHS:
         failed = (
@@ -28,6 +28,8 @@ def _effect(found: Found, case: str) -> str:
         failed = (
             f"{sum(one.failed for one in requests)} of {sum(one.total for one in requests)} requests failed"
         )
+    for name in CASES[case].never:
+        failed += f"; {sum(result.forbidden[name] for result in results)} {name}"
     spared = sum(one.total - one.doomed for one in connections)
     return failed + f"; {sum(one.needless for one in connections)} of {spared} connections broke" * bool(
         spared

@@ -1,4 +1,4 @@
-"""The cases that need real kubelets and the chart: reboots, restarts of a node's daemons, and Helm's commands."""
+"""The cases that need real kubelets and the chart: reboots, drains, restarts of a node's daemons, and Helm's commands."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from chaos import install, released
 from chaos.errors import ChaosError
 from chaos.lab.network import awkward
 from chaos.lab.network.switch import SWITCH
-from chaos.relay import cases
+from chaos.relay import cases, drain
 from chaos.relay.cases import Case
 from chaos.relay.site import CLUSTER, LOCAL, WITHIN_S, Site
 from chaos.relay.surveys import Wait
@@ -226,6 +226,43 @@ async def _nothing(_: Site) -> None:
     """The survey acts itself."""
 
 
+def _drain(name: str, whose: str, place: int, *, spread: bool = False) -> Case:
+    """Long connections under policy Cluster end with the node that accepted them, so only those under Local are judged."""
+    return Case(
+        name=name,
+        summary=f"with the flag{' and spreading' * spread}, {whose} is drained, rebooted and uncordoned",
+        setting=partial(drain.with_flag, spread=spread),
+        act=partial(drain.drain_and_reboot, place=place),
+        clients=(("requests", CLUSTER), ("requests", LOCAL), ("connections", LOCAL), ("arrivals", LOCAL)),
+        never={"broken downloads": drain.broken_downloads},
+    )
+
+
+CORDON_CASES: Final = (
+    Case(
+        name="cordon-flag",
+        summary="`helm upgrade` turns on `--cordon-is-maintenance` while the owner is cordoned",
+        setting=drain.owner_cordoned,
+        act=drain.turn_flag_on,
+    ),
+    Case(
+        name="all-cordoned",
+        summary="with the flag, all nodes are cordoned",
+        setting=drain.with_flag,
+        act=drain.cordon_all,
+    ),
+    _drain("drain-owner", "the owner", 0),
+    _drain("drain-second", "the second node", 1),
+    _drain("drain-third", "the third node", 2),
+    _drain("drain-spread-owner", "the owner", 0, spread=True),
+    _drain("drain-spread-second", "the second node", 1, spread=True),
+    Case(
+        name="cordon-flag-upgrade",
+        summary=f"`helm upgrade` from {released.LATEST} turns on the flag while the owner is cordoned",
+        setting=partial(drain.owner_cordoned, setting=_on_release),
+        act=drain.turn_flag_on,
+    ),
+)
 _ALL: Final = (
     *(cases.CASES[name] for name in ("maintenance", "maintenance-ends", "restart", "rolling-update")),
     *(
@@ -266,6 +303,7 @@ _ALL: Final = (
         # The node still counts as Ready. If the hook's Job went there, Helm would wait and change nothing.
         surveys=[partial(_new_services_after_upgrade, options=["--no-hooks"])],
     ),
+    *CORDON_CASES,
     Case(
         name="helm-upgrade",
         summary=f"`helm upgrade` from {released.LATEST}",
