@@ -12,7 +12,7 @@ from tests.lab.box import SOON_S, service
 REJECT_BGP = "table inet cut { chain out { type filter hook output priority 0; tcp dport 179 reject with tcp reset; }; }"
 
 
-@pytest.mark.slow(seconds=60)
+@pytest.mark.slow(seconds=25)
 @pytest.mark.timeout(240)
 async def test_a_cordoned_node_serves_only_when_no_other_does():
     async with bgp_cluster() as lab:
