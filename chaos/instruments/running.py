@@ -202,7 +202,15 @@ async def start_probe(
 
 
 async def start_traffic(
-    run: Exec, path: Path, mode: str, address: str, port: int, ports: range, *, http: bool = False
+    run: Exec,
+    path: Path,
+    mode: str,
+    address: str,
+    port: int,
+    ports: range,
+    *,
+    http: bool = False,
+    all_busy: bool = False,
 ) -> Traffic:
     """Start using a Service from the client, with source ports out of `ports`."""
     words = (
@@ -213,6 +221,7 @@ async def start_traffic(
         str(ports.start),
         str(ports.stop),
         *(["--http"] if http else []),
+        *(["--all-busy"] if all_busy else []),
     )
     return Traffic(f"{mode} client", await run(_writing(path, traffic_script.__file__, *words)), path)
 

@@ -6,6 +6,7 @@ It runs as a script in the client's network namespace, with the standard library
 
 * `requests` opens 50 connections a second and exchanges one line on each. It takes the source ports in turn.
 * `connections` keeps 100 connections open. Every second one sends four lines a second, the others only at the end.
+  With `--all-busy` they all send all the time.
 * `arrivals` opens five such connections a second, and keeps them all. One that cannot be opened is not recorded.
 * `flows` starts 20 UDP flows a second, each with 100 datagrams in a second.
 * `download` and `upload` move data on one connection. After SIGTERM they move 1 GB more.
@@ -43,7 +44,9 @@ REQUEST_TIMEOUT_S: Final = 1.0
 CONNECTIONS: Final = 100
 ARRIVALS_PER_S: Final = 5
 HANG_S: Final = 10.0
-"""An open connection that gets no answer for so long is broken."""
+"""An open connection hangs if it gets neither an answer nor a reset for so long."""
+TIMEOUT: Final = "timeout"
+"""The error of what hangs."""
 FLOWS_PER_S: Final = 20
 DATAGRAMS: Final = 100
 TRANSFER_BYTES: Final = 10**9
@@ -57,9 +60,7 @@ _ESTABLISHED: Final = 1
 
 
 def _reason(error: OSError) -> str:
-    return errno.errorcode.get(error.errno or 0) or (
-        "timeout" if isinstance(error, TimeoutError) else "closed"
-    )
+    return errno.errorcode.get(error.errno or 0) or (TIMEOUT if isinstance(error, TimeoutError) else "closed")
 
 
 def _all_acknowledged(sock: socket.socket) -> bool:
@@ -75,8 +76,9 @@ class Client:
 
     _open_within_s = HANG_S
 
-    def __init__(self, target: tuple[str, int], ports: range, out: TextIO) -> None:
+    def __init__(self, target: tuple[str, int], ports: range, out: TextIO, *, all_busy: bool = False) -> None:
         self._target = target
+        self._all_busy = all_busy
         self._ports = itertools.cycle(ports)
         self._numbers = itertools.count()
         self._out = out
@@ -101,7 +103,7 @@ class Client:
         async with asyncio.TaskGroup() as tasks:
             all_opened = [asyncio.Event() for _ in range(CONNECTIONS)]
             for number, opened in enumerate(all_opened):
-                tasks.create_task(self._connection(opened, busy=number % 2 == 0))
+                tasks.create_task(self._connection(opened, busy=self._all_busy or number % 2 == 0))
             for opened in all_opened:
                 await opened.wait()
             self.record("ready", time.monotonic())
@@ -258,7 +260,8 @@ class HttpClient(Client):
 
 
 async def _run(args: argparse.Namespace, out: TextIO) -> None:
-    client = (HttpClient if args.http else Client)((args.address, args.port), range(*args.ports), out)
+    kind = HttpClient if args.http else Client
+    client = kind((args.address, args.port), range(*args.ports), out, all_busy=args.all_busy)
     await getattr(client, args.mode)()
     client.record("end", time.monotonic())
 
@@ -273,6 +276,7 @@ def main() -> None:
     parser.add_argument("port", type=int)
     parser.add_argument("--ports", type=int, nargs=2, required=True, help="source ports: first, last + 1")
     parser.add_argument("--http", action="store_true", help="the server is a web server")
+    parser.add_argument("--all-busy", action="store_true", help="no open connection is idle")
     parser.add_argument("--out", required=True, help="file for the record")
     args = parser.parse_args()
     with open(args.out, "w", encoding="utf-8") as out:

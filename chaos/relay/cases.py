@@ -17,7 +17,7 @@ from chaos.relay.flood import flood
 from chaos.relay.site import CLOSED, CLUSTER, LOCAL, PORT_BLOCK, WITHIN_S, Site
 from chaos.relay.surveys import Measure
 from chaos.scenarios.acts import ringport
-from chaos.scenarios.acts.pods import renew_speaker, renew_speakers, roll, speakers_rolled
+from chaos.scenarios.acts.pods import renew_speaker, renew_speakers, roll
 from chaos.stage import until
 
 Setting = Callable[[Site], contextlib.AbstractAsyncContextManager[None]]
@@ -56,6 +56,10 @@ class Case:
     """The case ends after so long without a failure. 75 requests miss one dead Pod of four less than once in 10^9 runs."""
     keeps_connections: bool = True
     """False where the relay cannot work. Connections may then be reset, but must not hang."""
+    all_busy: bool = False
+    """Otherwise every second open connection is idle until the case ends."""
+    ends_in_resets: bool = False
+    """On layer 2, no connection that the dead node carried may hang. One through a living node to a dead Pod still does."""
     most_doomed: float = 1.0
     """The largest part of the open connections that may depend on a node that loses power."""
     shuts_out: bool = False
@@ -274,18 +278,11 @@ async def _sources_filtered(site: Site) -> AsyncIterator[None]:
 # -- releases -----------------------------------------------------------------------------------------------
 
 
-async def _use(site: Site, *, release: bool) -> None:
-    await site.lab.apply(
-        install.documents(released.manifest(released.SECOND) if release else site.variant.manifest)
-    )
-    await speakers_rolled(site.stage)
-    await site.settled()
-
-
 @contextlib.asynccontextmanager
 async def _on_release(site: Site) -> AsyncIterator[None]:
-    await site.arrange()
-    await _use(site, release=True)
+    if not site.on_release:
+        await site.arrange()
+        await site.use(release=True)
     await delete_relay_tables(site)
     yield
 
@@ -298,13 +295,6 @@ async def delete_relay_tables(site: Site) -> None:
     script = "; ".join(tables)
     for node in site.up:
         await awkward.run(site.lab, node, ["nft", script])
-
-
-@contextlib.asynccontextmanager
-async def _upgraded_afterwards(site: Site) -> AsyncIterator[None]:
-    await site.arrange()
-    yield
-    await _use(site, release=False)
 
 
 _PING_CUT: Final = Case(
@@ -341,7 +331,14 @@ _ALL: Final = (
         act=other_dies,
         clients=_CLUSTER_ONLY,
     ),
-    Case(name="owner-dies", summary="the owner loses power", act=owner_dies, clients=_CLUSTER_ONLY),
+    Case(
+        name="owner-dies",
+        summary="the owner loses power",
+        act=owner_dies,
+        clients=_CLUSTER_ONLY,
+        all_busy=True,
+        ends_in_resets=True,
+    ),
     Case(
         name="node-returns", summary="the owner gets its power back", setting=_owner_off, act=_back_to_normal
     ),
@@ -364,6 +361,7 @@ _ALL: Final = (
         setting=_reconnected_afterwards,
         act=partial(_dies_without_api, owner=True),
         clients=_CLUSTER_ONLY,
+        ends_in_resets=True,
     ),
     Case(
         name="other-dies-same-ports",
@@ -441,17 +439,16 @@ _ALL: Final = (
         keeps_connections=False,
     ),
     Case(
-        name="upgrade",
-        summary=f"today's speakers replace those of {released.SECOND}",
-        setting=_on_release,
-        act=partial(_use, release=False),
+        name="downgrade",
+        summary=f"the speakers of {released.SECOND} replace today's",
+        act=partial(Site.use, release=True),
         keeps_connections=False,
     ),
     Case(
-        name="downgrade",
-        summary=f"the speakers of {released.SECOND} replace today's",
-        setting=_upgraded_afterwards,
-        act=partial(_use, release=True),
+        name="upgrade",
+        summary=f"today's speakers replace those of {released.SECOND}",
+        setting=_on_release,
+        act=partial(Site.use, release=False),
         keeps_connections=False,
     ),
 )

@@ -38,6 +38,15 @@ class Figures(msgspec.Struct, frozen=True, omit_defaults=True):
     needless: int = 0
     """Broken connections that were not doomed. Flows with more than one backend."""
     longest_wait_s: float = 0.0
+    hung: int | None = None
+    """The failed connections or transfers that got no reset either. None for other modes, and in results that predate the count."""
+    resets_missed: int = 0
+    """Those of `hung` for which `Case.ends_in_resets` promises a reset."""
+
+    @property
+    def reset(self) -> int | None:
+        """The failed connections or transfers whose client learned that they had ended."""
+        return None if self.hung is None else self.failed - self.hung
 
 
 class Result(msgspec.Struct, frozen=True):
@@ -62,7 +71,9 @@ async def play(site: Site, case: Case) -> Result:
 
         async def start(wanted: Iterable[tuple[str, str]]) -> None:
             for mode, service in wanted:
-                clients[mode, service] = await site.start_client(mode, service, case.source_ports)
+                clients[mode, service] = await site.start_client(
+                    mode, service, case.source_ports, all_busy=case.all_busy
+                )
                 stack.callback(clients[mode, service].kill)
             await _ready(clients.values())
 
@@ -80,7 +91,9 @@ async def play(site: Site, case: Case) -> Result:
             for client in clients.values():
                 tasks.start_soon(client.stop)
         dead = was_up - set(site.up)
-        figures = tuple(_count(site, key, client.record(), fault, dead) for key, client in clients.items())
+        figures = tuple(
+            _count(site, case, key, client.record(), fault, dead) for key, client in clients.items()
+        )
         if case.shuts_out:
             figures = tuple(map(_as_closed, figures))
         grown = {name: await count(site) - before[name] for name, count in case.never.items()}
@@ -104,7 +117,7 @@ async def _whole(clients: Collection[running.Traffic], since: float, seconds: fl
 
 
 def _count(
-    site: Site, key: tuple[str, str], record: TrafficRecord, fault: float, dead: Collection[str]
+    site: Site, case: Case, key: tuple[str, str], record: TrafficRecord, fault: float, dead: Collection[str]
 ) -> Figures:
     match key[0]:
         case "requests":
@@ -123,6 +136,8 @@ def _count(
                 if one.pod not in site.exited
                 and not {site.node_of(one.pod), site.carrier(one.peer, one.pod)}.intersection(dead)
             ]
+            hung = [one for one in record.connections if one.error == traffic.TIMEOUT]
+            promised = dead if case.ends_in_resets and site.variant.announce == "layer2" else ()
             return Figures(
                 *key,
                 total=len(record.connections),
@@ -133,6 +148,8 @@ def _count(
                 doomed=len(record.connections) - len(spared),
                 needless=sum(bool(one.error) for one in spared),
                 longest_wait_s=max((one.longest_wait_s for one in spared), default=0.0),
+                hung=len(hung),
+                resets_missed=sum(site.carrier(one.peer, one.pod) in promised for one in hung),
             )
         case "flows":
             flows = [one for one in record.flows if one.started >= fault]
@@ -156,6 +173,7 @@ def _count(
                 errors=errors,
                 needless=len(errors),
                 longest_wait_s=transfer.longest_wait_s,
+                hung=int(transfer.error == traffic.TIMEOUT),
             )
 
 
@@ -179,9 +197,9 @@ def broken_promises(case: Case, result: Result, *, recovery_s: float) -> list[st
                 one.last_failure_s <= recovery_s if result.power_lost else not one.failed
             )
         elif case.keeps_connections:
-            kept = not one.needless and one.doomed <= case.most_doomed * one.total
+            kept = not one.needless and not one.resets_missed and one.doomed <= case.most_doomed * one.total
         else:
-            kept = not any(error.startswith("timeout") for error in one.errors)
+            kept = not any(error.startswith(traffic.TIMEOUT) for error in one.errors)
         if not kept or not one.total:
             found.append(describe(one))
     return found + [str(survey) for survey in result.surveys if not survey.kept]
@@ -190,6 +208,10 @@ def broken_promises(case: Case, result: Result, *, recovery_s: float) -> list[st
 def describe(figures: Figures) -> str:
     """One client's figures as a line."""
     parts = [f"{figures.mode} to {figures.service}: {figures.failed} of {figures.total} failed"]
+    if figures.failed and figures.hung is not None:
+        parts.append(f"{figures.reset} were reset and {figures.hung} hung")
+    if figures.resets_missed:
+        parts.append(f"{figures.resets_missed} of the dead owner's got no reset within {traffic.HANG_S:g} s")
     if figures.last_failure_s and figures.service != CLOSED:
         parts.append(f"the last after {figures.last_failure_s:.2f} s")
     if figures.doomed and figures.service != CLOSED:

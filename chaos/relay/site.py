@@ -94,6 +94,8 @@ class Site:
         self.in_maintenance: set[str] = set()
         self.spread = variant.spread
         """Whether the Services have the annotation now."""
+        self.on_release = False
+        """Whether the speakers are those of an earlier release now."""
         self.pods: dict[str, str] = {}
         """The node of each Pod that is not being deleted."""
         self.exited: set[str] = set()
@@ -138,7 +140,9 @@ class Site:
         """The first of PORT_BLOCK source ports for one client. A trial, whose SYNs may fail, gets TRIAL_BLOCK others."""
         return next(self._trial_blocks if trial else self._port_blocks)
 
-    async def start_client(self, mode: str, service: str, ports: int) -> running.Traffic:
+    async def start_client(
+        self, mode: str, service: str, ports: int, *, all_busy: bool = False
+    ) -> running.Traffic:
         """Start one mode of chaos/instruments/traffic.py, with so many source ports. Open connections have their own."""
         first, ports = (_KEPT_PORTS[mode], _KEPT_BLOCK) if mode in _KEPT_PORTS else (self.first_port(), ports)
         return await running.start_traffic(
@@ -148,6 +152,7 @@ class Site:
             self.addresses[service],
             PORT_SHIFT + (backend.BULK_PORT if mode in {"download", "upload"} else backend.LINE_PORT),
             range(first, first + ports),
+            all_busy=all_busy,
         )
 
     async def relay_counter(self, name: str) -> int:
@@ -199,6 +204,15 @@ class Site:
         self.spread = spread
         await self.patch_services({"metadata": {"annotations": {SPREAD: "true" if spread else None}}})
 
+    async def use(self, *, release: bool) -> None:
+        """Roll out the manifest of an earlier release, or today's, unless it is in use."""
+        if release != self.on_release:
+            self.on_release = release
+            manifest = released.manifest(released.SECOND) if release else self.variant.manifest
+            await self.lab.apply(install.documents(manifest))
+            await speakers_rolled(self.stage)
+            await self.settled()
+
     async def arrange(
         self,
         *,
@@ -207,11 +221,12 @@ class Site:
         pods: Mapping[str, int] | None = None,
         spread: bool = True,
     ) -> None:
-        """Bring the cluster into this state and wait until it is at rest.
+        """Bring the cluster into this state, with today's speakers, and wait until it is at rest.
 
         `pods` has the number for each node, by default one. Nodes that are off have none. The Services are spread only if the
         variant says so too.
         """
+        await self.use(release=False)
         wanted = Counter(
             {node: 1 if pods is None else pods[node] for node in self.stage.nodes if node not in off}
         )
@@ -306,10 +321,13 @@ class Site:
 
 
 @contextlib.asynccontextmanager
-async def running_site(variant: Variant) -> AsyncIterator[Site]:
-    """Start a lab and install everything. Raises ChaosError, LabError or ClusterError."""
+async def running_site(variant: Variant, *, api_in_client: bool = False) -> AsyncIterator[Site]:
+    """Start a lab and install everything. Raises ChaosError, LabError or ClusterError.
+
+    `api_in_client` takes a port of the client. The cases cannot spare one, because they bind nearly every port in turn.
+    """
     routed = variant.announce != "layer2"
-    async with await _lab(variant) as lab:
+    async with await _lab(variant, api_in_client=api_in_client) as lab:
         way, family = None, variant.family
         if routed:
             protected = variant.announce == "next-hops"
@@ -331,13 +349,12 @@ async def running_site(variant: Variant) -> AsyncIterator[Site]:
         yield site
 
 
-async def _lab(variant: Variant) -> Lab:
+async def _lab(variant: Variant, *, api_in_client: bool) -> Lab:
     settings = LabSettings(
         kubernetes="real",
         proxy_mode=variant.proxy_mode,
         routers=() if variant.announce == "layer2" else ("frr",),
-        # The clients bind nearly every port in turn.
-        api_in_client=False,
+        api_in_client=api_in_client,
         restart_s=1.0,
         restart_backoff_s=1.0,
         images={

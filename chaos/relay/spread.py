@@ -192,6 +192,8 @@ LAYER2: Final = (
         act=owner_dies,
         clients=_CLIENTS,
         surveys=_SHARES[:1],
+        all_busy=True,
+        ends_in_resets=True,
         most_doomed=0.7,
     ),
     _planned(
