@@ -47,11 +47,23 @@ class Flapping(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     losses: tuple[tuple[str, str], ...] = ()
 
 
+class NodeTrial(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A node with a share of a spread address. Of `tries` connections to the NodePort on its `address`, `failures` failed."""
+
+    node: str = ""
+    address: str = ""
+    tries: int = 0
+    failures: int = 0
+
+
 class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A connection to one address of a Service. `owner` is empty if only BGP announces the address.
 
     Where it fails, `node_port` is tried on `node`, which is the owner or one of the BGP nodes. `node_outcome` is null if
     it was not. `restricted`: the Service has loadBalancerSourceRanges.
+
+    A spread address has its nodes in `shares`, and gets `repeats` more connections. `failures` counts all that failed, and
+    `outcome` is that of the first of them.
     """
 
     service: str = ""
@@ -65,6 +77,9 @@ class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     node_address: str = ""
     node_port: int = 0
     node_outcome: Outcome | None = None
+    shares: tuple[NodeTrial, ...] = ()
+    repeats: int = 0
+    failures: int = 0
 
 
 class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

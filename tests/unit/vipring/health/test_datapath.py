@@ -3,9 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
+from speaker.status import SpreadStatus
 from tests.clusters import snapshot
 from vipring.doctor.diagnosis import diagnosis
-from vipring.health.datapath import wanted_connections
+from vipring.health.datapath import MOST_TRIES, NODE_TRIES, THOROUGH, wanted_connections
 from vipring.health.inspection import Inspection
 from vipring.health.snapshot import PortFacts
 
@@ -98,3 +99,94 @@ def test_what_cannot_be_tried_is_said(change):
     assert [(each.id, each.object) for each in found.findings] == [
         ("NotChecked", f"connections to {ONE.service}")
     ]
+
+
+def spread(cluster):
+    """Every node has an equal share of every address."""
+    shares = {"eth0": {node.name: 1 / len(cluster.nodes) for node in cluster.nodes}}
+    status = (SpreadStatus(tuple(row.address for row in cluster.table.addresses), True, shares),)
+    speakers = tuple(replace(each, status=replace(each.status, spread=status)) for each in cluster.speakers)
+    return replace(cluster, speakers=speakers, table=replace(cluster.table, spread=status))
+
+
+SPREAD = spread(snapshot(3, 1))
+(ADDRESS,) = wanted_connections(SPREAD)
+OWNER = ADDRESS.owner
+OTHER, THIRD = (node.name for node in SPREAD.nodes if node.name != OWNER)
+EVERY = ADDRESS.repeats + 1
+
+
+def tried(failures, at_node_ports, cluster=SPREAD):
+    """So many connections to each address time out, and so many to the NodePorts of these nodes."""
+    connections = tuple(
+        replace(
+            each,
+            outcome="timeout" if failures else "connected",
+            failures=min(failures, each.repeats + 1),
+            node_outcome="timeout" if each.node in at_node_ports else "connected",
+            shares=tuple(
+                replace(one, failures=min(at_node_ports.get(one.node, 0), one.tries)) for one in each.shares
+            ),
+        )
+        for each in wanted_connections(cluster)
+    )
+    return diagnosis(replace(cluster, inspection=Inspection(connections=connections)))
+
+
+def test_every_node_with_a_share_is_tried():
+    assert [(each.node, each.address, each.tries) for each in ADDRESS.shares] == [
+        (node.name, node.address, NODE_TRIES) for node in SPREAD.nodes
+    ]
+    assert (2 / 3) ** EVERY <= 0.001
+    assert not tried(0, {}).findings
+
+
+@pytest.mark.parametrize("walled", [OTHER, OWNER])
+@pytest.mark.parametrize(("failures", "verdict"), [(6, "affected"), (EVERY, "affected"), (0, "unknown")])
+def test_the_node_that_does_not_forward_is_named(walled, failures, verdict):
+    """With ClientIP affinity, all connections to the address fail or none does."""
+    found = tried(failures, {walled: NODE_TRIES})
+    (only,) = found.findings
+    assert (found.verdict, only.id, only.nodes) == (verdict, "ConnectionFailed", (walled,))
+    assert f"clients' packets on {walled}," in only.remedy
+
+
+@pytest.mark.parametrize(
+    ("at_node_ports", "words"),
+    [
+        ({}, "do not show on which node"),
+        (dict.fromkeys((OWNER, OTHER, THIRD), NODE_TRIES), "do not show on which node"),
+        ({OWNER: NODE_TRIES, OTHER: 2}, "some to its NodePorts"),
+    ],
+    ids=["only the address is dropped", "NodePorts are closed", "a Pod is broken"],
+)
+def test_no_node_is_blamed_without_evidence(at_node_ports, words):
+    (only,) = tried(6, at_node_ports).findings
+    assert (only.object, only.nodes) == (f"Service {ADDRESS.service}", ())
+    assert words in only.cause
+    assert f"6 of {EVERY} timed out" in only.cause
+
+
+def test_the_owner_is_not_blamed_where_nothing_answers():
+    (only,) = tried(EVERY, {}).findings
+    assert (only.object, only.nodes) == ("pool default", ())
+
+
+def test_without_node_ports_only_the_address_is_tried():
+    cluster = replace(
+        SPREAD, services=tuple(replace(each, ports=(PortFacts(80),)) for each in SPREAD.services)
+    )
+    (wanted,) = wanted_connections(cluster)
+    assert (wanted.repeats, {each.tries for each in wanted.shares}) == (ADDRESS.repeats, {0})
+    (only,) = tried(6, {}, cluster).findings
+    assert not only.nodes
+
+
+def test_many_spread_addresses_cost_few_connections_and_share_their_evidence():
+    cluster = spread(snapshot(20, 3 * THOROUGH))
+    wanted = wanted_connections(cluster)
+    assert [each.repeats + 1 for each in wanted] == [MOST_TRIES] * THOROUGH + [1] * 2 * THOROUGH
+    assert sum(one.tries for each in wanted for one in each.shares) == THOROUGH * 20 * NODE_TRIES
+    walled = cluster.nodes[7].name
+    (only,) = tried(1, {walled: NODE_TRIES}, cluster).findings
+    assert (only.nodes, len(only.services)) == ((walled,), len(wanted))
