@@ -119,10 +119,10 @@ test-kernels: tools $(STAMP)  ## the relay and the responders on Debian's Linux 
 test-differential: setup  ## 500 situations with the relay and without, on the real rules, as root (10 minutes; ARGS=--help)
 	$(BIN)/python -m tests.lab.differential $(ARGS)
 
-test-relay: setup kube-programs  ## failed requests and broken connections with real kube-proxy, and docs/figures/relay.md (90 minutes; ARGS=--help)
+test-relay: setup kube-programs  ## failed requests and broken connections with real kube-proxy, and docs/figures/relay.md (an hour; ARGS=--short 11 minutes; ARGS=--help)
 	$(BIN)/python -m bench.services $(ARGS)
 
-test-spread: setup kube-programs  ## shares, broken connections and throughput of spread Services, and docs/figures/spread.md (15 minutes; ARGS=--help)
+test-spread: setup kube-programs  ## shares, broken connections and throughput of spread Services, and docs/figures/spread.md (16 minutes; ARGS=--short 9; ARGS=--help)
 	$(BIN)/python -m bench.spread $(ARGS)
 
 node-programs: $(STAMP)

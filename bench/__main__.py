@@ -44,7 +44,7 @@ ALONE = (
 
 APART = {
     "failover": "every scenario on five nodes, and its page (an hour; make bench-failover)",
-    "services": "failed requests and broken connections, and their page (90 minutes; make test-relay)",
+    "services": "failed requests and broken connections, and their page (an hour; make test-relay)",
     "spread": "shares, broken connections and throughput of spread Services, and their page (15 minutes; make test-spread)",
     "nodes": "the same as services under real kubelets, and their page (30 minutes; make test-nodes)",
     "pages": "docs/figures/ and README's table from the results that are there",

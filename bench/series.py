@@ -2,9 +2,9 @@
 
 import statistics
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Self
 
 import msgspec
 
@@ -23,9 +23,13 @@ PAIRWISE: Final = (
     Variant(announce="next-hops"),
     Variant(announce="next-hops", family=Family.IPV6, proxy_mode="iptables"),
 )
-RUNS: Final = 10
+RUNS: Final = 3
 DEATHS: Final = ("owner-dies", "other-dies", "owner-dies-no-api", "other-dies-no-api")
-RELEASES: Final = ("upgrade", "downgrade")
+RELEASES: Final = ("downgrade", "upgrade")
+_SHORT_BASELINE: Final = (
+    "maintenance", "restart", "rolling-update", "other-dies", "owner-dies", "node-returns", *RELEASES,
+)  # fmt: skip
+"""What the README's table and the promises across runs need."""
 _BASELINE: Final = (
     "maintenance", "maintenance-ends", "restart", "rolling-update", "other-dies", "owner-dies", "node-returns",
     "new-node", "ping-cut", "ack-flood", "filtered-maintenance", *RELEASES,
@@ -49,6 +53,10 @@ SERIES: Final[Mapping[str, Series]] = {
     **{str(variant): Series(variant, tuple(CASES)) for variant in PAIRWISE},
     str(OFF): Series(OFF, _BASELINE),
 }
+SHORT: Final[Mapping[str, Series]] = {
+    f"{MAIN}-1": Series(MAIN, tuple(CASES)),
+    str(OFF): Series(OFF, _SHORT_BASELINE),
+}
 
 
 class Facts(msgspec.Struct, frozen=True):
@@ -58,17 +66,31 @@ class Facts(msgspec.Struct, frozen=True):
     kubernetes: str
     results: tuple[Result, ...]
     replaced: tuple[str, ...] = ()
-    """The broken promises of runs that `--again` has replaced."""
+    """In older files: the broken promises of runs that were played again, and are not in `results`."""
+    repeated: tuple[int, ...] = ()
+    """The places in `results` of runs that broke a promise and were played again. The later run is judged instead."""
 
 
 @dataclass
 class Suite:
-    """Series whose facts are kept in one directory, a file each."""
+    """Series whose facts are kept in one directory, a file each. `short` is the part of them that `--short` plays."""
 
     directory: Path
     series: Mapping[str, Series]
     broken: Callable[[Variant, Result], list[str]]
     broken_across_runs: Callable[[Mapping[str, Facts]], list[str]] = lambda _: []
+    short: Mapping[str, Series] = field(default_factory=dict)
+
+    def shortened(self) -> Self:
+        """The short form."""
+        return replace(self, series=self.short)
+
+    def forget_further_runs(self) -> None:
+        """Delete the other series of the short form's variants. The tables would add them to its runs."""
+        variants = {one.variant for one in self.short.values()}
+        for name, one in self.series.items():
+            if one.variant in variants and name not in self.short:
+                self._file_of(name).unlink(missing_ok=True)
 
     def measured(self) -> dict[str, Facts]:
         """The facts of every series that has some."""
@@ -76,23 +98,48 @@ class Suite:
         return {name: msgspec.json.decode(self._file_of(name).read_bytes(), type=Facts) for name in names}
 
     def write(
-        self, name: str, before: Facts, fresh: Facts, results: Iterable[Result], replaced: Iterable[str] = ()
+        self, name: str, before: Facts, fresh: Facts, results: Iterable[Result], repeated: Iterable[int] = ()
     ) -> None:
         """Write the facts of a series, with the commits of both `before` and `fresh`."""
         commits = dict.fromkeys([*before.commit.split(), fresh.commit])
-        after = Facts(" ".join(commits), fresh.kubernetes, tuple(results), tuple(replaced))
+        after = Facts(
+            " ".join(commits),
+            fresh.kubernetes,
+            tuple(results),
+            before.replaced,
+            (*before.repeated, *repeated),
+        )
         self.directory.mkdir(exist_ok=True)
         self._file_of(name).write_bytes(msgspec.json.encode(after) + b"\n")
 
+    def failed_runs(self, name: str, facts: Facts) -> dict[int, list[str]]:
+        """The promises that each run of a series broke, by its place in `facts.results`."""
+        judged = (self.broken(self.series[name].variant, result) for result in facts.results)
+        return {place: lines for place, lines in enumerate(judged) if lines}
+
+    def missing(self, name: str, facts: Facts | None) -> list[str]:
+        """The cases of a series that lack a run."""
+        played = {result.case for result in facts.results} if facts else set()
+        return [case for case in self.series[name].cases if case not in played]
+
+    def failures(self, found: Mapping[str, Facts], *, repeated: bool = False) -> list[str]:
+        """The broken promises of the runs that count, or of those that were played again."""
+        return [
+            f"{name}, {line}"
+            for name, facts in found.items()
+            for place, lines in self.failed_runs(name, facts).items()
+            if (place in facts.repeated) == repeated
+            for line in lines
+        ]
+
     def complaints(self, found: Mapping[str, Facts]) -> list[str]:
         """Every promise that was broken or not measured, a line each."""
-        lines = []
-        for name, (variant, cases) in self.series.items():
-            results = found[name].results if name in found else ()
-            if missing := [case for case in cases if case not in {result.case for result in results}]:
-                lines.append(f"{name}: not played: {', '.join(missing) if results else 'all cases'}")
-            lines += [f"{name}, {line}" for result in results for line in self.broken(variant, result)]
-        return lines + self.broken_across_runs(found)
+        gaps = [
+            f"{name}: not played: {', '.join(missing) if len(missing) < len(cases) else 'all cases'}"
+            for name, (_, cases) in self.series.items()
+            if (missing := self.missing(name, found.get(name)))
+        ]
+        return gaps + self.failures(found) + self.broken_across_runs(found)
 
     def _file_of(self, name: str) -> Path:
         return self.directory / f"{name}.json"
@@ -144,4 +191,4 @@ def _broken_across_runs(found: Mapping[str, Facts]) -> list[str]:
     return lines
 
 
-SUITE: Final = Suite(RESULTS / "services", SERIES, broken, _broken_across_runs)
+SUITE: Final = Suite(RESULTS / "services", SERIES, broken, _broken_across_runs, SHORT)

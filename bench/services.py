@@ -1,7 +1,7 @@
 """What a Service's clients notice, through Kubernetes' own kube-proxy: every case of chaos/relay, in every variant.
 
-`python -m bench.services [--labs N] [--again] [SERIES ...]` plays ten runs on layer 2, one run in each of five other variants, and
-a baseline with `--relay=off`. Each series has a lab of its own, and takes about ten minutes. The facts go to
+`python -m bench.services [--short] [--again] [SERIES ...]` plays three runs on layer 2, one run in each of five other variants, and
+a baseline with `--relay=off`. Each series has a lab of its own, and takes about seven minutes. The facts go to
 bench/results/services/, and from there to docs/figures/relay.md and the README. Exits with 1 if a promise was broken.
 """
 
@@ -9,7 +9,7 @@ import argparse
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -55,16 +55,31 @@ def fresh_facts() -> series.Facts:
     return series.Facts(facts.commit(), kubernetes, ())
 
 
-def measure(name: str, *, fresh: series.Facts, earlier: Mapping[str, series.Facts]) -> None:
-    """Play the cases of a series that have no good result in `earlier`, and write its facts."""
-    variant, cases = series.SERIES[name]
+def measure(
+    name: str,
+    *,
+    suite: series.Suite,
+    fresh: series.Facts,
+    earlier: Mapping[str, series.Facts],
+    again: bool = False,
+    only: Collection[str] = (),
+    runs: int = 1,
+) -> None:
+    """Play a series, and write its results after those in `earlier`. No earlier run is removed.
+
+    With `again`, only the cases that are missing or broke a promise are played. `only` names the cases to play.
+    """
+    variant, cases = suite.series[name]
     before = earlier.get(name, fresh)
-    good = {result.case: result for result in before.results if not series.broken(variant, result)}
-    if wanted := [case for case in cases if case not in good]:
-        good |= {result.case: result for result in play(name, variant, wanted)}
-        replaced = [line for result in before.results for line in series.broken(variant, result)]
-        results = [good[case] for case in cases if case in good]
-        series.SUITE.write(name, before, fresh, results, [*before.replaced, *replaced])
+    failed = [place for place in suite.failed_runs(name, before) if again and place not in before.repeated]
+    due = (
+        {*suite.missing(name, before), *(before.results[place].case for place in failed)} if again else cases
+    )
+    if wanted := [case for case in cases if case in due and case in (only or cases)]:
+        results = play(name, variant, wanted * runs)
+        played = {result.case for result in results}
+        repeated = [place for place in failed if before.results[place].case in played]
+        suite.write(name, before, fresh, [*before.results, *results], repeated)
 
 
 class Command(argparse.ArgumentParser):
@@ -72,18 +87,27 @@ class Command(argparse.ArgumentParser):
 
     def __init__(self, module: str, doc: str, suite: series.Suite, *, labs: int) -> None:
         super().__init__(prog=f"python -m {module}", description=doc.splitlines()[0])
-        self._suite, self._names = suite, ", ".join(suite.series)
-        self.add_argument("names", nargs="*", metavar="SERIES", help=f"{self._names} (default: all)")
+        self._suite, names = suite, ", ".join(suite.series)
+        self.add_argument("names", nargs="*", metavar="SERIES", help=f"{names} (default: all)")
         text = f"labs at a time (default {labs})"
         self.add_argument("--labs", type=int, choices=range(1, 9), default=labs, metavar="N", help=text)
 
     def run(
-        self, args: argparse.Namespace, one: Callable[..., None], write: Callable[[], None], *, keep: bool
+        self,
+        args: argparse.Namespace,
+        one: Callable[..., None],
+        write: Callable[[], None],
+        *,
+        keep: bool,
+        part: series.Suite | None = None,
     ) -> int:
-        """Call `one` for each chosen series, with the recorded facts if `keep`. Then `write`, and judge all results."""
-        suite = self._suite
+        """Call `one` for each chosen series, with the recorded facts if `keep`. Then `write`, and judge all results.
+
+        With a `part` of the suite, only that is played and judged.
+        """
+        suite = part or self._suite
         if unknown := [name for name in args.names if name not in suite.series]:
-            self.error(f"{unknown[0]}: allowed are {self._names}")
+            self.error(f"{unknown[0]}: allowed are {', '.join(suite.series)}")
         one = partial(one, fresh=fresh_facts(), earlier=suite.measured() if keep else {})
         with ThreadPoolExecutor(max_workers=args.labs) as labs:
             list(labs.map(one, args.names or suite.series))
@@ -93,16 +117,50 @@ class Command(argparse.ArgumentParser):
         return 1 if broken else 0
 
 
-def main(argv: list[str] | None = None) -> int:
-    """Play the chosen series, write the pages, and judge all results."""
-    parser = Command("bench.services", __doc__, series.SUITE, labs=2)
+def run_suite(
+    module: str, doc: str, suite: series.Suite, write: Callable[[], None], argv: list[str] | None
+) -> int:
+    """The command line of a suite that has a short form. Returns the exit status."""
+    parser = Command(module, doc, suite, labs=1)
+    parser.add_argument(
+        "--short",
+        action="store_true",
+        help=f"play and judge every case once, with the baselines that are needed: {', '.join(suite.short)}",
+    )
+    parser.add_argument(
+        "--runs",
+        type=int,
+        choices=range(1, 101),
+        default=1,
+        metavar="N",
+        help="of each case in a lab (default 1)",
+    )
+    parser.add_argument("--add", action="store_true", help="keep the recorded runs, and add the new ones")
     parser.add_argument(
         "--again",
         action="store_true",
-        help="play only cases that are missing or broke a promise; the page names the latter",
+        help="add only cases that are missing or broke a promise; the failed runs stay in the tables",
     )
+    parser.add_argument("--case", action="append", default=[], metavar="NAME", help="add only this case")
     args = parser.parse_args(argv)
-    return parser.run(args, measure, page.write, keep=args.again)
+    part = suite.shortened() if args.short else suite
+    known = dict.fromkeys(case for one in part.series.values() for case in one.cases)
+    if unknown := [case for case in args.case if case not in known]:
+        parser.error(f"--case {unknown[0]}: allowed are {', '.join(known)}")
+    keep = bool(args.add or args.again or args.case)
+
+    def finish() -> None:
+        if args.short and not keep and not args.names:
+            suite.forget_further_runs()
+        write()
+
+    one = partial(measure, suite=part, again=args.again, only=args.case, runs=args.runs)
+    return parser.run(args, one, finish, keep=keep, part=part)
+
+
+def main(argv: list[str] | None = None) -> int:
+    """Play the chosen series, write the pages, and judge all results."""
+    return run_suite("bench.services", __doc__, series.SUITE, page.write, argv)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 """docs/figures/relay.md and README's table: failed requests and broken connections, beside those with `--relay=off`."""
 
 import statistics
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from bench import series
@@ -9,6 +9,7 @@ from bench.facts import ROOT
 from bench.pages.marks import filled, short, table
 from bench.series import MAIN, OFF, PAIRWISE, Facts
 from chaos.relay.cases import CASES
+from chaos.relay.play import Figures
 from chaos.relay.site import CLOSED, Variant
 
 PAGE: Final = ROOT / "docs" / "figures" / "relay.md"
@@ -20,7 +21,10 @@ _MOVES: Final = {
     "maintenance": "a node enters maintenance",
     "node-returns": "a node returns",
 }
+_UNKNOWN: Final = "not measured"
 _ANNOUNCED: Final = {"layer2": "layer 2", "bgp": "BGP with BFD", "next-hops": "BGP with floating next hops"}
+_NEW: Final = ("requests", "flows")
+_OPEN: Final = ("connections", "download", "upload")
 
 Found = Mapping[str, Facts]
 
@@ -36,15 +40,23 @@ def _seconds(times: list[float]) -> str:
     return median if len(times) == 1 else f"{median}, {max(times):.2f} s"
 
 
-def _total(found: Found, variants: Iterable[Variant], case: str) -> str:
-    """Failed requests and UDP flows, then broken connections and transfers, of all runs and both policies."""
+def fates(seen: Sequence[Figures]) -> str:
+    """How many connections broke, and how. It says how only if every run has counted that."""
+    failed = sum(one.failed for one in seen)
+    words = f"{failed} of {sum(one.total for one in seen)}"
+    if not failed or any(one.failed and one.hung is None for one in seen):
+        return words
+    hung = sum(one.hung or 0 for one in seen)
+    return f"{words} ({failed - hung} reset, {hung} hung)"
+
+
+def _total(found: Found, variants: Iterable[Variant], case: str, *kinds: Sequence[str]) -> str:
+    """The failures of each kind of client, in all runs and with both policies."""
     cells = []
-    for modes in (("requests", "flows"), ("connections", "download", "upload")):
+    for modes in kinds:
         seen = [one for mode in modes for one in series.figures(found, variants, case, mode)]
         seen = [one for one in seen if one.service != CLOSED]
-        cells.append(
-            f"{sum(one.failed for one in seen)} of {sum(one.total for one in seen)}" if seen else "-"
-        )
+        cells.append(fates(seen) if seen else "-")
     return "; ".join(cells) if set(cells) != {"-"} else "-"
 
 
@@ -79,73 +91,123 @@ def deaths(found: Found) -> list[str]:
     return table(head, rows)
 
 
-def moves(found: Found) -> list[str]:
-    """The counts of every case in which no node lost power."""
+def _counts(found: Found, *kinds: Sequence[str], power_lost: bool) -> list[str]:
     head = ["case", _label(MAIN), "the same with `--relay=off`", "the five other variants"]
     rows = [
-        [CASES[case].summary, *(_total(found, variants, case) for variants in ([MAIN], [OFF], PAIRWISE))]
-        for case in _cases(found, power_lost=False)
+        [CASES[case].summary, *(_total(found, each, case, *kinds) for each in ([MAIN], [OFF], PAIRWISE))]
+        for case in _cases(found, power_lost=power_lost)
     ]
-    return table(head, rows)
+    return table(head, (row for row in rows if set(row[1:]) != {"-"}))
+
+
+def losses(found: Found) -> list[str]:
+    """What became of the open connections after a node lost power."""
+    return _counts(found, _OPEN, power_lost=True)
+
+
+def moves(found: Found) -> list[str]:
+    """The counts of every case in which no node lost power."""
+    return _counts(found, _NEW, _OPEN, power_lost=False)
+
+
+def _commits(some: Iterable[Facts]) -> str:
+    return ", ".join(sorted({short(commit) for facts in some for commit in facts.commit.split()}))
 
 
 def origin(found: Found) -> str:
     """What was measured, and how busy the machine was."""
     loads = [result.load for facts in found.values() for result in facts.results] or [0.0]
-    commits = ", ".join(
-        sorted({short(commit) for facts in found.values() for commit in facts.commit.split()})
-    )
     versions = ", ".join(sorted({facts.kubernetes for facts in found.values()}))
     return (
-        f"Commit {commits}. Kubernetes {versions}. The load average was {statistics.median(loads):.0f} at the median, "
+        f"Commit {_commits(found.values())}. Kubernetes {versions}. The load average was {statistics.median(loads):.0f} at the median, "
         f"and {max(loads):.0f} at most."
     )
 
 
+def record(suite: series.Suite, found: Found) -> list[str]:
+    """Which series was played on which commit, which runs were played again, and what was not kept."""
+    rows = []
+    for name, (_, cases) in suite.series.items():
+        if (facts := found.get(name)) and facts.results:
+            played = f"{len(cases) - len(suite.missing(name, facts))} of {len(cases)}"
+            load = statistics.median(one.load for one in facts.results)
+            rows.append([name, played, str(len(facts.results)), _commits([facts]), f"{load:.0f}"])
+        else:
+            rows.append([name, f"0 of {len(cases)}", "0", "-", "-"])
+    versions = ", ".join(sorted({facts.kubernetes for facts in found.values()}))
+    lists = {
+        "These runs broke a promise, and were played again. The tables have both runs:": suite.failures(
+            found, repeated=True
+        ),
+        "These runs were played again, and are not in the tables:": [
+            f"{name}, {line}" for name, facts in found.items() for line in facts.replaced
+        ],
+        "Limits exceeded:": suite.failures(found) + suite.broken_across_runs(found),
+    }
+    lines = [
+        f"**What was played**, with Kubernetes {versions}.",
+        "",
+        *table(["series", "cases", "runs", "commit", "median load average"], rows),
+    ]
+    for heading, items in lists.items():
+        lines += ["", heading, "", *(f"* {item}" for item in items)] if items else []
+    return lines
+
+
 def measured(found: Found) -> list[str]:
-    """Both tables, where they come from, and what was not kept."""
-    broken = [f"* {line}" for line in series.SUITE.complaints(found)]
-    replaced = [f"* {name}, {line}" for name, facts in found.items() for line in facts.replaced]
+    """The tables, where they come from, and what was not kept."""
     return [
         "**A node loses power.** The time from the fault to the start of the last failed request, with policy Cluster.",
         "",
         *deaths(found),
         "",
+        "The connections that broke in these cases, summed over all runs:",
+        "",
+        *losses(found),
+        "",
         "**No node is lost.** Failed requests; broken connections. Each is the sum over all runs and both traffic policies.",
         "",
         *moves(found),
         "",
-        "In every run, `loadBalancerSourceRanges` and a FORWARD drop must refuse all their clients. "
-        + origin(found),
-        *(
-            ["", "These runs were played again, and are not in the tables:", "", *replaced]
-            if replaced
-            else []
-        ),
-        *(["", "Limits exceeded:", "", *broken] if broken else []),
+        "In every run, `loadBalancerSourceRanges` and a FORWARD drop must refuse all their clients.",
+        "",
+        *record(series.SUITE, found),
     ]
 
 
 def headline(found: Found) -> list[str]:
-    """README's table: the median time of failures, and the most connections of 100 that one run broke."""
+    """README's table: the median time of failures, and the most connections of 100 that one run broke. Its headings name the commits."""
 
     def failing(variant: Variant, case: str) -> str:
         times = series.last_failures(found, variant, case)
-        return f"{statistics.median(times):.2g} s" if times else "not measured"
+        return f"{statistics.median(times):.2g} s" if times else _UNKNOWN
 
     def broken(variant: Variant, case: str) -> str:
         seen = series.figures(found, [variant], case, "connections")
-        return str(max(one.failed for one in seen)) if seen else "not measured"
+        return str(max(one.failed for one in seen)) if seen else _UNKNOWN
+
+    def hung(variant: Variant) -> str:
+        counts = [one.hung for one in series.figures(found, [variant], "owner-dies", "connections")]
+        return str(max(counts)) if counts and None not in counts else _UNKNOWN
+
+    def heading(words: str, variant: Variant) -> str:
+        return (
+            f"{words} ({_commits(found[name] for name in found if series.SERIES[name].variant == variant)})"
+        )
 
     rows = [
         [words, "requests fail for", failing(MAIN, case), failing(OFF, case)]
         for case, words in _DEATHS.items()
     ]
+    if hung(MAIN) != _UNKNOWN:
+        rows.insert(1, [_DEATHS["owner-dies"], "connections that hang, of 100", hung(MAIN), hung(OFF)])
     rows += [
         [words, "broken connections, of 100", broken(MAIN, case), broken(OFF, case)]
         for case, words in _MOVES.items()
     ]
-    return table(["event", "effect on clients", "vipring", "with `--relay=off`"], rows)
+    return table(
+        ["event", "effect on clients", heading("vipring", MAIN), heading("with `--relay=off`", OFF)], rows
+    )
 
 
 def rendered(page: str) -> str:

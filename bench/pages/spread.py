@@ -8,7 +8,7 @@ from typing import Final
 from bench import spread_series
 from bench.facts import ROOT
 from bench.pages.marks import filled, table
-from bench.pages.services import Found, origin
+from bench.pages.services import Found, fates, record
 from chaos.relay.play import Figures, Result
 from chaos.relay.site import LOCAL, Variant
 from chaos.relay.spread import CASES
@@ -93,9 +93,7 @@ def deaths(results: Sequence[Result]) -> dict[str, str]:
     def cell(seen: Sequence[Figures]) -> str:
         times = ", ".join(f"{one.last_failure_s:.2f} s" for one in seen if one.mode == "requests")
         kept = [one for one in seen if one.mode == "connections"]
-        return (
-            f"{times}; {sum(one.failed for one in kept)} of {sum(one.total for one in kept)}; {_broken(seen)}"
-        )
+        return f"{times}; {fates(kept)}; {_broken(seen)}"
 
     pairs = (
         (f"{CASES[result.case].summary}, {one.service.title()}", one)
@@ -151,7 +149,6 @@ def links(results: Sequence[Result]) -> dict[str, str]:
 
 def measured(found: Found) -> list[str]:
     """All tables, where they come from, and what was not kept."""
-    broken = [f"* {line}" for line in spread_series.SUITE.complaints(found)]
     return [
         "**Shares.** The fewest and the most that a Pod got under Local, or a node under Cluster. In brackets is the largest "
         "difference from an equal share.",
@@ -169,8 +166,7 @@ def measured(found: Found) -> list[str]:
         "**Throughput and CPU time.**",
         "",
         *_table(found, "layer2", "layer 2", links),
-        origin(found),
-        *(["", "Limits exceeded:", "", *broken] if broken else []),
+        *record(spread_series.SUITE, found),
     ]
 
 

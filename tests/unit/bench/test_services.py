@@ -2,19 +2,21 @@
 
 import itertools
 
+import msgspec
 import pytest
 
 from bench import series, services
 from bench.pages import services as page
 from bench.series import MAIN, OFF, PAIRWISE, SERIES, Facts
+from chaos.relay.cases import CASES
 from chaos.relay.play import Figures, Result
 
 
-def result(variant, case, *, failed=0, last_s=0.0):
+def result(variant, case, *, failed=0, last_s=0.0, hung=None):
     lost = "dies" in case
     figures = (
         Figures("requests", "cluster", 200, int(bool(last_s)), last_failure_s=last_s),
-        Figures("connections", "cluster", 100, failed, needless=failed),
+        Figures("connections", "cluster", 100, failed, needless=failed, hung=hung),
     )
     return Result(case, str(variant), 1.0, 20.0, lost, figures)
 
@@ -73,14 +75,14 @@ def test_a_series_that_ended_early_or_is_missing_is_named():
     some[first] = Facts("0123456789ab", "v1.35.4", some[first].results[:-1])
     del some[second]
     assert series.SUITE.complaints(some) == [
-        f"{first}: not played: downgrade",
+        f"{first}: not played: upgrade",
         f"{second}: not played: all cases",
     ]
 
 
 def test_the_tables_add_up_the_runs_beside_the_baseline():
     assert (
-        "| the owner goes into maintenance | 0 of 2000; 0 of 1000 | 0 of 200; 50 of 100 | 0 of 1000; 0 of 500 |"
+        "| the owner goes into maintenance | 0 of 600; 0 of 300 | 0 of 200; 50 of 100 | 0 of 1000; 0 of 500 |"
         in (page.moves(found()))
     )
     lines = page.headline(found())
@@ -94,17 +96,73 @@ def test_a_series_is_played_in_its_variant():
     ]  # fmt: skip
 
 
-def test_a_run_that_is_played_again_stays_on_the_page(tmp_path, monkeypatch):
-    variant, asked = PAIRWISE[0], []
+@pytest.fixture
+def recorded(tmp_path, monkeypatch):
+    """Writes results as those of an earlier commit. Returns what is played from then on, always with the usual figures."""
+    played = []
+
+    def play(name, variant, cases):
+        played.extend((name, case) for case in cases)
+        return [usual(variant, case) for case in cases]
+
+    def write(some):
+        for name, facts in some.items():
+            series.SUITE.write(name, facts, facts, facts.results)
+        return played
+
     monkeypatch.setattr(series.SUITE, "directory", tmp_path)
-    monkeypatch.setattr(
-        services, "play", lambda _, __, cases: asked.extend(cases) or [usual(variant, "restart")]
-    )
-    fresh = Facts("fedcba987654", "v1.35.4", ())
-    services.measure(str(variant), fresh=fresh, earlier=found(variant, "restart", failed=1))
-    assert asked == ["restart"]
-    after = found() | series.SUITE.measured()
-    assert not series.SUITE.complaints(after)
-    lines = page.measured(after)
+    monkeypatch.setattr(services, "play", play)
+    monkeypatch.setattr(services, "fresh_facts", lambda: Facts("fedcba987654", "v1.35.4", ()))
+    monkeypatch.setattr(page, "write", lambda: None)
+    return write
+
+
+def test_a_run_that_is_played_again_stays_in_the_tables(recorded):
+    variant = PAIRWISE[0]
+    played = recorded(found(variant, "restart", failed=1))
+    assert services.main(["--again"]) == services.main(["--again"]) == 0
+    assert played == [(str(variant), "restart")]
+    lines = page.measured(series.SUITE.measured())
+    (row,) = (line for line in lines if line.startswith(f"| {CASES['restart'].summary}"))
+    assert row.endswith("; 1 of 600 |")
+    assert f"| {variant} | {len(CASES)} of {len(CASES)} | {len(CASES) + 1} | 0123456, fedcba9 | 1 |" in lines
     assert lines[-1] == f"* {variant}, restart: connections to cluster: 1 of 100 failed"
-    assert "Commit 0123456, fedcba9." in lines[-5]
+
+
+def test_a_failed_run_counts_until_it_is_played_again(recorded, monkeypatch):
+    played = recorded(found(PAIRWISE[0], "kill", failed=1))
+    assert services.main(["--case=kill", str(PAIRWISE[0])]) == 1
+    assert played == [(str(PAIRWISE[0]), "kill")]
+    monkeypatch.setattr(services, "play", lambda *_: [])
+    assert services.main(["--again"]) == 1
+
+
+def test_the_short_form_plays_every_case_once_and_is_not_mixed_with_older_runs(recorded):
+    played = recorded(found(PAIRWISE[0], "restart", failed=1))
+    assert services.main(["--short"]) == 0
+    assert [case for name, case in played if name != str(OFF)] == list(CASES)
+    after = series.SUITE.measured()
+    headline = page.headline(after)
+    assert headline[0].endswith("| vipring (fedcba9) | with `--relay=off` (fedcba9) |")
+    assert "not measured" not in "".join(headline)
+    lines = page.measured(after)
+    assert f"| {MAIN}-2 | 0 of {len(CASES)} | 0 | - | - |" in lines
+    assert f"| {PAIRWISE[0]} | {len(CASES)} of {len(CASES)} | {len(CASES)} | 0123456 | 1 |" in lines
+    assert lines[-1].startswith(f"* {PAIRWISE[0]}, restart")
+
+
+def test_hung_and_reset_connections_are_shown_apart():
+    counted = found(MAIN, "owner-dies", failed=100, hung=4)
+    assert "| the owner loses power | 300 of 300 (288 reset, 12 hung) |" in "".join(page.losses(counted))
+    assert page.headline(counted)[3].endswith("| connections that hang, of 100 | 4 | not measured |")
+
+
+def test_a_result_that_predates_the_count_shows_no_zero():
+    old = msgspec.json.decode(
+        b'{"mode":"connections","service":"cluster","total":100,"failed":9}', type=Figures
+    )
+    new = msgspec.json.decode(msgspec.json.encode(msgspec.structs.replace(old, hung=0)), type=Figures)
+    assert [page.fates(each) for each in ([old], [new], [old, new])] == [
+        "9 of 100", "9 of 100 (9 reset, 0 hung)", "18 of 200",
+    ]  # fmt: skip
+    assert "hang" not in "".join(page.headline(found(MAIN, "owner-dies", failed=100)))

@@ -2,11 +2,12 @@
 
 import pytest
 
-from bench import services, spread, spread_series
+from bench import services, spread_series
 from bench.pages import spread as page
 from bench.series import Facts
 from chaos.relay.play import Figures, Result
 from chaos.relay.site import Variant
+from chaos.relay.spread import CASES, LAYER2
 from chaos.relay.surveys import Affinity, PacketCost, Shares, Throughput
 
 SPREAD = Variant(spread=True)
@@ -59,6 +60,11 @@ def test_only_the_baseline_must_not_pass(result):
     ]
 
 
+def test_more_nodes_get_time_for_the_new_owners_probes():
+    six = Variant(spread=True, nodes=6)
+    assert [bool(spread_series.broken(six, death(last_s=each))) for each in (1.4, 1.8)] == [False, True]
+
+
 def test_the_tables_show_the_worst_census_and_every_time():
     runs = [surveyed(census({"a": 510, "b": 490})), surveyed(census({"a": 450, "b": 550}))]
     assert page.shares(runs)["1000 connections, Local"] == "450 to 550 (10%)"
@@ -74,10 +80,18 @@ def test_a_failed_run_stays_on_the_page_when_more_are_added(tmp_path, monkeypatc
     monkeypatch.setattr(spread_series.SUITE, "directory", tmp_path)
     monkeypatch.setattr(services, "play", lambda *_: [death()])
     earlier = {str(SPREAD): Facts("0123456789ab", "v1.35.4", (death(last_s=0.9),))}
-    spread.measure(str(SPREAD), runs=1, fresh=Facts("fedcba987654", "v1.35.4", ()), earlier=earlier)
+    services.measure(
+        str(SPREAD), suite=spread_series.SUITE, fresh=Facts("fedcba987654", "v1.35.4", ()), earlier=earlier
+    )
     text = "\n".join(page.measured(spread_series.SUITE.measured()))
     assert "0.90 s, 0.50 s" in text
     assert (
         f"* {SPREAD}, spread-owner-dies: requests to local: 25 of 100 failed, the last after 0.90 s" in text
     )
-    assert f"* {SPREAD}: not played: spread-shares" in text
+    assert f"| {SPREAD} | 1 of {len(LAYER2)} | 2 | 0123456, fedcba9 | 1 |" in text
+
+
+def test_the_short_form_has_every_case_and_every_baseline():
+    short = spread_series.SHORT
+    assert {case for one in short.values() if one.variant.spread for case in one.cases} == set(CASES)
+    assert all(short[name] == one for name, one in spread_series.SERIES.items() if not one.variant.spread)
