@@ -40,6 +40,7 @@ SPREAD: Final = "vipring.io/spread"
 _IMAGE: Final = "vipring/backend"
 _PODS: Final = "/api/v1/namespaces/default/pods"
 _SERVICES: Final = "/api/v1/namespaces/default/services"
+_CONTROLLER: Final = f"/apis/apps/v1/namespaces/{install.NAMESPACE}/deployments/controller"
 PORT_BLOCK: Final = 5000
 TRIAL_BLOCK: Final = 150
 _KEPT_BLOCK: Final = 500
@@ -208,6 +209,10 @@ class Site:
         """Roll out the manifest of an earlier release, or today's, unless it is in use."""
         if release != self.on_release:
             self.on_release = release
+            if release:
+                # Its strategy is Recreate. The lab's apply only merges, so it would leave today's parameters there.
+                recreate = {"spec": {"strategy": {"type": "Recreate", "rollingUpdate": None}}}
+                await self.lab.api.patch(_CONTROLLER, recreate, msgspec.Raw)
             manifest = released.manifest(released.SECOND) if release else self.variant.manifest
             await self.lab.apply(install.documents(manifest))
             await speakers_rolled(self.stage)
