@@ -10,7 +10,7 @@ from chaos.lab.network import awkward
 from chaos.relay import surveys
 from chaos.relay.site import CLUSTER, LOCAL, Variant, running_site
 
-pytestmark = pytest.mark.slow(seconds=50)
+pytestmark = pytest.mark.slow(seconds=35)
 
 
 def firewall(lab):

@@ -182,7 +182,7 @@ class _Evidence:
         nodes = tuple(each.node for each in failed.shares)
         compared = any(each.tries for each in failed.shares)
         if blocked := _blocked(failed) if compared else tuple(filter(self.blocked.__contains__, nodes)):
-            cause = f"{{}} is spread, and the NodePort fails on {few(blocked)} but works on other nodes"
+            cause = f"the NodePort fails on {few(blocked)} but works on other nodes with a share of {{}}"
             return _Fault(named("node", blocked), cause, _check_forwarding(blocked), blocked)
         service = f"Service {failed.service}"
         if any(0 < each.failures < each.tries for each in failed.shares):
