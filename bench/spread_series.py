@@ -12,11 +12,10 @@ from chaos.relay.spread import CASES, cases_for
 
 RECOVERY_S: Final = {"layer2": 0.7, "next-hops": 0.8}
 """In every run, the last failed request starts so soon after a loss of power."""
-PROBING_S: Final = 1.0
+PROBING_S: Final = 0.2
 """The allowance for more than four nodes, where the new owner may not have watched the dead one's heartbeats.
 
-It then starts its five probes only at the ring's verdict, and hands the dead node its share until they have failed. Each probe
-can wait for two slices of the new maps, which take up to 0.1 s while all speakers share two cores.
+It then starts its five probes only at the ring's verdict. They take 0.1 s, and up to twice that while all speakers share two cores.
 """
 
 

@@ -234,6 +234,8 @@ class RelayCore:
         )
 
     def _has_work(self) -> bool:
+        # Maps would delay the probes of a dead node, and its verdict would outdate them.
+        self._planner.maps_wait = self._neighbours.verdict_is_near
         if self._planner.pending or self._neighbours.verdicts() is not self._planner.verdicts:
             return True
         return not self.complete and self._may_commit()

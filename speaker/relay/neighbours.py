@@ -301,6 +301,12 @@ class Neighbours:
         """Whether every neighbour on a segment has a verdict."""
         return all(each.state is not State.PROBING for each in self._targets.values() if each.place.link)
 
+    @property
+    def verdict_is_near(self) -> bool:
+        """Whether a node that the ring has lost is still proven, but has not answered since."""
+        targets = (each for name in self._lost for each in self._by_node.get(name, ()))
+        return any(each.state is State.PROVEN and not each.outlives_speaker for each in targets)
+
     def verdicts(self) -> Verdicts:
         """The current verdicts. It is the same object while nothing has changed."""
         if self._verdicts is None:

@@ -84,6 +84,8 @@ class Planner:
     def __init__(self, view: DecisionView) -> None:
         self._view = view
         self.verdicts = Verdicts()
+        self.maps_wait = False
+        """Whether to compute no map for now, except for the first Commit."""
         self._segments: Collection[LocalSegment] = ()
         self._written_segments: set[Segment] = set()
         self._links: dict[Link, _Members] = {}
@@ -166,7 +168,7 @@ class Planner:
     @property
     def pending(self) -> bool:
         """Whether `step` has work to do. The first maps do not count: they wait until a Commit is allowed."""
-        return self._pending(maps=self.committed)
+        return self._pending(maps=self.committed and not self.maps_wait)
 
     @property
     def committed(self) -> bool:
@@ -193,7 +195,7 @@ class Planner:
         while self._to_read and work < WORK_A_SLICE and not urgent:
             work += self._read(self._to_read.popitem()[0])
         if self.committed:
-            urgent |= self._spreading.step(WORK_A_SLICE) and not self._to_regroup
+            urgent |= not self.maps_wait and self._spreading.step(WORK_A_SLICE) and not self._to_regroup
         elif may_commit and not (self._to_regroup or self._to_avoid or self._to_read):
             self._spreading.step(WORK_A_SLICE)
             self._start_slices += 1

@@ -3,12 +3,12 @@
 import pytest
 
 from announcer.relay import table
-from announcer.relay.messages import NODE_NUMBERS, InGrace, Origin, OwnNumber, Rejected
+from announcer.relay.messages import NODE_NUMBERS, BucketMap, InGrace, Origin, OwnNumber, Rejected
 from announcer.relay.probes import Kind
 from speaker.relay.neighbours import GRACE_S, RETURN_S, SILENT_S
 from speaker.relay.origins import Origins, node_numbers
 from tests.unit.speaker.relay.common import ROUTED, VIP, members, started
-from tests.unit.speaker.relay.simulated import ALIVE, Cluster, addresses_of, pod_ip
+from tests.unit.speaker.relay.simulated import ALIVE, DEAD, Cluster, addresses_of, pod_ip
 
 
 def silenced(place, *, count=4, address=VIP, spread=False):
@@ -91,6 +91,19 @@ def test_a_speaker_that_starts_in_the_grace_period_resets_nothing_before_its_end
 
 def test_the_rules_end_a_grace_period_soon_after_the_speaker_would():
     assert GRACE_S + 2 * SILENT_S < table.TIMEOUTS_S["just_renewed"] < 2 * GRACE_S
+
+
+def test_maps_wait_for_the_verdict_on_a_node_that_the_ring_has_lost():
+    cluster = Cluster(4, simulated=["n1"])
+    cluster.set_service("web", VIP, on=cluster.machines, spread=True)
+    kernel = cluster.start_all()["n1"].kernel
+    cluster["n2"].powered, before = False, kernel.of(BucketMap)
+    cluster.report("n2", DEAD)
+    cluster.run(0.05)
+    assert (kernel.of(BucketMap), kernel.avoided) == (before, set())
+    cluster.run(0.1)
+    assert kernel.avoided
+    assert kernel.of(BucketMap) != before
 
 
 def test_the_firewall_is_tested_with_a_services_address_of_the_same_link():
