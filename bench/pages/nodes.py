@@ -5,7 +5,7 @@ from typing import Final
 from bench import node_series
 from bench.facts import ROOT
 from bench.pages.marks import filled, table
-from bench.pages.services import Found, origin
+from bench.pages.services import Found, fates, origin
 from chaos.relay.nodes import CASES
 from chaos.relay.site import CLOSED
 
@@ -24,6 +24,7 @@ def _effect(found: Found, case: str) -> str:
         failed = (
             f"requests failed for {', '.join(f'{s:.2f}' for s in node_series.last_failures(found, case))} s"
         )
+        failed += f"; {fates(connections)} connections ended"
     else:
         failed = (
             f"{sum(one.failed for one in requests)} of {sum(one.total for one in requests)} requests failed"

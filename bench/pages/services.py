@@ -176,7 +176,7 @@ def measured(found: Found) -> list[str]:
 
 
 def headline(found: Found) -> list[str]:
-    """README's table: the median time of failures, and the most connections of 100 that one run broke. Its headings name the commits."""
+    """README's table: the median time of failures, and the most connections of 100 that one run broke."""
 
     def failing(variant: Variant, case: str) -> str:
         times = series.last_failures(found, variant, case)
@@ -190,11 +190,6 @@ def headline(found: Found) -> list[str]:
         counts = [one.hung for one in series.figures(found, [variant], "owner-dies", "connections")]
         return str(max(counts)) if counts and None not in counts else _UNKNOWN
 
-    def heading(words: str, variant: Variant) -> str:
-        return (
-            f"{words} ({_commits(found[name] for name in found if series.SERIES[name].variant == variant)})"
-        )
-
     rows = [
         [words, "requests fail for", failing(MAIN, case), failing(OFF, case)]
         for case, words in _DEATHS.items()
@@ -205,9 +200,7 @@ def headline(found: Found) -> list[str]:
         [words, "broken connections, of 100", broken(MAIN, case), broken(OFF, case)]
         for case, words in _MOVES.items()
     ]
-    return table(
-        ["event", "effect on clients", heading("vipring", MAIN), heading("with `--relay=off`", OFF)], rows
-    )
+    return table(["event", "effect on clients", "vipring", "with `--relay=off`"], rows)
 
 
 def rendered(page: str) -> str:

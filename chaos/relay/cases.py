@@ -59,7 +59,7 @@ class Case:
     all_busy: bool = False
     """Otherwise every second open connection is idle until the case ends."""
     ends_in_resets: bool = False
-    """On layer 2, no connection that the dead node carried may hang. One through a living node to a dead Pod still does."""
+    """No connection may hang."""
     most_doomed: float = 1.0
     """The largest part of the open connections that may depend on a node that loses power."""
     shuts_out: bool = False

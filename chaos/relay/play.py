@@ -40,8 +40,6 @@ class Figures(msgspec.Struct, frozen=True, omit_defaults=True):
     longest_wait_s: float = 0.0
     hung: int | None = None
     """The failed connections or transfers that got no reset either. None for other modes, and in results that predate the count."""
-    resets_missed: int = 0
-    """Those of `hung` for which `Case.ends_in_resets` promises a reset."""
 
     @property
     def reset(self) -> int | None:
@@ -91,9 +89,7 @@ async def play(site: Site, case: Case) -> Result:
             for client in clients.values():
                 tasks.start_soon(client.stop)
         dead = was_up - set(site.up)
-        figures = tuple(
-            _count(site, case, key, client.record(), fault, dead) for key, client in clients.items()
-        )
+        figures = tuple(_count(site, key, client.record(), fault, dead) for key, client in clients.items())
         if case.shuts_out:
             figures = tuple(map(_as_closed, figures))
         grown = {name: await count(site) - before[name] for name, count in case.never.items()}
@@ -117,7 +113,7 @@ async def _whole(clients: Collection[running.Traffic], since: float, seconds: fl
 
 
 def _count(
-    site: Site, case: Case, key: tuple[str, str], record: TrafficRecord, fault: float, dead: Collection[str]
+    site: Site, key: tuple[str, str], record: TrafficRecord, fault: float, dead: Collection[str]
 ) -> Figures:
     match key[0]:
         case "requests":
@@ -137,7 +133,6 @@ def _count(
                 and not {site.node_of(one.pod), site.carrier(one.peer, one.pod)}.intersection(dead)
             ]
             hung = [one for one in record.connections if one.error == traffic.TIMEOUT]
-            promised = dead if case.ends_in_resets and site.variant.announce == "layer2" else ()
             return Figures(
                 *key,
                 total=len(record.connections),
@@ -149,7 +144,6 @@ def _count(
                 needless=sum(bool(one.error) for one in spared),
                 longest_wait_s=max((one.longest_wait_s for one in spared), default=0.0),
                 hung=len(hung),
-                resets_missed=sum(site.carrier(one.peer, one.pod) in promised for one in hung),
             )
         case "flows":
             flows = [one for one in record.flows if one.started >= fault]
@@ -197,7 +191,8 @@ def broken_promises(case: Case, result: Result, *, recovery_s: float) -> list[st
                 one.last_failure_s <= recovery_s if result.power_lost else not one.failed
             )
         elif case.keeps_connections:
-            kept = not one.needless and not one.resets_missed and one.doomed <= case.most_doomed * one.total
+            hung = case.ends_in_resets and one.hung
+            kept = not one.needless and not hung and one.doomed <= case.most_doomed * one.total
         else:
             kept = not any(error.startswith(traffic.TIMEOUT) for error in one.errors)
         if not kept or not one.total:
@@ -210,8 +205,6 @@ def describe(figures: Figures) -> str:
     parts = [f"{figures.mode} to {figures.service}: {figures.failed} of {figures.total} failed"]
     if figures.failed and figures.hung is not None:
         parts.append(f"{figures.reset} were reset and {figures.hung} hung")
-    if figures.resets_missed:
-        parts.append(f"{figures.resets_missed} of the dead owner's got no reset within {traffic.HANG_S:g} s")
     if figures.last_failure_s and figures.service != CLOSED:
         parts.append(f"the last after {figures.last_failure_s:.2f} s")
     if figures.doomed and figures.service != CLOSED:

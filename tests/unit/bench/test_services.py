@@ -143,7 +143,6 @@ def test_the_short_form_plays_every_case_once_and_is_not_mixed_with_older_runs(r
     assert [case for name, case in played if name != str(OFF)] == list(CASES)
     after = series.SUITE.measured()
     headline = page.headline(after)
-    assert headline[0].endswith("| vipring (fedcba9) | with `--relay=off` (fedcba9) |")
     assert "not measured" not in "".join(headline)
     lines = page.measured(after)
     assert f"| {MAIN}-2 | 0 of {len(CASES)} | 0 | - | - |" in lines

@@ -62,7 +62,7 @@ def test_only_the_baseline_must_not_pass(result):
 
 def test_more_nodes_get_time_for_the_new_owners_probes():
     six = Variant(spread=True, nodes=6)
-    assert [bool(spread_series.broken(six, death(last_s=each))) for each in (1.4, 1.8)] == [False, True]
+    assert [bool(spread_series.broken(six, death(last_s=each))) for each in (0.8, 1.0)] == [False, True]
 
 
 def test_the_tables_show_the_worst_census_and_every_time():
