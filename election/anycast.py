@@ -7,7 +7,7 @@ from functools import partial
 from typing import NamedTuple
 
 from election.candidates import Rule, refusal, rule_of
-from election.election import ENDING, MAINTENANCE, Election
+from election.election import CORDON, ENDING, Election
 from election.model import Address, Reason, ServiceView
 from election.order import Order
 
@@ -47,11 +47,10 @@ def _answer(election: Election, service: ServiceView, address: Address, rule: Ru
         return Answer(refusal([service], node, Order.CURRENT))
 
     def makeshift(name: str) -> int:
-        spared = MAINTENANCE if election.in_maintenance(name) else 0
-        return spared + (ENDING if name in rule.ending else 0)
+        return election.makeshift(name) + (ENDING if name in rule.ending else 0)
 
     def without_cordon(name: str) -> int:
-        return makeshift(name) - (MAINTENANCE if election.cordoned(name) else 0)
+        return makeshift(name) & ~CORDON
 
     if not makeshift(node):
         return Answer(None)

@@ -16,10 +16,11 @@ from election.order import Order, digest, digests
 Rank: TypeAlias = tuple[int, int, bytes]
 """Sort key of a candidate, lowest first: whether it is a makeshift, negated weight, digest."""
 
-MAINTENANCE: Final = 1
-ENDING: Final = 2
+CORDON: Final = 1
+MAINTENANCE: Final = 2
+ENDING: Final = 4
 """What makes a candidate a makeshift, added up: it announces only where nobody better can. A node whose endpoints end
-soon is the worse one."""
+soon is the worst one. A cordoned node is the best, because a labelled one may be switched off without further notice."""
 
 
 class _Entry:
@@ -120,7 +121,7 @@ class Election:
         self._nodes[view.name] = view
         self._settle_homes(view.name, old.addresses if old else frozenset(), view.addresses)
         self._refresh({view.name})
-        if view.maintenance != (old is not None and old.maintenance):
+        if (view.maintenance, view.cordoned) != ((old.maintenance, old.cordoned) if old else (False, False)):
             self._rank_anew(view.name)
         return self._changed()
 
@@ -239,6 +240,12 @@ class Election:
         """Whether the node is in maintenance only because it is cordoned."""
         return node in self._spared and self._nodes[node].cordoned
 
+    def makeshift(self, node: str) -> int:
+        """CORDON or MAINTENANCE for a node in maintenance, and else 0."""
+        if node not in self._spared:
+            return 0
+        return CORDON if self._nodes[node].cordoned else MAINTENANCE
+
     def ranking(self, address: Address) -> Ranking:
         """All candidates of `address`, best first, and a reason for every other known node.
 
@@ -333,9 +340,7 @@ class Election:
 
     def _preference(self, rule: Rule, node: str) -> tuple[int, int]:
         """The part of a `Rank` that counts before the digest."""
-        makeshift = 0
-        if node in self._spared:
-            makeshift = MAINTENANCE
+        makeshift = self.makeshift(node)
         if node in rule.ending:
             makeshift += ENDING
         return makeshift, -rule.weights.get(node, 0)
@@ -422,7 +427,7 @@ class Election:
 
     def _compete(self, node: str) -> None:
         """Let a newly eligible node have the addresses for which it ranks first."""
-        maintenance = MAINTENANCE if node in self._spared else 0
+        maintenance = self.makeshift(node)
         lost = self._lost.of(node)
         won = []
         # Once for each address there is: nothing here looks one up, since the hash of an address costs as much as its rank.

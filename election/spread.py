@@ -123,15 +123,19 @@ def _common(first: Iterable[Pods], second: Iterable[Pods]) -> tuple[Pods, ...]:
 
 
 def weights(
-    rule: SpreadRule, nodes: AbstractSet[str], eligible: Container[str], maintenance: Container[str]
+    rule: SpreadRule,
+    nodes: AbstractSet[str],
+    eligible: Container[str],
+    maintenance: Container[str],
+    cordoned: Container[str] = (),
 ) -> dict[str, int]:
     """The weight of each node that gets new connections, among the `nodes` that the relay reaches.
 
     As in the election, a node in maintenance or with only terminating endpoints counts if no better one exists. The last
-    resort is a node that is not eligible, such as one whose speaker restarts.
+    resort is a node that is not eligible, such as one whose speaker restarts. Of the nodes in maintenance, `cordoned` come first.
     """
     ranks = {
-        each: (each.node not in eligible, not each.ready, each.node in maintenance)
+        each: (each.node not in eligible, not each.ready, each.node in maintenance, each.node not in cordoned)
         for each in rule.among(nodes)
         if each.serving
     }

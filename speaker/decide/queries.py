@@ -305,6 +305,10 @@ class DecisionState:
         """The nodes in maintenance, if the ring's compatibility mode allows that."""
         return frozenset(filter(self.election.in_maintenance, self._nodes))
 
+    def cordoned_nodes(self) -> frozenset[str]:
+        """Those that only a cordon puts into maintenance."""
+        return frozenset(filter(self.election.cordoned, self._nodes))
+
     def cluster_views(self, address: Address) -> list[ServiceView]:
         """The address's Services with policy Cluster: kube-proxy may pick their endpoints on other nodes."""
         return [view for key in self._users.get(address, ()) if not (view := self._views[key]).local]

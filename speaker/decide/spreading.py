@@ -18,11 +18,12 @@ def planned_shares(
 ) -> Iterator[tuple[Address, dict[str, float]]]:
     """Each node's fraction of the new connections of those addresses that are spread, if the relay reaches all eligible nodes."""
     eligible, maintenance = frozenset(decider.eligible_nodes()), decider.maintenance_nodes()
+    cordoned = decider.cordoned_nodes()
     by_rule: dict[SpreadRule, dict[str, float]] = {}
     for address in addresses:
         if (spread := decider.spread(address)) is not None:
             if spread.rule not in by_rule:
-                by_rule[spread.rule] = shares(weights(spread.rule, eligible, eligible, maintenance))
+                by_rule[spread.rule] = shares(weights(spread.rule, eligible, eligible, maintenance, cordoned))
             yield address, by_rule[spread.rule]
 
 

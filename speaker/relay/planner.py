@@ -132,7 +132,10 @@ class Planner:
     def read_nodes(self) -> None:
         """Other nodes may be eligible or in maintenance now. That matters only to spread addresses."""
         if self._spreading:
-            self._spreading.set_nodes(frozenset(self._view.eligible_nodes()), self._view.maintenance_nodes())
+            view = self._view
+            self._spreading.set_nodes(
+                frozenset(view.eligible_nodes()), view.maintenance_nodes(), view.cordoned_nodes()
+            )
 
     def set_segments(self, segments: Collection[LocalSegment], used: Collection[LocalSegment]) -> None:
         """Set all segments of this node, and those on which packets may be relayed."""

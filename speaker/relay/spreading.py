@@ -78,7 +78,7 @@ class SpreadPlanner:
     def __init__(self, node: str) -> None:
         self._node = node
         self._now = 0.0
-        self._eligible = self._maintenance = frozenset[str]()
+        self._eligible = self._maintenance = self._cordoned = frozenset[str]()
         self._proven: Mapping[Link, Mapping[str, bytes]] = {}
         self._neighbours: dict[tuple[Link, str], Neighbour] = {}
         self._turns = cycle(range(1, 2**HOP_BITS))
@@ -101,10 +101,12 @@ class SpreadPlanner:
         while self._lingering and next(iter(self._lingering.values())) <= now:
             self.set_address(next(iter(self._lingering)), (), None)
 
-    def set_nodes(self, eligible: frozenset[str], maintenance: frozenset[str]) -> None:
-        """Set the nodes that may announce addresses, and those in maintenance."""
-        if (eligible, maintenance) != (self._eligible, self._maintenance):
-            self._eligible, self._maintenance = eligible, maintenance
+    def set_nodes(
+        self, eligible: frozenset[str], maintenance: frozenset[str], cordoned: frozenset[str] = frozenset()
+    ) -> None:
+        """Set the nodes that may announce addresses, those in maintenance, and those of them that are only cordoned."""
+        if (eligible, maintenance, cordoned) != (self._eligible, self._maintenance, self._cordoned):
+            self._eligible, self._maintenance, self._cordoned = eligible, maintenance, cordoned
             self._look_again()
 
     def set_proven(self, proven: Mapping[Link, Mapping[str, bytes]]) -> None:
@@ -329,7 +331,9 @@ class SpreadPlanner:
         }
         holders = spread.holders(wanted.rule, nodes)
         # Without a node for new connections, open ones must still be found.
-        weights = spread.weights(wanted.rule, nodes, self._eligible, self._maintenance) or holders
+        weights = (
+            spread.weights(wanted.rule, nodes, self._eligible, self._maintenance, self._cordoned) or holders
+        )
         numbers = {node: self._neighbours[link, node].number for node in holders if node != self._node}
         return _Inputs(weights, holders, numbers)
 

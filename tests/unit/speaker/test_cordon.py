@@ -9,6 +9,7 @@ import msgspec
 import pytest
 
 from announcer.bgp.outgoing import GRACEFUL_SHUTDOWN, Route
+from cluster.annotations import SPREAD
 from cluster.objects import NodeSpec
 from election.model import Reason
 from gossip.meta import Meta
@@ -69,6 +70,23 @@ def test_a_cordon_moves_the_address_only_with_the_flag(policy):
     assert made.ranking(VIP).excluded == {owner: Reason.NODE_IN_MAINTENANCE}
     made.heed_cordon(False)
     assert settle(made).owner(VIP) == owner
+
+
+@pytest.mark.parametrize("label_first", [True, False])
+def test_a_cordon_sends_nothing_back_to_a_labelled_node(label_first):
+    made = layer2(() if label_first else NODES)
+    plain = service("web", str(VIP))
+    made.set_service(
+        msgspec.structs.replace(
+            plain, metadata=msgspec.structs.replace(plain.metadata, annotations={SPREAD: "true"})
+        )
+    )
+    owner = settle(made).owner(VIP)
+    made.set_node(cordoned(labelled(owner, **{MAINTENANCE_LABEL: "true"})))
+    for name in set(NODES) - {owner}:
+        made.set_node(cordoned(node(name)))
+    assert settle(made).owner(VIP) in set(NODES) - {owner}
+    assert dict(planned_shares(made, [VIP]))[VIP].keys() == set(NODES) - {owner}
 
 
 def test_with_every_node_cordoned_the_address_stays_where_it_was():
