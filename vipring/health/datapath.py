@@ -28,6 +28,7 @@ NODE_TRIES: Final = 5
 MOST_TRIES: Final = 64
 _MISSED: Final = 0.001
 """A spread address gets so many connections that they miss its smallest share this rarely, but MOST_TRIES at most."""
+_BY_CHANCE: Final = 0.1
 THOROUGH: Final = 10
 """So many spread addresses get all these connections. A further one does only if it has a node that was not tried yet."""
 _WORDS: Final = {
@@ -202,11 +203,17 @@ def _opened(connection: Connection) -> bool:
 
 
 def _blocked(connection: Connection) -> tuple[str, ...]:
-    """The nodes whose NodePort always fails. That singles them out only if most of the others never fail."""
+    """The nodes whose NodePort always fails, if they are no majority and chance would hardly explain it.
+
+    Under Cluster the others fail now and then too, at the Pods of a node that forwards nothing.
+    """
     tried = [each for each in connection.shares if each.tries]
     blocked = tuple(each.node for each in tried if each.failures == each.tries)
-    faultless = sum(not each.failures for each in tried)
-    return blocked if 2 * faultless > len(tried) - len(blocked) else ()
+    others = [each for each in tried if each.node not in blocked]
+    if not blocked or len(blocked) > len(others):
+        return ()
+    rate = sum(each.failures for each in others) / sum(each.tries for each in others)
+    return blocked if len(tried) * rate**NODE_TRIES < _BY_CHANCE else ()
 
 
 def _check_forwarding(nodes: Sequence[str]) -> str:

@@ -156,15 +156,26 @@ def test_the_node_that_does_not_forward_is_named(walled, failures, verdict):
     [
         ({}, "do not show on which node"),
         (dict.fromkeys((OWNER, OTHER, THIRD), NODE_TRIES), "do not show on which node"),
-        ({OWNER: NODE_TRIES, OTHER: 2}, "some to its NodePorts"),
+        ({OWNER: NODE_TRIES, OTHER: 3, THIRD: 3}, "some to its NodePorts"),
+        ({OWNER: NODE_TRIES, OTHER: NODE_TRIES}, "do not show on which node"),
     ],
-    ids=["only the address is dropped", "NodePorts are closed", "a Pod is broken"],
+    ids=[
+        "only the address is dropped",
+        "NodePorts are closed",
+        "Pods are broken",
+        "most NodePorts are closed",
+    ],
 )
 def test_no_node_is_blamed_without_evidence(at_node_ports, words):
     (only,) = tried(6, at_node_ports).findings
     assert (only.object, only.nodes) == (f"Service {ADDRESS.service}", ())
     assert words in only.cause
     assert f"6 of {EVERY} timed out" in only.cause
+
+
+def test_a_node_that_forwards_nothing_is_named_although_its_pod_fails_on_all_nodes():
+    (only,) = tried(6, {OTHER: NODE_TRIES, OWNER: 2, THIRD: 2}).findings
+    assert only.nodes == (OTHER,)
 
 
 def test_the_owner_is_not_blamed_where_nothing_answers():
