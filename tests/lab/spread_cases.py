@@ -326,8 +326,11 @@ def icmp_errors_reach_the_node_of_the_connection():
                 flow.sendto(b"?", (VIP[6], 80))
                 (server,) = readable([node.datagrams for node in net.nodes], PATIENCE_S)
                 client = server.recvfrom(16)[1]
-                for _ in range(2):
+                # Only a datagram that is sent after the error has arrived gets through.
+                for _ in range(3):
                     server.sendto(bytes(1600), client)
+                    if readable([flow], QUIET_S):
+                        break
                 assert len(flow.recv(2000)) == 1600
     assert net.total().relayed == 0
 
