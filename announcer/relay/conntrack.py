@@ -3,14 +3,16 @@
 A large table takes seconds to read. So these are generators that pause often, and a Commit never waits for them.
 """
 
-from collections.abc import Container, Generator, Iterator, Mapping
+from collections.abc import Container, Generator, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 from typing import Final, NamedTuple
 
 from announcer.netlink import attribute, attributes
+from announcer.relay import nftables
 from announcer.relay.messages import Connections, FlowsDeleted
 from announcer.relay.netlink import NESTED, Netfilter, Request
 from announcer.relay.probes import version_of
+from announcer.relay.unknown import MISMATCH_SETS
 
 _GET: Final = 0x101
 _DELETE: Final = 0x102
@@ -18,6 +20,8 @@ _ORIGINAL, _REPLY, _STATUS, _PROTOCOL_INFO, _ID, _ZONE, _STATUS_MASK = 1, 2, 3, 
 _SEEN_REPLY, _ASSURED, _DNAT = 0x2, 0x4, 0x20
 _TCP, _UDP = b"\x06", b"\x11"
 _ESTABLISHED: Final = b"\x03"
+_CLOSED: Final = (b"\x07", b"\x08")
+"""TIME_WAIT and CLOSE."""
 _ADDRESSES: Final = {4: (1, 2), 6: (3, 4)}
 """The attributes of a tuple's source and destination."""
 _ENTRIES_A_STEP: Final = 200
@@ -48,10 +52,13 @@ def count_connections(
 
 
 def is_established(fields: Mapping[int, bytes]) -> bool:
-    """Whether a TCP entry is established. The kernel omits the state of one that is offloaded to a flowtable."""
-    return (
-        _PROTOCOL_INFO not in fields or attributes(attributes(fields[_PROTOCOL_INFO])[1])[1] == _ESTABLISHED
-    )
+    """Whether a TCP entry is established."""
+    return _tcp_state(fields) == _ESTABLISHED
+
+
+def _tcp_state(fields: Mapping[int, bytes]) -> bytes:
+    """The kernel omits the state of an entry that is offloaded to a flowtable."""
+    return attributes(attributes(fields[_PROTOCOL_INFO])[1])[1] if _PROTOCOL_INFO in fields else _ESTABLISHED
 
 
 def delete_flows(
@@ -80,14 +87,44 @@ def delete_flows(
                 if flow is None:
                     yield
                 elif flow.endpoint in endpoints and is_meant(flow):
-                    # The id spares a newer entry with the same ports.
-                    which = attribute(_ORIGINAL | NESTED, flow.fields[_ORIGINAL]) + b"".join(
-                        attribute(kind, flow.fields[kind]) for kind in (_ID, _ZONE) if kind in flow.fields
-                    )
                     with suppress(FileNotFoundError):
-                        kernel.ask(Request(_DELETE, version, which))
+                        _delete(kernel, version, flow.fields)
                         deleted[flow.protocol] += 1
     return FlowsDeleted(deleted[_TCP], deleted[_UDP])
+
+
+def delete_closed(versions: Iterable[int]) -> Generator[None, None, FlowsDeleted]:
+    """Delete the closed TCP entries that packets did not fit. Until they expire, such packets get no reset.
+
+    Other closed entries stay, because they keep SNAT from reusing a port that a Pod still has in TIME_WAIT.
+    """
+    deleted = 0
+    for version in versions:
+        with suppress(OSError), closing(Netfilter()) as kernel:
+            keys = {key for name in MISMATCH_SETS for key, _ in nftables.read(kernel, version, name).add}
+            for number, key in enumerate(keys, 1):
+                if not number % _ENTRIES_A_STEP:
+                    yield
+                with suppress(FileNotFoundError):
+                    fields = attributes(kernel.ask(Request(_GET, version, _tuple_of(key, version)))[0])
+                    if _tcp_state(fields) in _CLOSED:
+                        _delete(kernel, version, fields)
+                        deleted += 1
+    return FlowsDeleted(deleted, 0)
+
+
+def _tuple_of(key: bytes, version: int) -> bytes:
+    """A set's key has a source and a destination. Each is an address, a port, and two bytes of padding."""
+    ends = key[: len(key) // 2], key[len(key) // 2 :]
+    addresses = b"".join(map(attribute, _ADDRESSES[version], (end[:-4] for end in ends)))
+    ports = attribute(1, _TCP) + b"".join(map(attribute, (2, 3), (end[-4:-2] for end in ends)))
+    return attribute(_ORIGINAL | NESTED, attribute(1 | NESTED, addresses) + attribute(2 | NESTED, ports))
+
+
+def _delete(kernel: Netfilter, version: int, fields: Mapping[int, bytes]) -> None:
+    # The id spares a newer entry with the same ports.
+    which = b"".join(attribute(kind, fields[kind]) for kind in (_ID, _ZONE) if kind in fields)
+    kernel.ask(Request(_DELETE, version, attribute(_ORIGINAL | NESTED, fields[_ORIGINAL]) + which))
 
 
 def _flows(version: int, addresses: Container[bytes], status: int) -> Iterator[_Flow | None]:

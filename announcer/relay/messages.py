@@ -171,6 +171,12 @@ class DeleteFlows(NamedTuple):
     """Delete at least the UDP entries that have seen no reply."""
 
 
+class DeleteClosed(NamedTuple):
+    """Delete the entries of closed TCP connections that a later connection's packets have met. The answer is FlowsDeleted."""
+
+    serial: int = 0
+
+
 class ReadCounters(NamedTuple):
     """Ask for Counters. It is cheap."""
 
@@ -197,7 +203,15 @@ Entry: TypeAlias = (
     | Neighbour
 )
 Command: TypeAlias = (
-    Entry | BucketMap | OwnNumber | Commit | Remove | DeleteFlows | ReadCounters | CountConnections
+    Entry
+    | BucketMap
+    | OwnNumber
+    | Commit
+    | Remove
+    | DeleteFlows
+    | DeleteClosed
+    | ReadCounters
+    | CountConnections
 )
 
 

@@ -22,6 +22,7 @@ from announcer.relay.messages import (
     Commit,
     CountConnections,
     Counters,
+    DeleteClosed,
     DeleteFlows,
     Event,
     OwnNumber,
@@ -96,6 +97,8 @@ class _Shell:
                 self._channel.send(Applied(serial, monotonic() - started))
             case DeleteFlows():
                 self._deletions.append(command)
+            case DeleteClosed():
+                self._jobs.appendleft(conntrack.delete_closed(self._tables))
             case OwnNumber(number):
                 for table in self._tables.values():
                     table.tag = unknown.TAGS[number]

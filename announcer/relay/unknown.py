@@ -16,6 +16,8 @@ TAGS: Final = range(0x8000, 0x10000)
 
 Without that bit, the number only says where a search began.
 """
+MISMATCH_SETS: Final = ("invalid_packets", "ignored_packets")
+"""They have the addresses and ports of the packets that did not fit their entries."""
 _TAGGABLE: Final = "tcp flags & (syn | urg) == 0"
 TAGGED: Final = f"{_TAGGABLE} tcp urgptr >= {TAGS.start:#x}"
 _RETURNED_TTL: Final = (BUCKET_SEARCH.top + BUCKET_SEARCH.floor) // 2

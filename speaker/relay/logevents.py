@@ -20,5 +20,5 @@ def restored_line(event: Restored) -> Line:
 
 
 def flows_line(event: FlowsDeleted) -> Line:
-    """Conntrack entries that led to avoided endpoints were deleted."""
+    """Conntrack entries were deleted after a node's death."""
     return Line("info", "relayFlowsDeleted", {"tcp": event.tcp, "udp": event.udp})

@@ -11,7 +11,16 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address
 from typing import Final, NamedTuple
 
-from announcer.relay.messages import Command, Commit, InGrace, NextHop, OtherPort, Segment, ServiceAddress
+from announcer.relay.messages import (
+    Command,
+    Commit,
+    DeleteClosed,
+    InGrace,
+    NextHop,
+    OtherPort,
+    Segment,
+    ServiceAddress,
+)
 from announcer.relay.segments import LocalSegment
 from announcer.relay.ttl import SMALL_GROUP
 from cluster.address import Address
@@ -99,6 +108,7 @@ class Planner:
         self._to_avoid: dict[_Planned, None] = {}
         self._commands: list[Command] = []
         self._uncommitted = True
+        self._delete_closed = False
         self._now = 0.0
         self._serial = 0
         self._start_slices = 0
@@ -161,6 +171,8 @@ class Planner:
         # Even if no group changes: the speaker tells the ring of its proven neighbours when a Commit is applied.
         self._uncommitted |= before.proven != verdicts.proven
         graced = before.in_grace ^ verdicts.in_grace
+        # Closed entries with the same ports would keep a dead node's connections from their resets.
+        self._delete_closed |= bool((before.in_grace - verdicts.in_grace) & verdicts.avoided)
         if graced:
             self._to_regroup += (each for each in self._planned.values() if each.awaited & graced)
         if changed := _bits((before.avoided ^ verdicts.avoided) | (before.dead ^ verdicts.dead) | graced):
@@ -214,6 +226,9 @@ class Planner:
         # All deletions share one pass over the conntrack table.
         if not (self._uncommitted or self._to_avoid):
             commands += self._avoidance.take_flows()
+            if self._delete_closed:
+                self._delete_closed = False
+                commands.append(DeleteClosed())
         return commands
 
     def groups(self, address: Address) -> list[Group]:

@@ -6,11 +6,29 @@ Each needs namespaces of its own: `python -m tests.lab.search_cases NAME`.
 import socket
 
 from announcer.relay import ttl
-from announcer.relay.messages import DeleteFlows, FlowsDeleted, InGrace, Origin, OwnNumber, Rejected
+from announcer.relay.messages import (
+    DeleteClosed,
+    DeleteFlows,
+    FlowsDeleted,
+    InGrace,
+    Origin,
+    OwnNumber,
+    Rejected,
+)
 from announcer.relay.netlink import Netfilter, Request
 from election.relay import next_hop
-from tests.lab.relay_cases import BOTH, NEITHER, Cases, avoided, connections, dropped, proofs
-from tests.lab.relay_hosts import IP, QUIET_S, VERSIONS, VIP, Network, Node, packed, readable
+from tests.lab.relay_cases import (
+    BOTH,
+    NEITHER,
+    Cases,
+    avoided,
+    bare_ack,
+    closed_then_open,
+    connections,
+    dropped,
+    proofs,
+)
+from tests.lab.relay_hosts import IP, QUIET_S, VERSIONS, VIP, Network, Node, packed, readable, wait
 from tests.lab.spread_cases import Spreading, all_work, local, nodes_of
 
 CASES = Cases()
@@ -125,6 +143,39 @@ def a_dead_owners_connection_is_reset_if_kube_proxy_picks_its_dead_pod():
     assert not readable([each.client for each in opened], QUIET_S), "in the grace period they wait"
     b.commit(*(Rejected(packed(a.endpoint[version])) for version in VERSIONS))
     assert [is_reset(each) for each in opened] == BOTH
+
+
+@case
+def a_dead_owners_connection_is_reset_although_closed_ones_had_its_port():
+    net = Network()
+    a, b, c = net.nodes
+    net.group()
+    # Random ports, as with kube-proxy. A Pod that has the port in TIME_WAIT would send no reset.
+    for node in net.nodes:
+        rule = "kube-proxy postrouting ct status dnat masquerade fully-random"
+        node.nft("".join(f"insert rule {ip} {rule}\n" for ip in IP.values()))
+    untouched, *opened = closed_then_open(net, a, b, c, send_to=net.move)
+    c.ip("link set eth0 down")
+    net.group(a, b)
+    number(net)
+    living = [net.connect(version, seq=1) for version in VERSIONS]
+    for version, each in zip(VERSIONS, living, strict=True):
+        bare_ack(net, version, each.client.getsockname()[1], to=80, seq=2**30)
+    for each in opened:
+        each.client.sendall(b"?")
+
+    def noted(node: Node, flows: list) -> bool:
+        sets = node.run("nft", "list ruleset")
+        return all(f". {each.client.getsockname()[1]} ." in sets for each in flows)
+
+    wait("the searches", lambda: noted(a, opened + living) and noted(b, opened))
+    for node in (a, b):
+        node.child.send(DeleteClosed())
+        assert node.event(FlowsDeleted).tcp
+    assert all(map(is_reset, opened))
+    table = a.run("cat", "/proc/self/net/nf_conntrack")
+    assert all(f" sport={each.client.getsockname()[1]} " in table for each in (untouched, *living))
+    assert all_work(living)
 
 
 @case

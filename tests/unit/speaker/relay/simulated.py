@@ -10,6 +10,7 @@ from announcer.relay.messages import (
     Avoided,
     BucketMap,
     Commit,
+    DeleteClosed,
     DeleteFlows,
     Dropped,
     NextHop,
@@ -78,12 +79,15 @@ class Kernel:
         self.staged = []
         self.commits = 0
         self.deleted_flows = []
+        self.deletions_of_closed = 0
 
     def apply(self, command):
         if isinstance(command, DeleteFlows):
             assert not self.staged
             assert command.endpoint in self.keys(Avoided)
             self.deleted_flows.append((ip_address(command.endpoint), command.udp))
+        elif isinstance(command, DeleteClosed):
+            self.deletions_of_closed += 1
         elif isinstance(command, Commit):
             self.commits += 1
             if command.replace:

@@ -37,6 +37,18 @@ def test_new_flows_are_steered_away_at_once_and_open_ones_end_after_the_grace_pe
     assert not kernel.of(Rejected)
 
 
+def test_closed_entries_are_deleted_once_after_the_grace_period_of_an_owner_without_pods():
+    cluster = Cluster(4)
+    cluster.set_service("web", VIP, on=cluster.machines)
+    owner, survivor, *_ = members(cluster.start_all(), VIP)
+    cluster.set_service("web", VIP, on=[survivor])
+    cluster.power_off(owner)
+    cluster.run(GRACE_S - 0.1)
+    assert cluster[survivor].kernel.deletions_of_closed == 0
+    cluster.run(60)
+    assert cluster[survivor].kernel.deletions_of_closed == 1
+
+
 def test_a_node_that_returns_in_time_loses_no_open_flow_and_is_awaited_until_all_can_know():
     cluster, kernel, victim = silenced(1)
     cluster.run(0.6)
@@ -46,6 +58,7 @@ def test_a_node_that_returns_in_time_loses_no_open_flow_and_is_awaited_until_all
     assert (kernel.avoided, kernel.keys(InGrace)) == (set(), {VIP.packed})
     cluster.run(RETURN_S + SILENT_S)
     assert (kernel.deleted_flows, kernel.of(InGrace)) == ([(pod_ip(victim), False)], [])
+    assert not kernel.deletions_of_closed
 
 
 @pytest.mark.parametrize(
