@@ -10,6 +10,8 @@ from collections.abc import Mapping
 
 import msgspec
 
+from cluster.flags import flags_of
+
 _WIRE_NAMES = {
     "cluster_ip": "clusterIP",
     "cluster_ips": "clusterIPs",
@@ -235,6 +237,22 @@ class Container(Object, frozen=True):
     command: list[str] = []
     args: list[str] = []
     env: list[Variable] | None = None
+
+    @property
+    def flags(self) -> dict[str, str | None]:
+        """As `flags_of` reads them."""
+        return flags_of([*self.command, *self.args])
+
+    @property
+    def role(self) -> str:
+        """`speaker` or `controller` if that is its subcommand, as with vipring. Otherwise it is empty."""
+        return next(
+            (word for word in [*self.command, *self.args][:2] if word in ("speaker", "controller")), ""
+        )
+
+    def variable(self, name: str) -> str:
+        """The literal value of a variable; empty if absent."""
+        return next((str(each.value) for each in self.env or () if each.name == name), "")
 
 
 class PodSpec(Object, frozen=True):

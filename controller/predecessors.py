@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.flags import is_on
 from cluster.objects import Object, PodSpec, PodStatus
 
 OF_DEPLOYMENTS: Final = "pod-template-hash"
@@ -36,10 +36,8 @@ class OwnedPod(Object, frozen=True):
 
     @property
     def requires_lease(self) -> bool:
-        """Whether it never works without the Lease. The last such flag counts."""
-        words = " ".join(word for each in self.spec.containers for word in (*each.command, *each.args))
-        values = re.findall(r"-require-lease(?:[= ](\w+))?", words)
-        return bool(values) and values[-1].lower() != "false"
+        """Whether it never works without the Lease."""
+        return any(is_on(each.flags, "require-lease") for each in self.spec.containers)
 
 
 def predecessors(pods: Sequence[OwnedPod], name: str) -> list[str]:

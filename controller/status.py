@@ -22,6 +22,8 @@ class ConfigStatus(msgspec.Struct, frozen=True):
     unused: str = ""
     bgp_only: bool = False
     ignored: tuple[str, ...] = ()
+    missing: bool | None = None
+    """The error only says that there is no configuration. Null before 0.3.0."""
 
 
 class PoolStatus(msgspec.Struct, frozen=True):
@@ -61,6 +63,8 @@ class ControllerStatus(msgspec.Struct, frozen=True):
     holder: str = ""
     waiting: dict[str, str] = {}
     blocked: str = ""
+    pending_codes: dict[str, str] = {}
+    """For each Service in `pending`: unknownPool, poolExhausted or other."""
 
 
 def controller_status(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Callable, Collection, Sequence
+from enum import StrEnum
 from typing import Final, NamedTuple
 
 import msgspec
@@ -18,8 +19,38 @@ BRIEF: Final = "brief"
 other members it has only those that are not alive."""
 TABLE: Final = "table"
 """The brief view with all members, and a short row for each address and each unserved Service."""
+ESTABLISHED: Final = "established"
+"""The `state` of a BGP session that carries routes."""
 RANKED: Final = 3
 """The nodes that these views name in a ranking, or for a route."""
+
+
+class Unready(StrEnum):
+    """Why a speaker is not ready. Of several reasons, the first in this order is shown."""
+
+    LEAVING = "leaving"
+    FIRST_LIST = "firstList"
+    NO_CONFIG = "noConfig"
+    NO_RING_PODS = "noRingPods"
+    RING = "ring"
+    POD_NETWORK = "podNetwork"
+    RESPONDER_ENDED = "responderEnded"
+    NO_INTERFACE = "noInterface"
+    LINK_CUT = "linkCut"
+    KUBE_PROXY = "kubeProxy"
+    RELAY_UNAVAILABLE = "relayUnavailable"
+    RELAY = "relay"
+    ROUTES_MISSING = "routesMissing"
+    NO_SESSION = "noSession"
+
+
+class BfdFault(StrEnum):
+    """What BFD has to do with a BGP session's `error`."""
+
+    NOT_UP = "notUp"
+    """BGP is established, and the error says why BFD is not up."""
+    ENDED_SESSION = "endedSession"
+    """The last session ended because BFD went down, on either side."""
 
 
 class MemberStatus(msgspec.Struct, frozen=True):
@@ -172,6 +203,10 @@ class PeerStatus(msgspec.Struct, frozen=True):
     routes: int = 0
     untold: int = 0
     bfd: str = ""
+    router: str = ""
+    """`peer` without the source address that tells a node's sessions with one router apart."""
+    bfd_fault: str = ""
+    """A `BfdFault`, or empty."""
 
 
 class ServiceDiagnosis(msgspec.Struct, frozen=True):
@@ -206,6 +241,8 @@ class ConfigStatus(msgspec.Struct, frozen=True):
     unused: str = ""
     bgp_only: bool = False
     """Only BGP objects are invalid, and all else is applied."""
+    missing: bool | None = None
+    """The error only says that there is no configuration. Null before 0.3.0."""
 
 
 class ApiStatus(msgspec.Struct, frozen=True):
@@ -343,6 +380,8 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
     wait: WaitStatus | None = None
     cordoned: bool = False
     """Only its cordon puts the node into maintenance."""
+    not_ready_code: str = ""
+    """The `Unready` of `not_ready`."""
 
 
 def route_status(address: Address, decider: DecisionState, wires: Sequence[WireStatus]) -> RouteStatus | None:

@@ -26,7 +26,7 @@ def main() -> None:
     # Imports make no garbage, and looking for some takes a tenth of a short command's time.
     gc.disable()
     if argv[:1] == ["status"]:
-        from vipring.health.command import app
+        from vipring.status.command import app
     else:
         from vipring.cli import app
     gc.freeze()

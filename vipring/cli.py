@@ -3,21 +3,16 @@
 from __future__ import annotations
 
 import importlib
-from contextlib import ExitStack
-from datetime import UTC, datetime
 from enum import StrEnum
 from pathlib import Path
-from typing import Annotated, TextIO
+from typing import Annotated
 
-import msgspec
 import typer
 
-from speaker.status import MemberStatus, OutsiderStatus
 from vipring import __version__
 from vipring.doctor.command import EXAMPLES as DOCTOR_EXAMPLES
 from vipring.doctor.command import doctor
 from vipring.drill.command import EXAMPLES, drill
-from vipring.health.command import app as status_app
 from vipring.install.command import EXAMPLES as MANIFESTS_EXAMPLES
 from vipring.install.command import manifests
 from vipring.migrate.command import EXAMPLES as MIGRATE_EXAMPLES
@@ -25,28 +20,20 @@ from vipring.migrate.command import migrate
 from vipring.migrate.hookcommand import helm_hook
 from vipring.plan.command import CONVERT_EXAMPLES, PLAN_EXAMPLES, convert, plan
 from vipring.plan.command import OrderName as OrderName  # noqa: PLC0414 - released under this name
-from vipring.query import findings, logfiles, rendermembers, timeline
-from vipring.query.client import NO_SERVICE, SourceError, Where, fetch_status
 from vipring.query.explain import EXAMPLES as EXPLAIN_EXAMPLES
 from vipring.query.explain import ExplainDocument as ExplainDocument  # noqa: PLC0414 - released under this name
 from vipring.query.explain import explain
-from vipring.query.installation import locate
+from vipring.query.members import EXAMPLES as MEMBERS_EXAMPLES
+from vipring.query.members import MembersDocument as MembersDocument  # noqa: PLC0414 - released under this name
+from vipring.query.members import members
 from vipring.query.peers import EXAMPLES as PEERS_EXAMPLES
 from vipring.query.peers import peers
+from vipring.status.command import app as status_app
 from vipring.terminal import (
-    Context,
-    Json,
-    Kubeconfig,
-    Namespace,
-    NodeName,
-    Url,
     console,
     escape_output,
     examples,
     fail,
-    print_json,
-    report,
-    tell,
 )
 from vipring.timeline import command as timeline_command
 from vipring.ui.command import EXAMPLES as UI_EXAMPLES
@@ -69,18 +56,6 @@ class Switch(StrEnum):
 
     ON = "on"
     OFF = "off"
-
-
-class MembersDocument(msgspec.Struct):
-    """What `vipring members --json` prints. `enabled` is false for a speaker without a ring."""
-
-    node: str
-    encrypted: bool
-    members: tuple[MemberStatus, ...]
-    enabled: bool = True
-    outsiders: tuple[OutsiderStatus, ...] = ()
-    errors: list[str] = []
-    remarks: list[str] = []
 
 
 @app.callback(invoke_without_command=True)
@@ -112,98 +87,7 @@ def controller(context: typer.Context) -> None:
     raise typer.Exit(run(context.args))
 
 
-@app.command(
-    short_help="Show who is alive, now or in the past.",
-    epilog=examples(
-        "vipring members",
-        "vipring members --context staging --node n1 --json",
-        "vipring members --url http://10.0.0.11:7472",
-        "kubectl logs -n metallb-system -l component=speaker --tail=-1 --max-log-requests=1000 --ignore-errors "
-        "--prefix | "
-        "vipring members --from-logs -",
-    ),
-)
-def members(
-    url: Url = None,
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    namespace: Namespace = None,
-    node: NodeName = None,
-    from_logs: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--from-logs", metavar="FILE", help="Rebuild the past from JSON log lines; - is standard input."
-        ),
-    ] = None,
-    files: Annotated[list[str] | None, typer.Argument(metavar="[FILE]...", help="More log files.")] = None,
-    at: Annotated[
-        str | None,
-        typer.Option(
-            "--at",
-            metavar="TIME",
-            help="With --from-logs: who was alive at this moment (RFC 3339; UTC where it names no zone).",
-        ),
-    ] = None,
-    as_json: Json = False,
-) -> None:
-    """Show the ring: who is alive, seen by one speaker now, or by all whose logs are given.
-
-    Exit 1 when the speaker does not answer, has no configuration because that is refused, or no live member has a link to
-    some segment. A dead member is no error: its addresses have moved.
-    """
-    if from_logs:
-        _members_from_logs([*from_logs, *(files or [])], at, as_json=as_json)
-        return
-    if at is not None or files:
-        fail("--at and FILE need --from-logs", 2)
-    try:
-        where = locate(Where(url=url, kubeconfig=kubeconfig, context=context, node=node), namespace)
-        status = fetch_status(where, service=NO_SERVICE, tell=tell)
-    except SourceError as error:
-        fail(str(error))
-    ring, found = status.ring, findings.of_members(status).reworded(where.advice)
-    report(
-        MembersDocument(
-            status.node,
-            ring.encrypted,
-            ring.members,
-            ring.enabled,
-            ring.outsiders,
-            found.errors,
-            found.remarks,
-        ),
-        lambda: rendermembers.members(console, status, datetime.now(UTC)),
-        as_json=as_json,
-    )
-
-
-def _members_from_logs(names: list[str], at: str | None, *, as_json: bool) -> None:
-    if at is not None and timeline.moment(at) is None:
-        fail(f"--at: {at!r} is no moment; allowed: {timeline.MOMENTS_ALLOWED}", 2)
-    with ExitStack() as stack:
-        sources: list[tuple[str, TextIO]] = []
-        for name in names:
-            try:
-                text = stack.enter_context(logfiles.opened(name))
-            except OSError as error:
-                fail(f"{name}: {error.strerror}", 2)
-            sources.append(("stdin" if name == "-" else Path(name).name, text))
-        told = timeline.rebuild(sources)
-    if not told.observers:
-        where = sources[0][0] if len(sources) == 1 else f"{len(sources)} files"
-        fail(f"{where}: no line of a speaker's log in it: they are JSON, with `ts` and `event`")
-    if at is not None:
-        views = timeline.at(told, at)
-        if as_json:
-            print_json(
-                {name: {who: seen.state for who, seen in view.items()} for name, view in views.items()}
-            )
-        else:
-            rendermembers.held(console, at, views)
-    elif as_json:
-        print_json(told)
-    else:
-        rendermembers.timeline(console, told)
+app.command(short_help="Show who is alive, now or in the past.", epilog=MEMBERS_EXAMPLES)(members)
 
 
 app.command(short_help="Find the cause of a fault, and its node.", epilog=DOCTOR_EXAMPLES)(doctor)

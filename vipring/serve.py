@@ -1,6 +1,6 @@
 """What the resident processes serve over HTTP (docs/http.md): the constants that server and clients share.
 
-The server is `vipring.daemon.server`, and the client `vipring.query.client`.
+The server is `vipring.daemon.server`, and the client `vipring.kube.client`.
 """
 
 from typing import Final

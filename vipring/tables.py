@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Final
@@ -12,10 +12,12 @@ from rich.console import Console
 from rich.segment import Segment, Segments
 from rich.text import Text
 
-from cluster.text import shown
+from cluster.text import few, shown
 
 FEW: Final = 3
 """Names that a cell lists. The others are counted."""
+LISTED: Final = 8
+"""With more nodes, those with equal shares are named together."""
 _CELL: Final = 1000
 """Characters of a cell at most: each row is padded to the widest."""
 _SENTENCE: Final = 4000
@@ -98,3 +100,22 @@ def more(count: int) -> str:
 def some(texts: Sequence[str], between: str) -> str:
     """The first few texts, and how many more there are."""
     return between.join(texts[:FEW]) + more(len(texts) - FEW)
+
+
+def share_texts(shares: Mapping[str, float]) -> list[str]:
+    """Each node with its share, such as `n1 12.5%`."""
+    return [f"{node} {_percent(share)}" for node, share in sorted(shares.items())]
+
+
+def shares_line(shares: Mapping[str, float]) -> str:
+    """The shares of all nodes, short enough for one line."""
+    if len(shares) <= LISTED:
+        return ", ".join(share_texts(shares)) or "no node"
+    equal: dict[float, list[str]] = {}
+    for node, share in sorted(shares.items(), key=lambda each: (-each[1], each[0])):
+        equal.setdefault(share, []).append(node)
+    return "; ".join(f"{_percent(share)} for {few(nodes)}" for share, nodes in equal.items())
+
+
+def _percent(share: float) -> str:
+    return f"{100 * share:.3g}%"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import signal
 import sys
 from collections.abc import Callable, Container
 from io import TextIOWrapper
@@ -101,3 +103,20 @@ def service_key(text: str) -> str:
     if key.count("/") != 1 or not all(key.split("/")):
         fail(f"{text!r} is not a Service; allowed: NAME or NAMESPACE/NAME", 2)
     return key
+
+
+def end_as_interrupted() -> None:
+    """Clean up however the command is ended, also when its terminal goes away (but for `nohup`).
+
+    A shell starts what a script runs in the background with SIGINT ignored. All ends go by that signal here, so it counts again.
+    """
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) is not signal.SIG_IGN:
+            signal.signal(number, _interrupt)
+
+
+def _interrupt(number: int, _frame: object) -> None:
+    """End as Ctrl-C does. A terminal that goes away says so more than once, and a second interrupt would end the tidying."""
+    signal.signal(number, signal.SIG_IGN)
+    os.kill(os.getpid(), signal.SIGINT)

@@ -28,7 +28,7 @@ def kubeconfig_text(url: str, ca_pem: str, token: str | Path) -> str:
 def name_client(path: Path, network: str, enter: Sequence[str]) -> None:
     """Add the lab's client to a kubeconfig: its network namespace, and the words that run a command in it.
 
-    `drill` and `doctor --connect` then refuse to run elsewhere (vipring/query/lab.py).
+    `drill` and `doctor --connect` then refuse to run elsewhere (vipring/kube/lab.py).
     """
     document = json.loads(path.read_text(encoding="utf-8"))
     (entry,) = document["clusters"]

@@ -8,11 +8,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
 from typing import Final, NamedTuple, TypeVar
 
 from typing_extensions import override
 
+from cluster.flags import flags_of, is_on
 from cluster.objects import Container, Pod
 from cluster.text import shown
 from election.order import Order
@@ -38,8 +38,7 @@ _VERSION: Final = re.compile(r"v?(0)\.(\d{1,4})(?![0-9])")
 """Every MetalLB so far is 0.x. What else looks like a version is a mirror's own count."""
 _OVER: Final = frozenset({"Succeeded", "Failed"})
 _TODAY: Final = Meta(software="", version="", order="current")
-_TRUE: Final = frozenset({"", "1", "t", "true", ALWAYS})
-"""What switches a flag on, for Go and for vipring."""
+_IGNORE_FLAG: Final = "ignore-exclude-lb"
 _COMPONENT: Final = ("component", "app.kubernetes.io/component")
 
 
@@ -280,19 +279,17 @@ def program_of(pod: Pod) -> Program | None:
         return None
     ours = _is_ours(chosen)
     version = None if ours else version_of(chosen.image)
-    words = chosen.command + chosen.args
-    flags = {name.lstrip("-"): value.lower() for name, _, value in (word.partition("=") for word in words)}
-    ignore = flags.get("ignore-exclude-lb")
-    variables = {each.name: each.value for each in chosen.env or ()}
+    flags = flags_of(chosen.command + chosen.args, () if ours else [_IGNORE_FLAG])
+    always, order = flags.get(_IGNORE_FLAG) == ALWAYS, flags.get("order")
     return Program(
         image=chosen.image,
         ours=ours,
         version=version,
-        order=_order_flag(words),
-        names_config=any(word.startswith("--config") for word in words),
-        told_to_ignore=ignore in _TRUE,
-        always_ignores=ignore == ALWAYS,
-        heeds_cordon=_switch(words, CORDON_FLAG, default=variables.get(CORDON_VARIABLE) == "true"),
+        order=Order(order) if order in set(Order) else None,
+        names_config=any(name.startswith("config") for name in flags),
+        told_to_ignore=always or is_on(flags, _IGNORE_FLAG),
+        always_ignores=always,
+        heeds_cordon=is_on(flags, CORDON_FLAG, default=chosen.variable(CORDON_VARIABLE) == "true"),
     )
 
 
@@ -311,19 +308,3 @@ def _name_and_tag(image: str) -> tuple[str, str]:
 def _is_ours(container: Container) -> bool:
     """`vipring speaker`, whatever the image is called: MetalLB's speaker is a program of its own."""
     return container.args[:1] == ["speaker"] or container.command[1:2] == ["speaker"]
-
-
-def _switch(words: list[str], name: str, *, default: bool) -> bool:
-    """The last value of a flag that may stand alone, in any of its forms."""
-    for word, following in pairwise([*words, ""]):
-        flag, _, value = word.partition("=")
-        if flag == f"--{name}":
-            default = (value or following) != "false"
-    return default
-
-
-def _order_flag(words: list[str]) -> Order | None:
-    """The value of the last `--order`, in either of its forms."""
-    values = [word.partition("=")[2] for word in words if word.startswith("--order=")]
-    values += [value for flag, value in pairwise(words) if flag == "--order"]
-    return Order(values[-1]) if values and values[-1] in set(Order) else None

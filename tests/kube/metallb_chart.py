@@ -9,7 +9,7 @@ import yaml
 from chaos.lab.apiserver.tls import make_certificate
 from tests.chart.helm import objects
 from tests.unit.vipring.migrate.installations import thing
-from vipring.migrate.objects import CRD, WEBHOOKS
+from vipring.kube.objects import CRD, WEBHOOKS
 
 KEY = base64.b64encode(b"twenty-two-characters-").decode()
 

@@ -15,8 +15,7 @@ from tests.contract.kubectl import Kubectl
 from tests.kube import metallb_chart
 from tests.kube.metallb_chart import sync
 from tests.unit.vipring.migrate.installations import Installation, thing
-from vipring.migrate.objects import CRD, WEBHOOKS, bare, ref_of
-from vipring.migrate.workloads import REVISION
+from vipring.kube.objects import CRD, REVISION, WEBHOOKS, bare, ref_of
 
 NUMBERS = itertools.count()
 KINDS = (

@@ -18,7 +18,7 @@ from tests.interop.metallb_speaker import EXCLUDE
 from tests.kube import metallb_chart
 from tests.kube.test_migrate import User, there_and_back
 from tests.unit.vipring.migrate.installations import Installation, thing
-from vipring.migrate.objects import CRD
+from vipring.kube.objects import CRD
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(900)]
 

@@ -23,7 +23,7 @@ from tests.interop.metallb_speaker import EXCLUDE, owner
 from tests.interop.test_migration import images
 from tests.kube.test_migrate_checks import answering
 from tests.unit.vipring.migrate.installations import Installation, thing
-from vipring.migrate.objects import CRD, WEBHOOKS, Ref, bare, ref_of
+from vipring.kube.objects import CRD, WEBHOOKS, Ref, bare, ref_of
 
 pytestmark = pytest.mark.alone
 

@@ -8,7 +8,7 @@ from cluster.config.resources.kinds import STATE
 from cluster.config.resources.lastvalid import NAME
 from tests.kube.test_resources import SOON_S, Cluster
 from tests.resources import NAMESPACE, l2, pool
-from vipring.query.pods import RunningPod
+from vipring.kube.pods import RunningPod
 
 CORE = f"/api/v1/namespaces/{NAMESPACE}"
 

@@ -15,7 +15,7 @@ from cluster.errors import UnreachableError
 from tests.lab.bgp_cluster import ROUTER
 from tests.lab.doctor_lab import PEER, POOLS, WEB, tcp_service
 from tests.lab.test_bgp_resources import resource
-from vipring.migrate.objects import ref_of
+from vipring.kube.objects import ref_of
 
 SPEAKERS = f"/apis/apps/v1/namespaces/{install.NAMESPACE}/daemonsets/speaker"
 CONTROLLERS = f"/apis/apps/v1/namespaces/{install.NAMESPACE}/deployments/controller"

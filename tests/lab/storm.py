@@ -29,7 +29,7 @@ from chaos.scenarios.acts import ringport
 from chaos.scenarios.acts.pods import renew_speaker
 from chaos.scenarios.maintenance import label
 from chaos.stage import Stage, until
-from vipring.timeline.sources import REPEATED_S
+from vipring.history.sources import REPEATED_S
 
 WITHIN_S = 0.1
 CROSSING_S = 0.25

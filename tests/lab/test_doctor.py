@@ -30,8 +30,8 @@ from tests.lab.doctor_faults import (
 from tests.lab.doctor_lab import BGP_PASSWORD, RING_KEY, doctor, empty_lab, install_vipring
 from vipring.doctor.run import Wanted, examine
 from vipring.health.findings import findings
-from vipring.migrate.objects import LAST_APPLIED
-from vipring.query.client import Where
+from vipring.kube.client import Where
+from vipring.kube.objects import LAST_APPLIED
 
 pytestmark = pytest.mark.timeout(420)
 WITHIN_S = 60

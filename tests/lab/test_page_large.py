@@ -16,7 +16,7 @@ from tests import clusters
 from tests.lab.browser import MARKUP, NARROW, chromium, expect, screenshots, tab, too_wide, violations
 from vipring.health import bundle
 from vipring.health.overview import overview
-from vipring.timeline.model import (
+from vipring.history.model import (
     AddressHistory,
     MemberEvent,
     Move,

@@ -28,10 +28,10 @@ from vipring.drill.report import DrillDocument
 from vipring.health.bundle import Bundle
 from vipring.health.catalog import CATALOG
 from vipring.health.overview import Overview
+from vipring.history.model import Timeline
 from vipring.migrate.command import MigrateDocument
 from vipring.plan.planner import PlanResult
 from vipring.query.peers import PeersDocument
-from vipring.timeline.model import Timeline
 
 _DOCUMENTS = {
     "/journal": JournalPage,

@@ -7,7 +7,7 @@ from typing import Annotated, Final
 
 import typer
 
-from vipring.query.client import Where
+from vipring.kube.client import Where
 from vipring.terminal import Context, From, Json, Kubeconfig, Namespace, examples, fail
 
 EXAMPLES: Final = examples(

@@ -4,20 +4,20 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator
-from itertools import pairwise
 from typing import Final
 
 import msgspec
 import yaml
 
 from cluster.config.resources.kinds import GROUP
-from cluster.objects import EndpointSlice, Object, ObjectMeta
+from cluster.flags import is_on
+from cluster.objects import Container, EndpointSlice, Object, ObjectMeta, Pod
 from speaker.journal.causes import Cause
 from vipring.health.environment import METALLB, SERVICE_LB, VIPRING
 from vipring.health.inspection import Balancer, Flapping, KubeProxy, Webhook
-from vipring.migrate.metallb import webhooks
-from vipring.migrate.objects import WEBHOOKS, Ref, Tree, at
-from vipring.timeline.model import Timeline
+from vipring.history.model import Timeline
+from vipring.kube.objects import WEBHOOKS, Ref, Tree, at, webhooks
+from vipring.kube.pods import RunningPod
 
 _PRODUCTS: Final = {
     METALLB: r"metallb[/-](speaker|controller)",
@@ -27,51 +27,6 @@ _PRODUCTS: Final = {
 }
 """What the names of their images contain."""
 _FAILURES: Final = frozenset({Cause.NODE_DEAD, Cause.LINK_LOST})
-
-
-class _Variable(Object, frozen=True):
-    name: str = ""
-    value: str = ""
-
-
-class _Resources(Object, frozen=True):
-    limits: dict[str, str | float] = msgspec.field(default_factory=dict)
-
-
-class Container(Object, frozen=True):
-    """A container with its variables and limits."""
-
-    name: str = ""
-    image: str = ""
-    command: tuple[str, ...] = ()
-    args: tuple[str, ...] = ()
-    env: list[_Variable] | None = None
-    resources: _Resources = _Resources()
-
-    def flag(self, name: str) -> str | None:
-        """The last value of a flag, in either of its forms. It is `true` without a value, and None if absent."""
-        value = None
-        for word, following in pairwise([*self.command, *self.args, "-"]):
-            given, equals, after = word.partition("=")
-            if given.startswith("-") and given.lstrip("-") == name:
-                value = after if equals else "true" if following.startswith("-") else following
-        return value
-
-    def variable(self, name: str) -> str:
-        """The value of a variable; empty if absent."""
-        return next((each.value for each in self.env or () if each.name == name), "")
-
-
-class _PodSpec(Object, frozen=True):
-    node_name: str = ""
-    containers: tuple[Container, ...] = ()
-
-
-class Pod(Object, frozen=True):
-    """A Pod, or the template of one."""
-
-    metadata: ObjectMeta = ObjectMeta()
-    spec: _PodSpec = _PodSpec()
 
 
 class _WorkloadSpec(Object, frozen=True):
@@ -118,11 +73,11 @@ def flagged_proxy(pod: Pod) -> KubeProxy | None:
     """kube-proxy's settings from its flags; None where a file overrides them, or a shell hides them."""
     for each in pod.spec.containers:
         program = each.command[0] if each.command else each.image
-        if "kube-proxy" in program and each.flag("config") is None:
+        if "kube-proxy" in program and "config" not in each.flags:
             return KubeProxy(
                 source=f"Pod {pod.metadata.key}",
-                ipvs=each.flag("proxy-mode") == "ipvs",
-                strict_arp=(each.flag("ipvs-strict-arp") or "").lower() in {"1", "t", "true"},
+                ipvs=each.flags.get("proxy-mode") == "ipvs",
+                strict_arp=is_on(each.flags, "ipvs-strict-arp"),
             )
     return None
 
@@ -148,7 +103,7 @@ def _product(container: Container) -> str:
     """A mirror may give vipring's image any name, so its arguments count. Other programs have a `controller` too."""
     role = {*container.args[:1], *container.command[1:2]}
     if ("speaker" in role and any(each.name == "METALLB_NODE_NAME" for each in container.env or ())) or (
-        "controller" in role and (VIPRING in container.image or container.flag("require-lease"))
+        "controller" in role and (VIPRING in container.image or "require-lease" in container.flags)
     ):
         return VIPRING
     product = next((name for name, image in _PRODUCTS.items() if re.search(image, container.image)), "")
@@ -161,7 +116,7 @@ def _class(container: Container) -> str:
         return container.variable("lb_class_name") or "kube-vip.io/kube-vip-class"
     if container.variable("DEFAULT_ANNOUNCER") not in {"", "PureLB"}:
         return "purelb.io/purelb"
-    return container.flag("lb-class") or ""
+    return container.flags.get("lb-class") or ""
 
 
 def cilium_pools(pools: Iterable[Tree]) -> Iterator[Balancer]:
@@ -190,13 +145,13 @@ def conversion_webhook(crd: Tree) -> Iterator[Webhook]:
         yield Webhook(name=crd["metadata"]["name"], namespace=service.get("namespace", ""), conversion=True)
 
 
-def cpu_limits(pods: Iterable[Pod], containers: dict[str, str]) -> dict[str, str]:
-    """The limits by node. `containers` names the speaker's container in each of its Pods."""
+def cpu_limits(speakers: Iterable[RunningPod]) -> dict[str, str]:
+    """The limits by node. They are those of the Pods, not of the DaemonSet, because a LimitRange adds one."""
     return {
         pod.spec.node_name: str(each.resources.limits["cpu"])
-        for pod in pods
+        for pod in speakers
         for each in pod.spec.containers
-        if each.name == containers.get(pod.metadata.name) and "cpu" in each.resources.limits
+        if each.name == pod.speaker_container and "cpu" in each.resources.limits
     }
 
 

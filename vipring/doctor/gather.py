@@ -12,13 +12,13 @@ import msgspec
 from cluster.config.resources.kinds import CONFIGURING
 from vipring import __version__
 from vipring.doctor.inspector import failure_of, if_there
-from vipring.doctor.redaction import Censor, names_in, reduced, secrets_of
 from vipring.health.bundle import Bundle
 from vipring.health.snapshot import Snapshot
-from vipring.migrate.objects import Ref, Tree, at
-from vipring.query.client import AT_ONCE
-from vipring.query.pods import RunningPod
-from vipring.timeline.journals import Journals
+from vipring.history.journals import Journals
+from vipring.kube.censor import Censor, names_in, reduced, secrets_of
+from vipring.kube.fanout import AT_ONCE
+from vipring.kube.objects import Ref, Tree, at
+from vipring.kube.pods import RunningPod
 
 if TYPE_CHECKING:
     from cluster.client import ApiClient

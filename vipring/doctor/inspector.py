@@ -10,14 +10,13 @@ from msgspec.structs import replace
 
 from cluster.config.resources.kinds import GROUP, PEER
 from cluster.errors import ClusterError
-from cluster.objects import ConfigMap, EndpointSlice
+from cluster.objects import ConfigMap, EndpointSlice, Pod
 from vipring.doctor import facts
 from vipring.health.environment import BALANCERS, STRICT_ARP, WEBHOOKS_CHECK
 from vipring.health.inspection import Balancer, Inspection, Webhook
 from vipring.health.snapshot import Snapshot
-from vipring.migrate.checks import of_kubernetes
-from vipring.migrate.objects import CRD, WEBHOOKS, Ref, Tree
-from vipring.query.pods import RunningPod
+from vipring.kube.objects import CRD, WEBHOOKS, Ref, Tree, of_kubernetes
+from vipring.kube.pods import RunningPod
 
 if TYPE_CHECKING:
     from cluster.client import ApiClient
@@ -43,7 +42,7 @@ async def inspect(
     if before_install:
         reads["the version of Kubernetes"] = reader.version
     else:
-        reads["CPU limits"] = lambda: reader.cpu_limits(snapshot.namespace, speakers)
+        reader.seen = replace(reader.seen, cpu_limits=facts.cpu_limits(speakers))
         reads["Services on a single node"] = lambda: reader.endpoints(
             {each.key for each in snapshot.services}
         )
@@ -99,9 +98,7 @@ class _Reader:
             if there is not None and found is None:
                 found = facts.configured_proxy(f"ConfigMap {_SYSTEM}/{name}", (there.data or {}).values())
         for labels in _PROXY_LABELS:
-            page = await self._client.list_page(
-                Ref("Pod", _SYSTEM).path, facts.Pod, label_selector=labels, limit=1
-            )
+            page = await self._client.list_page(Ref("Pod", _SYSTEM).path, Pod, label_selector=labels, limit=1)
             found = next(filter(None, map(facts.flagged_proxy, page.items)), found)
         self.seen = replace(self.seen, kube_proxy=found)
 
@@ -126,12 +123,6 @@ class _Reader:
 
     def _add_webhooks(self, *found: Webhook) -> None:
         self.seen = replace(self.seen, webhooks=(*self.seen.webhooks, *found))
-
-    async def cpu_limits(self, namespace: str, speakers: Sequence[RunningPod]) -> None:
-        """Those of the Pods, not of the DaemonSet, because a LimitRange adds one."""
-        pods, _ = await self._client.list(Ref("Pod", namespace).path, facts.Pod)
-        containers = {pod.metadata.name: pod.speaker_container for pod in speakers}
-        self.seen = replace(self.seen, cpu_limits=facts.cpu_limits(pods, containers))
 
     async def endpoints(self, services: set[str]) -> None:
         slices, _ = await self._client.list(Ref("EndpointSlice").path, EndpointSlice, limit=1000)

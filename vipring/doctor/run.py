@@ -28,13 +28,13 @@ from vipring.health.overview import EXIT_STATUS
 from vipring.health.render import show_finding, show_verdict
 from vipring.health.resilience import FLAPPING_S
 from vipring.health.snapshot import Snapshot
-from vipring.query import lab
-from vipring.query.client import SourceError, Where
-from vipring.query.installation import locate
+from vipring.history import collect as timeline
+from vipring.history.journals import Journals
+from vipring.history.merge import merge
+from vipring.kube import lab
+from vipring.kube.client import SourceError, Where
+from vipring.kube.installation import locate
 from vipring.terminal import console, fail, print_json, tell
-from vipring.timeline import collect as timeline
-from vipring.timeline.journals import Journals
-from vipring.timeline.merge import merge
 
 Progress = Callable[[str], None]
 

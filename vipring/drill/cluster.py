@@ -12,8 +12,8 @@ from cluster.objects import Service
 from speaker.drill import ANNOTATION
 from speaker.status import SpeakerStatus
 from vipring.drill.errors import DrillError
-from vipring.query.client import SourceError, Where, ask
-from vipring.query.pods import RunningPod, speakers
+from vipring.kube.client import SourceError, Where, ask
+from vipring.kube.pods import RunningPod, speakers
 
 LOG_LINES: Final = 20_000
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import signal
 import sys
 from typing import TYPE_CHECKING, Annotated
 
@@ -15,6 +13,7 @@ from vipring.terminal import (
     Kubeconfig,
     Namespace,
     console,
+    end_as_interrupted,
     examples,
     fail,
     print_json,
@@ -25,7 +24,7 @@ from vipring.terminal import (
 if TYPE_CHECKING:
     from vipring.drill.run import How, Played
     from vipring.drill.target import Target
-    from vipring.query.client import Where
+    from vipring.kube.client import Where
 
 EXAMPLES = examples(
     "vipring drill default/nginx",
@@ -69,9 +68,9 @@ def drill(
     Exit 1 where it was refused or something is not as it was.
     """
     from vipring.drill.run import How
-    from vipring.query import lab
-    from vipring.query.client import SourceError, Where
-    from vipring.query.installation import locate
+    from vipring.kube import lab
+    from vipring.kube.client import SourceError, Where
+    from vipring.kube.installation import locate
 
     key = service_key(service)
     how = How(rate=rate, question=udp_question.encode() if udp_question else None, warm=warm, by_hand=by_hand)
@@ -89,23 +88,6 @@ def drill(
     except KeyboardInterrupt:
         fail("interrupted; the speaker's pod is as it was", 130)
     _tell(where, aim, played, as_json=as_json)
-
-
-def end_as_interrupted() -> None:
-    """Clean up however the command is ended, also when its terminal goes away (but for `nohup`).
-
-    A shell starts what a script runs in the background with SIGINT ignored. All ends go by that signal here, so it counts again.
-    """
-    signal.signal(signal.SIGINT, signal.default_int_handler)
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(number) is not signal.SIG_IGN:
-            signal.signal(number, _interrupt)
-
-
-def _interrupt(number: int, _frame: object) -> None:
-    """End as Ctrl-C does. A terminal that goes away says so more than once, and a second interrupt would end the tidying."""
-    signal.signal(number, signal.SIG_IGN)
-    os.kill(os.getpid(), signal.SIGINT)
 
 
 def _drill(where: Where, key: str, how: How, *, yes: bool) -> tuple[Target, Played]:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 import msgspec
 
-from vipring.query.timeline import moment
+from vipring.times import moment
 
 NOTICED = ("memberDead", "memberLeft")
 

@@ -21,8 +21,8 @@ from vipring.drill.neighbour import on_segment
 from vipring.drill.phases import Takeover, death, entries, takeover
 from vipring.drill.replies import Answers, Gap
 from vipring.drill.target import Target, door, owned, target
-from vipring.query.announcements import announcement
-from vipring.query.pods import RunningPod
+from vipring.health.announcements import announcement
+from vipring.kube.pods import RunningPod
 
 STEADY_S: Final = 1.0
 """For so long the client has to be served without a break before anything is broken, and at the end."""

@@ -8,7 +8,7 @@ from cluster.objects import Service
 from cluster.text import shown
 from speaker.status import SpeakerStatus, VipStatus
 from vipring.drill.errors import DrillError
-from vipring.query.announcements import announcement
+from vipring.health.announcements import announcement
 
 DNS_PORT = 53
 DNS_QUESTION = b"vr\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\x01"

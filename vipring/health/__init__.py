@@ -1,1 +1,1 @@
-"""`vipring status` and `vipring doctor`: a snapshot of the cluster, and the findings that follow from it."""
+"""The only checks: a snapshot of the cluster, and the findings that follow from it. Each command shows those of its subject."""

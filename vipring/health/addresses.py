@@ -11,14 +11,14 @@ import msgspec
 from cluster.text import few
 from speaker.decide.diagnosis import why_nobody
 from speaker.decide.unannounced import POD_START_S
-from speaker.status import AddressStatus, ServiceDiagnosis, SpeakerStatus, VipStatus
+from speaker.status import ESTABLISHED, AddressStatus, ServiceDiagnosis, SpeakerStatus, VipStatus
+from vipring.health.announcements import by_owner
 from vipring.health.catalog import Finding, finding
+from vipring.health.sentences import missing
 from vipring.health.snapshot import Snapshot, seconds_between
 from vipring.health.speakers import FIRST_S, WAITING_S, conditions
 from vipring.health.spreading import shares_by_address
 from vipring.health.words import WAIT, counted, grouped, named
-from vipring.query.announcements import by_owner
-from vipring.query.findings import ESTABLISHED, missing
 
 MOVE_S: Final = 3.0
 """For this long after a move, two speakers may contradict each other: each answer may have been cached for a second."""

@@ -1,4 +1,4 @@
-"""What a bundle holds. `vipring.query.bundlefile` has the file's format."""
+"""What a bundle holds. `vipring.kube.bundlefile` has the file's format."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from typing import Any
 import msgspec
 
 from vipring.health.snapshot import Snapshot
-from vipring.query import bundlefile
-from vipring.query.bundlefile import FORMAT, VERSION, BundleError, Header, write
-from vipring.timeline.journals import Journals
+from vipring.history.journals import Journals
+from vipring.kube import bundlefile
+from vipring.kube.bundlefile import FORMAT, VERSION, BundleError, Header, write
 
 __all__ = ["Bundle", "BundleError", "read", "write"]
 

@@ -33,9 +33,9 @@ from vipring.health.snapshot import (
     Snapshot,
     Speaker,
 )
-from vipring.query import pods
-from vipring.query.client import AT_ONCE, FORBIDDEN, NO_SERVICE, SourceError, Where, fetch_status, proxied
-from vipring.query.fanout import Fanout, Silence
+from vipring.kube import pods
+from vipring.kube.client import FORBIDDEN, NO_SERVICE, SourceError, Where, fetch_status, proxied
+from vipring.kube.fanout import AT_ONCE, Fanout, Silence
 
 if TYPE_CHECKING:
     from cluster.client import ApiClient

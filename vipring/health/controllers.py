@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from typing import Final
 
+from vipring.health.allocation import why_no_leader
 from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Controller, Snapshot
 from vipring.health.speakers import (
@@ -18,21 +18,18 @@ from vipring.health.speakers import (
     stands_still,
 )
 from vipring.health.words import WAIT, counted, grouped, named, pod_commands
-from vipring.query.allocation import why_no_leader
+from vipring.kube import codes
 
 ALMOST_FULL: Final = 0.9
 """The share of a pool's addresses beyond which it is almost full."""
 _NO_ADDRESS: Final = "no new Service gets an address"
-_PENDING: Final = (
-    ("unknown pool", "UnknownPool", "correct the annotation metallb.io/address-pool, or create the pool"),
-    (
-        r"^no available IPs(?!:| in pool \S+:)|address is left",
-        "PoolExhausted",
-        "extend the pool, or free an address",
-    ),
-    ("", "ServicePending", "see `vipring explain {}`"),
-)
-"""A pattern in the controller's reason (controller/reasons.py), and the finding and remedy for it."""
+
+_PENDING: Final = {
+    "unknownPool": ("UnknownPool", "correct the annotation metallb.io/address-pool, or create the pool"),
+    "poolExhausted": ("PoolExhausted", "extend the pool, or free an address"),
+}
+"""The finding and the remedy for a code of the controller."""
+_OTHER: Final = ("ServicePending", "see `vipring explain {}`")
 
 
 def controller_conditions(snapshot: Snapshot) -> dict[str, Condition]:
@@ -137,7 +134,7 @@ def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
         return
     exhausted = False
     for why, keys in grouped((why, key) for key, why in leader.pending.items()):
-        kind, remedy = next((kind, remedy) for part, kind, remedy in _PENDING if re.search(part, why))
+        kind, remedy = _PENDING.get(codes.pending(leader, keys[0]), _OTHER)
         exhausted |= kind == "PoolExhausted"
         yield finding(
             kind, named("Service", keys), f"no address: {why}", remedy.format(keys[0]), services=keys

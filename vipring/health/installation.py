@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from cluster.config.reading import MISSING
 from cluster.text import few
 from speaker.status import ServiceDiagnosis
 from vipring.health.catalog import Finding, finding
+from vipring.health.sentences import missing, refusal
 from vipring.health.snapshot import Snapshot
 from vipring.health.speakers import NO_CONFIG, conditions
 from vipring.health.words import grouped, named
-from vipring.query.findings import missing, refusal
+from vipring.kube import codes
 
 TABLE_S: Final = 30.0
 """How long the last table of addresses serves while no speaker gives a new one."""
@@ -113,8 +113,8 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
     unserved = snapshot.table.unserved if snapshot.table is not None else ()
     waiting = [each.service for each in unserved if each.problem in {"noConfig", "noPools"}]
     errors = {node: each.config.error for node, each in heard.items() if each.config.error}
-    without = [node for node, each in heard.items() if each.not_ready.startswith(NO_CONFIG)]
-    refused = grouped((error, node) for node, error in errors.items() if error != MISSING.error)
+    without = [node for node, each in heard.items() if codes.unready(each) in NO_CONFIG]
+    refused = grouped((error, node) for node, error in errors.items() if codes.is_refused(heard[node].config))
     for _, nodes in refused:
         worst = heard[min(nodes, key=lambda node: (heard[node].config.loaded, node not in without))].config
         unready = [node for node in nodes if node in without]
@@ -132,7 +132,7 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
     if refused:
         return
     table = snapshot.table
-    if leader is not None and leader.config.error not in {None, MISSING.error} and not errors:
+    if leader is not None and codes.is_refused(leader.config) and not errors:
         cause = f"the controller refuses it: {leader.config.error}"
         yield finding("ConfigRefused", "the configuration", cause, "correct it")
     elif table is not None and table.api.connected and not table.config.pools:

@@ -9,7 +9,7 @@ from cluster.annotations import SPREAD, bad_flags
 from cluster.objects import Node, Object, Service, ServiceSpec
 from speaker.ring.compatibility import speaker_of
 from vipring.health.snapshot import DaemonSetFacts, NodeFacts, PodFacts, PortFacts, ServiceFacts
-from vipring.query.pods import DatedMeta, RunningPod
+from vipring.kube.pods import DatedMeta, RunningPod
 
 
 class RangedSpec(ServiceSpec, frozen=True):

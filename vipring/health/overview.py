@@ -7,17 +7,16 @@ from typing import Final, Literal, TypeAlias
 
 import msgspec
 
-from speaker.status import MemberStatus
+from speaker.status import ESTABLISHED, BfdFault, MemberStatus
 from vipring.health.addresses import AddressRow as AddressRow  # noqa: PLC0414 - a part of this document
 from vipring.health.addresses import address_rows
 from vipring.health.catalog import CATALOG, Finding
 from vipring.health.controllers import controller_conditions
 from vipring.health.findings import findings
-from vipring.health.sessions import router_of
 from vipring.health.snapshot import Snapshot
 from vipring.health.speakers import conditions
 from vipring.health.words import counted
-from vipring.query.findings import ESTABLISHED
+from vipring.kube import codes
 
 Verdict: TypeAlias = Literal["well", "atRisk", "affected", "unknown"]
 
@@ -211,11 +210,13 @@ def _peers(snapshot: Snapshot) -> Iterator[PeerRow]:
     routers: dict[tuple[str, int], list[SessionRow]] = {}
     for node, status in snapshot.heard().items():
         for each in status.peers:
-            error = each.error if each.state != ESTABLISHED or each.error.startswith("BFD:") else ""
+            error = (
+                each.error if each.state != ESTABLISHED or codes.bfd_fault(each) == BfdFault.NOT_UP else ""
+            )
             row = SessionRow(
                 node=node, state=each.state, since=each.since, routes=each.routes, bfd=each.bfd, error=error
             )
-            routers.setdefault((router_of(each), each.peer_asn), []).append(row)
+            routers.setdefault((codes.router(each), each.peer_asn), []).append(row)
     for (peer, asn), sessions in sorted(routers.items()):
         established = sum(each.state == ESTABLISHED for each in sessions)
         yield PeerRow(peer=peer, asn=asn, established=established, sessions=tuple(sessions))

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.text import few
-from speaker.status import PeerStatus, SpeakerStatus
+from speaker.status import ESTABLISHED, BfdFault, PeerStatus, SpeakerStatus
 from vipring.health.addresses import NO_SESSION, address_rows, routing_nodes
 from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Snapshot, seconds_between
 from vipring.health.speakers import FIRST_S, has_just_started
 from vipring.health.words import WAIT, named
-from vipring.query.findings import ESTABLISHED
+from vipring.kube import codes
 
 _REMEDIES: Final = {
     "PodStarting": WAIT,
@@ -22,22 +22,17 @@ _REMEDIES: Final = {
 }
 
 
-def router_of(session: PeerStatus) -> str:
-    """The router's address and port, without the source address that tells a node's sessions apart."""
-    return session.peer.partition(" from ")[0]
-
-
 def check_sessions(snapshot: Snapshot) -> Iterator[Finding]:
     """One finding for a router that several nodes miss, and one for a node that misses several routers."""
     heard = snapshot.heard()
     reached = {
-        router_of(each) for status in heard.values() for each in status.peers if each.state == ESTABLISHED
+        codes.router(each) for status in heard.values() for each in status.peers if each.state == ESTABLISHED
     }
     troubled: dict[tuple[str, str], dict[str, str]] = {}
     for node, status in heard.items():
         for session in status.peers:
-            if kind := _trouble(status, session, reached=router_of(session) in reached):
-                troubled.setdefault((kind, router_of(session)), {})[node] = _why(session)
+            if kind := _trouble(status, session, reached=codes.router(session) in reached):
+                troubled.setdefault((kind, codes.router(session)), {})[node] = _why(session)
     alike: dict[tuple[str, tuple[str, ...]], list[str]] = {}
     for (kind, router), errors in troubled.items():
         alike.setdefault((kind, tuple(errors)), []).append(router)
@@ -77,7 +72,7 @@ def _cut_off(snapshot: Snapshot) -> dict[tuple[str, ...], list[str]]:
 
 def _why(session: PeerStatus) -> str:
     """The error of an established session is from an earlier one, unless it is BFD's."""
-    if session.state != ESTABLISHED or session.error.startswith("BFD:"):
+    if session.state != ESTABLISHED or codes.bfd_fault(session) == BfdFault.NOT_UP:
         return session.error or session.state
     return f"BGP is established, but BFD's state is {session.bfd}"
 
@@ -85,19 +80,19 @@ def _why(session: PeerStatus) -> str:
 def _trouble(status: SpeakerStatus, session: PeerStatus, *, reached: bool) -> str:
     """The id of the finding on a session, empty for none. `reached`: some node has a session with the router."""
     established = session.state == ESTABLISHED
-    if established and not session.error.startswith("BFD:") and session.bfd in {"", "up"}:
+    if established and codes.bfd_fault(session) != BfdFault.NOT_UP and session.bfd in {"", "up"}:
         return ""
     young = seconds_between(session.since, status.now) < FIRST_S
     # A router may refuse a speaker for a moment after its predecessor has gone.
     if (young and (established or not session.error)) or (reached and has_just_started(status)):
         return "PodStarting"
-    return "BfdDown" if established or "BFD session down" in session.error else "BgpSessionDown"
+    return "BfdDown" if established or codes.bfd_fault(session) else "BgpSessionDown"
 
 
 def check_routes(snapshot: Snapshot) -> Iterator[Finding]:
     """Routes that a router cannot take."""
     sessions = [(node, each) for node, status in snapshot.heard().items() for each in status.peers]
-    if routers := [*dict.fromkeys(router_of(each) for _, each in sessions if each.untold)]:
+    if routers := [*dict.fromkeys(codes.router(each) for _, each in sessions if each.untold)]:
         yield finding(
             "AddressNotAnnounced",
             named("peer", routers),

@@ -6,11 +6,12 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from cluster.text import few
-from speaker.status import SpeakerStatus
+from speaker.status import SpeakerStatus, Unready
 from vipring.health.catalog import Finding, Severity, finding
+from vipring.health.sentences import WITHOUT_RING, lost_everywhere, why_not_ready
 from vipring.health.snapshot import PodFacts, Snapshot, Speaker, seconds_between
 from vipring.health.words import WAIT, grouped, named, pod_commands
-from vipring.query.findings import WITHOUT_RING, lost_everywhere, why_not_ready
+from vipring.kube import codes
 
 POD_START_S: Final = 120.0
 """How long a Pod may take to start, which includes pulling its image."""
@@ -23,13 +24,20 @@ RECOVERED_S: Final = 600.0
 SHORT_RUN_S: Final = 1800.0
 """A speaker keeps restarting if it has RESTARTS, has run for less than RECOVERED_S, and the run before began within this time."""
 
-NO_CONFIG: Final = ("no configuration could be loaded yet", "BGP routes may be missing")
-NO_LINK: Final = ("nobody is heard on", "no interface to announce on")
-_NO_KUBE_PROXY: Final = "waiting for kube-proxy"
-_NO_SESSION: Final = "no BGP session yet"
-_NO_RELAY: Final = "the relay is unavailable"
-TOLD_ELSEWHERE: Final = (*NO_CONFIG, *NO_LINK, _NO_SESSION, _NO_RELAY)
-"""Beginnings of the texts of /readyz (docs/http.md) that have a finding of their own."""
+NO_CONFIG: Final = frozenset({Unready.NO_CONFIG, Unready.ROUTES_MISSING})
+_NO_LINK: Final = frozenset({Unready.LINK_CUT, Unready.NO_INTERFACE})
+_TOLD_ELSEWHERE: Final = NO_CONFIG | _NO_LINK | {Unready.NO_SESSION, Unready.RELAY_UNAVAILABLE}
+"""The reasons that have a finding of their own."""
+_WAITS: Final = frozenset(
+    {
+        Unready.FIRST_LIST,
+        Unready.RING,
+        Unready.POD_NETWORK,
+        Unready.KUBE_PROXY,
+        Unready.RELAY,
+        Unready.NO_SESSION,
+    }
+)
 _UNCORDON: Final = "kubectl uncordon {}"
 _UNLABEL: Final = "kubectl label node {} vipring.io/maintenance-"
 _CREATING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
@@ -86,12 +94,14 @@ def has_just_started(status: SpeakerStatus, within_s: float = WAITING_S) -> bool
 def _heard(snapshot: Snapshot, status: SpeakerStatus, pod: PodFacts | None) -> Condition:
     if status.ready:
         return Condition("maintenance" if status.maintenance else "ready")
-    why = why_not_ready(status)
-    patience_s = WAITING_S if why.startswith(("waiting for", _NO_SESSION)) else FIRST_S
-    starting = has_just_started(status, patience_s) and not why.startswith(NO_CONFIG)
+    code = codes.unready(status)
+    patience_s = WAITING_S if code in _WAITS else FIRST_S
+    starting = has_just_started(status, patience_s) and code not in NO_CONFIG
     left = any(each.is_self and each.state == "left" for each in status.ring.members)
-    ending = is_ending(snapshot, pod) if pod is not None and pod.terminating else why == "leaving" or left
-    return Condition("starting" if starting or ending else "notReady", why)
+    ending = (
+        is_ending(snapshot, pod) if pod is not None and pod.terminating else code == Unready.LEAVING or left
+    )
+    return Condition("starting" if starting or ending else "notReady", why_not_ready(status))
 
 
 def _unheard(snapshot: Snapshot, speaker: Speaker, in_ring: str, *, lost: bool) -> Condition:
@@ -173,21 +183,21 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
             f"open its HTTP port (7472) to the API server, or {look(silent)}",
             nodes=silent,
         )
-    for why, unready in grouped((known[node].reason, node) for node in nodes("notReady")):
-        if not why.startswith(TOLD_ELSEWHERE):
-            yield finding(
-                "SpeakerNotReady",
-                named("node", unready),
-                f"the speaker is not ready: {why}",
-                look(unready),
-                nodes=unready,
-            )
+    heard = snapshot.heard()
+    untold = (node for node in nodes("notReady") if codes.unready(heard[node]) not in _TOLD_ELSEWHERE)
+    for why, unready in grouped((known[node].reason, node) for node in untold):
+        yield finding(
+            "SpeakerNotReady",
+            named("node", unready),
+            f"the speaker is not ready: {why}",
+            look(unready),
+            nodes=unready,
+        )
     if starting := nodes("starting"):
         cause = f"the speaker is starting or being replaced: {known[starting[0]].reason}"
         # While no speaker is ready, nobody may be announcing.
         severity: Severity = "note" if nodes("ready") or nodes("maintenance") else "warning"
         yield finding("PodStarting", named("node", starting), cause, WAIT, nodes=starting, severity=severity)
-    heard = snapshot.heard()
     ends = ((_UNCORDON if heard[node].cordoned else _UNLABEL, node) for node in nodes("maintenance"))
     for command, spared in grouped(ends):
         yield finding(
@@ -269,7 +279,7 @@ def check_links(snapshot: Snapshot) -> Iterator[Finding]:
     causes = []
     for node, status in snapshot.heard().items():
         lost = [prefix for member in status.ring.members if member.is_self for prefix in member.lost]
-        if known[node].state == "notReady" and status.not_ready.startswith(NO_LINK):
+        if known[node].state == "notReady" and codes.unready(status) in _NO_LINK:
             causes.append((status.not_ready, node))
         # A node without IPv6 has lost all of it for good, which is no fault while other nodes have it.
         elif known[node].state != "starting" and (segments := [each for each in lost if each != "::/0"]):
@@ -308,7 +318,7 @@ def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
     relays = {
         node: each.relay
         for node, each in snapshot.heard().items()
-        if each.relay is not None and each.not_ready != _NO_KUBE_PROXY
+        if each.relay is not None and codes.unready(each) != Unready.KUBE_PROXY
     }
     for why, nodes in grouped(
         (each.reason, node) for node, each in relays.items() if each.state == "unavailable"

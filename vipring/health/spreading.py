@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from vipring.health.catalog import Finding, finding
+from vipring.health.obstacles import obstacles
 from vipring.health.snapshot import Snapshot
 from vipring.health.words import named
-from vipring.query.spreading import obstacles
 
 
 def shares_by_address(snapshot: Snapshot) -> dict[str, dict[str, float]]:

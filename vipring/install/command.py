@@ -16,13 +16,12 @@ from cluster.text import quoted
 from cluster.yamlfiles import FileDumper
 from speaker.ring.compatibility import speaker_of
 from vipring.install.objects import RING_KEY_NAME, adapted, containers, create_only_secret
+from vipring.kube.client import SourceError, Where
+from vipring.kube.installation import locate
+from vipring.kube.objects import REVISION, Tree
+from vipring.kube.pods import RunningPod, speakers
+from vipring.kube.ringsecret import random_key
 from vipring.manifests import NAMESPACE, documents, path
-from vipring.migrate.objects import Tree
-from vipring.migrate.ringsecret import random_key
-from vipring.migrate.workloads import REVISION
-from vipring.query.client import SourceError, Where
-from vipring.query.installation import locate
-from vipring.query.pods import RunningPod, speakers
 from vipring.terminal import Context, Kubeconfig, Namespace, examples, fail, print_json, tell
 
 EXAMPLES: Final = examples(

@@ -6,9 +6,9 @@ from collections.abc import Iterable
 from copy import deepcopy
 from typing import Final
 
+from vipring.kube.objects import Tree
+from vipring.kube.ringsecret import ring_secret
 from vipring.manifests import NAMESPACE
-from vipring.migrate.objects import Tree
-from vipring.migrate.ringsecret import ring_secret
 
 RING_KEY_NAME: Final = "memberlist"
 _CREATE_ONLY: Final = "1"

@@ -21,7 +21,7 @@ from cluster.text import few, shown
 from speaker.decide.diagnosis import parse
 from speaker.decide.protocols import BGP, LAYER2
 from speaker.status import SpeakerStatus
-from vipring.migrate.objects import Tree
+from vipring.kube.objects import Tree
 from vipring.plan.planner import PlanResult
 
 SESSION: Final = "session"

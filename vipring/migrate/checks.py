@@ -9,26 +9,19 @@ from typing import Final
 
 from cluster.config.resources.kinds import CONFIGURING
 from cluster.text import few, shown
+from vipring.kube.objects import REVISION, Ref, Store, Tree, at, of_kind
+from vipring.kube.pods import RunningPod
 from vipring.migrate.metallb import SAVED, MetalLB
-from vipring.migrate.objects import Ref, Store, Tree, at, of_kind
 from vipring.migrate.steps import Observed
-from vipring.migrate.workloads import REVISION, Workload, is_ready, node_of, speaker_in
+from vipring.migrate.workloads import Workload, is_ready, node_of, speaker_in
 from vipring.plan.clusterobjects import WHERE
 from vipring.plan.planner import PlanResult
-from vipring.query.pods import RunningPod
 
 _HOPELESS: Final = frozenset(
     {"CrashLoopBackOff", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"}
 )
 _OF_RESOURCE: Final = re.compile(rf"{WHERE}: ({'|'.join(kind.name for kind in CONFIGURING)}) ")
 _WRITTEN_BY_METALLB: Final = "metallb.universe.tf/ip-allocated-from-pool"
-
-
-def of_kubernetes(version: Tree) -> Iterator[str]:
-    """Why the API server with this /version cannot check the resources without a webhook."""
-    minor = str(version.get("minor")).rstrip("+")
-    if minor.isdigit() and int(minor) < 25:
-        yield f"this is Kubernetes 1.{minor}; vipring's CRDs need 1.25 or later"
 
 
 def of_saved(cluster: Store, metallb: MetalLB) -> Iterator[str]:

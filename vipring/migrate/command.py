@@ -12,14 +12,13 @@ from typing import TYPE_CHECKING, Annotated, TypeVar
 import msgspec
 import typer
 
-from vipring.drill.command import end_as_interrupted
+from vipring.kube.client import SourceError, Where
+from vipring.kube.installation import locate
 from vipring.migrate.errors import MigrateError
-from vipring.query.client import SourceError, Where
-from vipring.query.installation import locate
-from vipring.terminal import Context, Json, Namespace, examples, fail, print_json, tell
+from vipring.terminal import Context, Json, Namespace, end_as_interrupted, examples, fail, print_json, tell
 
 if TYPE_CHECKING:
-    from vipring.migrate.objects import Store
+    from vipring.kube.objects import Store
     from vipring.migrate.shell import Cluster
     from vipring.migrate.steps import Move
 
@@ -178,7 +177,7 @@ def findings(move: Move) -> list[str]:
 def shipped() -> Store:
     """The objects of vipring's manifests. Raises MigrateError."""
     from vipring import manifests
-    from vipring.migrate.objects import stored
+    from vipring.kube.objects import stored
 
     try:
         texts = [manifests.path(name).read_text(encoding="utf-8") for name in ("crds.yaml", "vipring.yaml")]

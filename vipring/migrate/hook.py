@@ -15,19 +15,10 @@ from cluster.config.resources.kinds import PEER
 from cluster.text import few
 from speaker.decide.views import EXCLUDE_LABEL
 from speaker.options import SECRET_FILE
+from vipring.kube.objects import CRD, WEBHOOKS, Ref, Store, Tree, at, covers, has_patch, of_kind, webhooks
+from vipring.kube.ringsecret import ring_secret
 from vipring.migrate import checks, release, routers
-from vipring.migrate.metallb import (
-    CRDS,
-    OLD_POOLS,
-    SAVED,
-    MetalLB,
-    frr_scripts,
-    speakers,
-    status_protocols,
-    webhooks,
-)
-from vipring.migrate.objects import CRD, WEBHOOKS, Ref, Store, Tree, at, covers, has_patch, of_kind
-from vipring.migrate.ringsecret import ring_secret
+from vipring.migrate.metallb import CRDS, OLD_POOLS, SAVED, MetalLB, frr_scripts, speakers, status_protocols
 from vipring.migrate.steps import Action, Create, Delete, Gone, HandOver, Move, Patch, Pods, Step
 from vipring.migrate.workloads import Workload, is_ready, node_of
 

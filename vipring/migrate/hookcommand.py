@@ -8,9 +8,9 @@ from typing import Final
 import msgspec
 import typer
 
+from vipring.kube.ringsecret import random_key
 from vipring.migrate.command import SkippedAddresses, SkippedNodes, SkippedPeers, findings, prefix_of
 from vipring.migrate.errors import MigrateError
-from vipring.migrate.ringsecret import random_key
 from vipring.terminal import fail, tell
 
 _CHART: Final = "VIPRING_CHART"

@@ -11,8 +11,8 @@ import msgspec
 
 from cluster.config.resources.kinds import CONFIGURING, GROUP, KINDS
 from cluster.text import few
-from vipring.migrate.errors import MigrateError
-from vipring.migrate.objects import (
+from vipring.kube import redaction
+from vipring.kube.objects import (
     BINDINGS,
     CRD,
     ROLES,
@@ -24,7 +24,9 @@ from vipring.migrate.objects import (
     at,
     bare,
     of_kind,
+    webhooks,
 )
+from vipring.migrate.errors import MigrateError
 from vipring.migrate.workloads import Workload
 
 SAVED: Final = "vipring-migration"
@@ -148,6 +150,15 @@ def unpacked(secret: Tree) -> MetalLB:
         raise MigrateError(f"Secret {SAVED}: {_KEY} is not what `vipring migrate` wrote") from None
 
 
+def secrets_in(tree: Tree) -> set[str]:
+    """The keys and passwords of an object, also in what a move has saved."""
+    if tree["kind"] == "Secret" and tree["metadata"]["name"] == SAVED:
+        found = unpacked(tree)
+        trees = (found.daemon_set, found.deployment, *found.leftovers, *found.frr_daemons)
+        return set().union(*map(secrets_in, trees))
+    return redaction.secrets_in(tree)
+
+
 def speakers(cluster: Store) -> list[Workload]:
     """The DaemonSets that run speakers of either program."""
     daemons = map(Workload, of_kind(cluster, "DaemonSet").values())
@@ -233,17 +244,3 @@ def _rbac(cluster: Store, found: MetalLB, prefix: str) -> list[Ref]:
         if ref.name in names and found.is_bound_by(tree)
     ]
     return [*(ref._replace(kind=ROLES[BINDINGS.index(ref.kind)]) for ref in bindings), *bindings]
-
-
-def webhooks(cluster: Store, namespace: str, group: str = GROUP) -> list[Ref]:
-    """The configurations whose webhooks all check this API group and are served from this namespace."""
-    return [
-        ref
-        for ref, tree in of_kind(cluster, WEBHOOKS).items()
-        if tree.get("webhooks")
-        and all(
-            at(hook, "clientConfig", "service").get("namespace") == namespace
-            and any(group in rule["apiGroups"] for rule in hook.get("rules", ()))
-            for hook in tree["webhooks"]
-        )
-    ]

@@ -12,12 +12,10 @@ from typing import Final
 from cluster.config.resources.kinds import CONFIGURING, L2_STATUS, PEER
 from cluster.text import few
 from controller.leaderelection import lease_name
-from vipring.migrate import checks, pruning, release, routers
-from vipring.migrate.errors import MigrateError
-from vipring.migrate.metallb import CRDS, SAVED, MetalLB, found_in, generations, saved, workloads
-from vipring.migrate.objects import (
+from vipring.kube.objects import (
     BINDINGS,
     CRD,
+    REVISION,
     ROLES,
     Ref,
     Store,
@@ -30,6 +28,9 @@ from vipring.migrate.objects import (
     ref_of,
     stored,
 )
+from vipring.migrate import checks, pruning, release, routers
+from vipring.migrate.errors import MigrateError
+from vipring.migrate.metallb import CRDS, SAVED, MetalLB, found_in, generations, saved, workloads
 from vipring.migrate.steps import (
     Action,
     Clear,
@@ -46,7 +47,6 @@ from vipring.migrate.steps import (
 )
 from vipring.migrate.workloads import (
     RECREATE,
-    REVISION,
     Workload,
     controller_in,
     converted,

@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
-from vipring.migrate.objects import Ref, Tree, at
+from vipring.kube.objects import Ref, Tree, at
 from vipring.migrate.workloads import Workload
 
 ARGO: Final = "Argo CD"

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from vipring.kube.objects import BINDINGS, Ref, Store, Tree, at, covers, of_kind, ref_of, stored
 from vipring.migrate.metallb import FRR_K8S, MetalLB
-from vipring.migrate.objects import BINDINGS, Ref, Store, Tree, at, covers, of_kind, ref_of, stored
 from vipring.migrate.steps import Action, Patch
 from vipring.migrate.workloads import Workload
 

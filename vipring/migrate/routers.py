@@ -16,10 +16,10 @@ from cluster.config.resources.kinds import PEER, POOL
 from cluster.errors import ConfigError
 from cluster.text import few, shown
 from speaker.decide.diagnosis import parse
+from vipring.kube.objects import Ref, Store, Tree, at, of_kind
 from vipring.migrate.announcements import StatusTerms, router_named
 from vipring.migrate.errors import MigrateError
 from vipring.migrate.metallb import MetalLB
-from vipring.migrate.objects import Ref, Store, Tree, at, of_kind
 from vipring.migrate.steps import Patch
 from vipring.migrate.workloads import FRR_LOCAL_PREF
 

@@ -11,10 +11,11 @@ from cluster.client import ApiClient
 from cluster.errors import ApiError, ClusterError
 from cluster.objects import Service
 from speaker.decide.protocols import BGP, LAYER2
+from vipring.kube.client import ASK_S
+from vipring.kube.fanout import AT_ONCE
+from vipring.kube.objects import STATUS_KINDS, Ref, Tree, at
 from vipring.migrate.announcements import Report, StatusTerms, from_metrics, from_statuses
-from vipring.migrate.objects import STATUS_KINDS, Ref, Tree, at
 from vipring.migrate.workloads import node_of, speaker_in
-from vipring.query.client import ASK_S, AT_ONCE
 
 
 @dataclass(frozen=True, slots=True)

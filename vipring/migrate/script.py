@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Final
 
 from speaker.decide.protocols import BGP
+from vipring.kube.objects import Ref, Tree, ref_of
 from vipring.migrate.announcements import ANNOUNCED_METRIC, SESSION, SESSION_METRIC, Baseline, Item
 from vipring.migrate.errors import MigrateError
-from vipring.migrate.objects import Ref, Tree, ref_of
-from vipring.migrate.redaction import secrets_in
+from vipring.migrate.metallb import secrets_in
 from vipring.migrate.steps import Action, Clear, Delete, End, Observed, Patch, Pods, Put, Ready
 
 _MISSING: Final = rf"""

@@ -16,13 +16,10 @@ from cluster.config.resources.kinds import CONFIGURING, PEER
 from cluster.errors import ApiError, UnreachableError
 from cluster.text import few, shown
 from speaker.decide.protocols import LAYER2
-from speaker.status import SpeakerStatus
-from vipring.migrate import announcements, checks, planner, release, routers
-from vipring.migrate.announcements import SESSION, Baseline, Item
-from vipring.migrate.errors import MigrateError
-from vipring.migrate.hook import Chart, prepare
-from vipring.migrate.metallb import CRDS
-from vipring.migrate.objects import (
+from speaker.status import SpeakerStatus, Unready
+from vipring.kube import codes
+from vipring.kube.client import NO_SERVICE, SourceError, Where, ask
+from vipring.kube.objects import (
     CRD,
     STATUS_KINDS,
     WEBHOOKS,
@@ -32,10 +29,17 @@ from vipring.migrate.objects import (
     at,
     has_patch,
     of_kind,
+    of_kubernetes,
     ref_of,
     stored,
 )
-from vipring.migrate.redaction import redacted, secrets_in
+from vipring.kube.pods import RunningPod
+from vipring.kube.redaction import redacted
+from vipring.migrate import announcements, checks, planner, release, routers
+from vipring.migrate.announcements import SESSION, Baseline, Item
+from vipring.migrate.errors import MigrateError
+from vipring.migrate.hook import Chart, prepare
+from vipring.migrate.metallb import CRDS, secrets_in
 from vipring.migrate.scrape import Survey
 from vipring.migrate.steps import (
     Action,
@@ -59,8 +63,6 @@ from vipring.migrate.workloads import Workload, is_ready, node_of, speaker_in
 from vipring.plan.clusterobjects import cluster_document
 from vipring.plan.objectfiles import load
 from vipring.plan.planner import PlanResult, plan
-from vipring.query.client import NO_SERVICE, SourceError, Where, ask
-from vipring.query.pods import RunningPod
 
 _POLL_S: Final = 0.25
 _STEADY_S: Final = 3.0
@@ -70,7 +72,6 @@ _REPLAN_S: Final = 5.0
 """Between two looks at Services and their Pods while something is missing."""
 _EXPLAIN_S: Final = 15.0
 """A wait that takes longer says what it is for."""
-_WITHOUT_SESSION: Final = "no BGP session"
 """How /readyz begins when a speaker lacks nothing else."""
 _REVIEWS: Final = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 _IN_NAMESPACE: Final = (
@@ -147,7 +148,7 @@ class Cluster:
         move = prepare(cluster, chart, key, skipped.nodes)
         if move.speakers:
             return await self._checked(cluster, lambda _: move, skipped, back=False, replaces=True)
-        move.refusals += checks.of_kubernetes(await self._client.get("/version", Tree))
+        move.refusals += of_kubernetes(await self._client.get("/version", Tree))
         return move
 
     async def _checked(
@@ -184,7 +185,7 @@ class Cluster:
         move.secrets = set().union(*map(secrets_in, of_kind(cluster, *_WITH_SECRETS).values()))
         waits = any(isinstance(action, Ready) for action in move.actions)
         if not back:
-            move.refusals += checks.of_kubernetes(await self._client.get("/version", Tree))
+            move.refusals += of_kubernetes(await self._client.get("/version", Tree))
             errors = list(checks.of_configuration(planned))
             move.refusals += errors
             move.notes += [line for line in checks.remarks(planned) if line not in errors]
@@ -419,9 +420,9 @@ class Cluster:
             return down
         if not pod.ready:
             name = pod.metadata.name
-            why = await self._survey.page(name, wanted.port, "readyz") if status else ""
+            why = status.not_ready or await self._survey.page(name, wanted.port, "readyz") if status else ""
             # All sessions that it lacks are excused.
-            if not why.startswith(_WITHOUT_SESSION):
+            if not status or (status.not_ready_code or codes.unready_by_text(why)) != Unready.NO_SESSION:
                 said = f" ({shown(why.strip(), 500)})" if why else ""
                 return f"Pod {name} is not ready{said}: see `kubectl describe pod -n {self._namespace} {name}`, and its log"
         if status is None:

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from typing_extensions import override
 
+from vipring.kube.objects import BINDINGS, ROLES, Ref, Tree, ref_of
 from vipring.migrate.announcements import Baseline, StatusTerms
-from vipring.migrate.objects import BINDINGS, ROLES, Ref, Tree, ref_of
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,13 +13,14 @@ from typing import Final
 
 import msgspec
 
+from cluster.flags import flags_of, is_on
 from cluster.objects import Pod
 from speaker.options import DEFAULT_HTTP_PORT, DEFAULT_RING_PORT, SECRET_FILE
 from speaker.ring.compatibility import Program, program_of
 from vipring.daemon.flags import controller_parser, speaker_parser
-from vipring.migrate.errors import MigrateError
-from vipring.migrate.objects import (
+from vipring.kube.objects import (
     LAST_APPLIED,
+    REVISION,
     Ref,
     Store,
     Tree,
@@ -30,9 +31,8 @@ from vipring.migrate.objects import (
     of_kind,
     ref_of,
 )
+from vipring.migrate.errors import MigrateError
 
-REVISION: Final = "vipring.io/revision"
-"""A label of the Pods that a move makes. Its value changes with image and manifest."""
 RECREATE: Final = {"type": "Recreate"}
 """The strategy under which no new controller starts before all old ones have ended."""
 FRR_LOCAL_PREF: Final = 100
@@ -86,7 +86,7 @@ class Workload:
     @property
     def requires_lease(self) -> bool:
         """Whether this controller never works without the Lease, so that it may run beside another such one."""
-        return self.flags.get("require-lease", "false") in (None, "true")
+        return is_on(self.flags, "require-lease")
 
     @property
     def program(self) -> Program:
@@ -124,18 +124,7 @@ class Workload:
     @property
     def flags(self) -> dict[str, str | None]:
         """The program's flags in any form that Go takes, by name; None for one without a value."""
-        found: dict[str, str | None] = {}
-        name = ""
-        for word in (*self.container.get("command", ()), *self.container.get("args", ())):
-            if name == "ml-secret-key" and found[name] is None:
-                # A key that begins with a dash must not be named in a note as an unknown flag.
-                found[name] = word
-            elif word.startswith("-"):
-                name, equals, value = word.lstrip("-").partition("=")
-                found[name] = value if equals else None
-            elif name and found[name] is None:
-                found[name] = word
-        return found
+        return flags_of((*self.container.get("command", ()), *self.container.get("args", ())))
 
     @property
     def env(self) -> dict[str, Tree]:
@@ -160,8 +149,7 @@ class Workload:
     def frr_port(self) -> int:
         """Where a sidecar serves the metrics of FRR's sessions; 0 without one."""
         words = _by_name(self.pod, "containers").get("frr-metrics", {}).get("args", ())
-        found = re.search(r"-metrics-port[= ](\d+)", " ".join(words))
-        return int(found[1]) if found else 0
+        return int(port) if (port := flags_of(words).get("metrics-port") or "").isdigit() else 0
 
     @property
     def has_ring(self) -> bool:

@@ -20,6 +20,8 @@ from cluster.config.configmap import config_of
 from cluster.errors import ClusterError, ConfigError
 from cluster.yamlfiles import FileDumper
 from election.order import Order
+from vipring.kube.client import SourceError, Where, survey
+from vipring.kube.installation import locate
 from vipring.plan import render
 from vipring.plan.clusterobjects import cluster_document, has_crds
 from vipring.plan.configmap import CONFIG_NAME, NAMESPACE, chosen_config
@@ -29,8 +31,6 @@ from vipring.plan.objectfiles import load, text_of
 from vipring.plan.overlay import overlaid
 from vipring.plan.planner import plan as work_out
 from vipring.plan.unannounced import Observed, observed
-from vipring.query.client import SourceError, Where, survey
-from vipring.query.installation import locate
 from vipring.terminal import Context, Json, Kubeconfig, console, examples, fail, print_json, tell
 
 T = TypeVar("T")

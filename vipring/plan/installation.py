@@ -5,10 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
-from itertools import pairwise
 from typing import Final
 
-from cluster.objects import Pod
+from cluster.objects import Container, Pod
 from cluster.text import shown
 from speaker.ring.compatibility import speaker_of, speaker_pods
 
@@ -38,17 +37,23 @@ def installed(pods: Iterable[Pod]) -> Installed:
     """What the pods of `vipring controller` and `vipring speaker` tell; those of MetalLB tell only the class, which a move keeps."""
     pods = [pod for pod in pods if pod.status.phase not in _OVER]
     found = sorted(
-        (_PARTS.index(part), pod.metadata.namespace, pod.metadata.name, _config_map(pod, words), words)
-        for pod in pods
-        for part, words in _ours(pod)
+        (
+            (
+                _PARTS.index(each.role),
+                pod.metadata.namespace,
+                pod.metadata.name,
+                _config_map(pod, each),
+                each.flags,
+            )
+            for pod in pods
+            for each in pod.spec.containers
+            if each.role
+        ),
+        key=lambda each: each[:4],
     )
     if not found:
         speakers = filter(None, map(speaker_of, speaker_pods(pods)))
-        classes = (
-            _flag([*each.command, *each.args], flag)
-            for each in speakers
-            for flag in ("--lb-class", "-lb-class")
-        )
+        classes = (each.flags.get("lb-class") for each in speakers)
         return Installed(lb_class=next(filter(None, classes), ""))
     _, home, first, config_map, flags = found[0]
     other = next((each for each in found if each[1] == home and each[3] != config_map), None)
@@ -63,13 +68,13 @@ def installed(pods: Iterable[Pod]) -> Installed:
         f"pod {shown(first)} reads namespace {shown(config_map[0])}, pod {shown(apart[2])} reads {shown(apart[3][0])}: "
         "controller and speakers need the same --namespace"
     )
-    of_speaker = next((each[4] for each in found if each[:2] == (_PARTS.index("speaker"), home)), [])
-    preference = _flag(of_speaker, "--default-local-pref") or ""
+    of_speaker = next((each[4] for each in found if each[:2] == (_PARTS.index("speaker"), home)), {})
+    preference = of_speaker.get("default-local-pref") or ""
     return Installed(
         home,
         *config_map,
         error,
-        _flag(flags, "--lb-class") or "",
+        flags.get("lb-class") or "",
         int(preference) if re.fullmatch("[0-9]{1,10}", preference) else 0,
         for_resources,
     )
@@ -78,32 +83,17 @@ def installed(pods: Iterable[Pod]) -> Installed:
 def has_controller(pods: Iterable[Pod]) -> bool:
     """Whether a controller's pod runs: vipring's, or by its label MetalLB's."""
     return any(
-        "controller" in (*dict(_ours(pod)), *map(pod.metadata.labels.get, _COMPONENT))
+        "controller"
+        in (*(each.role for each in pod.spec.containers), *map(pod.metadata.labels.get, _COMPONENT))
         for pod in pods
         if pod.status.phase == "Running"
     )
 
 
-def _ours(pod: Pod) -> Iterable[tuple[str, list[str]]]:
-    """What vipring runs in a pod, and with which words."""
-    for container in pod.spec.containers:
-        words = [*container.command, *container.args]
-        for part in _PARTS:
-            if part in words[:2]:
-                yield part, words
-                break
-
-
-def _config_map(pod: Pod, words: list[str]) -> tuple[str, str]:
-    return _flag(words, "--namespace") or pod.metadata.namespace, _flag(words, "--config") or "config"
+def _config_map(pod: Pod, container: Container) -> tuple[str, str]:
+    flags = container.flags
+    return flags.get("namespace") or pod.metadata.namespace, flags.get("config") or "config"
 
 
 def _named(config_map: tuple[str, str]) -> str:
     return "/".join(map(shown, config_map))
-
-
-def _flag(words: list[str], name: str) -> str | None:
-    """The value of a flag, in either of its forms."""
-    values = [word.partition("=")[2] for word in words if word.startswith(f"{name}=")]
-    values += [value for flag, value in pairwise(words) if flag == name]
-    return values[-1] if values else None

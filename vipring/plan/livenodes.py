@@ -8,8 +8,8 @@ from typing import Final
 
 from cluster.text import few
 from speaker.ring.compatibility import program_of, speaker_of
+from vipring.kube.pods import RunningPod
 from vipring.plan.scheduling import PlacedNode
-from vipring.query.pods import RunningPod
 
 _MEMBERS: Final = "--members=NODE,NODE says it otherwise"
 

@@ -12,7 +12,7 @@ from cluster.objects import LoadBalancerIngress, LoadBalancerStatus, ServiceStat
 from speaker.bgp.plan import RoutePlan, reset_by
 from vipring.plan.objectfiles import Objects
 from vipring.plan.planner import Change, PlanResult
-from vipring.query.renderrelay import share_texts
+from vipring.tables import share_texts
 
 _SETTINGS: Final = {
     "my_asn": "own ASN",

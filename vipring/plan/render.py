@@ -9,8 +9,7 @@ from rich.console import Console
 
 from speaker.bgp.plan import RoutePlan
 from vipring.plan.planner import Allocation, Change, OwnerPlan, PlanResult
-from vipring.query.renderrelay import shares_line
-from vipring.tables import FEW, add_row, conclude, print_table, say, some, table
+from vipring.tables import FEW, add_row, conclude, print_table, say, shares_line, some, table
 
 _UNANNOUNCED: Final = {
     "noPeers": "not announced: no BGP peer gets its route",

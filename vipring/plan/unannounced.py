@@ -16,10 +16,9 @@ from speaker.decide.advertisements import interfaces_of
 from speaker.decide.decider import Decider
 from speaker.decide.diagnosis import Diagnosis, address_problem, parse, pooled_addresses, why_nobody
 from speaker.decide.protocols import BGP, LAYER2
-from speaker.status import SpeakerStatus
+from speaker.status import ESTABLISHED, SpeakerStatus
+from vipring.health.subnets import USUAL_LENGTH, subnets_of, without_layer2
 from vipring.plan.objectfiles import Objects
-from vipring.query.findings import ESTABLISHED
-from vipring.query.subnets import USUAL_LENGTH, subnets_of, without_layer2
 
 NO_SESSION: Final = "noSession"
 """The problem of an address whose routes would all go over sessions that are down."""

@@ -1,1 +1,1 @@
-"""Asks the running speakers and the controller: `vipring explain`, `members` and `peers`."""
+"""`vipring explain`, `members` and `peers`: one subject each, in more detail than `status` has."""

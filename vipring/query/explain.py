@@ -19,13 +19,14 @@ from speaker.status import (
     SpreadStatus,
     VipStatus,
 )
+from vipring.health.allocation import ASKED_FOR, hindrance
+from vipring.health.announcements import Announcement, Routing, announcement, metallb_nodes, routing
+from vipring.health.collect import collect
+from vipring.health.obstacles import obstacles
+from vipring.kube.client import SourceError, Where, fetch_status, survey
+from vipring.kube.installation import locate
 from vipring.query import findings, renderexplain
-from vipring.query.allocation import ASKED_FOR
-from vipring.query.announcements import Announcement, Routing, announcement, metallb_nodes, routing
-from vipring.query.client import SourceError, Where, fetch_hindrance, fetch_status, survey
-from vipring.query.installation import locate
 from vipring.query.renderrelay import relay_lines, spread_lines
-from vipring.query.spreading import obstacles
 from vipring.tables import say
 from vipring.terminal import (
     Context,
@@ -111,7 +112,7 @@ def explain(
     layer2 = {vip.address: announcement(vip, heard.get(vip.owner or "")) for vip in vips}
     bgp = {route.address: routing(route, heard) for route in routes}
     samples = [_example(route, bgp[route.address], heard, status.node) for route in routes]
-    hindrance = _hindrance(where, key, status)
+    of_controller = _hindrance(where, key, status)
     found = findings.of_service(key, where.namespace, status, heard, layer2, bgp, all_asked=url is None)
     announcers = {route.address: route.nodes for route in routes}
     announcers |= {vip.address: (*announcers.get(vip.address, ()), vip.owner) for vip in vips if vip.owner}
@@ -139,7 +140,7 @@ def explain(
         status.service,
         vips,
         layer2,
-        hindrance,
+        of_controller,
         shown,
         status.config.unused,
         bgp,
@@ -150,8 +151,8 @@ def explain(
     try:
         report(document, show, as_json=as_json)
     finally:
-        if hindrance is not None and not as_json:
-            say(console, hindrance)
+        if of_controller is not None and not as_json:
+            say(console, of_controller)
 
 
 def _service_at(where: Where, address: str) -> str:
@@ -214,7 +215,7 @@ def _hindrance(where: Where, key: str, status: SpeakerStatus) -> str | None:
     if service.problem not in ASKED_FOR and service.missing_family is None:
         return None
     try:
-        return fetch_hindrance(where, key)
+        return where.advice(hindrance(key, collect(where)))
     except SourceError as error:
         tell(f"the controller cannot be asked: {error}")
         return None

@@ -6,17 +6,14 @@ Text, JSON and exit status all come from one `Findings`. An error affects client
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
-from cluster.config.reading import no_pool
 from cluster.text import few
 from speaker.decide.diagnosis import parse, why_nobody
-from speaker.status import ConfigStatus, ServiceDiagnosis, SpeakerStatus
-from vipring.query.announcements import Announcement, Routing, metallb_nodes
-from vipring.query.subnets import subnets_of, without_layer2
-
-ESTABLISHED: Final = "established"
-WITHOUT_RING: Final = "nobody takes over the layer 2 addresses of a node that dies"
+from speaker.status import ESTABLISHED, ServiceDiagnosis, SpeakerStatus
+from vipring.health.announcements import Announcement, Routing, metallb_nodes
+from vipring.health.sentences import WITHOUT_RING, lost_everywhere, missing, refusal, why_not_ready
+from vipring.health.subnets import subnets_of, without_layer2
 
 
 class Findings(NamedTuple):
@@ -46,19 +43,6 @@ def of_members(status: SpeakerStatus) -> Findings:
         found.remarks.append(f"{status.node} has no ring: {WITHOUT_RING}")
     found.errors.extend(lost_everywhere(status))
     return found
-
-
-def why_not_ready(status: SpeakerStatus) -> str:
-    """Why a speaker is not ready. One of an earlier version does not say it in its status."""
-    return status.not_ready or "its page /readyz says why"
-
-
-def lost_everywhere(status: SpeakerStatus) -> list[str]:
-    """An error if there are segments to which no member has a link."""
-    losses = [set(member.lost) for member in status.ring.members if member.state in ("alive", "suspect")]
-    if losses and (everywhere := set.intersection(*losses)):
-        return [f"no live member has a link to {few(sorted(everywhere))}: nobody announces addresses there"]
-    return []
 
 
 def of_peers(
@@ -199,48 +183,7 @@ def _refusals(statuses: Iterable[SpeakerStatus]) -> list[str]:
     return [f"the configuration is refused on {few(names)}; {what}" for what, names in nodes.items()]
 
 
-def refusal(config: ConfigStatus) -> str:
-    """What a refused configuration means on a node, and what is wrong with it."""
-    if not config.loaded:
-        effect = "nothing is announced from there"
-    elif config.bgp_only:
-        effect = "only BGP is affected, and the rest applies"
-    elif config.source == "resources":
-        effect = "its valid part or the last good one applies"
-    else:
-        effect = "the last good one is in force until the speakers restart"
-    return f"{effect}; what is wrong: {config.error}"
-
-
 def _api(statuses: Iterable[SpeakerStatus]) -> Iterator[str]:
     if cut_off := [status for status in statuses if not status.api.connected]:
         nodes = few(status.node for status in cut_off)
         yield f"API server: not connected ({cut_off[0].api.error}); {nodes} goes by the last known state"
-
-
-def missing(diagnosis: ServiceDiagnosis, status: SpeakerStatus, namespace: str = "metallb-system") -> str:
-    """One sentence that says what keeps a service from being announced, and what to do. `namespace` is the speakers'."""
-    config = status.config
-    pools = ", ".join(config.pools) or "none"
-    addresses = ", ".join(diagnosis.addresses)
-    home, _, name = diagnosis.service.partition("/")
-    nobody = f"nobody announces {addresses}: {why_nobody(diagnosis.problem, diagnosis.endpoints)}"
-    no_pools = no_config = no_pool(namespace)
-    if config.source != "resources":
-        no_pools = "the configuration has no address-pools"
-        no_config = "no configuration: create ConfigMap `config` with address-pools, or an IPAddressPool, in the speakers' namespace"
-    if config.error:
-        no_pools = "no valid address pool"
-        no_config = f"no valid configuration (refused: {config.error})"
-    sentences = {
-        "serviceNotFound": "no such Service (or the speaker has not seen it yet)",
-        "notLoadBalancer": f"spec.type is {diagnosis.type or 'ClusterIP'}; only LoadBalancer Services get an address",
-        "otherLoadBalancerClass": "spec.loadBalancerClass is not that of --lb-class: the Service belongs to another load balancer",
-        "noConfig": no_config,
-        "noPools": no_pools,
-        "noIPAllocated": f"no address in status.loadBalancer: the controller has given none (pools: {pools}); "
-        f"see the events in `kubectl describe service -n {home} {name}`",
-        "ipNotAllowed": f"{addresses} is in no pool of the configuration (pools: {pools})",
-        "protocolNotLayer2": f"{addresses} is in a pool of another protocol than layer2",
-    } | dict.fromkeys(("noMatchingAdvertisement", "noPeers", "noReadyEndpoint", "noCandidate"), nobody)
-    return sentences.get(diagnosis.problem or "", diagnosis.problem or "nothing is missing")

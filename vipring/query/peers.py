@@ -12,12 +12,12 @@ from rich.console import Console
 
 from cluster.text import few
 from speaker.decide.diagnosis import why_nobody
+from speaker.status import ESTABLISHED as ESTABLISHED  # noqa: PLC0414 - released under this name
 from speaker.status import PeerStatus, ServiceDiagnosis, SpeakerStatus
 from vipring import tables
+from vipring.kube.client import SourceError, Where, fetch_status, survey
+from vipring.kube.installation import locate
 from vipring.query import findings
-from vipring.query.client import SourceError, Where, fetch_status, survey
-from vipring.query.findings import ESTABLISHED as ESTABLISHED  # noqa: PLC0414 - released under this name
-from vipring.query.installation import locate
 from vipring.query.renderexplain import show_route as show_route  # noqa: PLC0414 - released under this name
 from vipring.terminal import Context, Json, Kubeconfig, Namespace, console, examples, fail, report, tell
 

@@ -9,7 +9,7 @@ from typing import Final
 from rich.console import Console
 
 from speaker.status import ClaimStatus, RouteStatus, SpeakerStatus, VipStatus
-from vipring.query.announcements import Announcement, Routing, metallb_nodes
+from vipring.health.announcements import Announcement, Routing, metallb_nodes
 from vipring.query.rendermembers import clock, outsiders
 from vipring.tables import add_row, print_table, say, table
 

@@ -10,8 +10,9 @@ from rich.console import Console
 from rich.text import Text
 
 from speaker.status import SpeakerStatus
-from vipring.query.timeline import NEWS_S, Phase, Sighting, Timeline, moment
+from vipring.query.ringhistory import Phase, Sighting, Timeline
 from vipring.tables import FEW, add_row, age, footnote, more, print_table, say, table
+from vipring.times import NEWS_S, moment
 
 _OUTSIDERS: Final = 10
 """Speakers outside the ring that are named: it may be all of them, where the one asked is cut off."""

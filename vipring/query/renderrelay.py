@@ -1,35 +1,13 @@
-"""What `vipring explain` prints about the relay, and how commands show the shares of a spread address."""
+"""What `vipring explain` prints about the relay and spreading."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
-from typing import Final
 
 from cluster.text import few
 from speaker.status import RelayStatus, SpreadStatus
-
-LISTED: Final = 8
-"""With more nodes, those with equal shares are named together."""
-
-
-def share_texts(shares: Mapping[str, float]) -> list[str]:
-    """Each node with its share, such as `n1 12.5%`."""
-    return [f"{node} {_percent(share)}" for node, share in sorted(shares.items())]
-
-
-def shares_line(shares: Mapping[str, float]) -> str:
-    """The shares of all nodes, short enough for one line."""
-    if len(shares) <= LISTED:
-        return ", ".join(share_texts(shares)) or "no node"
-    equal: dict[float, list[str]] = {}
-    for node, share in sorted(shares.items(), key=lambda each: (-each[1], each[0])):
-        equal.setdefault(share, []).append(node)
-    return "; ".join(f"{_percent(share)} for {few(nodes)}" for share, nodes in equal.items())
-
-
-def _percent(share: float) -> str:
-    return f"{100 * share:.3g}%"
+from vipring.tables import shares_line
 
 
 def spread_lines(spread: Mapping[str, Sequence[SpreadStatus]]) -> Iterator[str]:

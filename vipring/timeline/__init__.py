@@ -1,4 +1,4 @@
-"""The command `timeline`: the speakers' journals, merged into the history of each address."""
+"""`vipring timeline`: selects from `vipring.history`, and prints it (docs/timeline.md)."""
 
 from _vipring_aliases import getattr_of
 

@@ -9,16 +9,16 @@ import msgspec
 
 from cluster.errors import ClusterError
 from cluster.objects import Service
-from vipring.query import bundlefile
-from vipring.query.client import SourceError, Where
-from vipring.query.installation import locate
-from vipring.query.pods import speakers
+from vipring.history.collect import Collector
+from vipring.history.incidents import show
+from vipring.history.journals import Journals
+from vipring.history.merge import merge
+from vipring.history.model import Timeline
+from vipring.kube import bundlefile
+from vipring.kube.client import SourceError, Where
+from vipring.kube.installation import locate
+from vipring.kube.pods import speakers
 from vipring.terminal import console, fail, print_json
-from vipring.timeline.collect import Collector
-from vipring.timeline.journals import Journals
-from vipring.timeline.merge import merge
-from vipring.timeline.model import Timeline
-from vipring.timeline.render import show
 from vipring.timeline.select import as_address, of_addresses, select
 
 

@@ -7,7 +7,7 @@ from ipaddress import ip_address
 
 from msgspec.structs import replace
 
-from vipring.timeline.model import Timeline
+from vipring.history.model import Timeline
 
 
 def select(timeline: Timeline, name: str) -> Timeline | None:

@@ -8,8 +8,8 @@ from typing import Annotated, Final
 
 import typer
 
-from vipring.query.client import SourceError, Where
-from vipring.query.installation import locate
+from vipring.kube.client import SourceError, Where
+from vipring.kube.installation import locate
 from vipring.terminal import Context, From, Kubeconfig, Namespace, examples, fail
 
 EXAMPLES: Final = examples(

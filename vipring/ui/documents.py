@@ -9,8 +9,8 @@ import msgspec
 from msgspec.structs import replace
 
 from vipring.health.overview import Overview
-from vipring.timeline.model import AddressHistory, Timeline, Witness
-from vipring.timeline.render import Incident, incidents
+from vipring.history.incidents import Incident, incidents
+from vipring.history.model import AddressHistory, Timeline, Witness
 
 HISTORY_S: Final = 86400.0
 """The longest period that the chart offers."""

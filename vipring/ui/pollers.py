@@ -12,9 +12,9 @@ from vipring.health.catalog import CATALOG
 from vipring.health.collect import Collector, collector
 from vipring.health.overview import overview
 from vipring.health.snapshot import Snapshot
-from vipring.query.client import SourceError, Where
-from vipring.timeline.collect import Collector as JournalCollector
-from vipring.timeline.merge import merge
+from vipring.history.collect import Collector as JournalCollector
+from vipring.history.merge import merge
+from vipring.kube.client import SourceError, Where
 from vipring.ui.board import OVERVIEW, TIMELINE, Board
 from vipring.ui.documents import HISTORY_S, aimed, history
 

@@ -14,9 +14,9 @@ import typer
 from cluster.errors import ClusterError
 from vipring.health import bundle
 from vipring.health.overview import overview
-from vipring.query.client import SourceError, Where
+from vipring.history.merge import merge
+from vipring.kube.client import SourceError, Where
 from vipring.terminal import tell
-from vipring.timeline.merge import merge
 from vipring.ui.board import OVERVIEW, TIMELINE, About, Board
 from vipring.ui.documents import HISTORY_S, history
 from vipring.ui.pollers import Pollers

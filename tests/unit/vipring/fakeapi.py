@@ -76,6 +76,9 @@ def fake_api(
                 refusal = {"kind": "Status", "reason": "Forbidden", "message": "not you"}
                 self._send(*((found, refusal) if isinstance(found, int) else (200, found)))
                 return
+            if url.path not in by_path:
+                self._send(200, {"items": []})
+                return
             pod = by_path[url.path]
             api.asked.append(pod.node)
             api.services += parse_qs(url.query).get("service", [])

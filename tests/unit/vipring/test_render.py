@@ -16,7 +16,7 @@ from vipring import tables
 from vipring.plan import render as renderplan
 from vipring.plan.planner import Allocation, OwnerPlan, PlanResult
 from vipring.query import renderexplain, rendermembers
-from vipring.query.timeline import Timeline, at, rebuild
+from vipring.query.ringhistory import Timeline, at, rebuild
 
 NODES = [
     f"worker-{number:03}.rack-{number // 20:02}.hall-1.cluster.example.internal" for number in range(200)

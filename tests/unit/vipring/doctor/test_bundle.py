@@ -8,9 +8,9 @@ from typer.testing import CliRunner
 
 from tests.clusters import snapshot
 from vipring.cli import app
-from vipring.doctor.redaction import Censor, reduced, secrets_of
 from vipring.health import bundle
-from vipring.migrate.objects import LAST_APPLIED
+from vipring.kube.censor import Censor, reduced, secrets_of
+from vipring.kube.objects import LAST_APPLIED
 
 SECRET = "s3cr3t-Xy"
 PEERS = "peers:\n- peer-address: 198.18.0.9\n  peer-asn: 1\n  my-asn: 2\n  "

@@ -5,7 +5,7 @@ import pytest
 import yaml
 from msgspec.structs import replace
 
-from cluster.objects import EndpointSlice
+from cluster.objects import EndpointSlice, Pod
 from speaker.status import RelayStatus
 from tests.clusters import snapshot
 from vipring import manifests
@@ -15,7 +15,7 @@ from vipring.health.environment import BALANCERS
 from vipring.health.findings import findings
 from vipring.health.inspection import Inspection, KubeProxy, Webhook
 from vipring.health.snapshot import Snapshot
-from vipring.timeline.model import Move, Timeline
+from vipring.history.model import Move, Timeline
 
 CLUSTER = snapshot()
 SERVICE = CLUSTER.services[0].key
@@ -143,7 +143,7 @@ def test_strict_arp_in_the_config_map(settings, faulty):
 )
 def test_strict_arp_in_flags(flags, expected):
     tree = {"spec": {"containers": [{"command": ["/usr/local/bin/kube-proxy", *flags]}]}}
-    proxy = facts.flagged_proxy(msgspec.convert(tree, facts.Pod))
+    proxy = facts.flagged_proxy(msgspec.convert(tree, Pod))
     assert (proxy and (proxy.ipvs, proxy.strict_arp)) == expected
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from vipring.drill.run import has_ended
-from vipring.query.pods import RunningPod
+from vipring.kube.pods import RunningPod
 
 RUNS = {"running": {"startedAt": "2026-12-22T18:19:00Z"}}
 ENDED = {"terminated": {"exitCode": 137, "finishedAt": "2026-12-22T18:19:35Z"}}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from datetime import timedelta
 from ipaddress import ip_network
 from pathlib import Path
@@ -31,8 +30,7 @@ from vipring.health.findings import findings
 from vipring.health.objects import DatedService, pod_facts, service_facts
 from vipring.health.overview import overview
 from vipring.health.snapshot import Controller, DaemonSetFacts, ServiceFacts, Snapshot, Speaker
-from vipring.health.speakers import TOLD_ELSEWHERE
-from vipring.query.pods import RunningPod
+from vipring.kube.pods import RunningPod
 
 ago = Cluster().ago
 POOL = Pool("a", "layer2", (ip_network("198.18.1.0/24"),))
@@ -98,11 +96,6 @@ def test_a_healthy_cluster_has_no_finding_and_survives_json() -> None:
 def test_a_cause_stands_before_what_it_explains() -> None:
     order = list(CATALOG)
     assert all(order.index(kind) < order.index(other) for kind in order for other in CATALOG[kind].explains)
-
-
-def test_the_reasons_with_findings_of_their_own_are_real_ones() -> None:
-    page = (Path(__file__).parents[4] / "docs/http.md").read_text()
-    assert all(re.search(rf"^\| `{text}", page, re.MULTILINE) for text in TOLD_ELSEWHERE)
 
 
 def test_a_dead_rack_is_one_finding() -> None:

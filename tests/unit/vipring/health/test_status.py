@@ -21,7 +21,7 @@ from vipring.cli import app
 from vipring.health.collect import collect, collector
 from vipring.health.findings import findings
 from vipring.health.overview import overview
-from vipring.query.client import Where
+from vipring.kube.client import Where
 
 pytestmark = pytest.mark.system
 

@@ -3,7 +3,7 @@
 import json
 from dataclasses import dataclass
 
-from vipring.migrate.objects import CRD, WEBHOOKS, Ref
+from vipring.kube.objects import CRD, WEBHOOKS, Ref
 
 KINDS_SINCE = {
     **dict.fromkeys(

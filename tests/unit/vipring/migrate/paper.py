@@ -5,9 +5,9 @@ from itertools import count
 
 from chaos.lab.apiserver.patch import merge_patch
 from tests.unit.vipring.migrate.installations import thing
+from vipring.kube.objects import of_kind, ref_of, stored
 from vipring.migrate import planner
 from vipring.migrate.command import shipped
-from vipring.migrate.objects import of_kind, ref_of, stored
 from vipring.migrate.steps import Delete, Patch, Put
 from vipring.migrate.workloads import Workload
 

@@ -9,9 +9,9 @@ from speaker.decide.views import EXCLUDE_LABEL
 from tests.unit.vipring.migrate.installations import Bitnami, Installation, thing
 from tests.unit.vipring.migrate.paper import SHIPPED, Paper
 from vipring.cli import app
+from vipring.kube.objects import BINDINGS, CRD, ROLES, Ref, at, of_kind, stored
 from vipring.migrate import planner, release
 from vipring.migrate.hook import Chart, prepare
-from vipring.migrate.objects import BINDINGS, CRD, ROLES, Ref, at, of_kind, stored
 from vipring.migrate.steps import Create, HandOver
 from vipring.migrate.workloads import Workload, converted
 

@@ -9,13 +9,13 @@ import pytest
 from tests.unit.vipring.migrate.installations import ALL, Installation
 from tests.unit.vipring.migrate.paper import NODES, SHIPPED, Paper
 from vipring.daemon.flags import parse_controller, parse_speaker
+from vipring.kube.objects import BINDINGS, CRD, ROLES, WEBHOOKS, Ref, of_kind, of_kubernetes
+from vipring.kube.pods import RunningPod
 from vipring.migrate import checks, planner
 from vipring.migrate.errors import MigrateError
-from vipring.migrate.objects import BINDINGS, CRD, ROLES, WEBHOOKS, Ref, of_kind
 from vipring.migrate.steps import Clear, Delete, Observed, Put, Ready
 from vipring.plan.objectfiles import load
 from vipring.plan.planner import plan
-from vipring.query.pods import RunningPod
 
 everywhere = pytest.mark.parametrize("start", ALL, ids=str)
 SPACE = "metallb-system"
@@ -308,7 +308,7 @@ def test_no_waiting_for_a_pod_that_cannot_start(reason, stops):
 
 
 def test_old_kubernetes_and_lost_addresses():
-    assert [len(list(checks.of_kubernetes({"minor": minor}))) for minor in ("24+", "25", "")] == [1, 0, 0]
+    assert [len(list(of_kubernetes({"minor": minor}))) for minor in ("24+", "25", "")] == [1, 0, 0]
     before = {"a/deleted": {"1"}, "a/grown": {"2"}, "a/moved": {"3"}}
     assert checks.lost(before, {"a/grown": {"2", "5"}, "a/moved": {"4"}}) == "Service a/moved has lost 3"
 

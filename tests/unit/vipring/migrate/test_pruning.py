@@ -4,7 +4,7 @@ import pytest
 
 from tests.unit.vipring.migrate.installations import Installation, thing
 from tests.unit.vipring.migrate.paper import Paper
-from vipring.migrate.objects import Ref, at, bare, stored
+from vipring.kube.objects import Ref, at, bare, stored
 
 SYNC, PRUNE = "argocd.argoproj.io/sync-options", "kustomize.toolkit.fluxcd.io/prune"
 FLUX = {"labels": {"kustomize.toolkit.fluxcd.io/name": "infra"}}

@@ -11,9 +11,10 @@ from typer.testing import CliRunner
 
 from tests.unit.vipring.migrate.installations import ALL, Installation, thing
 from tests.unit.vipring.migrate.paper import Paper
+from vipring.kube.objects import LAST_APPLIED
+from vipring.kube.redaction import redacted
 from vipring.migrate import command
-from vipring.migrate.objects import LAST_APPLIED
-from vipring.migrate.redaction import redacted, secrets_in
+from vipring.migrate.metallb import secrets_in
 from vipring.migrate.script import Script
 
 KEY = "-made-up"

@@ -10,7 +10,7 @@ from vipring.plan import render
 from vipring.plan.objectfiles import load
 from vipring.plan.overlay import overlaid
 from vipring.plan.planner import Change, plan
-from vipring.query.renderrelay import shares_line
+from vipring.tables import shares_line
 
 LAN = CONFIG.format(namespace="metallb-system")
 ADDRESS = "10.20.30.1"

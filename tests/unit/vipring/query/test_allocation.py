@@ -46,7 +46,7 @@ def controller(**changed):
         ),
         (
             [FakePod("n2", 503, ready=False, phase="Pending", component="controller")],
-            "the controller's pod controller-n2 is Pending (503: no route), so that no Service gets an address: "
+            "the controller's pod controller-n2 is Pending (it does not answer), so that no Service gets an address: "
             + LOOK,
         ),
         (

@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from tests.unit.vipring.fakeapi import FakeApi, FakePod, fake_api, kubeconfig
 from vipring.cli import app
-from vipring.query.client import ASK_S, NO_SERVICE, SourceError, Where, fetch_status
+from vipring.kube.client import ASK_S, NO_SERVICE, SourceError, Where, fetch_status
 
 RECORDED = json.loads((Path(__file__).parents[1] / "status.json").read_bytes())
 QUICK_S = 0.3

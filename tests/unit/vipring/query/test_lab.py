@@ -11,8 +11,8 @@ import pytest
 
 from chaos.lab.kubeconfig import kubeconfig_text, name_client
 from tests.unit.vipring.fakeapi import kubeconfig
-from vipring.query.client import Where
-from vipring.query.lab import refusal
+from vipring.kube.client import Where
+from vipring.kube.lab import refusal
 
 ENTER = ["nsenter", "--net=/a path/client"]
 

@@ -8,7 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from vipring.query.timeline import NEWS_S, Phase, Timeline, at, moment, rebuild
+from vipring.query.ringhistory import Phase, Timeline, at, rebuild
+from vipring.times import NEWS_S, moment
 
 
 def line(ts: str, node: str, event: str, member: str, incarnation: int = 1, **more: object) -> str:

@@ -12,8 +12,8 @@ from speaker.decide.decider import Decider
 from speaker.journal.entries import LOGS, JournalPage
 from speaker.journal.journal import Journal
 from tests.unit.speaker.builders import node, piece, service
-from vipring.timeline.journals import Journals, Problem, extended, first_run, wanted
-from vipring.timeline.merge import merge
+from vipring.history.journals import Journals, Problem, extended, first_run, wanted
+from vipring.history.merge import merge
 
 CONFIG = Config(pools=(Pool("lan", "layer2", (ip_network("198.18.0.0/16"),)),))
 EPOCH = 1_800_000_000.0

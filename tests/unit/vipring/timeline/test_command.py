@@ -21,10 +21,10 @@ from tests.unit.vipring.fakeapi import PODS, FakePod, fake_api, kubeconfig
 from tests.unit.vipring.timeline.cluster import Cluster, vip
 from vipring.cli import app
 from vipring.daemon.server import listen
-from vipring.query.client import Where
-from vipring.query.pods import RunningPod
-from vipring.timeline.collect import WITNESSES, Collector
-from vipring.timeline.merge import merge
+from vipring.history.collect import WITNESSES, Collector
+from vipring.history.merge import merge
+from vipring.kube.client import Where
+from vipring.kube.pods import RunningPod
 
 runner = CliRunner(env={"COLUMNS": "200"})
 

@@ -17,11 +17,11 @@ from speaker.journal.entries import AddressEntry
 from speaker.journal.journal import LIMITS
 from tests.unit.speaker.builders import piece
 from tests.unit.vipring.timeline.cluster import EPOCH, PROBE_S, VERDICT_S, Cluster, vip
-from vipring.timeline.journals import Journals
-from vipring.timeline.merge import merge
-from vipring.timeline.render import incidents, show
+from vipring.history.incidents import incidents, show
+from vipring.history.journals import Journals
+from vipring.history.merge import merge
+from vipring.history.sources import REPEATED_S
 from vipring.timeline.select import select
-from vipring.timeline.sources import REPEATED_S
 
 
 def near(seconds):

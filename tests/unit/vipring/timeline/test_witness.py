@@ -7,9 +7,9 @@ from msgspec.structs import replace
 
 from speaker.journal.entries import AddressEntry, NodeEntry
 from tests.unit.vipring.timeline.cluster import EPOCH, Cluster, vip
-from vipring.timeline.journals import Problem
-from vipring.timeline.merge import merge
-from vipring.timeline.render import incidents
+from vipring.history.incidents import incidents
+from vipring.history.journals import Problem
+from vipring.history.merge import merge
 
 ADDRESS = str(vip(0))
 

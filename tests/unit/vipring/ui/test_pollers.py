@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from tests.clusters import snapshot
 from tests.unit.vipring.health.test_findings import ALL, speaker
-from vipring.query.client import Where
+from vipring.kube.client import Where
 from vipring.ui.board import OVERVIEW, About, Board
 from vipring.ui.pollers import Pollers
 

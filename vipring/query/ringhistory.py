@@ -6,14 +6,16 @@ brace is taken as the name of the source (`kubectl logs --prefix` writes one). D
 
 from __future__ import annotations
 
-import re
 from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta
 from typing import Final
 
 import msgspec
+
+from vipring.times import MOMENTS_ALLOWED as MOMENTS_ALLOWED  # noqa: PLC0414 - released under this name
+from vipring.times import NEWS_S, NS_PER_S
+from vipring.times import moment as moment  # noqa: PLC0414 - released under this name
 
 STATE_OF_EVENT = {
     "memberJoined": "alive",
@@ -26,19 +28,7 @@ STATE_OF_EVENT = {
 
 MAX_LINE_BYTES = 256 * 1024
 
-NEWS_S: Final = 3.0
-"""How long news may take to reach everybody. A member passes a message on for 4 * ceil(log10(n + 1)) rounds of 0.2 s
-(memberlist's RetransmitMult and GossipInterval), 2.4 s in a ring of 998; the rest is for clocks that differ."""
 
-MOMENTS_ALLOWED: Final = (
-    "2026-11-22T10:00:00Z, also with a fraction or an offset such as +02:00; without either it is UTC"
-)
-
-_NS: Final = 1_000_000_000
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_RFC3339: Final = re.compile(
-    r"(\d{4}-\d\d-\d\d)[Tt ](\d\d:\d\d:\d\d)(?:\.(\d+))?(?:[Zz]| UTC|([+-])(\d\d):(\d\d))?", re.ASCII
-)
 _GONE: Final = ("dead", "left")
 _BREAKS: Final = ("startup", "shutdown")
 
@@ -138,26 +128,6 @@ class _Reader:
         )
 
 
-def moment(ts: str) -> int | None:
-    """Nanoseconds since the epoch of an RFC 3339 moment, UTC where it names no zone; None for anything else.
-
-    Digits beyond the ninth of a fraction are dropped.
-    """
-    found = _RFC3339.fullmatch(ts)
-    if found is None:
-        return None
-    day, clock, fraction, sign, hours, minutes = found.groups()
-    try:
-        wall = datetime.fromisoformat(f"{day}T{clock}+00:00")
-    except ValueError:
-        return None
-    seconds = (wall - _EPOCH) // timedelta(seconds=1)
-    if sign is not None:
-        offset = int(hours) * 3600 + int(minutes) * 60
-        seconds += offset if sign == "-" else -offset
-    return seconds * _NS + int((fraction or "")[:9].ljust(9, "0"))
-
-
 def rebuild(sources: Iterable[tuple[str, Iterable[str]]]) -> Timeline:
     """The timeline of (name of source, lines) pairs; never raises for what the lines hold."""
     reader = _Reader()
@@ -229,7 +199,7 @@ def _disagreeing(member: str, phase: Phase, views: _Views, last: Mapping[str, in
 
     The log of an observer that has died ends with what it held, which is no disagreement.
     """
-    now = _moment(phase.start) + int(NEWS_S * _NS)
+    now = _moment(phase.start) + int(NEWS_S * NS_PER_S)
     if phase.end is not None and _moment(phase.end) <= now:
         return {}
     return {

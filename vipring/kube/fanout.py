@@ -9,13 +9,14 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 import anyio
 
 from cluster.errors import ClusterError
-from vipring.query.client import AT_ONCE
 
 if TYPE_CHECKING:
     from cluster.client import ApiClient
 
 T = TypeVar("T")
 
+AT_ONCE: Final = 20
+"""Pods asked side by side where all are."""
 WAIT_S: Final = 1.5
 """How long a Pod may take to answer."""
 TURN_S: Final = 0.05

@@ -9,10 +9,10 @@ from math import inf
 from typing import Final, NamedTuple
 
 from speaker.journal.causes import INTERRUPTED, OF_PREVIOUS, Cause
-from vipring.timeline.members import Departure
-from vipring.timeline.model import Move, Period, Phase
-from vipring.timeline.sources import REPEATED_S, Span
-from vipring.timeline.tenures import SAME_S, Evidence, Report, Tenure
+from vipring.history.members import Departure
+from vipring.history.model import Move, Period, Phase
+from vipring.history.sources import REPEATED_S, Span
+from vipring.history.tenures import SAME_S, Evidence, Report, Tenure
 
 TAKEOVER_S: Final = 1.5
 """An address whose owner is gone is reported as unannounced after this long. Until then a takeover is under way."""

@@ -6,7 +6,7 @@ from typing import Annotated, Final
 
 import typer
 
-from vipring.query.client import Where
+from vipring.kube.client import Where
 from vipring.terminal import Context, Json, Kubeconfig, Namespace, escape_output, examples, fail
 
 EXAMPLES: Final = examples(
@@ -52,7 +52,7 @@ def status(
     Exit 0 if all is well, 1 if clients are affected or at risk, and 2 if that cannot be told. When --wait runs out of time,
     the exit status is at least 1. `vipring doctor` adds slower checks.
     """
-    from vipring.health import follow
+    from vipring.status import follow
 
     if wait and watch:
         fail("--wait and --watch exclude each other", 2)

@@ -6,11 +6,13 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+import anyio
+
 from cluster.errors import ApiError, ClusterError
 from cluster.text import few
+from vipring.kube.client import SourceError, Where
+from vipring.kube.pods import speakers
 from vipring.manifests import NAMESPACE
-from vipring.query.client import SourceError, Where
-from vipring.query.pods import speakers
 
 if TYPE_CHECKING:
     from cluster.client import ApiClient
@@ -24,7 +26,6 @@ def locate(where: Where, namespace: str | None, *, assume: Callable[[str], None]
     """
     if namespace or where.url:
         return replace(where, namespace=namespace or NAMESPACE)
-    import anyio
 
     async def search() -> tuple[list[str], bool, str]:
         async with where.client() as client:

@@ -16,9 +16,9 @@ from msgspec.structs import replace
 
 from cluster.config.configmap import parse_config
 from cluster.errors import ConfigError
-from vipring.doctor.facts import Container
-from vipring.migrate.objects import Tree, at
-from vipring.migrate.redaction import redacted, secrets_in
+from vipring.kube.objects import Tree, at
+from vipring.kube.pods import LimitedContainer
+from vipring.kube.redaction import redacted, secrets_in
 
 HIDDEN: Final = "(hidden)"
 _ANNOTATIONS: Final = ("metallb.io/", "metallb.universe.tf/", "vipring.io/")
@@ -84,10 +84,10 @@ def _secrets_within(value: object) -> set[str]:
 
 def _container(tree: Tree) -> Tree:
     """Of other programs' arguments and variables, nobody knows which are secret."""
-    whole = msgspec.convert(tree, Container)
+    whole = msgspec.convert(tree, LimitedContainer)
     words = [*whole.command, *whole.args]
-    ours = bool({"speaker", "controller"} & {*words[:2]})
-    kept: Tree = msgspec.to_builtins(replace(whole, command=(), args=()))
+    ours = bool(whole.role)
+    kept: Tree = msgspec.to_builtins(replace(whole, command=[], args=[]))
     for variable in kept.get("env") or ():
         name = variable["name"]
         harmless = ours and name.startswith(_VARIABLES) and not any(f"$({name})" in word for word in words)

@@ -10,12 +10,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from speaker.journal.causes import Cause, in_words
-from vipring.timeline.history import History
-from vipring.timeline.journals import Journals
-from vipring.timeline.members import departures, member_events, session_events
-from vipring.timeline.model import AddressHistory, Move, Timeline
-from vipring.timeline.sources import Span, gaps, sources_of, witnesses
-from vipring.timeline.tenures import evidence, tenures
+from vipring.history.journals import Journals
+from vipring.history.members import departures, member_events, session_events
+from vipring.history.model import AddressHistory, Move, Timeline
+from vipring.history.moves import History
+from vipring.history.sources import Span, gaps, sources_of, witnesses
+from vipring.history.tenures import evidence, tenures
 
 GROUP_S: Final = 5.0
 """Moves with the same cause belong together while no longer pause lies between them."""

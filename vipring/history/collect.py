@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Final
 import anyio
 
 from speaker.journal.entries import OFF, JournalPage
-from vipring.query.client import AT_ONCE, Where, proxied
-from vipring.query.fanout import WAIT_S, Fanout, Silence
-from vipring.query.pods import RunningPod
+from vipring.history.journals import Journals, Problem, Run, extended, first_run, wanted
+from vipring.kube.client import Where, proxied
+from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, Silence
+from vipring.kube.pods import RunningPod
 from vipring.serve import JOURNAL
-from vipring.timeline.journals import Journals, Problem, Run, extended, first_run, wanted
 
 if TYPE_CHECKING:
     from cluster.client import ApiClient

@@ -10,8 +10,8 @@ from typing import Final, NamedTuple
 
 from speaker.journal.causes import Cause
 from speaker.journal.entries import AddressEntry
-from vipring.timeline.members import Departure
-from vipring.timeline.sources import PAUSE_S, Source, Span
+from vipring.history.members import Departure
+from vipring.history.sources import PAUSE_S, Source, Span
 
 SAME_S: Final = 0.25
 """Reports that are this close concern the same moment. Frames that cross during a handover are closer."""

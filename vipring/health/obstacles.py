@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from speaker.status import RelayStatus, SpeakerStatus
-from vipring.query.announcements import metallb_nodes
+from vipring.health.announcements import metallb_nodes
 
 
 class Obstacle(NamedTuple):

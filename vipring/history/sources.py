@@ -11,8 +11,8 @@ from math import inf
 from statistics import median
 from typing import Final, NamedTuple, TypeVar
 
-from vipring.timeline.journals import Copy, Journals, Run
-from vipring.timeline.model import Gap, MemberEvent, Witness
+from vipring.history.journals import Copy, Journals, Run
+from vipring.history.model import Gap, MemberEvent, Witness
 
 T = TypeVar("T")
 

@@ -4,7 +4,7 @@ import base64
 import secrets
 
 from speaker.options import SECRET_FILE
-from vipring.migrate.objects import Tree
+from vipring.kube.objects import Tree
 
 
 def random_key() -> str:

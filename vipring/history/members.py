@@ -9,10 +9,10 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from speaker.journal.entries import NodeEntry
-from vipring.query.timeline import NEWS_S
-from vipring.timeline.journals import Run
-from vipring.timeline.model import MemberEvent, SessionEvent
-from vipring.timeline.sources import Source, deaf
+from vipring.history.journals import Run
+from vipring.history.model import MemberEvent, SessionEvent
+from vipring.history.sources import Source, deaf
+from vipring.times import NEWS_S
 
 SUSPICION_S: Final = 60.0
 """A suspicion or a last sign of life explains a death for this long."""

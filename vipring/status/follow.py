@@ -17,9 +17,9 @@ from cluster.text import shown
 from vipring.health.catalog import CATALOG
 from vipring.health.collect import collector, failed, one_speaker
 from vipring.health.overview import EXIT_STATUS, Overview, overview
-from vipring.health.render import show
-from vipring.query.client import SourceError, Where
-from vipring.query.installation import locate
+from vipring.kube.client import SourceError, Where
+from vipring.kube.installation import locate
+from vipring.status.render import show
 from vipring.tables import footnote
 from vipring.terminal import console, print_json, tell
 

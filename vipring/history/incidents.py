@@ -10,9 +10,9 @@ from typing import Final, NamedTuple, TypeVar
 from rich.console import Console
 
 from speaker.journal.causes import Cause, in_words
+from vipring.history.merge import GROUP_S
+from vipring.history.model import Gap, MemberEvent, Move, SessionEvent, Timeline
 from vipring.tables import conclude, footnote, say, some
-from vipring.timeline.merge import GROUP_S
-from vipring.timeline.model import Gap, MemberEvent, Move, SessionEvent, Timeline
 
 Event = TypeVar("Event", MemberEvent, SessionEvent)
 

@@ -8,8 +8,7 @@ from collections.abc import Collection, Iterable, Iterator
 from itertools import pairwise
 from typing import Final
 
-from vipring.migrate.metallb import SAVED, unpacked
-from vipring.migrate.objects import CRD, LAST_APPLIED, Tree
+from vipring.kube.objects import CRD, LAST_APPLIED, Tree
 
 _WORD: Final = r"(?:(?<![a-z])(?:api)?key|secret|passw(?:or)?d|(?<![a-z])pass|token|credentials?)"
 _NAME: Final = re.compile(rf"{_WORD}$", re.IGNORECASE)
@@ -28,11 +27,7 @@ _VARIABLE: Final = re.compile(r"\$\(([\w.-]+)\)")
 
 
 def secrets_in(tree: Tree) -> set[str]:
-    """The keys and passwords of an object, also in `last-applied-configuration` and in what a move has saved."""
-    if tree["kind"] == "Secret" and tree["metadata"]["name"] == SAVED:
-        saved = unpacked(tree)
-        trees = (saved.daemon_set, saved.deployment, *saved.leftovers, *saved.frr_daemons)
-        return set().union(*map(secrets_in, trees))
+    """The keys and passwords of an object, also in `last-applied-configuration`."""
     return set() if tree["kind"] == CRD else set(filter(None, _walk(tree)))
 
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from copy import deepcopy
 from typing import Any, Final, NamedTuple
 
 from typing_extensions import override
 
-from cluster.config.resources.kinds import BGP_STATUS, KINDS, L2_STATUS
+from cluster.config.resources.kinds import BGP_STATUS, GROUP, KINDS, L2_STATUS
 from speaker.decide.protocols import BGP, LAYER2
 
 Tree = dict[str, Any]
@@ -18,6 +18,8 @@ WEBHOOKS: Final = "ValidatingWebhookConfiguration"
 ROLES: Final = ("ClusterRole", "Role")
 BINDINGS: Final = ("ClusterRoleBinding", "RoleBinding")
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
+REVISION: Final = "vipring.io/revision"
+"""A label of the Pods that a move makes. Its value changes with image and manifest."""
 STATUS_KINDS: Final = {LAYER2: L2_STATUS.name, BGP: BGP_STATUS.name}
 
 _VERSIONS: Final = {
@@ -128,3 +130,24 @@ def covers(live: object, wanted: object) -> bool:
     if isinstance(live, list) and isinstance(wanted, list):
         return len(live) == len(wanted) and all(map(covers, live, wanted))
     return live == wanted
+
+
+def webhooks(cluster: Store, namespace: str, group: str = GROUP) -> list[Ref]:
+    """The configurations whose webhooks all check this API group and are served from this namespace."""
+    return [
+        ref
+        for ref, tree in of_kind(cluster, WEBHOOKS).items()
+        if tree.get("webhooks")
+        and all(
+            at(hook, "clientConfig", "service").get("namespace") == namespace
+            and any(group in rule["apiGroups"] for rule in hook.get("rules", ()))
+            for hook in tree["webhooks"]
+        )
+    ]
+
+
+def of_kubernetes(version: Tree) -> Iterator[str]:
+    """Why the API server with this /version cannot check the resources without a webhook."""
+    minor = str(version.get("minor")).rstrip("+")
+    if minor.isdigit() and int(minor) < 25:
+        yield f"this is Kubernetes 1.{minor}; vipring's CRDs need 1.25 or later"

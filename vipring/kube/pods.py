@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
-from cluster.objects import Object, ObjectMeta, Pod, PodSpec, PodStatus
+from cluster.objects import Container, Object, ObjectMeta, Pod, PodSpec, PodStatus
 from speaker.ring.compatibility import program_of, speaker_of
 
 if TYPE_CHECKING:
@@ -51,9 +51,22 @@ class Affinity(Object, frozen=True):
     node_affinity: NodeAffinity = NodeAffinity()
 
 
-class RunningSpec(PodSpec, frozen=True):
-    """Pod.spec with the Pod's affinity."""
+class Resources(Object, frozen=True):
+    """Container.resources."""
 
+    limits: dict[str, str | float] = {}
+
+
+class LimitedContainer(Container, frozen=True):
+    """A container with its limits."""
+
+    resources: Resources = Resources()
+
+
+class RunningSpec(PodSpec, frozen=True):
+    """Pod.spec with the Pod's affinity and limits."""
+
+    containers: list[LimitedContainer] = []  # type: ignore[assignment]  # it is frozen
     affinity: Affinity = Affinity()
 
 
@@ -122,12 +135,8 @@ class RunningPod(Pod, frozen=True):
     @property
     def http_port(self) -> int | None:
         """The --port of vipring's speaker or controller, where it has one."""
-        for container in self.spec.containers:
-            words = [*container.command, *container.args]
-            ports = re.findall(r" --?port[= ]([0-9]{1,5})\b", " ".join(words))
-            if ports and {"speaker", "controller"} & {*words[:2]}:
-                return int(ports[-1])
-        return None
+        ports = (each.flags.get("port") or "" for each in self.spec.containers if each.role)
+        return next((int(port) for port in ports if re.fullmatch("[0-9]{1,5}", port)), None)
 
     @property
     def ready(self) -> bool:
@@ -179,11 +188,6 @@ async def controllers(client: ApiClient, namespace: str, beside: Iterable[Runnin
     for release in sorted({pod.release for pod in beside if pod.release}):
         found += await _listed(client, namespace, f"{release},{_COMPONENT}=controller")
     return _each_once(found)
-
-
-def controller_name(beside: Iterable[RunningPod]) -> str:
-    """The name of the Deployment that belongs to these speakers. A chart gives both workloads the same prefix."""
-    return next((pod.metadata.name.rpartition("speaker-")[0] for pod in beside), "") + "controller"
 
 
 async def _listed(client: ApiClient, namespace: str, labels: str) -> list[RunningPod]:

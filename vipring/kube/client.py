@@ -5,28 +5,27 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Callable, Collection
-from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final, NamedTuple
 from urllib.parse import urlencode
 
+import anyio
 import msgspec
 
 from cluster.errors import ApiError, ClusterError
 from cluster.wire import decode_status
 from speaker.status import SpeakerStatus
+from vipring.kube.fanout import AT_ONCE, Fanout, Silence
+from vipring.kube.pods import RunningPod, speakers
 from vipring.manifests import NAMESPACE
-from vipring.query.pods import RunningPod, controller_name, controllers, speakers
 from vipring.serve import NOT_SHOWN, STATUS
 
 if TYPE_CHECKING:
     from cluster.client import ApiClient
 
-T = TypeVar("T")
 
 ASK_S: Final = 3.0
 """How long one pod may take to answer through the API server before the next one is asked."""
-AT_ONCE: Final = 20
-"""Pods asked side by side where all are."""
 MOST_ASKED: Final = 10
 """Pods asked so at most. They are far apart in the order of their nodes' names: those of a rack may have died together."""
 NO_SERVICE: Final = "/"
@@ -92,8 +91,6 @@ def fetch_status(
     """
     if where.url:
         return _from_url(where, where.url, service, view)
-    import anyio
-
     return anyio.run(_from_api, where, service, tell, view)
 
 
@@ -120,38 +117,35 @@ def survey(
     if where.url:
         status = _from_url(where, where.url, service)
         return Survey({status.node: status}, {})
-    import anyio
-
     return anyio.run(_all_from_api, where, service, nodes or ([where.node] if where.node else None), tell)
 
 
 async def _all_from_api(
     where: Where, service: str, nodes: Collection[str] | None, tell: Callable[[str], None]
 ) -> Survey:
-    import anyio
-
     heard: dict[str, SpeakerStatus] = {}
     unanswered: dict[str, str] = {}
-    turns = anyio.CapacityLimiter(AT_ONCE)
 
-    async def one(node: str, pods: list[RunningPod]) -> None:
-        async with turns:
-            try:
-                heard[node] = await ask(client, replace(where, node=node), pods, service, lambda _: None)
-            except (SourceError, ClusterError) as error:
-                unanswered[node] = str(error)
-                tell(f"{node}: {error}")
+    async def one(node: str, pod: RunningPod) -> None:
+        path = proxied(where, pod.metadata.name, pod.http_port)
+        answer: SpeakerStatus | Silence = Silence("its Pod does not run")
+        if pod.status.phase == "Running":
+            answer = await fanout.get(path, SpeakerStatus, where.ask_s, service=service)
+        if isinstance(answer, Silence):
+            unanswered[node] = f"speaker {pod.metadata.name} does not answer: {answer.why}"
+            tell(f"{node}: {unanswered[node]}")
+        else:
+            heard[node] = answer
 
     try:
         async with where.client() as client:
-            pods = await speakers(client, where.namespace)
-            by_node: dict[str, list[RunningPod]] = {}
-            for pod in pods:
-                if pod.spec.node_name and (nodes is None or pod.spec.node_name in nodes):
-                    by_node.setdefault(pod.spec.node_name, []).append(pod)
+            fanout, pods = Fanout(client), await speakers(client, where.namespace)
+            # An update can leave two Pods on a node.
+            best_last = sorted(pods, key=lambda pod: (pod.status.phase == "Running", pod.ready))
             async with anyio.create_task_group() as tasks:
-                for node, there in by_node.items():
-                    tasks.start_soon(one, node, there)
+                for node, pod in {pod.spec.node_name: pod for pod in best_last}.items():
+                    if node and (nodes is None or node in nodes):
+                        tasks.start_soon(one, node, pod)
     except ClusterError as error:
         raise SourceError(str(error)) from None
     if not heard:
@@ -198,52 +192,9 @@ async def _from_api(
         raise SourceError(str(error)) from None
 
 
-def fetch_hindrance(where: Where, service: str) -> str:
-    """Why the controller has given a Service no address, asked through the API server. Raises SourceError."""
-    import anyio
-
-    return anyio.run(_hindrance, where, service)
-
-
-async def _hindrance(where: Where, service: str) -> str:
-    import anyio
-
-    from controller.status import ControllerStatus
-    from vipring.query.allocation import hindrance_among
-
-    answers: dict[str, ControllerStatus | str] = {}
-
-    async def one(pod: RunningPod) -> None:
-        try:
-            answers[pod.metadata.name] = status = await _get(client, where, pod, ControllerStatus)
-            if status.at_work:
-                tasks.cancel_scope.cancel()
-        except (ClusterError, TimeoutError) as error:
-            answers[pod.metadata.name] = str(error) or f"nothing within {where.ask_s:g} s"
-
-    try:
-        async with where.client() as client:
-            beside = await speakers(client, where.namespace)
-            pods = await controllers(client, where.namespace, beside)
-            async with anyio.create_task_group() as tasks:
-                for pod in sorted(pods, key=lambda pod: not pod.ready)[:MOST_ASKED]:
-                    tasks.start_soon(one, pod)
-    except ClusterError as error:
-        raise SourceError(str(error)) from None
-    return where.advice(hindrance_among(service, where.namespace, pods, answers, controller_name(beside)))
-
-
 def proxied(where: Where, pod: str, port: int | None, path: str = STATUS) -> str:
     """The API server's path that leads to `path` of a Pod. `port` is the one that the Pod names, if any."""
     return f"/api/v1/namespaces/{where.namespace}/pods/{pod}:{port or where.port}/proxy{path}"
-
-
-async def _get(client: ApiClient, where: Where, pod: RunningPod, model: type[T], **params: str) -> T:
-    """The /status of a pod, by the API server's proxy. Raises ClusterError, and TimeoutError after `ask_s`."""
-    import anyio
-
-    with anyio.fail_after(where.ask_s):
-        return await client.get(proxied(where, pod.metadata.name, pod.http_port), model, **params)
 
 
 def _candidates(where: Where, pods: list[RunningPod]) -> list[RunningPod]:
@@ -285,7 +236,10 @@ async def ask(
     for pod in pods:
         name = f"speaker {pod.metadata.name} on {pod.spec.node_name}"
         try:
-            return await _get(client, where, pod, SpeakerStatus, **params)
+            with anyio.fail_after(where.ask_s):
+                return await client.get(
+                    proxied(where, pod.metadata.name, pod.http_port), SpeakerStatus, **params
+                )
         except TimeoutError:
             tell(f"{name} does not answer: nothing within {where.ask_s:g} s")
         except ApiError as error:

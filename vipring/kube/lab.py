@@ -21,7 +21,7 @@ from cluster.files import read_bytes
 from cluster.kubeconfig import kubeconfig_access, kubeconfig_paths
 from cluster.text import shown
 from cluster.yamlfiles import first_document
-from vipring.query.client import Where
+from vipring.kube.client import Where
 
 EXTENSION: Final = "vipring.io/lab"
 

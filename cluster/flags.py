@@ -1,0 +1,34 @@
+"""The flags in a container's command line, as vipring's processes and Go programs read them. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Mapping
+from typing import Final
+
+_TRUE: Final = frozenset({"1", "t", "true"})
+_SECRET: Final = "ml-secret-key"  # noqa: S105 - a flag's name
+
+
+def flags_of(words: Iterable[str], switches: Container[str] = ()) -> dict[str, str | None]:
+    """The last value of each flag, by its name without dashes. It is None for a flag without a value.
+
+    `switches` are a Go program's boolean flags, which take a value only after `=`. vipring's take the next word too.
+    """
+    found: dict[str, str | None] = {}
+    awaiting = ""
+    for word in words:
+        # A key that begins with a dash must not be shown as an unknown flag.
+        if word.startswith("-") and awaiting != _SECRET:
+            name, equals, value = word.lstrip("-").partition("=")
+            found[name] = value if equals else None
+            awaiting = "" if equals or name in switches else name
+        elif awaiting:
+            found[awaiting], awaiting = word, ""
+    return found
+
+
+def is_on(flags: Mapping[str, str | None], name: str, *, default: bool = False) -> bool:
+    """Whether a boolean flag is true. It is if it stands alone."""
+    if name not in flags:
+        return default
+    return (value := flags[name]) is None or value.lower() in _TRUE

@@ -1,0 +1,72 @@
+"""The codes of /status, also for releases before 0.3.0, which have only sentences. No other module reads a sentence. Pure.
+
+The texts here are those of the releases, so they never change.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Final
+
+from speaker.status import BfdFault, PeerStatus, SpeakerStatus, Unready
+
+if TYPE_CHECKING:
+    from controller import status as controller
+    from speaker import status as speaker
+
+_UNREADY: Final = {
+    "leaving": Unready.LEAVING,
+    "waiting for the first list": Unready.FIRST_LIST,
+    "no configuration could be loaded yet": Unready.NO_CONFIG,
+    "no Pod has the ring's labels": Unready.NO_RING_PODS,
+    "waiting for the ring": Unready.RING,
+    "waiting for the Pod network": Unready.POD_NETWORK,
+    "the responder has ended": Unready.RESPONDER_ENDED,
+    "no interface to announce on": Unready.NO_INTERFACE,
+    "nobody is heard on": Unready.LINK_CUT,
+    "waiting for kube-proxy": Unready.KUBE_PROXY,
+    "the relay is unavailable": Unready.RELAY_UNAVAILABLE,
+    "waiting for the relay": Unready.RELAY,
+    "BGP routes may be missing": Unready.ROUTES_MISSING,
+    "no BGP session": Unready.NO_SESSION,
+}
+_PENDING: Final = {
+    "unknown pool": "unknownPool",
+    r"^no available IPs(?!:| in pool \S+:)|address is left": "poolExhausted",
+}
+
+
+def unready(status: SpeakerStatus) -> str:
+    """Why a speaker is not ready, as an `Unready`. Empty if it is ready, or does not say why not."""
+    return status.not_ready_code or unready_by_text(status.not_ready)
+
+
+def unready_by_text(text: str) -> str:
+    """The same from /readyz, for a speaker whose /status lacks even the sentence."""
+    return next((code for beginning, code in _UNREADY.items() if text.startswith(beginning)), "")
+
+
+def router(session: PeerStatus) -> str:
+    """The router's address and port, without the source address that tells a node's sessions apart."""
+    return session.router or session.peer.partition(" from ")[0]
+
+
+def bfd_fault(session: PeerStatus) -> str:
+    """What BFD has to do with the session's error, as a `BfdFault`. Empty for nothing."""
+    if session.router:
+        return session.bfd_fault
+    if session.error.startswith("BFD:"):
+        return BfdFault.NOT_UP
+    return BfdFault.ENDED_SESSION if "BFD session down" in session.error else ""
+
+
+def is_refused(config: speaker.ConfigStatus | controller.ConfigStatus) -> bool:
+    """Whether the configuration's error is about its content, and not that there is none."""
+    missing = config.error == "the ConfigMap is missing" if config.missing is None else config.missing
+    return bool(config.error) and not missing
+
+
+def pending(status: controller.ControllerStatus, service: str) -> str:
+    """Why a Service in `pending` has no address: unknownPool, poolExhausted or other."""
+    by_text = (code for pattern, code in _PENDING.items() if re.search(pattern, status.pending[service]))
+    return status.pending_codes.get(service) or next(by_text, "other")

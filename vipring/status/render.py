@@ -1,0 +1,143 @@
+"""What `vipring status` prints for people."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from datetime import UTC, datetime
+from typing import Final, TypeVar
+
+from rich.console import Console
+
+from vipring import tables
+from vipring.health.overview import AddressRow, Overview, PeerRow, SpeakerRow
+from vipring.health.render import show_finding, show_verdict
+from vipring.health.words import counted
+
+T = TypeVar("T")
+MOST: Final = 10
+"""The rows of a table, or the findings, that are shown without --all. Those with trouble come first then."""
+
+
+def show(
+    console: Console, known: Overview, advice: Callable[[str], str], *, everything: bool = False
+) -> None:
+    """The verdict, the findings, and the tables."""
+    most = None if everything else MOST
+    show_verdict(console, known.verdict, known.summary)
+    for found in known.findings[:most]:
+        show_finding(console, found, advice)
+    _rest(console, [each.id for each in known.findings[MOST:] if most], "finding")
+    if known.verdict == "unknown" and known.findings[0].severity == "error":
+        return
+    now = datetime.fromisoformat(known.taken[:19]).replace(tzinfo=UTC)
+
+    def section(
+        noun: str,
+        headers: str,
+        items: Sequence[T],
+        cells: Callable[[T], Iterable[str]],
+        state: Callable[[T], str],
+        well: str,
+    ) -> None:
+        if not items:
+            return
+        if most is not None and len(items) > most:
+            items = sorted(items, key=lambda each: state(each) == well)
+        rows = tables.table(*headers.split())
+        for each in items[:most]:
+            rows.add_row(*(cell or "-" for cell in cells(each)))
+        console.line()
+        tables.print_table(console, rows)
+        _rest(console, [state(each) for each in items[MOST:] if most], noun)
+
+    section(
+        "speaker",
+        "SPEAKER RING ADDRESSES RELAY VERSION AGE STATE",
+        known.speakers,
+        lambda each: _speaker(each, now),
+        lambda each: each.state,
+        "ready",
+    )
+    section(
+        "controller",
+        "CONTROLLER NODE STATE",
+        known.controllers,
+        lambda each: (each.pod, each.node, _because(each.state, each.reason)),
+        lambda each: each.state,
+        "standby",
+    )
+    section(
+        "pool",
+        "POOL USED SIZE SERVICES",
+        known.pools,
+        lambda each: (each.name, str(each.used), _size(each.capacity), str(each.services)),
+        lambda each: "full" if each.used >= each.capacity else "not full",
+        "not full",
+    )
+    section(
+        "peer",
+        "PEER AS ESTABLISHED ROUTES BFD",
+        known.peers,
+        _peer,
+        lambda each: "up" if each.established == len(each.sessions) else "not up",
+        "up",
+    )
+    section(
+        "address",
+        "ADDRESS SERVICE PROTOCOL OWNER SUCCESSOR AGE STATE",
+        known.addresses,
+        lambda each: _address(each, now),
+        lambda each: each.state,
+        "announced",
+    )
+
+
+def _rest(console: Console, states: list[str], noun: str) -> None:
+    if states:
+        kinds = ", ".join(f"{count} {state}" for state, count in Counter(states).most_common())
+        tables.footnote(console, f"and {counted(len(states), f'more {noun}')} ({kinds}); --all shows them")
+
+
+def _because(state: str, reason: str) -> str:
+    return f"{state}: {reason}" if reason else state
+
+
+def _size(count: int) -> str:
+    """An IPv6 pool can have more addresses than a column has room for."""
+    return str(count) if count < 10**9 else f"{count:.1e}"
+
+
+def _speaker(row: SpeakerRow, now: datetime) -> Iterable[str]:
+    count = str(row.addresses) if row.since else ""
+    return (
+        row.node,
+        row.ring,
+        count,
+        row.relay,
+        row.version,
+        tables.age(row.since, now),
+        _because(row.state, row.reason),
+    )
+
+
+def _peer(row: PeerRow) -> Iterable[str]:
+    watched = [each for each in row.sessions if each.bfd]
+    bfd = f"{sum(each.bfd == 'up' for each in watched)}/{len(watched)}" if watched else ""
+    routes = sum(each.routes for each in row.sessions)
+    return row.peer, str(row.asn or ""), f"{row.established}/{len(row.sessions)}", str(routes), bfd
+
+
+def _address(row: AddressRow, now: datetime) -> Iterable[str]:
+    routers = ",".join(row.nodes) if row.node_count <= len(row.nodes) else counted(row.node_count, "node")
+    services = row.services[0] + tables.more(len(row.services) - 1) if row.services else "(a next hop)"
+    age = tables.age(row.since, now)
+    return (
+        row.address,
+        services,
+        row.protocol,
+        row.owner or routers,
+        row.successor or "",
+        age,
+        _because(row.state, row.reason),
+    )

@@ -1,0 +1,39 @@
+"""Times as users and logs write them. Pure."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+NEWS_S: Final = 3.0
+"""How long news may take to reach everybody. A member passes a message on for 4 * ceil(log10(n + 1)) rounds of 0.2 s
+(memberlist's RetransmitMult and GossipInterval), 2.4 s in a ring of 998; the rest is for clocks that differ."""
+MOMENTS_ALLOWED: Final = (
+    "2026-11-22T10:00:00Z, also with a fraction or an offset such as +02:00; without either it is UTC"
+)
+NS_PER_S: Final = 1_000_000_000
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_RFC3339: Final = re.compile(
+    r"(\d{4}-\d\d-\d\d)[Tt ](\d\d:\d\d:\d\d)(?:\.(\d+))?(?:[Zz]| UTC|([+-])(\d\d):(\d\d))?", re.ASCII
+)
+
+
+def moment(ts: str) -> int | None:
+    """Nanoseconds since the epoch of an RFC 3339 moment, UTC where it names no zone; None for anything else.
+
+    Digits beyond the ninth of a fraction are dropped.
+    """
+    found = _RFC3339.fullmatch(ts)
+    if found is None:
+        return None
+    day, clock, fraction, sign, hours, minutes = found.groups()
+    try:
+        wall = datetime.fromisoformat(f"{day}T{clock}+00:00")
+    except ValueError:
+        return None
+    seconds = (wall - _EPOCH) // timedelta(seconds=1)
+    if sign is not None:
+        offset = int(hours) * 3600 + int(minutes) * 60
+        seconds += offset if sign == "-" else -offset
+    return seconds * NS_PER_S + int((fraction or "")[:9].ljust(9, "0"))
