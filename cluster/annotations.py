@@ -1,4 +1,4 @@
-"""The annotations of Services and pools: where an address comes from, and how it is served."""
+"""The annotations of Services and pools, and the labels of Nodes: where an address comes from, and how it is served."""
 
 from __future__ import annotations
 
@@ -18,6 +18,10 @@ RESERVED: Final = "vipring.io/reserved-ips"
 """Written by the controller: the addresses of a Service whose status another controller overwrites."""
 SPREAD: Final = "vipring.io/spread"
 """On a Service or a pool: new connections are spread over the nodes (docs/spread.md)."""
+EXCLUDE_LABEL: Final = "node.kubernetes.io/exclude-from-external-load-balancers"
+"""Label that keeps a node from announcing addresses, whatever its value. kubeadm puts it on control-plane nodes."""
+MAINTENANCE_LABEL: Final = "vipring.io/maintenance"
+"""Label that moves a node's addresses to others, whatever the flags say; with the value `false` it counts for nothing."""
 
 
 def flag(annotations: Mapping[str, str], key: str) -> bool | None:

@@ -65,6 +65,7 @@ class Cluster:
     def _add(self, number):
         address, keys = str(IPv4Address("198.19.0.0") + number), (f"team-{number % 40}/web-{number}",)
         if self.routed and number % self.routed == 0:
+            address = str(IPv4Address("198.19.128.0") + number)
             first = tuple(sorted(self.alive)[:RANKED])
             self.rows.append(
                 AddressStatus(
@@ -117,7 +118,7 @@ class Cluster:
             vips=tuple(self.owned[node]),
             config=ConfigStatus(True, False, pools=("default",), source="resources"),
             api=ApiStatus(True),
-            responder=ResponderStatus(7, ("eth0",), "valid", ("198.18.0.0/15",)),
+            responder=ResponderStatus(7, ("eth0",), "valid", ("198.18.0.0/16", "198.19.0.0/17")),
             peers=(PeerStatus(ROUTER, 64512, 64513, "established", self.ago(7200), routes=routes),)
             if routes
             else (),

@@ -148,6 +148,44 @@ async def pool_without_advertisement(lab):
         yield "default/quiet", "dvertisement"
 
 
+@fault("PoolOutsideSubnet", slow=8)
+async def pool_outside_the_subnet(lab):
+    pool = resource("IPAddressPool", "offnet", addresses=["198.19.222.0/28"], autoAssign=False)
+    advertisement = resource("L2Advertisement", "offnet", ipAddressPools=["offnet"])
+    async with created(lab, pool, advertisement), created(lab, annotated(tcp_service("far"), "offnet")):
+        yield "pool offnet", "198.19.222.0", "the nodes have 198.18."
+
+
+@fault("ClassNotServed", slow=15)
+async def class_that_nobody_serves(lab):
+    async with created(lab, tcp_service("classy", loadBalancerClass="metallb.io/metallb")):
+        yield "default/classy", '"metallb.io/metallb"'
+
+
+@fault("WrongNamespace")
+async def pool_in_another_namespace(lab):
+    pool = resource("IPAddressPool", "astray", addresses=["198.18.4.0/28"])
+    pool["metadata"]["namespace"] = "default"
+    async with created(lab, pool), created(lab, annotated(tcp_service("waits"), "astray")):
+        yield "error WrongNamespace", "IPAddressPool default/astray", install.NAMESPACE
+
+
+@fault("MisspeltKey", slow=6)
+async def misspelt_annotation(lab):
+    service = tcp_service("typo")
+    service["metadata"]["annotations"] = {"metallb.io/loadBalancerIP": "198.18.1.77"}
+    async with created(lab, service):
+        yield "default/typo", "did you mean the annotation metallb.io/loadBalancerIPs?"
+
+
+@fault("AnnotationIgnored", slow=6)
+async def yes_in_place_of_true(lab):
+    service = tcp_service("yes")
+    service["metadata"]["annotations"] = {"vipring.io/spread": "yes"}
+    async with created(lab, service):
+        yield "default/yes", '"true" or "false"'
+
+
 @fault("SingleNodeService")
 async def all_pods_on_one_node(lab):
     pod = "/api/v1/namespaces/default/pods/echo-n2"
@@ -284,6 +322,15 @@ async def no_net_admin(lab):
 async def missing_image(lab):
     async with altered_speaker(lab, "n2", lambda each: each.update(image="example/nothing:1")):
         yield "n2", "Image"
+
+
+@fault("NodeWithoutSpeaker", slow=20)
+async def taint_and_an_update(lab):
+    taint = {"spec": {"taints": [{"key": "gpu", "value": "yes", "effect": "NoSchedule"}]}}
+    async with patched(lab, "/api/v1/nodes/n2", taint, {"spec": {"taints": None}}):
+        pod = (await Stage(lab).speaker_pods())["n2"].metadata.name
+        await lab.api.delete(f"/api/v1/namespaces/{install.NAMESPACE}/pods/{pod}")
+        yield "node n2:", "gpu:NoSchedule"
 
 
 @fault("ConfigRefused")

@@ -10,6 +10,7 @@ import anyio
 import msgspec
 import pytest
 import yaml
+from typer.testing import CliRunner
 
 from chaos import install
 from chaos.lab.apiserver.audit import WRITES
@@ -28,13 +29,25 @@ from tests.lab.doctor_faults import (
     service_lb,
 )
 from tests.lab.doctor_lab import BGP_PASSWORD, RING_KEY, doctor, empty_lab, install_vipring
+from vipring.cli import app
 from vipring.doctor.run import Wanted, examine
+from vipring.health.catalog import CATALOG, Subject
 from vipring.health.findings import findings
 from vipring.kube.client import Where
 from vipring.kube.objects import LAST_APPLIED
 
 pytestmark = pytest.mark.timeout(420)
 WITHIN_S = 60
+ONLY_DOCTOR = {
+    "ConnectionFailed",
+    "SingleNodeService",
+    "StrictArpOff",
+    "OtherLoadBalancer",
+    "LeftoverWebhook",
+    "CpuLimit",
+    "AddressFlapping",
+}
+"""Their checks are slow, or need further rights."""
 
 
 @pytest.fixture(scope="module")
@@ -63,6 +76,42 @@ async def found(lab):
     """doctor's findings without the start of an interpreter, for waiting."""
     snapshot, _ = await examine(Where(kubeconfig=str(lab.kubeconfig)), Wanted(), lambda _: None)
     return findings(snapshot)
+
+
+async def document(lab, *words):
+    """A command's exit status and JSON. It connects to no Service, so it needs no interpreter on the client."""
+    asked = [*words, "--json", f"--kubeconfig={lab.kubeconfig}"]
+    done = await anyio.to_thread.run_sync(CliRunner().invoke, app, asked)
+    assert done.stdout, (words, done.stderr, done.exception)
+    return done.exit_code, json.loads(done.stdout)
+
+
+async def contradictions(lab, kind):
+    """Where a command that has the subject of the fault `kind` says something else than `status`."""
+    _, status = await document(lab, "status")
+    fault = next((each for each in status["findings"] if each["id"] == kind), None)
+    if fault is None:
+        return [] if kind in ONLY_DOCTOR else [f"status lacks {kind}"]
+    subject, service = CATALOG[kind].subject, next(iter(fault["services"]), "default/web")
+    commands = {
+        ("members",): Subject.RING in subject,
+        ("peers",): Subject.BGP in subject,
+        ("plan", "--live"): Subject.CONFIG in subject or fault["services"],
+        ("explain", service): subject & (Subject.RING | Subject.CONFIG) or fault["services"],
+        ("explain", "default/routed"): Subject.BGP in subject,
+    }
+    known = {(each["id"], each["severity"], *each["nodes"]) for each in status["findings"]}
+    lines = []
+    for words, has_subject in commands.items():
+        code, said = await document(lab, *words)
+        shown = {(each["id"], each["severity"], *each["nodes"]) for each in said.get("findings", ())}
+        if has_subject and (kind, fault["severity"], *fault["nodes"]) not in shown:
+            lines.append(f"{words} lacks {kind}")
+        if shown - known:
+            lines.append(f"only {words} has {shown - known}")
+        if code and status["summary"].startswith("All is well:"):
+            lines.append(f"{words} fails while all is well: {said['errors']}")
+    return lines
 
 
 async def healthy(lab):
@@ -201,7 +250,7 @@ async def test_a_rolling_update_raises_no_error(lab):
         for name, (*_, slow) in FAULTS.items()
     ],
 )
-async def test_the_first_three_lines_name_cause_and_node(lab, name):
+async def test_the_first_three_lines_name_cause_and_node_and_no_command_contradicts(lab, name):
     inject, kind, arguments, slow = FAULTS[name]
     await healthy(lab)
     async with inject(lab) as words:
@@ -213,5 +262,7 @@ async def test_the_first_three_lines_name_cause_and_node(lab, name):
         if not arguments:
             await eventually(lambda: found(lab), lambda all_: all_ and all_[0].id == kind, 1, WITHIN_S + slow)
         said = await eventually(lambda: doctor(lab, *arguments), named, 2, WITHIN_S + slow)
-    print(said.text)
+        print(said.text)
+        # The commands run one after the other, so a fault that is still spreading may need a second look.
+        await eventually(lambda: contradictions(lab, kind), lambda lines: not lines, 1, WITHIN_S)
     assert (said.code == 0) == said.text.splitlines()[1].startswith("note ")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from vipring.health.catalog import Finding
+from vipring.health.catalog import CATALOG, Finding
 from vipring.health.inspection import Connection, Inspection
 from vipring.health.overview import Overview, Verdict, overview
 from vipring.health.snapshot import Snapshot
@@ -48,12 +48,8 @@ def _judged(known: Overview, seen: Inspection, *, services_listed: bool) -> tupl
         return "unknown", "Cannot tell whether the cluster is ready for vipring: not everything was checked."
     if not faults and seen.connections is not None and not services_listed:
         return "unknown", "Cannot tell whether clients reach all addresses: the Services could not be listed."
-    no_relay = {node for each in known.findings if each.id == "RelayUnavailable" for node in each.nodes}
-    if not faults and no_relay:
-        # It stays a note, with the exit status 0: some kernels and proxies can never have the relay.
-        nodes = counted(len(no_relay), "node")
-        return known.verdict, f"The relay is unavailable on {nodes}, so moves reset open connections."
-    if not faults and any(each.id == "NotChecked" for each in known.findings):
+    doubtful = any(CATALOG[each.id].caveat for each in known.findings)
+    if not faults and not doubtful and any(each.id == "NotChecked" for each in known.findings):
         return known.verdict, "No fault was found, but not everything was checked."
     if seen.before_install:
         return (

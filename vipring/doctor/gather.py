@@ -11,11 +11,12 @@ import msgspec
 
 from cluster.config.resources.kinds import CONFIGURING
 from vipring import __version__
-from vipring.doctor.inspector import failure_of, if_there
+from vipring.doctor.inspector import failure_of
 from vipring.health.bundle import Bundle
 from vipring.health.snapshot import Snapshot
 from vipring.history.journals import Journals
 from vipring.kube.censor import Censor, names_in, reduced, secrets_of
+from vipring.kube.client import if_there
 from vipring.kube.fanout import AT_ONCE
 from vipring.kube.objects import Ref, Tree, at
 from vipring.kube.pods import RunningPod

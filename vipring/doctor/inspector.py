@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import anyio
 from msgspec.structs import replace
@@ -15,13 +15,13 @@ from vipring.doctor import facts
 from vipring.health.environment import BALANCERS, STRICT_ARP, WEBHOOKS_CHECK
 from vipring.health.inspection import Balancer, Inspection, Webhook
 from vipring.health.snapshot import Snapshot
+from vipring.kube.client import if_there
 from vipring.kube.objects import CRD, WEBHOOKS, Ref, Tree, of_kubernetes
 from vipring.kube.pods import RunningPod
 
 if TYPE_CHECKING:
     from cluster.client import ApiClient
 
-T = TypeVar("T")
 
 WAIT_S: Final = 30.0
 """How long the API server may take over the data of one check."""
@@ -68,16 +68,6 @@ async def failure_of(read: Callable[[], Awaitable[None]], wait_s: float = WAIT_S
     except TimeoutError:
         return f"no answer within {wait_s:g} s"
     return ""
-
-
-async def if_there(answer: Awaitable[T]) -> T | None:
-    """None where the object or its kind does not exist. Raises any other ClusterError."""
-    try:
-        return await answer
-    except ClusterError as error:
-        if error.status == 404:
-            return None
-        raise
 
 
 class _Reader:

@@ -318,7 +318,7 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
             cause = missing(first, table, snapshot.namespace)
         else:
             cause = why_nobody(problem, first.endpoints)
-        example = f"{keys[0]}, for one: " if len(keys) > 1 else ""
+        example = f"for example {keys[0]}: " if len(keys) > 1 else ""
         yield finding(kind, what, example + cause, remedy, services=keys, severity="note" if empty else None)
 
 

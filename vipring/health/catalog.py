@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from enum import Flag, auto
 from typing import Final, Literal, NamedTuple, TypeAlias
 
 import msgspec
@@ -13,6 +14,15 @@ Severity: TypeAlias = Literal["error", "warning", "note"]
 SEVERITIES: Final[tuple[Severity, ...]] = ("error", "warning", "note")
 """The worst first."""
 MANUAL: Final = "docs/trouble.md"
+
+
+class Subject(Flag):
+    """What a finding is about, besides the Services that it names. `members`, `peers` and `plan --live` each show one."""
+
+    NONE = 0
+    RING = auto()
+    BGP = auto()
+    CONFIG = auto()
 
 
 class Kind(NamedTuple):
@@ -26,8 +36,20 @@ class Kind(NamedTuple):
     explains: tuple[str, ...] = ()
     passing: bool = False
     blind: bool = False
+    subject: Subject = Subject.NONE
+    by_service: bool = False
+    """It explains only findings that name none but its own Services."""
+    caveat: str = ""
+    """As a note, it keeps the verdict from saying that all is well. This is said instead."""
 
 
+_RING: Final = Subject.RING
+_SPEAKER: Final = Subject.RING | Subject.BGP
+_BGP: Final = Subject.BGP
+_CONFIG: Final = Subject.CONFIG
+_ALL: Final = _SPEAKER | _CONFIG
+_NO_RELAY: Final = "without the relay a move resets connections and a failover takes longer"
+_OF_NO_API: Final = ("SpeakerNotReady", "ControllerNotReady", "NoLeader")
 _OF_A_CUT: Final = ("TwoOwners", "AddressNotAnnounced", "AddressConflict")
 
 CATALOG: Final[dict[str, Kind]] = {
@@ -36,28 +58,36 @@ CATALOG: Final[dict[str, Kind]] = {
     "StatusUnavailable": Kind("error", blind=True),
     "NotInstalled": Kind("error", blind=True),
     "CannotInstall": Kind("error"),
-    "NodeDown": Kind("warning", ("SpeakerUnreachable", "NoLeader", "AddressNotAnnounced")),
-    "SpeakerAbsent": Kind("warning", ("SpeakerUnreachable", "AddressNotAnnounced")),
-    "SpeakerRestarting": Kind("warning"),
-    "RingOff": Kind("warning", ("SpeakerUnreachable", "RingPartitioned", "TwoOwners")),
-    "RingSecretMismatch": Kind("warning", _OF_A_CUT),
-    "RingPartitioned": Kind("warning", _OF_A_CUT),
-    "SpeakerUnreachable": Kind("warning", _OF_A_CUT),
-    "ApiServerUnreachable": Kind("warning", ("SpeakerNotReady", "ControllerNotReady", "NoLeader")),
-    "ConfigRefused": Kind("warning"),
-    "ConfigMissing": Kind("error"),
-    "LinkCheckFailed": Kind("warning", ("AddressNotAnnounced",)),
-    "SpeakerSilent": Kind("warning"),
+    "NodeDown": Kind("warning", ("SpeakerUnreachable", "NoLeader", "AddressNotAnnounced"), subject=_SPEAKER),
+    "SpeakerAbsent": Kind("warning", ("SpeakerUnreachable", "AddressNotAnnounced"), subject=_SPEAKER),
+    "SpeakerRestarting": Kind("warning", subject=_SPEAKER),
+    "RingOff": Kind("warning", ("SpeakerUnreachable", "RingPartitioned", "TwoOwners"), subject=_RING),
+    "RingSecretMismatch": Kind("warning", _OF_A_CUT, subject=_RING),
+    "RingPartitioned": Kind("warning", _OF_A_CUT, subject=_RING),
+    "SpeakerUnreachable": Kind("warning", _OF_A_CUT, subject=_RING),
+    "StartedWithoutApi": Kind("warning", ("ApiServerUnreachable", "PodStarting", *_OF_NO_API), subject=_ALL),
+    "ApiServerUnreachable": Kind("warning", _OF_NO_API, subject=_ALL),
+    "WrongNamespace": Kind(
+        "note",
+        ("ConfigMissing", "UnknownPool", "ServiceNotAnnounced"),
+        subject=_CONFIG,
+        by_service=True,
+        caveat="a resource is ignored",
+    ),
+    "ConfigRefused": Kind("warning", subject=_ALL),
+    "ConfigMissing": Kind("error", subject=_CONFIG),
+    "LinkCheckFailed": Kind("warning", ("AddressNotAnnounced",), subject=_RING),
+    "SpeakerSilent": Kind("warning", subject=_SPEAKER),
     "StrictArpOff": Kind("error", ("AddressConflict",)),
     "OtherLoadBalancer": Kind("warning"),
     "LeftoverWebhook": Kind("warning"),
     "ControllerAbsent": Kind("warning", ("ServicePending",)),
     "NoLeader": Kind("warning", ("ServicePending",)),
     "ControllerNotReady": Kind("warning"),
-    "BfdDown": Kind("warning"),
-    "BgpSessionDown": Kind("warning"),
-    "BootWait": Kind("note", ("SpeakerNotReady", "PodStarting"), passing=True),
-    "SpeakerNotReady": Kind("warning"),
+    "BfdDown": Kind("warning", subject=_BGP),
+    "BgpSessionDown": Kind("warning", subject=_BGP),
+    "BootWait": Kind("note", ("SpeakerNotReady", "PodStarting"), passing=True, subject=_SPEAKER),
+    "SpeakerNotReady": Kind("warning", subject=_SPEAKER),
     "UnknownPool": Kind("error"),
     "PoolExhausted": Kind("error"),
     "ServicePending": Kind("error"),
@@ -68,17 +98,24 @@ CATALOG: Final[dict[str, Kind]] = {
     "AddressNotAnnounced": Kind("error"),
     "ConnectionFailed": Kind("error"),
     "AddressFlapping": Kind("warning"),
-    "AnnotationIgnored": Kind("warning"),
+    "AnnotationIgnored": Kind("warning", subject=_CONFIG),
     "NotSpread": Kind("warning"),
-    "RelayUnavailable": Kind("note"),
-    "RelayOff": Kind("note"),
+    "ClassNotServed": Kind("note", caveat="a Service has no address"),
+    "PoolOutsideSubnet": Kind("note", caveat="clients may not reach a pool"),
+    "BgpPoolInSubnet": Kind("note", caveat="hosts in the nodes' subnet cannot reach a pool"),
+    "MisspeltKey": Kind("note", subject=_CONFIG, caveat="an annotation or label is ignored"),
+    "NodeWithoutSpeaker": Kind("note", subject=_SPEAKER, caveat="a node has no speaker"),
+    "RelayUnavailable": Kind("note", subject=_RING, caveat=_NO_RELAY),
+    "RelayOff": Kind("note", subject=_RING, caveat=_NO_RELAY),
+    "SpeakerNotTolerated": Kind("note", subject=_RING),
+    "ConfigUnused": Kind("note", subject=_CONFIG),
     "CpuLimit": Kind("warning"),
-    "MixedVersions": Kind("note"),
+    "MixedVersions": Kind("note", subject=_RING),
     "SingleNodeService": Kind("note"),
     "CordonedNodeAnnounces": Kind("note"),
     "PoolAlmostFull": Kind("note"),
-    "Maintenance": Kind("note"),
-    "PodStarting": Kind("note", passing=True),
+    "Maintenance": Kind("note", subject=_SPEAKER),
+    "PodStarting": Kind("note", passing=True, subject=_SPEAKER),
     "ServiceStarting": Kind("note", passing=True),
     "AddressMoving": Kind("note", passing=True),
     "NotChecked": Kind("note"),

@@ -18,24 +18,36 @@ import anyio
 from anyio.abc import TaskGroup
 from msgspec.structs import replace
 
+from cluster.config.resources.kinds import BGP_ADVERTISEMENT, L2_ADVERTISEMENT, PEER, POOL, Resource
 from cluster.errors import ClusterError
-from cluster.objects import Node
 from controller.status import ControllerStatus
 from speaker.status import BRIEF, TABLE, SpeakerStatus
 from vipring.health import objects
 from vipring.health.answers import as_brief, as_table, current_pods, has_changed, teller
+from vipring.health.installation import check_sight
 from vipring.health.snapshot import (
+    RESOURCES,
     Controller,
-    DaemonSetFacts,
     NodeFacts,
     PodFacts,
+    ResourceFacts,
     ServiceFacts,
     Snapshot,
     Speaker,
 )
 from vipring.kube import pods
-from vipring.kube.client import FORBIDDEN, NO_SERVICE, SourceError, Where, fetch_status, proxied
+from vipring.kube.client import (
+    FORBIDDEN,
+    NO_SERVICE,
+    SourceError,
+    Survey,
+    Where,
+    fetch_status,
+    if_there,
+    proxied,
+)
 from vipring.kube.fanout import AT_ONCE, Fanout, Silence
+from vipring.kube.scheduling import PlacedNode
 
 if TYPE_CHECKING:
     from cluster.client import ApiClient
@@ -91,10 +103,12 @@ class Collector:
         self._teller = self._table_answered = ""
         self._no_table: set[str] = set()
         """The nodes whose speakers have failed to give the table, since one last did."""
+        self._listed_nodes: list[PlacedNode] = []
         self._nodes: tuple[NodeFacts, ...] = ()
         self._services: tuple[ServiceFacts, ...] = ()
         self._services_listed = ""
-        self._daemon_sets: tuple[DaemonSetFacts, ...] = ()
+        self._daemon_sets: list[objects.DaemonSet] = []
+        self._resources: tuple[ResourceFacts, ...] = ()
 
     async def snapshot(self) -> Snapshot:
         """The cluster as of now. What cannot be had is said in the snapshot, and nothing is raised."""
@@ -102,6 +116,7 @@ class Collector:
             self._list("pods", self._list_pods, PODS_S),
             self._list("nodes", self._list_nodes, OBJECTS_S),
             self._list("services", self._list_services, OBJECTS_S),
+            self._list(RESOURCES, self._list_resources, OBJECTS_S),
         ]
         if self._first:
             await lists[0].wait()
@@ -144,7 +159,8 @@ class Collector:
             nodes=self._nodes,
             services=self._services,
             services_listed=self._services_listed,
-            daemon_sets=self._daemon_sets,
+            daemon_sets=tuple(map(objects.daemon_set_facts, self._daemon_sets)),
+            resources=self._resources,
             unread=dict(self._unread),
         )
 
@@ -189,6 +205,7 @@ class Collector:
         daemon_sets = await self._list_daemon_sets(speakers)
         self._fanout.round_trip_s = anyio.current_time() - began
         self.pods, self._daemon_sets = speakers, daemon_sets
+        self._place_nodes()
         self._speakers = {
             pod.name: replace(self._speakers.get(pod.name) or Speaker(), node=pod.node, pod=pod)
             for pod in current_pods(objects.pod_facts(each, speaker=True) for each in speakers)
@@ -203,7 +220,7 @@ class Collector:
             name: each for name, each in self._questions.items() if name in listed or name[0] == "/"
         }
 
-    async def _list_daemon_sets(self, speakers: list[pods.RunningPod]) -> tuple[DaemonSetFacts, ...]:
+    async def _list_daemon_sets(self, speakers: list[pods.RunningPod]) -> list[objects.DaemonSet]:
         """Those of the speakers. A Pod's name is its DaemonSet's, with a suffix."""
         try:
             found, _ = await self.client.list(
@@ -211,18 +228,34 @@ class Collector:
             )
         except ClusterError as error:
             self._unread["daemonsets"] = str(error)
-            return ()
+            return []
         self._unread.pop("daemonsets", None)
         names = {pod.metadata.name.rpartition("-")[0] for pod in speakers}
-        return tuple(
-            objects.daemon_set_facts(each)
+        return [
+            each
             for each in found
             if each.metadata.name in names or each.metadata.labels.get("component") == "speaker"
-        )
+        ]
 
     async def _list_nodes(self) -> None:
-        found, _ = await self.client.list("/api/v1/nodes", Node)
-        self._nodes = tuple(map(objects.node_facts, found))
+        self._listed_nodes, _ = await self.client.list("/api/v1/nodes", PlacedNode)
+        self._place_nodes()
+
+    def _place_nodes(self) -> None:
+        self._nodes = tuple(objects.node_facts(each, self._daemon_sets) for each in self._listed_nodes)
+
+    async def _list_resources(self) -> None:
+        """Those of a namespace with other speakers belong to another installation."""
+        found: list[ResourceFacts] = []
+        for kind in (POOL, L2_ADVERTISEMENT, BGP_ADVERTISEMENT, PEER):
+            listed, _ = await if_there(self.client.list(kind.path(), Resource)) or ([], "")
+            found += (objects.resource_facts(kind.name, each.metadata) for each in listed)
+        own = self._where.namespace
+        others = {each.namespace for each in found} - {own}
+        unread = {namespace for namespace in others if not await pods.speakers(self.client, namespace)}
+        self._resources = tuple(
+            each for each in found if each.namespace in unread or (each.namespace == own and each.near_misses)
+        )
 
     async def _list_services(self) -> None:
         began = _now()
@@ -403,3 +436,25 @@ def collect(where: Where) -> Snapshot:
             return await opened.snapshot()
 
     return anyio.run(once)
+
+
+def answers(snapshot: Snapshot, where: Where) -> Survey:
+    """The statuses of the speakers that `where` names, and why the others gave none. Raises SourceError if none did."""
+    named = [each for each in snapshot.speakers if where.url or where.node in (None, each.node)]
+    heard = {each.node: each.status for each in named if each.status is not None}
+    if not heard:
+        why = next((f"{each.cause}; {each.remedy}" for each in check_sight(snapshot)), "")
+        silent = next(
+            (f"the speaker on {each.node} does not answer: {each.silence}" for each in named if each.silence),
+            "",
+        )
+        on = f" on node {where.node}" if where.node else ""
+        raise SourceError(
+            snapshot.failure
+            or where.advice(why)
+            or silent
+            or f"no running speaker{on} in namespace {where.namespace}"
+        )
+    return Survey(
+        heard, {each.node: each.silence or "its Pod does not run" for each in named if each.status is None}
+    )

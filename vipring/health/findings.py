@@ -14,6 +14,7 @@ from vipring.health import (
     datapath,
     environment,
     installation,
+    mistakes,
     reachability,
     resilience,
     sessions,
@@ -29,8 +30,15 @@ Check: TypeAlias = Callable[[Snapshot], Iterable[Finding]]
 CHECKS: Final[tuple[Check, ...]] = (
     installation.check_gaps,
     installation.check_api,
+    installation.check_starts,
     installation.check_config,
     installation.check_annotations,
+    mistakes.check_namespaces,
+    mistakes.check_near_misses,
+    mistakes.check_classes,
+    mistakes.check_subnets,
+    mistakes.check_unused,
+    mistakes.check_taints,
     speakers.check_speakers,
     boot.check_boot_waits,
     speakers.check_restarts,
@@ -89,4 +97,6 @@ def findings(snapshot: Snapshot) -> list[Finding]:
 def _explains(cause: Finding, other: Finding) -> bool:
     if other.id not in CATALOG[cause.id].explains:
         return False
+    if CATALOG[cause.id].by_service:
+        return bool(other.services) and set(other.services) <= set(cause.services)
     return not cause.nodes or not set(cause.nodes).isdisjoint(other.nodes)

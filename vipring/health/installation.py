@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.text import few
-from speaker.status import ServiceDiagnosis
+from speaker.status import ServiceDiagnosis, Unready
 from vipring.health.catalog import Finding, finding
 from vipring.health.sentences import missing, refusal
-from vipring.health.snapshot import Snapshot
+from vipring.health.snapshot import RESOURCES, Snapshot
 from vipring.health.speakers import NO_CONFIG, conditions
 from vipring.health.words import grouped, named
 from vipring.kube import codes
@@ -68,7 +68,7 @@ def check_gaps(snapshot: Snapshot) -> Iterator[Finding]:
         cause = "only this speaker was asked: not the other speakers, nor the controller"
         yield finding("NotChecked", named("node", [*heard]), cause, "leave --url out")
     if old := [node for node, each in heard.items() if not each.view]:
-        cause = "the speaker's version tells less: a Service that nobody announces may be missed"
+        cause = "the speaker is of an earlier version, so a Service that nobody announces may be missed"
         yield finding(
             "NotChecked", named("node", old), cause, "upgrade vipring, or ask `vipring explain SERVICE`"
         )
@@ -83,7 +83,9 @@ def check_gaps(snapshot: Snapshot) -> Iterator[Finding]:
     if heard and lacks_table(snapshot):
         why = snapshot.unread["table"]
         yield finding("StatusUnavailable", "the addresses", why, "try again", severity="warning")
-    if unread := {kind: why for kind, why in snapshot.unread.items() if kind != "table"}:
+    # `status` has never needed the right to list resources.
+    optional = {"table"} if snapshot.inspection is not None else {"table", RESOURCES}
+    if unread := {kind: why for kind, why in snapshot.unread.items() if kind not in optional}:
         cause = f"they could not be listed: {next(iter(unread.values()))}"
         yield finding("NotChecked", few(unread), cause, "check your rights")
 
@@ -104,6 +106,25 @@ def check_api(snapshot: Snapshot) -> Iterator[Finding]:
             f"{' and '.join(who)} cannot read from the API server, so changes wait: {next(iter(errors.values()))}",
             "check the API server, the way to it and the roles; do not restart speakers meanwhile",
             nodes=errors,
+        )
+
+
+def check_starts(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers that have never reached the API server. Unlike others, they have no last known state."""
+    heard = snapshot.heard()
+    blind = {node: each for node, each in heard.items() if codes.unready(each) == Unready.FIRST_LIST}
+    if errors := {node: each.api.error for node, each in blind.items() if each.api.error}:
+        # A speaker that is asked alone knows of others only if they have found it.
+        all_blind = len(blind) == len(heard) and not (
+            snapshot.by_url and any(each.ring.alive > 1 for each in heard.values())
+        )
+        yield finding(
+            "StartedWithoutApi",
+            named("node", [*errors]),
+            f"the speaker has started without the API server, so it announces nothing: {next(iter(errors.values()))}",
+            "restore the API server, or the way to it and the roles; do not restart other speakers meanwhile",
+            nodes=errors,
+            severity="error" if all_blind else None,
         )
 
 

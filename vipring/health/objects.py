@@ -5,11 +5,22 @@ Annotations, arguments and variables stay out, because they can hold secrets.
 
 from __future__ import annotations
 
-from cluster.annotations import SPREAD, bad_flags
-from cluster.objects import Node, Object, Service, ServiceSpec
+from collections.abc import Sequence
+
+from cluster.annotations import POOL_ANNOTATIONS, SPREAD, bad_flags, first_annotation
+from cluster.nearmisses import near_misses
+from cluster.objects import Object, ObjectMeta, Service, ServiceSpec
 from speaker.ring.compatibility import speaker_of
-from vipring.health.snapshot import DaemonSetFacts, NodeFacts, PodFacts, PortFacts, ServiceFacts
+from vipring.health.snapshot import (
+    DaemonSetFacts,
+    NodeFacts,
+    PodFacts,
+    PortFacts,
+    ResourceFacts,
+    ServiceFacts,
+)
 from vipring.kube.pods import DatedMeta, RunningPod
+from vipring.kube.scheduling import PlacedNode, Placement
 
 
 class RangedSpec(ServiceSpec, frozen=True):
@@ -33,10 +44,19 @@ class DaemonSetStatus(Object, frozen=True):
     updated_number_scheduled: int = 0
 
 
+class _Template(Object, frozen=True):
+    spec: Placement = Placement()
+
+
+class _DaemonSetSpec(Object, frozen=True):
+    template: _Template = _Template()
+
+
 class DaemonSet(Object, frozen=True):
     """An apps/v1 DaemonSet."""
 
     metadata: DatedMeta = DatedMeta()
+    spec: _DaemonSetSpec = _DaemonSetSpec()
     status: DaemonSetStatus = DaemonSetStatus()
 
 
@@ -61,6 +81,7 @@ def pod_facts(pod: RunningPod, *, speaker: bool) -> PodFacts:
         image=container.image if container is not None else "",
         metallb=speaker and pod.runs_metallb,
         port=pod.http_port,
+        lb_class=(container.flags.get("lb-class") or "") if container is not None else None,
     )
 
 
@@ -85,11 +106,18 @@ def _started_before(pod: RunningPod, container: str) -> str:
     return ""
 
 
-def node_facts(node: Node) -> NodeFacts:
-    """A Node."""
+def node_facts(node: PlacedNode, daemon_sets: Sequence[DaemonSet] = ()) -> NodeFacts:
+    """A Node, and what keeps the speakers of these DaemonSets away from it."""
+    placements = (each.spec.template.spec for each in daemon_sets)
+    taints = min((each.obstacles(node) for each in placements if each.selects(node)), key=len, default=[])
     ready = next((each.status for each in node.status.conditions if each.type == "Ready"), "")
     return NodeFacts(
-        name=node.metadata.name, address=node.host_ip, ready=ready, cordoned=node.spec.unschedulable
+        name=node.metadata.name,
+        address=node.host_ip,
+        ready=ready,
+        cordoned=node.spec.unschedulable,
+        taint=f"{taints[0].key}:{taints[0].effect}" if taints else "",
+        near_misses=tuple(near_misses("Node", node.metadata)),
     )
 
 
@@ -105,7 +133,16 @@ def service_facts(service: DatedService) -> ServiceFacts:
         lb_class=service.spec.load_balancer_class,
         selector=service.spec.selector,
         ignored=tuple(bad_flags(service.metadata.annotations, SPREAD)),
+        near_misses=tuple(near_misses("Service", service.metadata)),
+        pool=first_annotation(service, POOL_ANNOTATIONS)[1],
+        has_hostname=any(not each.ip for each in service.status.load_balancer.ingress),
     )
+
+
+def resource_facts(kind: str, metadata: ObjectMeta) -> ResourceFacts:
+    """A metallb.io resource."""
+    missed = tuple(near_misses(kind, metadata))
+    return ResourceFacts(kind=kind, namespace=metadata.namespace, name=metadata.name, near_misses=missed)
 
 
 def daemon_set_facts(daemons: DaemonSet) -> DaemonSetFacts:

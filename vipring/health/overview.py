@@ -7,7 +7,7 @@ from typing import Final, Literal, TypeAlias
 
 import msgspec
 
-from speaker.status import ESTABLISHED, BfdFault, MemberStatus
+from speaker.status import ESTABLISHED, BfdFault, MemberStatus, Unready
 from vipring.health.addresses import AddressRow as AddressRow  # noqa: PLC0414 - a part of this document
 from vipring.health.addresses import address_rows
 from vipring.health.catalog import CATALOG, Finding
@@ -106,7 +106,7 @@ def overview(snapshot: Snapshot) -> Overview:
     speakers, addresses = tuple(_speakers(snapshot)), tuple(address_rows(snapshot))
     return Overview(
         verdict=verdict(found),
-        summary=_summary(found, speakers, addresses),
+        summary=_summary(found, speakers, addresses, uninformed=_is_uninformed(snapshot)),
         settled=_is_settled(found),
         taken=snapshot.taken,
         source=snapshot.source,
@@ -137,8 +137,17 @@ def _is_settled(found: Sequence[Finding]) -> bool:
     return not any(CATALOG[each.id].passing for each in found)
 
 
+def _is_uninformed(snapshot: Snapshot) -> bool:
+    """Whether the speaker that gave the table has not read the Services yet."""
+    return snapshot.table is not None and codes.unready(snapshot.table) == Unready.FIRST_LIST
+
+
 def _summary(
-    found: Sequence[Finding], speakers: Sequence[SpeakerRow], addresses: Sequence[AddressRow]
+    found: Sequence[Finding],
+    speakers: Sequence[SpeakerRow],
+    addresses: Sequence[AddressRow],
+    *,
+    uninformed: bool,
 ) -> str:
     judged = verdict(found)
     if judged == "unknown":
@@ -149,9 +158,15 @@ def _summary(
     served = f"{announced} of {counted(len(addresses), 'address')} announced"
     if not addresses and any(CATALOG[each.id].blind for each in found):
         served = "addresses unknown"
+    elif not addresses and uninformed:
+        served = "no address is announced"
     figures = f"{served}, {ready} of {counted(asked, 'speaker')} ready"
     if unknown := sum(each.state == "unknown" for each in addresses):
         figures += f", {counted(unknown, 'address')} not confirmed"
+    if judged == "well" and (
+        caveats := dict.fromkeys(filter(None, (CATALOG[each.id].caveat for each in found)))
+    ):
+        return f"No fault is certain, but {', and '.join(caveats)}: {figures}."
     if judged == "well":
         return f"All is well{'' if _is_settled(found) else ' so far'}: {figures}."
     if judged == "atRisk":

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Container, Sequence
 from typing import Final
 
 from rich.console import Console
@@ -10,6 +10,7 @@ from rich.console import Console
 from vipring import tables
 from vipring.health.catalog import Finding
 from vipring.health.overview import Verdict
+from vipring.terminal import Document, console, report
 
 _STYLES: Final = {"error": "red", "warning": "yellow", "note": ""}
 _VERDICTS: Final = {
@@ -23,6 +24,27 @@ _VERDICTS: Final = {
 def show_verdict(console: Console, verdict: Verdict, summary: str) -> None:
     """The first line."""
     tables.say(console, summary, _VERDICTS[verdict])
+
+
+def report_with(
+    found: Sequence[Finding],
+    document: Document,
+    show: Callable[[], None],
+    advice: Callable[[str], str],
+    *,
+    as_json: bool,
+    shown: Container[str] = (),
+) -> None:
+    """`terminal.report`, with the findings of the command's subject. In JSON each is also a remark."""
+    if as_json:
+        document.remarks += (advice(f"{each.object}: {each.cause}; {each.remedy}") for each in found)
+
+    def with_findings() -> None:
+        show()
+        for each in found:
+            show_finding(console, each, advice)
+
+    report(document, with_findings, as_json=as_json, shown=shown)
 
 
 def show_finding(console: Console, found: Finding, advice: Callable[[str], str]) -> None:

@@ -16,6 +16,8 @@ from speaker.status import SpeakerStatus
 from vipring.health.inspection import Inspection
 from vipring.manifests import NAMESPACE
 
+RESOURCES: Final = "metallb.io resources"
+"""Their name in `Snapshot.unread`."""
 RECENT_S: Final = 0.5
 """Answers that are older than the newest by more than this say nothing of who is alive."""
 
@@ -44,6 +46,8 @@ class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     image: str = ""
     metallb: bool = False
     port: int | None = None
+    lb_class: str | None = None
+    """Its --lb-class. Null in a snapshot from before 0.3.0."""
 
 
 class Speaker(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -78,6 +82,9 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     address: str = ""
     ready: str = ""
     cordoned: bool = False
+    taint: str = ""
+    """Key and effect of a taint that keeps the speakers' DaemonSet away, although that selects the Node."""
+    near_misses: tuple[str, ...] = ()
 
 
 class PortFacts(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -102,6 +109,20 @@ class ServiceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     selector: dict[str, str] = {}
     ignored: tuple[str, ...] = ()
     """A line for each bad value of an optional annotation, without the value."""
+    near_misses: tuple[str, ...] = ()
+    pool: str = ""
+    """The pool that its annotation asks for."""
+    has_hostname: bool = False
+    """Its status has a host name, as from a cloud's load balancer."""
+
+
+class ResourceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A metallb.io resource that has near misses, or is in a namespace without speakers."""
+
+    kind: str = ""
+    namespace: str = ""
+    name: str = ""
+    near_misses: tuple[str, ...] = ()
 
 
 class DaemonSetFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -136,6 +157,7 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     services: tuple[ServiceFacts, ...] = ()
     services_listed: str = ""
     daemon_sets: tuple[DaemonSetFacts, ...] = ()
+    resources: tuple[ResourceFacts, ...] = ()
     unread: dict[str, str] = {}
     inspection: Inspection | None = None
     """Only `vipring doctor` adds it."""

@@ -1,4 +1,4 @@
-"""Addresses that only BGP announces, though they lie in a subnet of the nodes. `explain` and `plan` say it alike. Pure."""
+"""The nodes' subnets, and what findings and `plan` say of an address in them that only BGP announces. Pure."""
 
 from __future__ import annotations
 
@@ -24,12 +24,13 @@ def subnets_of(statuses: Iterable[SpeakerStatus]) -> list[Network]:
     return [network for network in found if network.num_addresses > 1]
 
 
-def without_layer2(what: str, subnet: Network, source: str, *, assumed: bool = False) -> str:
-    """The sentences for an address or a pool (`what`). `source` is the kind of configuration."""
+def without_layer2(what: str, subnet: Network, source: str, *, assumed: bool = False) -> tuple[str, str]:
+    """Cause and remedy for an address or a pool (`what`). `source` is the kind of configuration."""
     question = "ARP" if subnet.version == 4 else "NDP"
-    cure = "Add an L2Advertisement" if source == "resources" else "Give the pool protocol: layer2"
+    cure = "add an L2Advertisement" if source == "resources" else "give the pool protocol: layer2"
     return (
         f"{what} is advertised by BGP alone, but lies in the nodes' subnet {subnet}"
         f"{' (its prefix length is assumed)' if assumed else ''}. "
-        f"Nobody answers {question} for it, so hosts in that subnet cannot reach it. {cure}, or use addresses outside the subnet"
+        f"Nobody answers {question} for it, so hosts in that subnet cannot reach it",
+        f"{cure}, or use addresses outside the subnet",
     )

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Callable, Collection
+from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 from urllib.parse import urlencode
 
 import anyio
@@ -23,6 +23,8 @@ from vipring.serve import NOT_SHOWN, STATUS
 if TYPE_CHECKING:
     from cluster.client import ApiClient
 
+
+T = TypeVar("T")
 
 ASK_S: Final = 3.0
 """How long one pod may take to answer through the API server before the next one is asked."""
@@ -265,3 +267,13 @@ def _why_silent(where: Where, pods: list[RunningPod]) -> str:
     if not all(pod.runs_metallb for pod in pods):
         return ""
     return where.advice(f": that is MetalLB, which `vipring migrate -n {where.namespace}` replaces")
+
+
+async def if_there(answer: Awaitable[T]) -> T | None:
+    """None where the object or its kind does not exist. Raises any other ClusterError."""
+    try:
+        return await answer
+    except ClusterError as error:
+        if error.status == 404:
+            return None
+        raise

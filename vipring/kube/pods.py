@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from cluster.objects import Container, Object, ObjectMeta, Pod, PodSpec, PodStatus
 from speaker.ring.compatibility import program_of, speaker_of
+from vipring.kube.scheduling import Affinity
 
 if TYPE_CHECKING:
     from cluster.client import ApiClient
@@ -18,37 +19,6 @@ CONTROLLER_LABELS: Final = "app=metallb,component=controller"
 _COMPONENT: Final = "app.kubernetes.io/component"
 _RELEASE: Final = ("app.kubernetes.io/name", "app.kubernetes.io/instance")
 """The labels of MetalLB's and Bitnami's charts. The user chooses the values of the last two."""
-
-
-class FieldRequirement(Object, frozen=True):
-    """One entry of matchFields. The only field of a Node that it can have is the name."""
-
-    operator: str = ""
-    values: tuple[str, ...] = ()
-
-
-class NodeTerm(Object, frozen=True):
-    """One entry of nodeSelectorTerms."""
-
-    match_fields: tuple[FieldRequirement, ...] = ()
-
-
-class RequiredNodes(Object, frozen=True):
-    """The nodes on which a Pod may run."""
-
-    node_selector_terms: tuple[NodeTerm, ...] = ()
-
-
-class NodeAffinity(Object, frozen=True):
-    """Pod.spec.affinity.nodeAffinity."""
-
-    required_during_scheduling_ignored_during_execution: RequiredNodes = RequiredNodes()
-
-
-class Affinity(Object, frozen=True):
-    """Pod.spec.affinity."""
-
-    node_affinity: NodeAffinity = NodeAffinity()
 
 
 class Resources(Object, frozen=True):

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Annotated, Final, TypeVar
 
 import anyio
+import msgspec
 import typer
 import yaml
 
@@ -20,7 +21,12 @@ from cluster.config.configmap import config_of
 from cluster.errors import ClusterError, ConfigError
 from cluster.yamlfiles import FileDumper
 from election.order import Order
-from vipring.kube.client import SourceError, Where, survey
+from vipring.health.catalog import Finding
+from vipring.health.collect import answers, collect
+from vipring.health.render import show_finding
+from vipring.health.snapshot import Snapshot
+from vipring.health.subjects import about_configuration
+from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate
 from vipring.plan import render
 from vipring.plan.clusterobjects import cluster_document, has_crds
@@ -43,6 +49,23 @@ PLAN_EXAMPLES: Final = examples(
 CONVERT_EXAMPLES: Final = examples(
     "vipring convert -f config.yaml > resources.yaml", "vipring convert --live | kubectl apply -f -"
 )
+
+_PLANNED: Final = frozenset(
+    {
+        "ConfigRefused",
+        "ConfigMissing",
+        "ConfigUnused",
+        "WrongNamespace",
+        "MisspeltKey",
+        "AnnotationIgnored",
+        "BgpPoolInSubnet",
+        "UnknownPool",
+        "PoolExhausted",
+        "ServicePending",
+        "ServiceNotAnnounced",
+    }
+)
+"""Findings that a plan has in its own lines, because it must know them from files too."""
 
 Files = Annotated[
     list[str] | None,
@@ -166,11 +189,12 @@ def plan(
     )
     if where and not objects.custom.resources:
         planned = partial(planned, has_crds=_ask(has_crds, where))
+    found: list[Finding] = []
     if where and installed(objects.pods.values()).namespace is not None:
-        # Other objects may lead to other sessions.
-        planned = partial(
-            planned, observe=cache(partial(_observe, where, sessions=not files and not changes))
-        )
+        # Other objects may lead to other sessions, and other findings.
+        snapshot, unchanged = collect(where), not files and not changes
+        planned = partial(planned, observe=cache(partial(_observe, snapshot, where, sessions=unchanged)))
+        found = about_configuration(snapshot) if unchanged else []
     result = overlaid(objects, load([*documents, *changes]), planned) if changes else planned(objects)
     # They often follow from another error, which is then the one to mend.
     (result.remarks if result.errors else result.errors).extend(result.unannounced or ())
@@ -178,17 +202,21 @@ def plan(
         for lines in (result.errors, result.remarks):
             lines[:] = map(where.advice, lines)
     if as_json:
+        result.findings = found or msgspec.UNSET
         print_json(result)
     else:
         render.plan(console, result, all_routes=all_routes)
+        for each in found:
+            if where and not (each.id in _PLANNED and (result.errors or result.remarks)):
+                show_finding(console, each, where.advice)
     if result.errors:
         raise typer.Exit(1)
 
 
-def _observe(where: Where, *, sessions: bool) -> Observed:
+def _observe(snapshot: Snapshot, where: Where, *, sessions: bool) -> Observed:
     """What the running speakers know beyond the cluster's objects."""
     try:
-        heard, unanswered = survey(where)
+        heard, unanswered = answers(snapshot, where)
     except SourceError as error:
         return Observed(
             remarks=(f"the speakers cannot be asked, so BGP sessions count as established: {error}",)

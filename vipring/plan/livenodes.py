@@ -9,7 +9,7 @@ from typing import Final
 from cluster.text import few
 from speaker.ring.compatibility import program_of, speaker_of
 from vipring.kube.pods import RunningPod
-from vipring.plan.scheduling import PlacedNode
+from vipring.kube.scheduling import PlacedNode
 
 _MEMBERS: Final = "--members=NODE,NODE says it otherwise"
 

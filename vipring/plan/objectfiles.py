@@ -28,11 +28,11 @@ from cluster.text import quoted, shown
 from cluster.yamlbounds import MAX_DEPTH
 from cluster.yamlfiles import FileLoader
 from vipring.kube.pods import RunningPod
+from vipring.kube.scheduling import PlacedNode
 from vipring.plan.apply import applied, from_cluster
 from vipring.plan.clusterips import after_change, lacks_cluster_ip, with_cluster_ips
 from vipring.plan.objecterrors import is_read, mistake, title
 from vipring.plan.resourcefiles import ResourceFiles, belongs, in_group, refused_change
-from vipring.plan.scheduling import PlacedNode
 
 T = TypeVar("T", bound=Object)
 Tree = Mapping[str, object]

@@ -30,6 +30,7 @@ from speaker.decide.relayreports import RelayReport
 from speaker.decide.spreading import planned_shares
 from speaker.decide.views import EXCLUDE_LABEL
 from speaker.ring.compatibility import CompatibilityMode, compatibility_mode, program_of, speaker_pods
+from vipring.health.catalog import Finding
 from vipring.plan.configmap import (
     CONFIG_NAME,
     Chosen,
@@ -149,6 +150,8 @@ class PlanResult(msgspec.Struct, dict=True):
     unannounced: list[str] | msgspec.UnsetType = msgspec.UNSET
     bgp_refused: bool | msgspec.UnsetType = msgspec.UNSET
     shares: dict[str, dict[str, float]] | msgspec.UnsetType = msgspec.UNSET
+    findings: list[Finding] | msgspec.UnsetType = msgspec.UNSET
+    """Those of `status` about the configuration and the Services. Only `--live` without files has them."""
 
     @cached_property
     def details(self) -> Details:

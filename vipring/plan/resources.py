@@ -15,6 +15,7 @@ from cluster.config.resources.fields import LabelSelector
 from cluster.config.resources.kinds import POOL
 from cluster.config.resources.whole import Finding
 from cluster.config.sources import Reading, Sources
+from cluster.nearmisses import near_misses
 from cluster.objects import Namespace, ObjectMeta
 from cluster.text import shown
 from vipring.plan.configmap import Chosen
@@ -61,6 +62,7 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
             remarks.append(
                 f"{named}: names no namespace: {shown(home)} is assumed, and in any other nobody reads it"
             )
+        remarks += (f"{named}: {line}" for line in near_misses(kind.name, meta))
         sources.set_resource(kind, meta.name, resource)
         files[kind, meta.name] = Filed(kind, resource, file)
     for secret in found.secrets.values():
@@ -72,6 +74,7 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
         sources.set_service(key, service)
     for name, node in objects.nodes.items():
         sources.set_node(name, node)
+    remarks += _near_misses(objects, chosen)
     reading = sources.reading()
     errors = [f"{shown(files[each.kind, each.name].file)}: {each.line}" for each in sources.verdict().errors]
     if isinstance(reading.found, Refusal) and reading.found.stored:
@@ -87,6 +90,16 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
     if reading.source == "resources" and not errors:
         remarks += _unmatched(objects, list(files.values()))
     return Configured(reading, home, errors, remarks)
+
+
+def _near_misses(objects: Objects, chosen: Chosen) -> Iterator[str]:
+    for key, service in objects.services.items():
+        if service.spec.type == "LoadBalancer":
+            yield from (f"{shown(key)}: {line}" for line in near_misses("Service", service.metadata))
+    for name, node in objects.nodes.items():
+        yield from (f"Node {shown(name)}: {line}" for line in near_misses("Node", node.metadata))
+    if chosen.config_map is not None:
+        yield from map(chosen.located, near_misses("ConfigMap", chosen.config_map.metadata))
 
 
 def namespaces(objects: Objects) -> list[Namespace]:

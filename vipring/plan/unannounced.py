@@ -206,7 +206,7 @@ def _in_node_subnets(decider: Decider, objects: Objects, seen: Observed) -> Iter
         if pool and subnet and LAYER2 in pool.protocols and not decider.is_elected(address):
             found.setdefault(pool.name, (str(address), subnet))
     for what, subnet in found.values():
-        yield without_layer2(what, subnet, config.source, assumed=subnet not in exact)
+        yield "; ".join(without_layer2(what, subnet, config.source, assumed=subnet not in exact))
 
 
 def _internal_addresses(objects: Objects) -> Iterator[Address]:

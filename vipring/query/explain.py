@@ -21,8 +21,11 @@ from speaker.status import (
 )
 from vipring.health.allocation import ASKED_FOR, hindrance
 from vipring.health.announcements import Announcement, Routing, announcement, metallb_nodes, routing
+from vipring.health.catalog import Finding
 from vipring.health.collect import collect
-from vipring.health.obstacles import obstacles
+from vipring.health.render import report_with
+from vipring.health.snapshot import Snapshot
+from vipring.health.subjects import about_service
 from vipring.kube.client import SourceError, Where, fetch_status, survey
 from vipring.kube.installation import locate
 from vipring.query import findings, renderexplain
@@ -38,7 +41,6 @@ from vipring.terminal import (
     console,
     examples,
     fail,
-    report,
     service_key,
     tell,
 )
@@ -47,6 +49,11 @@ EXAMPLES: Final = examples(
     "vipring explain default/nginx",
     "vipring explain 192.168.1.240",
     "vipring explain nginx --url http://10.0.0.11:7472 --json",
+)
+
+
+_IN_DETAIL: Final = frozenset(
+    {"ServicePending", "ServiceNotAnnounced", "AddressNotAnnounced", "ServiceStarting"}
 )
 
 
@@ -72,6 +79,7 @@ class ExplainDocument(msgspec.Struct, omit_defaults=True):
     """By node, for each speaker that was asked."""
     spread: dict[str, tuple[SpreadStatus, ...]] = {}
     """The same, for a Service that asks for spreading."""
+    findings: list[Finding] = []
 
 
 def explain(
@@ -104,6 +112,7 @@ def explain(
         if address is not None:
             key = _service_at(where, str(address))
         status = fetch_status(where, service=key, tell=tell)
+        snapshot = collect(where)
     except SourceError as error:
         fail(str(error))
     vips = [vip for vip in status.vips if key in vip.services]
@@ -112,15 +121,10 @@ def explain(
     layer2 = {vip.address: announcement(vip, heard.get(vip.owner or "")) for vip in vips}
     bgp = {route.address: routing(route, heard) for route in routes}
     samples = [_example(route, bgp[route.address], heard, status.node) for route in routes]
-    of_controller = _hindrance(where, key, status)
+    of_controller = _hindrance(where, key, status, snapshot)
     found = findings.of_service(key, where.namespace, status, heard, layer2, bgp, all_asked=url is None)
-    announcers = {route.address: route.nodes for route in routes}
-    announcers |= {vip.address: (*announcers.get(vip.address, ()), vip.owner) for vip in vips if vip.owner}
-    found.remarks.extend(
-        f"{few(each.addresses)}: spreading leaves out {few(each.nodes)}, because {each.why}"
-        for each in obstacles(heard, status, announcers)
-    )
     found = found.reworded(where.advice)
+    causes = about_service(snapshot, key, by_bgp=bool(routes))
 
     relays = {name: each.relay for name, each in heard.items() if each.relay is not None}
     spread = {name: each.spread for name, each in heard.items() if each.spread}
@@ -147,9 +151,12 @@ def explain(
         *found,
         relays,
         spread,
+        causes,
     )
     try:
-        report(document, show, as_json=as_json)
+        # These findings would only repeat the errors, and advise to run this command.
+        new = [each for each in causes if as_json or not found.errors or each.id not in _IN_DETAIL]
+        report_with(new, document, show, where.advice, as_json=as_json)
     finally:
         if of_controller is not None and not as_json:
             say(console, of_controller)
@@ -207,15 +214,11 @@ def _example(
     return msgspec.structs.replace(own, nodes=known.announcing), node
 
 
-def _hindrance(where: Where, key: str, status: SpeakerStatus) -> str | None:
+def _hindrance(where: Where, key: str, status: SpeakerStatus, snapshot: Snapshot) -> str | None:
     """What the controller says of a Service without a good address, or without the second one, where it can be asked."""
     service = status.service
     if where.url is not None or service is None:
         return None
     if service.problem not in ASKED_FOR and service.missing_family is None:
         return None
-    try:
-        return where.advice(hindrance(key, collect(where)))
-    except SourceError as error:
-        tell(f"the controller cannot be asked: {error}")
-        return None
+    return None if snapshot.failure else where.advice(hindrance(key, snapshot))

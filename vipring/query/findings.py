@@ -1,19 +1,15 @@
-"""What `explain`, `peers` and `members` conclude from the speakers' statuses. Pure.
-
-Text, JSON and exit status all come from one `Findings`. An error affects clients, and makes the exit status 1.
-"""
+"""What makes `explain` exit with 1, and what it says of each address. Causes and remedies are in `vipring.health`. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import NamedTuple
 
 from cluster.text import few
 from speaker.decide.diagnosis import parse, why_nobody
 from speaker.status import ESTABLISHED, ServiceDiagnosis, SpeakerStatus
 from vipring.health.announcements import Announcement, Routing, metallb_nodes
-from vipring.health.sentences import WITHOUT_RING, lost_everywhere, missing, refusal, why_not_ready
-from vipring.health.subnets import subnets_of, without_layer2
+from vipring.health.sentences import missing
 
 
 class Findings(NamedTuple):
@@ -29,54 +25,6 @@ class Findings(NamedTuple):
     def reworded(self, by: Callable[[str], str]) -> Findings:
         """The same with each line passed through a function."""
         return Findings([*map(by, self.errors)], [*map(by, self.remarks)])
-
-
-def of_members(status: SpeakerStatus) -> Findings:
-    """What one speaker's view of the ring means."""
-    found = Findings([], list(_api([status])))
-    for line in _refusals([status]):
-        found.add(line, error=not status.config.loaded)
-        found.remarks.append(f"only {status.node} was asked; `vipring peers` names all nodes that refuse it")
-    if not status.ready:
-        found.remarks.append(f"the speaker on {status.node} is not ready: {why_not_ready(status)}")
-    if not status.ring.enabled:
-        found.remarks.append(f"{status.node} has no ring: {WITHOUT_RING}")
-    found.errors.extend(lost_everywhere(status))
-    return found
-
-
-def of_peers(
-    statuses: Collection[SpeakerStatus], unanswered: Collection[str], without_peer: str | None
-) -> Findings:
-    """What the sessions mean. `unanswered` are nodes, `without_peer` is a Service whose route no peer gets."""
-    found = Findings([], list(_api(statuses)))
-    sessions = [(status.node, peer) for status in statuses for peer in status.peers]
-    incomplete = not sessions or any(each.config.bgp_only or not each.config.loaded for each in statuses)
-    for line in _refusals(statuses):
-        found.add(line, error=incomplete)
-    found.errors.extend(sessions_down(statuses))
-    if foreign := dict.fromkeys(node for each in statuses for node in metallb_nodes(each)):
-        found.remarks.append(f"MetalLB's speaker runs on {few(foreign)}: its sessions are not shown")
-    if unanswered:
-        found.add(f"the sessions of {few(unanswered)} are unknown: no speaker answers", error=bool(sessions))
-    if refusing := dict.fromkeys(peer.peer for _, peer in sessions if peer.untold):
-        found.add(
-            f"some routes cannot be sent to {few(refusing)}: `vipring explain` says why",
-            error=not any(peer.routes for _, peer in sessions),
-        )
-    if without_peer is not None:
-        found.errors.append(f"nobody announces {without_peer}: {why_nobody('noPeers', 0)}")
-    return found
-
-
-def sessions_down(statuses: Iterable[SpeakerStatus]) -> list[str]:
-    """An error for each session that is not established."""
-    return [
-        f"{status.node} has no session with {peer.peer}: {peer.error or peer.state}"
-        for status in statuses
-        for peer in status.peers
-        if peer.state != ESTABLISHED
-    ]
 
 
 def of_service(
@@ -105,17 +53,6 @@ def of_service(
         for address, known in bgp.items():
             _by_bgp(found, address, known, heard, metallb_nodes(status), alone=address not in layer2)
         found.errors.extend(_unserved(diagnosis, status, [*layer2, *bgp]))
-    subnets = subnets_of(heard.values())
-    for routed in filter(None, (parse(text) for text in bgp if text not in layer2)):
-        if (subnet := next((each for each in subnets if routed in each), None)) is not None:
-            found.remarks.append(without_layer2(str(routed), subnet, status.config.source))
-    # The sentence for noConfig has the refusal.
-    refused = [each for each in heard.values() if each is not status or diagnosis.problem != "noConfig"]
-    found.remarks.extend([*_refusals(refused), *_api(heard.values())])
-    if status.config.unused:
-        found.remarks.append(f"configuration: {status.config.unused}")
-    if layer2 and (alone := [node for node, each in heard.items() if not each.ring.enabled]):
-        found.remarks.append(f"{few(alone)} has no ring: {WITHOUT_RING}")
     return found
 
 
@@ -172,18 +109,3 @@ def _unserved(
     users = (*(vip.services for vip in status.vips), *(route.services for route in status.routes))
     if not diagnosis.ready_endpoints and any(key in each and len(each) > 1 for each in users):
         yield f"{key}: {why_nobody('noReadyEndpoint', diagnosis.endpoints)}"
-
-
-def _refusals(statuses: Iterable[SpeakerStatus]) -> list[str]:
-    """A line for each way in which speakers refuse the configuration."""
-    nodes: dict[str, list[str]] = {}
-    for status in statuses:
-        if status.config.error:
-            nodes.setdefault(refusal(status.config), []).append(status.node)
-    return [f"the configuration is refused on {few(names)}; {what}" for what, names in nodes.items()]
-
-
-def _api(statuses: Iterable[SpeakerStatus]) -> Iterator[str]:
-    if cut_off := [status for status in statuses if not status.api.connected]:
-        nodes = few(status.node for status in cut_off)
-        yield f"API server: not connected ({cut_off[0].api.error}); {nodes} goes by the last known state"

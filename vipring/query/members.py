@@ -11,10 +11,15 @@ import msgspec
 import typer
 
 from speaker.status import MemberStatus, OutsiderStatus
+from vipring.health.catalog import Finding, Subject
+from vipring.health.collect import collect
+from vipring.health.render import report_with
+from vipring.health.sentences import lost_everywhere, refusal
+from vipring.health.subjects import about
 from vipring.kube import logfiles
 from vipring.kube.client import NO_SERVICE, SourceError, Where, fetch_status
 from vipring.kube.installation import locate
-from vipring.query import findings, rendermembers, ringhistory
+from vipring.query import rendermembers, ringhistory
 from vipring.terminal import (
     Context,
     Json,
@@ -26,7 +31,6 @@ from vipring.terminal import (
     examples,
     fail,
     print_json,
-    report,
     tell,
 )
 
@@ -50,6 +54,7 @@ class MembersDocument(msgspec.Struct):
     outsiders: tuple[OutsiderStatus, ...] = ()
     errors: list[str] = []
     remarks: list[str] = []
+    findings: list[Finding] = []
 
 
 def members(
@@ -88,20 +93,19 @@ def members(
     try:
         where = locate(Where(url=url, kubeconfig=kubeconfig, context=context, node=node), namespace)
         status = fetch_status(where, service=NO_SERVICE, tell=tell)
+        found = about(collect(where), Subject.RING)
     except SourceError as error:
         fail(str(error))
-    ring, found = status.ring, findings.of_members(status).reworded(where.advice)
-    report(
+    ring, errors = status.ring, lost_everywhere(status)
+    if status.config.error and not status.config.loaded:
+        errors.append(f"the configuration is refused on {status.node}; {refusal(status.config)}")
+    report_with(
+        found,
         MembersDocument(
-            status.node,
-            ring.encrypted,
-            ring.members,
-            ring.enabled,
-            ring.outsiders,
-            found.errors,
-            found.remarks,
+            status.node, ring.encrypted, ring.members, ring.enabled, ring.outsiders, errors, [], found
         ),
         lambda: rendermembers.members(console, status, datetime.now(UTC)),
+        where.advice,
         as_json=as_json,
     )
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -13,13 +15,17 @@ from rich.console import Console
 from cluster.text import few
 from speaker.decide.diagnosis import why_nobody
 from speaker.status import ESTABLISHED as ESTABLISHED  # noqa: PLC0414 - released under this name
-from speaker.status import PeerStatus, ServiceDiagnosis, SpeakerStatus
+from speaker.status import PeerStatus, SpeakerStatus
 from vipring import tables
-from vipring.kube.client import SourceError, Where, fetch_status, survey
+from vipring.health.announcements import metallb_nodes
+from vipring.health.catalog import Finding, Subject
+from vipring.health.collect import answers, collect
+from vipring.health.render import report_with
+from vipring.health.subjects import about
+from vipring.kube.client import SourceError, Where, fetch_status
 from vipring.kube.installation import locate
-from vipring.query import findings
 from vipring.query.renderexplain import show_route as show_route  # noqa: PLC0414 - released under this name
-from vipring.terminal import Context, Json, Kubeconfig, Namespace, console, examples, fail, report, tell
+from vipring.terminal import Context, Json, Kubeconfig, Namespace, console, examples, fail
 
 EXAMPLES: Final = examples(
     "vipring peers",
@@ -35,6 +41,7 @@ class PeersDocument(msgspec.Struct, omit_defaults=True):
     unanswered: dict[str, str] = {}
     errors: list[str] = []
     remarks: list[str] = []
+    findings: list[Finding] = []
 
 
 def peers(
@@ -54,41 +61,66 @@ def peers(
     """
     try:
         where = locate(Where(url=url, kubeconfig=kubeconfig, context=context, node=node), namespace)
-        heard, unanswered = survey(where, tell=tell)
+        snapshot = collect(where)
+        heard, unanswered = answers(snapshot, where)
+        without_peer = _without_peer(where, snapshot.table) if snapshot.table else None
     except SourceError as error:
         fail(str(error))
-    statuses = list(heard.values())
-    found = findings.of_peers(statuses, unanswered, _without_peer(where, statuses)).reworded(where.advice)
+    statuses, found = list(heard.values()), about(snapshot, Subject.BGP, node)
+    down = [
+        f"{status.node} has no session with {peer.peer}: {peer.error or peer.state}"
+        for status in statuses
+        for peer in status.peers
+        if peer.state != ESTABLISHED
+    ]
     sessions = {status.node: status.peers for status in statuses}
-    report(
-        PeersDocument(sessions, unanswered, found.errors, found.remarks),
-        lambda: show_peers(console, statuses, datetime.now(UTC)),
-        as_json=as_json,
-        shown=set(findings.sessions_down(statuses)),
-    )
+    document = PeersDocument(sessions, unanswered, [*down], [], found)
+    for line, fails in _lacks(statuses, unanswered, snapshot.table):
+        (document.errors if fails else document.remarks).append(where.advice(line))
+    if without_peer:
+        document.errors.append(f"nobody announces {without_peer}: {why_nobody('noPeers', 0)}")
+    show = partial(show_peers, console, statuses, datetime.now(UTC))
+    report_with(found, document, show, where.advice, as_json=as_json, shown=down)
 
 
-def _without_peer(where: Where, statuses: list[SpeakerStatus]) -> str | None:
-    """A Service with an address that needs BGP and has no peer. One speaker is asked, about a few addresses of each family."""
-    one = replace(where, node=max(statuses, key=lambda status: status.ready).node)
-    try:
-        status = fetch_status(one, tell=tell)
-        owned = {vip.address for vip in status.vips}
-        # The first of each sort: a node also sends no route where it leaves the address to other nodes.
-        unsent = {
-            (":" in each.address, status.node in each.nodes): each
-            for each in reversed(status.routes)
-            if each.nodes and each.address not in owned and not any(route.next_hop for route in each.routes)
-        }
-        for key in dict.fromkeys(key for each in unsent.values() for key in each.services[:1]):
-            diagnosis = fetch_status(one, service=key, tell=tell).service or ServiceDiagnosis(key)
-            if diagnosis.problem == "noPeers":
-                return key
-            # Where its other address is announced, a note says it.
-            if any(why_nobody("noPeers", 0) in note for note in diagnosis.notes):
-                return f"one address of {key}"
-    except SourceError as error:
-        tell(f"{one.node}: {error}")
+def _lacks(
+    statuses: list[SpeakerStatus], unanswered: Collection[str], table: SpeakerStatus | None
+) -> Iterator[tuple[str, bool]]:
+    """The sessions and routes that the table lacks, each with whether it makes the exit status 1."""
+    sessions = [peer for status in statuses for peer in status.peers]
+    refusing = [each for each in statuses if each.config.error]
+    if refusing and (
+        not sessions or any(each.config.bgp_only or not each.config.loaded for each in statuses)
+    ):
+        yield (
+            f"sessions may be missing: the configuration is refused on {few(each.node for each in refusing)}",
+            True,
+        )
+    if foreign := dict.fromkeys(
+        node for each in (*statuses, *filter(None, [table])) for node in metallb_nodes(each)
+    ):
+        yield f"MetalLB's speaker runs on {few(foreign)}: its sessions are not shown", False
+    if unanswered:
+        yield f"the sessions of {few(unanswered)} are unknown: no speaker answers", bool(sessions)
+    if routers := dict.fromkeys(peer.peer for peer in sessions if peer.untold):
+        line = f"some routes cannot be sent to {few(routers)}: `vipring explain` says why"
+        yield line, not any(peer.routes for peer in sessions)
+
+
+def _without_peer(where: Where, table: SpeakerStatus) -> str | None:
+    """A Service with an address that needs BGP and has no peer. Raises SourceError."""
+    rows, unserved = [row for row in table.addresses if row.routed and not row.owner], table.unserved
+    if not table.view:
+        # An earlier release tells only of the Service that it is asked for. One of each IP version has to do.
+        keys = {":" in row.address: key for row in rows for key in row.services}.values()
+        said = (fetch_status(replace(where, node=table.node), service=key).service for key in keys)
+        unserved = tuple(filter(None, said))
+    unsent = {key for row in rows if not row.nodes for key in row.services}
+    for each in unserved:
+        if each.problem == "noPeers":
+            return each.service
+        if not each.problem and each.ready_endpoints and each.service in unsent:
+            return f"one address of {each.service}"
     return None
 
 

@@ -176,7 +176,8 @@ def test_explain_warns_of_a_stale_configuration_and_a_lost_api() -> None:
         "the last good one is in force until the speakers restart; what is wrong: pool lan overlaps"
         in result.output
     )
-    assert "not connected (services: refused)" in result.output
+    assert "ApiServerUnreachable: node n1" in result.output
+    assert "services: refused" in result.output
 
 
 @pytest.mark.system

@@ -356,7 +356,7 @@ def test_a_speaker_of_the_first_release_is_shown_with_what_it_cannot_tell() -> N
         != []
     )
     assert seen.verdict == "well"
-    assert any("version tells less" in each.cause for each in seen.findings)
+    assert any("earlier version" in each.cause for each in seen.findings)
 
 
 def test_the_table_comes_from_a_speaker_of_the_majority() -> None:
@@ -397,7 +397,7 @@ def routed(known: Snapshot, *rows: AddressStatus, **fields) -> Snapshot:
 
 
 def test_one_family_of_a_service_may_be_dead() -> None:
-    four = AddressStatus("198.19.0.1", ("a/b",), routed=True, nodes=ALL, node_count=3)
+    four = AddressStatus("198.19.128.1", ("a/b",), routed=True, nodes=ALL, node_count=3)
     six = replace(four, address="2001:2::1")
     known = says(snapshot(routed=1), *ALL, routed_versions=(4,))
     partly = (ServiceDiagnosis("a/b", addresses=(four.address, six.address), ready_endpoints=1),)
@@ -415,8 +415,8 @@ def test_one_family_of_a_service_may_be_dead() -> None:
 
 def test_a_session_of_another_node_does_not_serve_a_local_service() -> None:
     ingress = ("n1", "n2", "n3", "n4")
-    local = AddressStatus("198.19.0.1", ("a/local",), routed=True, nodes=ALL, node_count=4, node_set=0)
-    anywhere = AddressStatus("198.19.0.2", ("a/any",), routed=True, nodes=ALL, node_count=5, node_set=1)
+    local = AddressStatus("198.19.128.1", ("a/local",), routed=True, nodes=ALL, node_count=4, node_set=0)
+    anywhere = AddressStatus("198.19.128.2", ("a/any",), routed=True, nodes=ALL, node_count=5, node_set=1)
     known = says(snapshot(5, routed=1), *ingress, peers=each_of(state="active", error="refused"))
     known = routed(known, local, anywhere, node_sets=(ingress, (*ingress, "n5")))
     assert told(known) == [("error", "BgpSessionDown", *ingress)]

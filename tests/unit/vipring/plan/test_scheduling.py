@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from vipring.kube.scheduling import OS_LABEL, TOLERATED
 from vipring.plan.livenodes import live_speakers
 from vipring.plan.objectfiles import load
-from vipring.plan.scheduling import OS_LABEL, TOLERATED
 
 MANIFEST = Path(__file__).parents[4] / "manifests" / "vipring.yaml"
 

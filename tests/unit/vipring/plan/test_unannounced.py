@@ -123,7 +123,7 @@ def test_a_pool_with_both_advertisements_shows_both(run):
 )
 def test_a_pool_in_the_nodes_subnet_needs_layer_2(run, objects, noted):
     said = run("plan", [*CLUSTER, bgp(), peer(), *objects])
-    assert ("Nobody answers ARP" in said, "Add an L2Advertisement" in said) == (noted, noted)
+    assert ("Nobody answers ARP" in said, "add an L2Advertisement" in said) == (noted, noted)
 
 
 def test_routes_are_summarised_by_peer_unless_all_are_asked_for(run):

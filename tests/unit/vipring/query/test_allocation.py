@@ -92,11 +92,11 @@ def test_explain_says_why_there_is_one_address_where_two_should_be(tmp_path):
     assert told.stdout.splitlines()[-1] == said
 
 
-def test_the_controller_is_left_alone_where_there_is_an_address(tmp_path):
+def test_nothing_is_said_of_the_controller_where_there_is_an_address(tmp_path):
     speaker = FakePod("n2", json.dumps({**RECORDED, "node": "n2"}).encode())
     with fake_api(tmp_path, speaker, controller()) as api:
-        CliRunner().invoke(app, ["explain", "nginx", "--kubeconfig", api.kubeconfig])
-    assert api.asked == ["n2"]
+        told = CliRunner().invoke(app, ["explain", "nginx", "--json", "--kubeconfig", api.kubeconfig])
+    assert "controller" not in json.loads(told.stdout)
 
 
 def test_users_text_stays_text(tmp_path):

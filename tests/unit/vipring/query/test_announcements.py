@@ -186,7 +186,7 @@ def test_by_url_nobody_else_is_asked(tmp_path: Path) -> None:
     with fake_api(tmp_path, FakePod("n1", status("n1", owner="n2")), FakePod("n2", "hang")) as api:
         where = f"{api.url}/api/v1/namespaces/metallb-system/pods/speaker-n1:7472/proxy/status"
         said = runner.invoke(app, ["explain", "nginx", "--url", where])
-        assert api.asked == ["n1"]
+        assert set(api.asked) == {"n1"}
     assert said.exit_code == 0
     assert "(--node n2)" in said.stdout
 

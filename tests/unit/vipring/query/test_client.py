@@ -103,7 +103,7 @@ def test_who_asks_for_the_members_is_spared_the_addresses(tmp_path: Path) -> Non
     with fake_api(tmp_path, FakePod("n1", status("n1"))) as api:
         result = runner.invoke(app, ["members", "--kubeconfig", api.kubeconfig])
     assert result.exit_code == 0, result.output
-    assert api.services == [NO_SERVICE]
+    assert api.services[0] == NO_SERVICE
 
 
 @pytest.mark.system

@@ -196,8 +196,7 @@ def test_a_speaker_of_metallb_is_named_as_such(cluster):
     cluster.add("edge", pod("s", of_chart("speaker")))
     cluster.api.patch(f"{cluster.paths[0]}/status", {"status": {"phase": "Running"}})
     for command in ("members", "peers"):
-        said = ": that is MetalLB, which `vipring migrate -n edge --context lab` replaces\n"
-        assert cluster.run(command).stderr.endswith(said)
+        assert re.search("MetalLB.*`vipring migrate -n edge --context lab`", cluster.run(command).stderr)
 
 
 @pytest.mark.system

@@ -5,7 +5,6 @@ import json
 import pytest
 from typer.testing import CliRunner
 
-from speaker.decide.diagnosis import why_nobody
 from tests.unit.vipring.fakeapi import FakePod, fake_api
 from tests.unit.vipring.query.test_announcements import RECORDED
 from vipring.cli import app
@@ -44,7 +43,10 @@ def ask(tmp_path, *pods, command=("peers",)):
         said, printed = runner.invoke(app, asked), runner.invoke(app, [*asked, "--json"])
     document = json.loads(printed.stdout)
     assert printed.exit_code == said.exit_code == bool(document.get("errors"))
-    assert all(f"note: {line}" in said.stdout for line in document.get("remarks", ()))
+    remarks, found = document.get("remarks", []), document.get("findings", [])
+    own = len(remarks) - len(found)
+    assert all(f"note: {line}" in said.stdout for line in remarks[:own])
+    assert all(each["object"] in line for each, line in zip(found, remarks[own:], strict=True))
     return said, document
 
 
@@ -52,12 +54,18 @@ def test_every_session_of_every_node_and_status_1_if_one_is_down(tmp_path):
     up = FakePod("n1", status("n1", peer(routes=12, bfd="up")))
     down = FakePod("n2", status("n2", peer("active", error="connection refused")))
     said, document = ask(tmp_path, up, down)
-    first, second = said.stdout.splitlines()[1:]
+    first, second = said.stdout.splitlines()[1:3]
     assert first.split() == ["n1", "10.0.0.1:179", "64501", "established", "12", "up", "-"]
     assert second.endswith("connection refused")
+    assert [(each["id"], each["node"]) for each in document["findings"]] == [("BgpSessionDown", "n2")]
     assert (said.exit_code, list(document["nodes"])) == (1, ["n1", "n2"])
     said, _ = ask(tmp_path, up, down, command=("peers", "--node", "n1"))
     assert (said.exit_code, len(said.stdout.splitlines())) == (0, 2)
+
+
+def test_bfd_that_is_down_is_shown_and_leaves_the_exit_status(tmp_path):
+    said, _ = ask(tmp_path, FakePod("n1", status("n1", peer(routes=1, bfd="down"))))
+    assert (said.exit_code, "warning BfdDown: peer 10.0.0.1:179" in said.stdout) == (0, True)
 
 
 def test_without_peers_that_is_said(tmp_path):
@@ -68,6 +76,11 @@ def test_without_peers_that_is_said(tmp_path):
 
 EXPLAIN = ("explain", "nginx")
 REFUSED = {"loaded": True, "stale": True, "error": "BGPPeer tor: no Secret", "source": "resources"}
+ONE_ADDRESS_WITHOUT_PEER = {
+    "view": "table",
+    "addresses": [{"address": VIP, "services": ["default/nginx"], "routed": True}],
+    "unserved": [{"service": "default/nginx", "ready_endpoints": 1}],
+}
 NO_RING = {"encrypted": False, "enabled": False}
 
 
@@ -128,7 +141,7 @@ def test_a_node_that_should_announce_is_asked_what_it_sends(tmp_path, up, words)
     [
         ({**layer2("n2"), **diagnosis()}, 0, "note: 198.51.100.1: its owner n2 has not confirmed"),
         ({**layer2("n2"), "ring": NO_RING}, 1, "error: 198.51.100.1: its owner n2 has not confirmed"),
-        ({**layer2(), "ring": NO_RING}, 0, "note: n1 has no ring"),
+        ({**layer2(), "ring": NO_RING}, 0, "RingOff: node n1"),
         ({**layer2(), **diagnosis(addresses=[VIP, "2001:2::1"])}, 1, "2001:2::1, which no speaker announces"),
         (layer2(services=["default/dns", "default/nginx"]), 1, "no ready endpoint"),
         ({**layer2(services=["default/dns", "default/nginx"]), **diagnosis(ready_endpoints=1)}, 0, "shared"),
@@ -181,7 +194,7 @@ def test_an_address_in_the_nodes_subnet_needs_layer_2(tmp_path, network, more, n
         ([without_peers("n1", **diagnosis(problem="noPeers"))], 1, "nobody announces default/nginx"),
         ([speaker("n1", routed=False, **diagnosis(problem="noPeers"))], 1, "nobody announces default/nginx"),
         (
-            [speaker("n1", routed=False, **diagnosis(notes=[why_nobody("noPeers", 0)]))],
+            [speaker("n1", **ONE_ADDRESS_WITHOUT_PEER)],
             1,
             "nobody announces one address of default/nginx",
         ),
@@ -205,10 +218,10 @@ def losing(*names):
 @pytest.mark.parametrize(
     ("more", "code", "words"),
     [
-        ({"config": REFUSED}, 0, "note: the configuration is refused on n1"),
+        ({"config": REFUSED}, 0, "ConfigRefused: the metallb.io resources: it is refused on n1"),
         ({"config": {**REFUSED, "loaded": False}}, 1, "error: the configuration is refused on n1"),
-        ({"ring": NO_RING}, 0, "note: n1 has no ring"),
-        ({"ready": False}, 0, "note: the speaker on n1 is not ready"),
+        ({"ring": NO_RING}, 0, "RingOff: node n1"),
+        ({"ready": False}, 0, "SpeakerNotReady: node n1"),
         (losing("n1"), 0, "no working link to 198.18.0.0/16: n1"),
         (losing("n1", "n2"), 1, "error: no live member has a link to 198.18.0.0/16"),
     ],

@@ -1,0 +1,71 @@
+"""Annotations and labels that vipring would read, if they were spelt or placed a little differently. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from difflib import SequenceMatcher
+from functools import lru_cache
+from typing import Final
+
+from cluster.annotations import (
+    ADDRESS_ANNOTATIONS,
+    EXCLUDE_LABEL,
+    MAINTENANCE_LABEL,
+    POOL_ANNOTATIONS,
+    SPREAD,
+)
+from cluster.config.nexthops import ANNOTATION as NEXT_HOPS
+from cluster.config.ping import ANNOTATION as PING
+from cluster.objects import ObjectMeta
+from cluster.sharing import SHARING_ANNOTATIONS
+from cluster.text import shown
+
+_READ: Final = {
+    **dict.fromkeys(
+        (*ADDRESS_ANNOTATIONS, *POOL_ANNOTATIONS, *SHARING_ANNOTATIONS), ("annotation", "Service")
+    ),
+    SPREAD: ("annotation", "Service", "IPAddressPool", "ConfigMap"),
+    PING: ("annotation", "IPAddressPool", "ConfigMap"),
+    NEXT_HOPS: ("annotation", "BGPPeer", "ConfigMap"),
+    **dict.fromkeys((MAINTENANCE_LABEL, EXCLUDE_LABEL), ("label", "Node")),
+}
+"""Each key with its place, and the kinds on which it is read."""
+_DOMAINS: Final = ("metallb.io", "metallb.universe.tf", "vipring.io")
+_ALIKE: Final = 0.75
+"""The least share of common characters. Other products' keys, such as purelb.io/allow-shared-ip, stay below it."""
+_COMMON_WORD: Final = len("maintenance")
+"""Without a domain, a name up to this length may well be the user's own."""
+
+
+def near_misses(kind: str, metadata: ObjectMeta) -> Iterator[str]:
+    """A line for each key of this object that has no effect, with what was probably meant. It shows no value."""
+    places = {"annotation": metadata.annotations, "label": metadata.labels}
+    for place, keys in places.items():
+        for key in keys:
+            if (meant := _meant(key)) is None:
+                continue
+            proper, *kinds = _READ[meant]
+            # Charts copy keys from annotations to labels, and some set both spellings.
+            if kind not in kinds:
+                yield f"the {place} {shown(key)} has no effect: {meant} is read only on a {' or '.join(kinds)}"
+            elif meant not in places[proper]:
+                yield f"the {place} {shown(key)} has no effect: did you mean the {proper} {meant}?"
+
+
+@lru_cache(maxsize=4096)
+def _meant(key: str) -> str | None:
+    domain, _, name = key.lower().rpartition("/")
+    ours = domain.startswith(("metallb", "vipring")) or any(
+        _share(domain, each) >= _ALIKE for each in _DOMAINS
+    )
+    scores = {}
+    for known in _READ:
+        known_domain, _, known_name = known.lower().rpartition("/")
+        related = ours if known_domain in _DOMAINS else ours or domain.endswith("kubernetes.io")
+        if (related or (not domain and len(name) > _COMMON_WORD)) and _share(name, known_name) >= _ALIKE:
+            scores[known] = _share(name, known_name), _share(domain, known_domain)
+    return max(scores, key=scores.__getitem__, default=None)
+
+
+def _share(one: str, other: str) -> float:
+    return SequenceMatcher(None, one, other).ratio()

@@ -1,0 +1,169 @@
+"""The verdict does not say that all is well after a first mistake, and no finding depends on a speaker's wording."""
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from speaker.status import AddressStatus, ApiStatus, BfdFault, ConfigStatus, RelayStatus, Unready
+from tests.clusters import ROUTER, snapshot
+from tests.unit.vipring.health.test_findings import ALL, ago, each_of, leader_says, says, told, unserved
+from vipring.health.findings import findings
+from vipring.health.objects import DaemonSet, node_facts
+from vipring.health.overview import overview
+from vipring.health.snapshot import NodeFacts, ResourceFacts, ServiceFacts
+from vipring.kube.scheduling import PlacedNode
+
+
+def with_row(known, row):
+    return replace(known, table=replace(known.table, addresses=(*known.table.addresses, row)))
+
+
+def with_class(known, name):
+    controllers = tuple(replace(each, pod=replace(each.pod, lb_class=name)) for each in known.controllers)
+    return replace(known, controllers=controllers)
+
+
+def test_a_pool_outside_the_subnets_is_a_note_that_the_verdict_mentions():
+    row = AddressStatus("192.0.2.1", ("a/b",), "far", elected=True, owner="n1")
+    (found,) = (each for each in findings(with_row(snapshot(), row)) if each.id == "PoolOutsideSubnet")
+    assert (found.severity, found.object, found.services) == ("note", "pool far", ("a/b",))
+    assert "198.18.0.0/16" in found.cause
+    for fine in (replace(row, routed=True), replace(row, address="2001:2::1")):
+        assert "PoolOutsideSubnet" not in {each.id for each in findings(with_row(snapshot(), fine))}
+
+
+@pytest.mark.parametrize(
+    ("ours", "service", "noted"),
+    [
+        ("", {"lb_class": "x"}, True),
+        ("x", {}, True),
+        ("x", {"lb_class": "x"}, False),
+        (None, {"lb_class": "x"}, False),
+        ("", {"lb_class": "x", "addresses": ("192.0.2.1",)}, False),
+        ("", {"lb_class": "x", "has_hostname": True}, False),
+        ("", {"lb_class": "x", "created": ago(1)}, False),
+    ],
+)
+def test_a_pending_service_of_another_class(ours, service, noted):
+    pending = ServiceFacts(**{"key": "a/b", "created": ago(60), **service})
+    seen = overview(with_class(replace(snapshot(), services=(pending,)), ours))
+    assert [each.id for each in seen.findings] == ["ClassNotServed"] * noted
+    assert (seen.verdict, seen.summary.startswith("All is well")) == ("well", not noted)
+
+
+def test_a_resource_in_another_namespace_explains_only_what_waits_for_it():
+    def stray(known, kind):
+        return told(replace(known, resources=(ResourceFacts(kind=kind, namespace="default", name="lan"),)))
+
+    assert stray(snapshot(), "IPAddressPool") == [("note", "WrongNamespace")]
+    quiet = unserved(snapshot(), "noMatchingAdvertisement", "a/b")
+    assert stray(quiet, "L2Advertisement") == [("error", "WrongNamespace")]
+    assert stray(quiet, "BGPPeer") == [("error", "ServiceNotAnnounced"), ("note", "WrongNamespace")]
+    empty = says(unserved(snapshot(3, 0), "noConfig", "a/b"), *ALL, config=ConfigStatus(False, False))
+    assert stray(empty, "IPAddressPool") == [("error", "WrongNamespace")]
+
+
+GPU = {"key": "gpu", "value": "yes", "effect": "NoSchedule"}
+NOT_HERE = {"matchExpressions": [{"key": "rack", "operator": "NotIn", "values": ["a"]}]}
+
+
+@pytest.mark.parametrize(
+    ("taint", "placement", "expected"),
+    [
+        (GPU, {}, "gpu:NoSchedule"),
+        (GPU, {"tolerations": [{**GPU, "value": "no"}]}, "gpu:NoSchedule"),
+        (GPU, {"tolerations": [GPU]}, ""),
+        (GPU, {"tolerations": [{"operator": "Exists"}]}, ""),
+        (GPU, {"nodeSelector": {"rack": "b"}}, ""),
+        (
+            GPU,
+            {
+                "affinity": {
+                    "nodeAffinity": {
+                        "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [NOT_HERE]}
+                    }
+                }
+            },
+            "",
+        ),
+        ({**GPU, "effect": "PreferNoSchedule"}, {}, ""),
+        ({"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}, {}, ""),
+        (
+            {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"},
+            {},
+            "node.kubernetes.io/unreachable:NoSchedule",
+        ),
+    ],
+)
+def test_which_taint_keeps_a_speaker_away(taint, placement, expected):
+    node = msgspec.convert({"metadata": {"labels": {"rack": "a"}}, "spec": {"taints": [taint]}}, PlacedNode)
+    daemons = msgspec.convert({"spec": {"template": {"spec": placement}}}, DaemonSet)
+    assert node_facts(node, [daemons]).taint == expected
+
+
+def test_a_taint_is_named_before_and_after_it_has_removed_the_speaker():
+    def tainted(name, taint="gpu:NoSchedule"):
+        return replace(snapshot(), nodes=(NodeFacts(name=name, ready="True", taint=taint),))
+
+    assert told(tainted("n2")) == [("note", "SpeakerNotTolerated", "n2")]
+    assert told(tainted("n2", "node.kubernetes.io/not-ready:NoSchedule")) == []
+    assert told(tainted("n4")) == [("note", "NodeWithoutSpeaker", "n4")]
+    assert overview(tainted("n4")).summary.startswith("No fault is certain, but a node has no speaker")
+
+
+def test_speakers_that_have_started_without_the_api_server_are_an_outage():
+    blind = {"ready": False, "not_ready_code": Unready.FIRST_LIST, "api": ApiStatus(False, "refused")}
+    seen = overview(says(snapshot(3, 0), *ALL, **blind))
+    assert [(each.severity, each.id) for each in seen.findings] == [("error", "StartedWithoutApi")]
+    assert seen.summary == "Clients are affected: no address is announced, 0 of 3 speakers ready."
+    assert told(says(snapshot(3, 0), "n2", **blind)) == [("warning", "StartedWithoutApi", "n2")]
+
+
+# Each text is one that an earlier release sends for some other fault.
+TEXTS = (
+    "reworded",
+    "leaving",
+    "nobody is heard on x",
+    "no BGP session yet",
+    "BFD: x",
+    "BFD session down",
+    "unknown pool",
+    "the ConfigMap is missing",
+)
+
+
+def worded(text):
+    """Faults with their codes, and this text in each sentence."""
+    known = snapshot(routed=2)
+    for code in Unready:
+        for age_s in (1, 20, 600):
+            yield says(known, "n2", ready=False, not_ready=text, not_ready_code=code, since=ago(age_s))
+    for state, fault in (
+        ("established", BfdFault.NOT_UP),
+        ("established", ""),
+        ("active", BfdFault.ENDED_SESSION),
+        ("active", ""),
+    ):
+        yield says(
+            known, "n2", peers=each_of(state=state, error=text, peer=text, router=ROUTER, bfd_fault=fault)
+        )
+    for missing in (True, False):
+        yield says(known, *ALL, config=ConfigStatus(True, True, text, ("default",), missing=missing))
+    for code in ("unknownPool", "poolExhausted", "other"):
+        yield leader_says(known, pending={"a/b": text}, pending_codes={"a/b": code})
+    yield says(known, "n2", relay=RelayStatus("auto", "unavailable", text))
+
+
+def test_rewording_a_message_changes_no_finding():
+    first, *others = ([told(known) for known in worded(text)] for text in TEXTS)
+    assert all(each == first for each in others)
+    ids = {found[1] for each in first for found in each}
+    assert {
+        "BfdDown",
+        "BgpSessionDown",
+        "LinkCheckFailed",
+        "PodStarting",
+        "UnknownPool",
+        "ConfigMissing",
+        "ConfigRefused",
+    } <= ids

@@ -1,0 +1,28 @@
+"""Which findings a command shows, if it is about one part of the cluster. Pure."""
+
+from __future__ import annotations
+
+from vipring.health.catalog import CATALOG, Finding, Subject
+from vipring.health.findings import findings
+from vipring.health.snapshot import Snapshot
+
+
+def about(snapshot: Snapshot, subject: Subject, node: str | None = None) -> list[Finding]:
+    """The findings of a subject. With `node`, those about other nodes are left out."""
+    found = (each for each in findings(snapshot) if subject & CATALOG[each.id].subject)
+    return [each for each in found if node is None or not each.nodes or node in each.nodes]
+
+
+def about_configuration(snapshot: Snapshot) -> list[Finding]:
+    """The findings about the configuration, or about any Service."""
+    return [each for each in findings(snapshot) if each.services or Subject.CONFIG & CATALOG[each.id].subject]
+
+
+def about_service(snapshot: Snapshot, key: str, *, by_bgp: bool) -> list[Finding]:
+    """The findings that name a Service, and those about what all Services depend on."""
+    shared = Subject.RING | Subject.CONFIG | (Subject.BGP if by_bgp else Subject.NONE)
+    return [
+        each
+        for each in findings(snapshot)
+        if key in each.services or (CATALOG[each.id].subject & shared and (each.nodes or not each.services))
+    ]

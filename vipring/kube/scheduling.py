@@ -1,0 +1,136 @@
+"""Which Nodes get a Pod of a DaemonSet. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+
+from cluster.config.selectors import LabelRequirement
+from cluster.objects import Node, NodeSpec, Object
+
+TOLERATED: Final = frozenset({"node-role.kubernetes.io/master", "node-role.kubernetes.io/control-plane"})
+"""Keys of the taints that the manifest's speakers tolerate."""
+OF_KUBERNETES: Final = "node.kubernetes.io/"
+"""Taints begin so if Kubernetes sets them for a Node's condition."""
+_DOWN: Final = (f"{OF_KUBERNETES}not-ready", f"{OF_KUBERNETES}unreachable")
+"""Only these of them keep a DaemonSet from creating a Pod."""
+OS_LABEL: Final = "kubernetes.io/os"
+
+
+class Requirement(Object, frozen=True):
+    """One entry of matchExpressions, or of matchFields, whose only key is the Node's name."""
+
+    key: str = ""
+    operator: str = ""
+    values: tuple[str, ...] = ()
+
+    def matches(self, labels: Mapping[str, str]) -> bool:
+        """Whether it holds. Gt and Lt never do here."""
+        if self.operator not in ("In", "NotIn", "Exists", "DoesNotExist"):
+            return False
+        return LabelRequirement(self.key, self.operator, frozenset(self.values)).matches(labels)  # type: ignore[arg-type]
+
+
+class NodeTerm(Object, frozen=True):
+    """One entry of nodeSelectorTerms."""
+
+    match_expressions: tuple[Requirement, ...] = ()
+    match_fields: tuple[Requirement, ...] = ()
+
+
+class RequiredNodes(Object, frozen=True):
+    """The nodes on which a Pod may run."""
+
+    node_selector_terms: tuple[NodeTerm, ...] = ()
+
+
+class NodeAffinity(Object, frozen=True):
+    """Pod.spec.affinity.nodeAffinity."""
+
+    required_during_scheduling_ignored_during_execution: RequiredNodes = RequiredNodes()
+
+
+class Affinity(Object, frozen=True):
+    """Pod.spec.affinity."""
+
+    node_affinity: NodeAffinity = NodeAffinity()
+
+
+class Taint(Object, frozen=True):
+    """One entry of Node.spec.taints."""
+
+    key: str = ""
+    effect: str = ""
+    value: str = ""
+
+
+class Toleration(Taint, frozen=True):
+    """One entry of Pod.spec.tolerations."""
+
+    operator: str = "Equal"
+
+    def tolerates(self, taint: Taint) -> bool:
+        """An empty key or effect stands for all."""
+        alike = self.key in ("", taint.key) and self.effect in ("", taint.effect)
+        return alike and (self.operator == "Exists" or self.value == taint.value)
+
+
+class TaintedSpec(NodeSpec, frozen=True):
+    """Node.spec with taints."""
+
+    taints: list[Taint] | None = None
+
+
+class Placement(Object, frozen=True):
+    """The fields of a Pod's spec that decide where it may run."""
+
+    node_selector: dict[str, str] = msgspec.field(default_factory=dict)
+    affinity: Affinity = Affinity()
+    tolerations: list[Toleration] | None = None
+
+    def selects(self, node: Node) -> bool:
+        """Whether the Node's labels and name fit."""
+        labels, fields = node.metadata.labels, {"metadata.name": node.metadata.name}
+        terms = self.affinity.node_affinity.required_during_scheduling_ignored_during_execution.node_selector_terms
+        return self.node_selector.items() <= labels.items() and any(
+            all(each.matches(labels) for each in term.match_expressions)
+            and all(each.matches(fields) for each in term.match_fields)
+            for term in terms or [NodeTerm()]
+        )
+
+    def obstacles(self, node: PlacedNode) -> list[Taint]:
+        """The taints that keep a DaemonSet from creating a Pod there. Those that an operator has set come first."""
+        found = [
+            taint
+            for taint in node.spec.taints or ()
+            if taint.effect != "PreferNoSchedule"
+            and (
+                not taint.key.startswith(OF_KUBERNETES)
+                or (taint.key in _DOWN and taint.effect == "NoSchedule")
+            )
+            and not any(each.tolerates(taint) for each in self.tolerations or ())
+        ]
+        return sorted(found, key=lambda taint: taint.key in _DOWN)
+
+
+_MANIFEST: Final = Placement(
+    tolerations=[Toleration(key, "NoSchedule", operator="Exists") for key in TOLERATED]
+)
+
+
+class PlacedNode(Node, frozen=True):
+    """A v1 Node with what decides on pods, which the resident processes have no use for."""
+
+    spec: TaintedSpec = TaintedSpec()
+
+    @property
+    def hindrance(self) -> str | None:
+        """What keeps the manifest's speakers off this Node for good; None if it gets one."""
+        system = self.metadata.labels.get(OS_LABEL, "linux")
+        if system != "linux":
+            return f"runs {system}"
+        return next(
+            (f"has the taint {each.key}" for each in _MANIFEST.obstacles(self) if each.key not in _DOWN), None
+        )
