@@ -179,9 +179,13 @@ def _broken_across_runs(found: Mapping[str, Facts]) -> list[str]:
         if (times := last_failures(found, MAIN, case)) and (median := statistics.median(times)) > MEDIAN_S
     ]
     for case in RELEASES:
-        on, off = (
-            [one.failed for one in figures(found, [each], case, "connections")] for each in (MAIN, OFF)
-        )
+        on = [one.failed for one in figures(found, [MAIN], case, "connections")]
+        # The order of an update is random, and a single run may break nothing. So any update without the relay counts.
+        off = [
+            one.failed
+            for each in (case, "rolling-update")
+            for one in figures(found, [OFF], each, "connections")
+        ]
         if on and off and max(on) > max(off):
             lines.append(f"{case}: {max(on)} connections broke, and only {max(off)} with --relay=off")
     if any(time < 25 for time in last_failures(found, OFF, "other-dies")):
