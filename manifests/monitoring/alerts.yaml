@@ -138,17 +138,20 @@ groups:
       summary: No speaker runs, or Prometheus scrapes none.
       description: No address may be announced, and the other alerts on speakers cannot fire. Run `vipring status`.
       runbook_url: https://vipring.invalid/docs/trouble.md#speakerabsent
-  # A target that was a speaker within the last day, and is down while others answer. A reboot has ten minutes.
+  # A node that had a speaker within the last day, and has none that answers while others do. A reboot has ten minutes.
+  # A deleted Pod has no `up`. Where kube-state-metrics runs, a deleted Node does not count.
   - alert: VipringSpeakerAbsent
     expr: |-
-      group by (namespace, node) (
-        last_over_time(vipring_speaker_ready[1d]) and on (job, instance) up == 0
+      (
+        group by (namespace, node) (last_over_time(vipring_speaker_ready[1d]))
+        unless on (namespace, node) vipring_speaker_ready
       ) and on () vipring_members
+      unless on (node) ((last_over_time(kube_node_info[1d]) unless on (node) kube_node_info) and on () kube_node_info)
     for: 10m
     labels: {severity: warning, finding: SpeakerAbsent}
     annotations:
       summary: The speaker on {{ $labels.node }} does not answer.
-      description: The node or its speaker is down, or Prometheus cannot reach it. Run `vipring status`.
+      description: The node is down, its speaker is down or gone, or Prometheus cannot reach it. Run `vipring status`.
       runbook_url: https://vipring.invalid/docs/trouble.md#speakerabsent
   # A missing configuration and a failed link have their own alerts.
   - alert: VipringSpeakerNotReady

@@ -34,13 +34,16 @@ STANDBY = {"up": 1, LEADS: 0}
 HEALTHY = {**dict.fromkeys(NODES, SPEAKER), "c1": LEADER, "c2": STANDBY}
 STARTING = {**dict.fromkeys((READY, LOADED, API, BGP, BFD), 0), MISSES: 1, LINKS: 1}
 DOWN = {"up": 0}
+GONE = {"up": None}
+NODE_INFO = 'kube_node_info{node="%s"}'
+LISTED = {NODE_INFO % node: 1 for node in ("n01", "n04")}
 
 
 class Change(NamedTuple):
-    """These targets have these values from one minute until another. `up: 0` ends their other series."""
+    """These targets have these values from one minute until another. `up: 0` ends their other series, and None all."""
 
     targets: tuple[str, ...]
-    values: dict[str, int]
+    values: dict[str, int | None]
     start: float = 5
     end: float = END_MIN + 1
 
@@ -235,14 +238,29 @@ CASES = {
         },
         quiet=("VipringSpeakerAbsent",),
     ),
-    "a node stays down": Case(
-        [Change(("n04",), DOWN)],
-        {
-            "VipringSpeakerAbsent": (
-                {"node": "n04"},
-                "The node or its speaker is down, or Prometheus cannot reach it. Run `vipring status`.",
-            )
-        },
+    **{
+        name: Case(
+            changes,
+            {
+                "VipringSpeakerAbsent": (
+                    {"node": "n04"},
+                    "The node is down, its speaker is down or gone, or Prometheus cannot reach it. Run `vipring status`.",
+                )
+            },
+        )
+        for name, changes in {
+            "a node stays down": [Change(("n04",), DOWN)],
+            "a speaker's Pod is gone": [Change(("n04",), GONE)],
+            "a speaker's Pod is gone, and its Node is not": [
+                Change(("n04",), GONE),
+                Change(("c2",), LISTED, 0),
+            ],
+            "kube-state-metrics ends with the node": [Change(("n04",), GONE), Change(("c2",), LISTED, 0, 5)],
+        }.items()
+    },
+    "a Node is deleted": Case(
+        [Change(("n04",), GONE), Change(("c2",), LISTED, 0, 6), Change(("c2",), {NODE_INFO % "n01": 1})],
+        quiet=("VipringSpeakerAbsent",),
     ),
     "a speaker stays unready": Case(
         [Change(("n05",), {READY: 0})],
@@ -302,7 +320,7 @@ def input_series(changes):
             for change in own:
                 if change.start <= step * STEP_S / 60 < change.end:
                     values |= change.values
-            scrapes.append(values if values["up"] else DOWN)
+            scrapes.append(values if values["up"] else {"up": values["up"]})
         for series in dict.fromkeys(name for values in scrapes for name in values):
             name, _, labels = series.rstrip("}").partition("{")
             labels = f'node="{target}"' if name == READY else labels
