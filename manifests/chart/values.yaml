@@ -23,6 +23,8 @@ crds:
 
 rbac:
   create: true
+  # Who may run the commands that only look, such as `vipring status`. For example: [{kind: Group, name: ops}].
+  viewers: []
 
 speaker:
   enabled: true

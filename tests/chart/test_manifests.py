@@ -91,6 +91,23 @@ def test_the_rights_are_those_of_the_manifest(like_plain: dict, part: str, more:
     assert rights(like_plain, part) == rights(PLAIN, part) | more
 
 
+def test_viewers_get_the_roles_of_the_manifest(helm: Helm) -> None:
+    found = helm.render({"rbac": {"viewers": [{"kind": "Group", "name": "ops"}]}})
+    plain = objects((MANIFESTS / "viewer.yaml").read_text()).values()
+    assert [found[f"{each['kind']}/metallb-viewer"]["rules"] for each in plain] == [
+        each["rules"] for each in plain
+    ]
+    assert {(right[0], right[3]) for right in rights(found, "ops")} == {
+        *itertools.product(["ClusterRole", "Role"], ["get", "list"])
+    }
+
+
+def test_prometheus_may_discover_by_endpointslices(helm: Helm) -> None:
+    values = {"serviceMonitor": {"enabled": True}, "serviceAccount": "scraper", "namespace": "monitoring"}
+    granted = rights(helm.render({"prometheus": values}), "scraper")
+    assert {("Role", "discovery.k8s.io", "endpointslices", verb, "") for verb in ("list", "watch")} <= granted
+
+
 def test_the_chart_has_no_kind_of_object_that_the_manifests_lack(default: dict) -> None:
     kinds = {each["kind"] for each in PLAIN.values()} | {"CustomResourceDefinition"}
     assert {each["kind"] for each in default.values()} == kinds

@@ -11,6 +11,7 @@ crds:
   enabled: true
 rbac:
   create: true
+  viewers: []
 speaker:
   enabled: true
   logLevel: info

@@ -1,5 +1,5 @@
 {{/*
-The rules of each role, named vipring.rules.KIND.PART. They grant what the roles of manifests/vipring.yaml grant.
+The rules of each role, named vipring.rules.KIND.PART. They grant what the roles of manifests/vipring.yaml and viewer.yaml grant.
 Helm writes the roles before it replaces the first speaker, so MetalLB's speakers keep the right to read what they watch.
 */}}
 
@@ -94,4 +94,42 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
 - apiGroups: [metallb.io]
   resources: [addresspools]
   verbs: [list, watch]
+{{- end -}}
+
+{{- define "vipring.rules.ClusterRole.viewer" -}}
+- apiGroups: [""]
+  resources: [namespaces, nodes, pods, services]
+  verbs: [get, list]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list]
+- apiGroups: [apps]
+  resources: [daemonsets, deployments]
+  verbs: [list]
+- apiGroups: [metallb.io]
+  resources: [ipaddresspools, l2advertisements, bgpadvertisements, bgppeers, bfdprofiles, communities]
+  verbs: [get, list]
+# The rest is for doctor's checks of other programs.
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [kube-proxy, kube-proxy-config]
+  verbs: [get]
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [validatingwebhookconfigurations]
+  verbs: [list]
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  verbs: [get]
+- apiGroups: [cilium.io]
+  resources: [ciliumloadbalancerippools]
+  verbs: [list]
+{{- end -}}
+
+{{- define "vipring.rules.Role.viewer" -}}
+- apiGroups: [""]
+  resources: [pods/proxy, pods/log]
+  verbs: [get]
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [list]
 {{- end -}}

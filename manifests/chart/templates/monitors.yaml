@@ -73,6 +73,11 @@ rules:
 - apiGroups: [""]
   resources: [pods{{ if $prometheus.serviceMonitor.enabled }}, services, endpoints{{ end }}]
   verbs: [get, list, watch]
+{{- if $prometheus.serviceMonitor.enabled }}
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [get, list, watch]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

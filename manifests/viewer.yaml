@@ -1,0 +1,48 @@
+# Roles for people who only look: `vipring status`, `doctor`, `explain`, `timeline`, `members`, `peers`, `ui` and `plan --live`.
+# Bind both to a user or group, as docs/commands.md shows. They grant no Secret, but a password in a BGPPeer or ConfigMap is readable.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: vipring-viewer
+  labels: {app: metallb}
+rules:
+- apiGroups: [""]
+  resources: [namespaces, nodes, pods, services]
+  verbs: [get, list]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list]
+- apiGroups: [apps]
+  resources: [daemonsets, deployments]
+  verbs: [list]
+- apiGroups: [metallb.io]
+  resources: [ipaddresspools, l2advertisements, bgpadvertisements, bgppeers, bfdprofiles, communities]
+  verbs: [get, list]
+# The rest is for doctor's checks of other programs.
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [kube-proxy, kube-proxy-config]
+  verbs: [get]
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [validatingwebhookconfigurations]
+  verbs: [list]
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  verbs: [get]
+- apiGroups: [cilium.io]
+  resources: [ciliumloadbalancerippools]
+  verbs: [list]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: vipring-viewer
+  namespace: metallb-system
+  labels: {app: metallb}
+rules:
+- apiGroups: [""]
+  resources: [pods/proxy, pods/log]
+  verbs: [get]
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [list]
