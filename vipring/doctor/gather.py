@@ -50,7 +50,7 @@ async def gather(
 
     if not snapshot.failure:
         await run(reader.object_reads(), 3 * LOG_WAIT_S)
-        await run(reader.log_reads(), LOG_WAIT_S)
+        await run(reader.log_reads(left_out), LOG_WAIT_S)
     objects = sorted(map(reduced, reader.objects), key=lambda tree: (tree["kind"], tree["metadata"]["name"]))
     state = msgspec.to_builtins([snapshot, journals, left_out])
     without = Censor(
@@ -93,21 +93,24 @@ class _Reader:
         trees, _ = await if_there(self._client.list(ref.path, Tree)) or ([], "")
         self.objects += [tree | {"kind": ref.kind} for tree in trees if keep(tree)]
 
-    def log_reads(self) -> dict[str, Callable[[], Awaitable[None]]]:
-        """The reads of each listed Pod's log, and of the one before a restart."""
-        pods = [msgspec.convert(tree, RunningPod) for tree in self.objects if tree["kind"] == "Pod"]
-        runs = [(pod, previous) for pod in pods for previous in (False, True) if pod.restarts or not previous]
-        reads: dict[str, Callable[[], Awaitable[None]]] = {}
-        for pod, previous in runs:
-            name = f"{pod.spec.node_name}/{pod.metadata.name}{'/previous' * previous}"
-            reads[f"the log of {name}"] = partial(
-                self._log, name, pod, LOG_LINES // len(runs), previous=previous
-            )
-        return reads
+    def log_reads(self, left_out: dict[str, str]) -> dict[str, Callable[[], Awaitable[None]]]:
+        """The reads of the log of each Pod that runs vipring, and of the one before a restart. Other Pods go into `left_out`.
 
-    async def _log(self, name: str, pod: RunningPod, lines: int, *, previous: bool) -> None:
-        names = [each.name for each in pod.spec.containers]
-        container = next((each for each in (pod.speaker_container, "controller") if each in names), names[0])
+        Nobody knows what another program logs. MetalLB logs the passwords of its Secrets, which the censor never sees.
+        """
+        runs: list[tuple[str, RunningPod, str, bool]] = []
+        for pod in (msgspec.convert(tree, RunningPod) for tree in self.objects if tree["kind"] == "Pod"):
+            name = f"{pod.spec.node_name}/{pod.metadata.name}"
+            ours = next((each.name for each in pod.spec.containers if each.role), None)
+            if ours is None:
+                left_out[f"the log of {name}"] = "it is not vipring's, and may hold passwords"
+                continue
+            runs.append((name, pod, ours, False))
+            if pod.restarts:
+                runs.append((f"{name}/previous", pod, ours, True))
+        return {f"the log of {run[0]}": partial(self._log, *run, LOG_LINES // len(runs)) for run in runs}
+
+    async def _log(self, name: str, pod: RunningPod, container: str, previous: bool, lines: int) -> None:
         path = f"{Ref('Pod', self._namespace, pod.metadata.name).path}/log"
         params = {"container": container, "tailLines": str(lines), "previous": str(previous).lower()}
         self.logs[name] = (await self._client.raw("GET", path, **params)).decode(errors="replace")

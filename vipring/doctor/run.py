@@ -17,7 +17,7 @@ from cluster.text import few, shown
 from vipring import __version__
 from vipring.doctor import facts
 from vipring.doctor.connect import connect_all
-from vipring.doctor.diagnosis import diagnosis
+from vipring.doctor.diagnosis import Diagnosis, diagnosis
 from vipring.doctor.gather import gather
 from vipring.doctor.inspector import inspect
 from vipring.health import bundle
@@ -50,11 +50,13 @@ class Wanted(NamedTuple):
 def from_bundle(path: Path, where: Where, *, as_json: bool) -> int:
     """Print the diagnosis of a saved bundle. Returns the exit status."""
     try:
-        snapshot = bundle.read(path).snapshot
+        snapshot = bundle.read_snapshot(path)
+        with bundle.evaluating(path):
+            found = diagnosis(snapshot)
     except bundle.BundleError as error:
         fail(f"--from {error}", 2)
     tell(shown(f"as of {snapshot.taken}"))
-    return _print(snapshot, replace_fields(where, namespace=snapshot.namespace), as_json=as_json)
+    return _print(found, replace_fields(where, namespace=snapshot.namespace), as_json=as_json)
 
 
 def from_cluster(where: Where, namespace: str | None, wanted: Wanted, *, as_json: bool) -> int:
@@ -67,7 +69,7 @@ def from_cluster(where: Where, namespace: str | None, wanted: Wanted, *, as_json
             snapshot, report = anyio.run(examine, where, wanted, progress)
     except SourceError as error:
         snapshot, report = failed(str(error)), None
-    exit_status = _print(snapshot, where, as_json=as_json)
+    exit_status = _print(diagnosis(snapshot), where, as_json=as_json)
     if wanted.bundle is not None:
         _save(wanted.bundle, report or bundle.Bundle(written_by=__version__, snapshot=snapshot))
     return exit_status
@@ -119,8 +121,7 @@ def _progress() -> Iterator[Progress]:
         yield lambda text: line.update(Text(shown(text)))
 
 
-def _print(snapshot: Snapshot, where: Where, *, as_json: bool) -> int:
-    found = diagnosis(snapshot)
+def _print(found: Diagnosis, where: Where, *, as_json: bool) -> int:
     if as_json:
         print_json(found)
     else:

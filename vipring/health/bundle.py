@@ -10,9 +10,9 @@ import msgspec
 from vipring.health.snapshot import Snapshot
 from vipring.history.journals import Journals
 from vipring.kube import bundlefile
-from vipring.kube.bundlefile import FORMAT, VERSION, BundleError, Header, write
+from vipring.kube.bundlefile import FORMAT, VERSION, BundleError, Header, evaluating, write
 
-__all__ = ["Bundle", "BundleError", "read", "write"]
+__all__ = ["Bundle", "BundleError", "evaluating", "read", "read_snapshot", "write"]
 
 
 class Bundle(Header, frozen=True, kw_only=True):
@@ -33,4 +33,16 @@ class Bundle(Header, frozen=True, kw_only=True):
 
 def read(path: Path) -> Bundle:
     """A saved bundle. Raises BundleError."""
-    return bundlefile.read(path, Bundle)
+    saved = bundlefile.read(path, Bundle)
+    with bundlefile.evaluating(path):
+        bundlefile.require_date(saved.journals.wall)
+    return saved
+
+
+class _Snapshot(msgspec.Struct):
+    snapshot: Snapshot
+
+
+def read_snapshot(path: Path) -> Snapshot:
+    """Only the snapshot of a saved bundle, which takes less memory. Raises BundleError."""
+    return bundlefile.read(path, _Snapshot).snapshot

@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
+import codecs
+import errno
 import gzip
+import io
 import os
+import re
+import sys
 import zlib
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
+from datetime import UTC, datetime
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import IO, Final, TypeVar
 
 import msgspec
+from typing_extensions import override
 
 from cluster.text import shown
 
@@ -16,7 +25,16 @@ T = TypeVar("T")
 
 FORMAT: Final = "vipring-bundle"
 VERSION: Final = 1
-MOST_BYTES: Final = 512 * 2**20
+MOST_BYTES: Final = 192 * 2**20
+"""Of the unpacked file."""
+MOST_MEMORY: Final = 380 * 2**20
+"""For the unpacked file and the parts that are decoded. The interpreter needs about 70 MiB more."""
+_COST: Final = {b"{": 1000, b"[": 200, b",": 60}
+"""Bytes of memory for an object, an array and a value, with room for what is computed from them."""
+_CHUNK: Final = 2**20
+_WIDE: Final = re.compile(rb"\\u(?!00)")
+_ALLOWED: Final = "allowed: a file of `vipring doctor --bundle`"
+_UNDECODABLE: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 _GZIP: Final = b"\x1f\x8b"
 
 
@@ -42,30 +60,115 @@ def write(path: Path, bundle: Header) -> None:
 
 
 def read(path: Path, model: type[T]) -> T:
-    """The parts of a bundle that `model` requires. The file may have been unpacked. Raises BundleError."""
-    allowed = "allowed: a file of `vipring doctor --bundle`"
+    """The parts of a bundle that the Struct `model` requires; the path - is standard input. Raises BundleError.
+
+    The file may have been unpacked, and saved with a byte order mark or as UTF-16.
+    """
     try:
-        with path.open("rb") as file:
-            data = (gzip.GzipFile(fileobj=file) if file.peek(2).startswith(_GZIP) else file).read(
-                MOST_BYTES + 1
-            )
+        data = _unpacked(path)
     except (gzip.BadGzipFile, EOFError, zlib.error) as error:
         raise BundleError(f"{path}: the file is damaged: {error}") from None
+    except UnicodeError:
+        raise BundleError(f"{path}: it is no such bundle; {_ALLOWED}") from None
     except OSError as error:
         raise BundleError(f"{path}: {error.strerror}") from None
-    if len(data) > MOST_BYTES:
-        raise BundleError(f"{path}: larger than {MOST_BYTES >> 20} MiB; {allowed}")
+    wanted = {each.name for kind in (Header, model) for each in msgspec.structs.fields(kind)}  # type: ignore[arg-type]
+    undecoded = msgspec.defstruct("Parts", [(name, msgspec.Raw, msgspec.Raw()) for name in wanted])
     try:
-        header = msgspec.json.decode(data, type=Header)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-        header = Header()
+        parts = msgspec.structs.asdict(msgspec.json.decode(data, type=undecoded))
+    except _UNDECODABLE:
+        raise BundleError(f"{path}: it is no such bundle; {_ALLOWED}") from None
+    left = MOST_MEMORY - len(data)
+    for part in (memoryview(each) for each in parts.values()):
+        for at in range(0, len(part), _CHUNK):
+            if (left := left - _memory(bytes(part[at : at + _CHUNK]))) < 0:
+                raise BundleError(f"{path}: too large: it would take more than 500 MB of memory; {_ALLOWED}")
+    return _decoded(path, data, model, _header(parts))
+
+
+def _unpacked(path: Path) -> bytearray:
+    """The file's JSON in UTF-8."""
+    with nullcontext(sys.stdin.buffer) if str(path) == "-" else path.open("rb") as file:
+        stream = _Peeked(file)
+        if stream.start.startswith(_GZIP):
+            stream = _Peeked(gzip.GzipFile(fileobj=stream))
+        wide = stream.start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        decoder, data = codecs.getincrementaldecoder("utf-16" if wide else "utf-8-sig")(), bytearray()
+        while chunk := stream.read(_CHUNK):
+            data += decoder.decode(chunk).encode()
+            if len(data) > MOST_BYTES:
+                raise BundleError(f"{path}: larger than {MOST_BYTES >> 20} MiB; {_ALLOWED}")
+        return data
+
+
+class _Peeked(io.BytesIO):
+    """A stream whose first two bytes are known. A pipe's `peek` may return only one."""
+
+    def __init__(self, rest: IO[bytes] | gzip.GzipFile) -> None:
+        self.start, self._rest = rest.read(2), rest
+        super().__init__(self.start)
+
+    @override
+    def read(self, size: int | None = -1, /) -> bytes:
+        start = super().read(size)
+        return start + self._rest.read(-1 if size is None or size < 0 else size - len(start))
+
+
+def _memory(json: bytes) -> int:
+    """An estimate of the bytes that this JSON takes when it is decoded."""
+    # A mark before a backslash is inside a string, as in a log's line. One wide character widens its whole string.
+    marks = sum(cost * (json.count(mark) - json.count(mark + b"\\")) for mark, cost in _COST.items())
+    return marks + len(json) * (2 if json.isascii() and not _WIDE.search(json) else 5)
+
+
+def _header(parts: dict[str, msgspec.Raw]) -> Header:
+    try:
+        return Header(
+            format=msgspec.json.decode(parts["format"], type=str),
+            version=msgspec.json.decode(parts["version"] or b"0", type=int),
+        )
+    except _UNDECODABLE:
+        return Header()
+
+
+def _decoded(path: Path, data: bytearray, model: type[T], header: Header) -> T:
     if header.format == FORMAT and header.version != VERSION:
         raise BundleError(
             f"{path}: a bundle of version {header.version}; this vipring reads version {VERSION}"
         )
     try:
         return msgspec.json.decode(data, type=model)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+    except _UNDECODABLE as error:
         if header.format != FORMAT:
-            raise BundleError(f"{path}: it is no such bundle; {allowed}") from None
+            raise BundleError(f"{path}: it is no such bundle; {_ALLOWED}") from None
         raise BundleError(f"{path}: the file is damaged: {shown(str(error))}") from None
+
+
+@contextmanager
+def evaluating(path: Path) -> Iterator[None]:
+    """Around code that computes with a bundle's values. Raises BundleError if they have the right types, but do not fit.
+
+    No schema can say that an index exists or a sum is a date, so the computation itself is the check.
+    """
+    try:
+        yield
+    except (
+        ArithmeticError,
+        AssertionError,
+        LookupError,
+        OSError,
+        StopIteration,
+        TypeError,
+        ValueError,
+    ) as error:
+        # The C library reports a time beyond its range as EOVERFLOW. Other such errors are not about the file.
+        if isinstance(error, OSError) and error.errno != errno.EOVERFLOW:
+            raise
+        why = shown(f"{type(error).__name__}: {error}")
+        raise BundleError(f"{path}: the file is inconsistent ({why}); {_ALLOWED}, unchanged") from None
+
+
+def require_date(seconds: float) -> None:
+    """Raises ValueError unless these seconds since 1970 are a date that can be printed."""
+    if not 0 <= seconds < datetime(9999, 1, 1, tzinfo=UTC).timestamp():
+        raise ValueError(f"{seconds:g} is no time")

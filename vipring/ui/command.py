@@ -39,7 +39,7 @@ def ui(
     """
     import anyio
 
-    from vipring.health.bundle import BundleError
+    from vipring.health.bundle import BundleError, evaluating
     from vipring.ui import run, server
 
     try:
@@ -50,7 +50,8 @@ def ui(
     with listener, contextlib.suppress(KeyboardInterrupt):
         try:
             if bundle is not None:
-                anyio.run(run.recorded, bundle, listener, browse)
+                with evaluating(bundle):
+                    anyio.run(run.recorded, bundle, listener, browse)
             else:
                 where = locate(Where(kubeconfig=kubeconfig, context=context), namespace)
                 anyio.run(run.live, where, listener, browse)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -21,10 +21,13 @@ HANG_S = 30.0
 
 @dataclass(frozen=True)
 class FakePod:
-    """One pod. `answer` is the body of its /status, an HTTP status, or what it does instead of answering."""
+    """One pod. `answer` is the body of its /status, an HTTP status, or what it does instead of answering.
+
+    A function makes the body from the Service that is asked for.
+    """
 
     node: str
-    answer: bytes | int | Literal["hang", "cut", "not shown"]
+    answer: bytes | Callable[[str], bytes] | int | Literal["hang", "cut", "not shown"]
     ready: bool = True
     phase: str = "Running"
     leaving: bool = False
@@ -65,7 +68,7 @@ def fake_api(
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             url = urlsplit(self.path)
-            if url.path in {PODS, "/api/v1/pods"}:
+            if url.path in {PODS, "/api/v1/pods"} - {*(objects or ())}:
                 wanted = parse_qs(url.query)["labelSelector"][0]
                 self._send(
                     200, {"items": [pod.listed() for pod in pods if f"component={pod.component}" in wanted]}
@@ -94,7 +97,7 @@ def fake_api(
                 case int(code):
                     self._send(code, {"kind": "Status", "message": "no route"})
                 case body:
-                    self._send(200, body)
+                    self._send(200, body(api.services[-1]) if callable(body) else body)
 
         def _send(self, code: int, answer: object) -> None:
             body = answer if isinstance(answer, bytes) else json.dumps(answer).encode()

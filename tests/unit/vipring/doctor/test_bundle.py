@@ -3,13 +3,21 @@
 import gzip
 import json
 
+import anyio
 import pytest
 from typer.testing import CliRunner
 
 from tests.clusters import snapshot
+from tests.released.exits import BUNDLE
+from tests.unit.vipring.fakeapi import PODS, fake_api
 from vipring.cli import app
+from vipring.doctor.gather import LOG_LINES, gather
 from vipring.health import bundle
+from vipring.health.snapshot import PodFacts, Snapshot, Speaker
+from vipring.history.journals import Journals
+from vipring.kube import bundlefile
 from vipring.kube.censor import Censor, reduced, secrets_of
+from vipring.kube.client import Where
 from vipring.kube.objects import LAST_APPLIED
 
 SECRET = "s3cr3t-Xy"
@@ -119,6 +127,76 @@ def test_a_damaged_or_foreign_file_gets_one_line(saved, damage, words):
     assert (said.exit_code, said.stdout, said.stderr.count("\n")) == (2, "", 1)
     assert said.stderr.startswith(f"vipring: --from {saved}: ")
     assert words in said.stderr
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("pack", [bytes, gzip.compress])
+@pytest.mark.parametrize("command", ["doctor", "timeline"])
+def test_standard_input_is_read_in_any_encoding(command, pack, encoding):
+    data = pack(gzip.decompress(BUNDLE.read_bytes()).decode().encode(encoding))
+    said = CliRunner().invoke(app, [command, "--from", "-"], input=data)
+    assert said.stdout == CliRunner().invoke(app, [command, "--from", str(BUNDLE)]).stdout != ""
+
+
+COMMANDS = [["doctor"], ["timeline"], pytest.param(["ui", "--port", "0"], marks=pytest.mark.system)]
+
+
+def refusal(command, path):
+    said = CliRunner().invoke(app, [*command, "--from", str(path)], catch_exceptions=False)
+    assert (said.exit_code, said.stdout, said.stderr.count("\n")) == (2, "", 1)
+    return said.stderr
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_values_that_do_not_fit_get_one_line(saved, command):
+    bundle.write(saved, bundle.Bundle(snapshot=snapshot(routed=2), journals=bundle.read(BUNDLE).journals))
+    tree = json.loads(gzip.decompress(saved.read_bytes()))
+    tree["snapshot"]["table"]["node_sets"] = []
+    tree["journals"]["wall"] = 1e300 if command == ["timeline"] else tree["journals"]["wall"]
+    saved.write_text(json.dumps(tree))
+    assert "the file is inconsistent" in refusal(command, saved)
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_a_small_file_that_would_fill_the_memory_is_not_decoded(saved, command):
+    many = b"[" + b"{}," * 500_000 + b"{}]"
+    saved.write_bytes(gzip.compress(b'{"snapshot":{"speakers":%b},"journals":{"runs":%b}}' % (many, many), 1))
+    assert "too large" in refusal(command, saved)
+
+
+def test_a_file_is_unpacked_only_up_to_a_limit(saved, monkeypatch):
+    monkeypatch.setattr(bundlefile, "MOST_BYTES", 2**20)
+    saved.write_bytes(gzip.compress(b" " * 2**21))
+    assert "larger than 1 MiB" in refusal(["doctor"], saved)
+
+
+def test_a_bundle_with_the_most_lines_of_logs_is_read(saved):
+    line = json.dumps({f"field{number}": "value" for number in range(12)}, separators=(",", ":"))
+    tree = json.loads(gzip.decompress(saved.read_bytes())) | {"logs": {"n1": [line] * LOG_LINES}}
+    saved.write_text(json.dumps(tree))
+    assert len(bundle.read(saved).logs["n1"]) == LOG_LINES
+
+
+@pytest.mark.system
+def test_only_the_logs_of_vipring_are_saved(tmp_path):
+    programs = {"ours": ["speaker"], "metallb": ["--log-level=debug"]}
+    pods = [
+        {
+            "metadata": {"name": name},
+            "spec": {"nodeName": "n1", "containers": [{"name": "speaker", "args": args}]},
+        }
+        for name, args in programs.items()
+    ]
+    objects = {PODS: {"items": pods}, f"{PODS}/ours/log": b"started", f"{PODS}/metallb/log": SECRET.encode()}
+    seen = Snapshot(speakers=tuple(Speaker(node="n1", pod=PodFacts(name=name)) for name in programs))
+
+    async def gathered(kubeconfig):
+        async with Where(kubeconfig=kubeconfig).client() as client:
+            return await gather(client, seen, Journals(), lambda _: None)
+
+    with fake_api(tmp_path, objects=objects) as api:
+        report = anyio.run(gathered, api.kubeconfig)
+    assert (report.logs, [*report.left_out]) == ({"n1/ours": ["started"]}, ["the log of n1/metallb"])
 
 
 def test_timeline_refuses_another_version_too(saved):
