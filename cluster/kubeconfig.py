@@ -89,6 +89,11 @@ def kubeconfig_paths(path: str | None, environ: Mapping[str, str]) -> tuple[Path
     return (Path(environ.get("HOME") or "/") / ".kube" / "config",)
 
 
+def context_names(paths: Sequence[Path]) -> list[str]:
+    """The contexts of those files that exist. Raises CredentialsError."""
+    return [each.name for path in paths if path.exists() for each in _load_kubeconfig(path).contexts]
+
+
 def kubeconfig_access(
     paths: Sequence[Path], context: str | None = None, environ: Mapping[str, str] = MappingProxyType({})
 ) -> Access:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 import gc
 import os
+import shlex
 import sys
 
 
@@ -25,7 +26,9 @@ def main() -> None:
         sys.exit(controller(argv[1:]))
     # Imports make no garbage, and looking for some takes a tenth of a short command's time.
     gc.disable()
-    if argv[:1] == ["status"]:
+    from vipring.group import command_first
+
+    if command_first(argv)[:1] == ["status"]:
         from vipring.status.command import app
     else:
         from vipring.cli import app
@@ -43,6 +46,21 @@ def main() -> None:
         # What the buffer still holds cannot be written either.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         sys.exit(1 if error.errno == errno.EPIPE else f"vipring: cannot write: {error.strerror}")
+
+
+def complete() -> None:
+    """`kubectl_complete-vipring`, which kubectl runs with the words after `kubectl vipring`. The last one is unfinished."""
+    words = ["vipring", *(sys.argv[1:] or [""])]
+    os.environ.update(
+        _VIPRING_COMPLETE="complete_bash", COMP_WORDS=shlex.join(words), COMP_CWORD=str(len(words) - 1)
+    )
+    from vipring.cli import app
+
+    try:
+        app(prog_name="vipring")
+    finally:
+        # Cobra's directive that lets the shell offer files if nothing else fits.
+        sys.stdout.write(":0\n")
 
 
 if __name__ == "__main__":

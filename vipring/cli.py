@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
+import difflib
 import importlib
+from collections.abc import Mapping
 from enum import StrEnum
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Final
 
 import typer
+from typing_extensions import override
 
-from vipring import __version__
+from cluster.text import quoted
+from vipring import __version__, manual
 from vipring.doctor.command import EXAMPLES as DOCTOR_EXAMPLES
 from vipring.doctor.command import doctor
 from vipring.drill.command import EXAMPLES, drill
+from vipring.group import Completer, Group
+from vipring.health.catalog import CATALOG
 from vipring.install.command import EXAMPLES as MANIFESTS_EXAMPLES
 from vipring.install.command import manifests
+from vipring.kube import completion as names
 from vipring.migrate.command import EXAMPLES as MIGRATE_EXAMPLES
 from vipring.migrate.command import migrate
 from vipring.migrate.hookcommand import helm_hook
@@ -28,19 +35,43 @@ from vipring.query.members import MembersDocument as MembersDocument  # noqa: PL
 from vipring.query.members import members
 from vipring.query.peers import EXAMPLES as PEERS_EXAMPLES
 from vipring.query.peers import peers
-from vipring.status.command import app as status_app
+from vipring.status.command import EXAMPLES as STATUS_EXAMPLES
+from vipring.status.command import status
 from vipring.terminal import (
+    Context,
+    Json,
+    Kubeconfig,
+    Namespace,
     console,
+    duration_option,
     escape_output,
     examples,
     fail,
+    print_json,
 )
 from vipring.timeline import command as timeline_command
 from vipring.ui.command import EXAMPLES as UI_EXAMPLES
 from vipring.ui.command import ui
 
+
+class _Root(Group):
+    @override
+    def completers(self) -> Mapping[str, Completer]:
+        return {
+            "context": names.contexts,
+            "namespace": names.namespaces,
+            "node": names.nodes,
+            "skip-node": names.nodes,
+            "service": names.services,
+            "name": lambda typed: [*names.services(typed), *names.nodes(typed)],
+            "topic": lambda _: _topics(self.commands),
+        }
+
+
 app = typer.Typer(
     name="vipring",
+    cls=_Root,
+    epilog="`vipring help COMMAND` lists a command's options, and `vipring help FINDING` explains a finding.",
     help="Load balancer for bare-metal Kubernetes: a drop-in for MetalLB.",
     no_args_is_help=True,
     add_completion=True,
@@ -58,79 +89,61 @@ class Switch(StrEnum):
     OFF = "off"
 
 
+class Shell(StrEnum):
+    """The shells that have a completion script."""
+
+    BASH = "bash"
+    ZSH = "zsh"
+    FISH = "fish"
+    POWERSHELL = "powershell"
+
+
 @app.callback(invoke_without_command=True)
 def _root(
-    version: Annotated[bool, typer.Option("--version", help="Print the version and exit.")] = False,
+    invocation: typer.Context,
+    # These three are here for help and completion. `Group` passes them on to the command.
+    kubeconfig: Kubeconfig = None,  # noqa: ARG001
+    context: Context = None,  # noqa: ARG001
+    namespace: Namespace = None,  # noqa: ARG001
+    show_version: Annotated[bool, typer.Option("--version", help="Print the version and exit.")] = False,
 ) -> None:
     escape_output()
-    if version:
-        typer.echo(f"vipring {__version__}")
+    if show_version:
+        version()
         raise typer.Exit
+    if invocation.invoked_subcommand is None:
+        fail("a command is missing: `vipring help` lists them", 2)
 
 
-app.registered_commands += status_app.registered_commands
+# The help lists sections and commands in this order.
+_DIAGNOSIS: Final = "Diagnostic Commands"
+_SETUP: Final = "Installation and Configuration Commands"
+_TESTING: Final = "Testing Commands"
+_PODS: Final = "Pod Commands"
+_OTHER: Final = "Other Commands"
 
-
-@app.command(context_settings=PASS_THROUGH)
-def speaker(context: typer.Context) -> None:
-    """Run the DaemonSet process (flags: vipring speaker --help)."""
-    from vipring.daemon.entry import speaker as run
-
-    raise typer.Exit(run(context.args))
-
-
-@app.command(context_settings=PASS_THROUGH)
-def controller(context: typer.Context) -> None:
-    """Run the Deployment process (flags: vipring controller --help)."""
-    from vipring.daemon.entry import controller as run
-
-    raise typer.Exit(run(context.args))
-
-
-app.command(short_help="Show who is alive, now or in the past.", epilog=MEMBERS_EXAMPLES)(members)
-
-
-app.command(short_help="Find the cause of a fault, and its node.", epilog=DOCTOR_EXAMPLES)(doctor)
-
-
-app.command(short_help="Say who announces a Service's address, and why.", epilog=EXPLAIN_EXAMPLES)(explain)
-
-
-app.command("timeline", short_help="Show when addresses moved, and why.", epilog=timeline_command.EXAMPLES)(
-    timeline_command.timeline
-)
-
-
-app.command(short_help="Show status and timeline as a live page in a browser.", epilog=UI_EXAMPLES)(ui)
-
-
-app.command(short_help="List the BGP sessions of all nodes.", epilog=PEERS_EXAMPLES)(peers)
-
-
-app.command(
-    short_help="Practise a failover: end the owner's speaker, measure what clients notice.", epilog=EXAMPLES
-)(drill)
-
-
-app.command(short_help="Print a whole installation, for kubectl apply.", epilog=MANIFESTS_EXAMPLES)(manifests)
-
-
-app.command(short_help="Replace MetalLB by vipring, or go back.", epilog=MIGRATE_EXAMPLES)(migrate)
-
+for _section, _command, _line, _examples in (
+    (_DIAGNOSIS, status, "Say whether all is well, and list all addresses.", STATUS_EXAMPLES),
+    (_DIAGNOSIS, doctor, "Find the cause of a fault, and its node.", DOCTOR_EXAMPLES),
+    (_DIAGNOSIS, explain, "Say which node announces a Service's address, and why.", EXPLAIN_EXAMPLES),
+    (_DIAGNOSIS, timeline_command.timeline, "Show when addresses moved, and why.", timeline_command.EXAMPLES),
+    (_DIAGNOSIS, members, "List the speakers that are alive, now or in the past.", MEMBERS_EXAMPLES),
+    (_DIAGNOSIS, peers, "List the BGP sessions of all nodes.", PEERS_EXAMPLES),
+    (_DIAGNOSIS, ui, "Show status and timeline as a live page in a browser.", UI_EXAMPLES),
+    (_SETUP, manifests, "Print a whole installation, for kubectl apply.", MANIFESTS_EXAMPLES),
+    (_SETUP, migrate, "Replace MetalLB by vipring, or go back.", MIGRATE_EXAMPLES),
+    (_SETUP, plan, "Preview addresses, owners and routes, also after a change.", PLAN_EXAMPLES),
+    (_SETUP, convert, "Convert a ConfigMap to metallb.io resources.", CONVERT_EXAMPLES),
+    (_TESTING, drill, "Crash an address's speaker, and measure the failover.", EXAMPLES),
+):
+    app.command(short_help=_line, epilog=_examples, rich_help_panel=_section)(_command)
 
 app.command(hidden=True)(helm_hook)
 
 
-app.command(short_help="Work out addresses, owners and routes, also after a change.", epilog=PLAN_EXAMPLES)(
-    plan
-)
-
-
-app.command(short_help="Write a ConfigMap as metallb.io resources.", epilog=CONVERT_EXAMPLES)(convert)
-
-
 @app.command(
-    short_help="Simulate rings: how long detection takes, what breaks them.",
+    short_help="Simulate failure detection in virtual time.",
+    rich_help_panel=_TESTING,
     epilog=examples(
         "vipring simulate --members 10 --runs 200",
         "vipring simulate --members 100 --faults half --fast-lane off --plot half.svg",
@@ -158,9 +171,7 @@ def simulate(
             help="Members, the last of them, that run memberlist: no fast lane.",
         ),
     ] = 0,
-    seconds: Annotated[
-        float, typer.Option("--seconds", min=0.0, metavar="S", help="Simulated seconds of a run, at least.")
-    ] = 0.0,
+    seconds: Annotated[float, duration_option("--seconds", "The simulated time of a run, at least.")] = 0.0,
     seed: Annotated[
         int | None,
         typer.Option("--seed", min=0, metavar="S", help="Seed of the first run; the next has S+1."),
@@ -202,21 +213,102 @@ def simulate(
 
 @app.command(
     context_settings=PASS_THROUGH,
-    short_help="Tell the whole story in a cluster in a box.",
+    short_help="Demonstrate a failover in a local test cluster.",
+    rich_help_panel=_TESTING,
     epilog=examples("vipring demo", "vipring demo --json facts.json"),
 )
 def demo(context: typer.Context) -> None:
-    """Install, announce, kill the node, watch the address fail over: the whole story in a cluster in a box."""
+    """Start a local test cluster, announce an address, power off its node, and measure the failover."""
     raise typer.Exit(_in_the_lab("chaos.demo", context.args))
 
 
 @app.command(
     context_settings=PASS_THROUGH,
+    short_help="Run a local test cluster until Ctrl-C.",
+    rich_help_panel=_TESTING,
     epilog=examples("vipring lab", "vipring lab --nodes 5"),
 )
 def lab(context: typer.Context) -> None:
-    """Run a cluster in a box until Ctrl-C; prints KUBECONFIG and the address of its page."""
+    """Run a local test cluster until Ctrl-C. It prints KUBECONFIG and the address of its page."""
     raise typer.Exit(_in_the_lab("chaos.lab.__main__", context.args))
+
+
+@app.command(context_settings=PASS_THROUGH, rich_help_panel=_PODS)
+def speaker(context: typer.Context) -> None:
+    """Run the DaemonSet's process, which announces addresses."""
+    from vipring.daemon.entry import speaker as run
+
+    raise typer.Exit(run(context.args))
+
+
+@app.command(context_settings=PASS_THROUGH, rich_help_panel=_PODS)
+def controller(context: typer.Context) -> None:
+    """Run the Deployment's process, which allocates addresses."""
+    from vipring.daemon.entry import controller as run
+
+    raise typer.Exit(run(context.args))
+
+
+@app.command(
+    "help",
+    short_help="Explain a command or a finding, or print a page of the manual.",
+    rich_help_panel=_OTHER,
+    epilog=examples("vipring help explain", "vipring help BfdDown", "vipring help relay.md#requirements"),
+)
+def show_help(
+    context: typer.Context,
+    topic: Annotated[str | None, typer.Argument(metavar="[COMMAND|FINDING|PAGE]")] = None,
+) -> None:
+    """Print a command's options, a finding's entry in the manual, or a page of the manual. trouble.md has all findings."""
+    root, commands = context.find_root(), typer.main.get_group(app).commands
+    if topic is None:
+        typer.echo(root.get_help())
+    elif topic in commands:
+        with commands[topic].make_context(topic, ["--help"], parent=root) as asked:
+            commands[topic].invoke(asked)
+    elif text := manual.entry(topic):
+        typer.echo(text)
+    else:
+        alike = difflib.get_close_matches(topic, _topics(commands), 1)
+        hint = (
+            f"did you mean {alike[0]}?"
+            if alike
+            else "allowed: a command, a finding's id, or a page such as trouble.md"
+        )
+        fail(f"no help on {quoted(topic)}; {hint}", 2)
+
+
+def _topics(commands: Mapping[str, object]) -> list[str]:
+    return [*commands, *CATALOG, *manual.pages()]
+
+
+@app.command(
+    short_help="Print the completion script for a shell.",
+    rich_help_panel=_OTHER,
+    epilog=examples(
+        "source <(vipring completion bash)",
+        "vipring completion fish > ~/.config/fish/completions/vipring.fish",
+    ),
+)
+def completion(shell: Shell) -> None:
+    """Print a script that completes commands, options, Services, nodes, namespaces and contexts.
+
+    `kubectl vipring` needs none: kubectl's own completion runs kubectl_complete-vipring.
+    """
+    from typer.completion import get_completion_script  # type: ignore[attr-defined]
+
+    typer.echo(
+        get_completion_script(prog_name="vipring", complete_var="_VIPRING_COMPLETE", shell=shell.value)
+    )
+
+
+@app.command(short_help="Print the version of this program.", rich_help_panel=_OTHER)
+def version(as_json: Json = False) -> None:
+    """Print the version of this program. `vipring status` lists those in the cluster."""
+    if as_json:
+        print_json({"version": __version__})
+    else:
+        typer.echo(f"vipring {__version__}")
 
 
 def _in_the_lab(module: str, arguments: list[str]) -> int:

@@ -2,21 +2,30 @@
 
 from __future__ import annotations
 
+import math
 import os
 import signal
 import sys
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from io import TextIOWrapper
 from pathlib import Path
-from typing import Annotated, NoReturn, Protocol
+from typing import Annotated, Any, Final, NoReturn, Protocol
 
 import msgspec
 import typer
 from rich.console import Console
 
+from cluster.text import quoted
 from vipring.tables import conclude
+from vipring.times import DURATIONS_ALLOWED, duration
 
 console = Console(markup=False, emoji=False)
+
+FORMATS: Final = ("json", "yaml")
+output_format: Final = ContextVar("output_format", default="json")
+"""The value of -o while a command runs."""
 
 Kubeconfig = Annotated[
     str | None,
@@ -32,18 +41,33 @@ Namespace = Annotated[
         "--namespace",
         "-n",
         metavar="NAME",
-        help="Default: metallb-system if speakers run there, else wherever they run.",
+        help="The speakers' namespace (default: metallb-system if they run there, else wherever they run).",
     ),
 ]
-Json = Annotated[bool, typer.Option("--json", help="Print JSON for scripts.")]
+EitherNamespace = Annotated[
+    str | None,
+    typer.Option(
+        "--namespace",
+        "-n",
+        metavar="NAME",
+        help="The Service's namespace, or the speakers' if they run in it.",
+    ),
+]
+Json = Annotated[bool, typer.Option("--json", help="The same as -o json.")]
 From = Annotated[
     Path | None,
-    typer.Option("--from", metavar="FILE", help="Read a file of `doctor --bundle` instead of a cluster."),
+    typer.Option(
+        "--from",
+        metavar="FILE",
+        help="Read a file of `doctor --bundle` instead of a cluster; - is standard input.",
+    ),
 ]
 Url = Annotated[
     str | None, typer.Option("--url", metavar="URL", help="Ask this speaker, e.g. http://10.0.0.11:7472.")
 ]
-NodeName = Annotated[str | None, typer.Option("--node", help="Ask the speaker of this node (default: any).")]
+NodeName = Annotated[
+    str | None, typer.Option("--node", metavar="NODE", help="Ask the speaker of this node (default: any).")
+]
 
 
 class Document(Protocol):
@@ -65,9 +89,35 @@ def examples(*commands: str) -> str:
     return "\b\nExamples:\n" + "\n".join(f"  {command}" for command in commands)
 
 
-def print_json(document: object) -> None:
-    """A document for scripts."""
-    sys.stdout.write(msgspec.json.format(msgspec.json.encode(document), indent=2).decode() + "\n")
+def duration_option(flag: str, text: str, *, least: float = 0) -> Any:
+    """An option whose value is seconds, written as a duration or as a plain number. `text` is its help."""
+
+    def parse(value: object) -> float:
+        try:
+            seconds: float | None = float(str(value))
+        except ValueError:
+            seconds = duration(str(value))
+        if seconds is None or math.isnan(seconds):
+            fail(f"{flag}: {quoted(str(value))} is no duration; allowed: seconds, or {DURATIONS_ALLOWED}", 2)
+        if seconds < least:
+            fail(f"{flag}: {quoted(str(value))} is too short; allowed: at least {least:g}s", 2)
+        return seconds
+
+    return typer.Option(flag, metavar="DURATION", parser=parse, help=f"{text} A plain number is seconds.")
+
+
+def print_json(document: object, *, in_stream: bool = False) -> None:
+    """A document for scripts: JSON, or YAML after -o yaml. One of a stream is a single line, or begins with `---`."""
+    data = msgspec.json.encode(document)
+    if output_format.get() == "yaml":
+        import yaml
+
+        from cluster.yamlfiles import FileDumper
+
+        tree = msgspec.json.decode(data)
+        sys.stdout.write(yaml.dump(tree, Dumper=FileDumper, sort_keys=False, explicit_start=in_stream))
+    else:
+        sys.stdout.write((data if in_stream else msgspec.json.format(data, indent=2)).decode() + "\n")
 
 
 def report(
@@ -86,6 +136,14 @@ def report(
         raise typer.Exit(1)
 
 
+@contextmanager
+def all_or_nothing() -> Iterator[None]:
+    """Hold back what the console prints, and drop it if the block raises."""
+    with console.capture() as held:
+        yield
+    sys.stdout.write(held.get())
+
+
 def tell(text: str) -> None:
     """A line beside the output."""
     typer.echo(f"vipring: {text}", err=True)
@@ -101,7 +159,7 @@ def service_key(text: str) -> str:
     """NAMESPACE/NAME from what the user wrote; ends the command where it is no Service."""
     key = text if "/" in text else f"default/{text}"
     if key.count("/") != 1 or not all(key.split("/")):
-        fail(f"{text!r} is not a Service; allowed: NAME or NAMESPACE/NAME", 2)
+        fail(f"{text!r} is not a Service; allowed: NAME or NAMESPACE/NAME, or svc/NAME", 2)
     return key
 
 

@@ -6,17 +6,43 @@ import re
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
+from speaker.durations import go_duration
+
 NEWS_S: Final = 3.0
 """How long news may take to reach everybody. A member passes a message on for 4 * ceil(log10(n + 1)) rounds of 0.2 s
 (memberlist's RetransmitMult and GossipInterval), 2.4 s in a ring of 998; the rest is for clocks that differ."""
 MOMENTS_ALLOWED: Final = (
     "2026-11-22T10:00:00Z, also with a fraction or an offset such as +02:00; without either it is UTC"
 )
+DURATIONS_ALLOWED: Final = "a number with s, m, h or d, such as 90s, 1h30m or 2d"
+LOCAL_MOMENTS_ALLOWED: Final = "2026-11-22, 2026-11-22T03:10 in local time, or 2026-11-22T03:10:00Z"
 NS_PER_S: Final = 1_000_000_000
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_DAYS: Final = re.compile(r"(\d{1,9}(?:\.\d{1,9})?)d(.*)", re.ASCII)
 _RFC3339: Final = re.compile(
     r"(\d{4}-\d\d-\d\d)[Tt ](\d\d:\d\d:\d\d)(?:\.(\d+))?(?:[Zz]| UTC|([+-])(\d\d):(\d\d))?", re.ASCII
 )
+
+
+def duration(text: str) -> float | None:
+    """Seconds of a Go duration that may begin with days, such as 90s or 1d12h; None for anything else.
+
+    It may also be written as `10 min`.
+    """
+    text = re.sub(r"(?<=\d) (?=[a-z])|(?<=[a-z]) (?=\d)", "", text).replace("min", "m")
+    days = _DAYS.fullmatch(text)
+    if days is None:
+        return go_duration(text)
+    rest = go_duration(days[2] or "0")
+    return None if rest is None else float(days[1]) * 86400 + rest
+
+
+def local_moment(text: str) -> float | None:
+    """Seconds since the epoch of an ISO 8601 date or time, in the local zone where it names none; None for anything else."""
+    try:
+        return datetime.fromisoformat(text).timestamp()
+    except (ValueError, OverflowError):
+        return None
 
 
 def moment(ts: str) -> int | None:

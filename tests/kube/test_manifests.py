@@ -43,6 +43,7 @@ def vipring(plane, tmp_path_factory):
     found = python("-c", "from vipring.manifests import path; print(path('crds.yaml'))")
     assert found.stdout.startswith(str(site))
     assert {"alerts.yaml", "dashboard.json"} <= set(os.listdir(site / "vipring/manifests/monitoring"))
+    assert python("-m", "vipring", "help", "BfdDown").stdout.startswith("### BfdDown")
     return lambda *words, **more: python("-m", "vipring", *words, **more)
 
 

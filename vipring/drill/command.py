@@ -9,9 +9,9 @@ import typer
 
 from vipring.terminal import (
     Context,
+    EitherNamespace,
     Json,
     Kubeconfig,
-    Namespace,
     console,
     end_as_interrupted,
     examples,
@@ -28,23 +28,23 @@ if TYPE_CHECKING:
 
 EXAMPLES = examples(
     "vipring drill default/nginx",
-    "vipring drill default/nginx --yes --json    # in a script",
-    "vipring drill default/nginx --by-hand       # you pull the plug",
-    "# As root, to be a client that has to ask who has the address:",
+    "vipring drill svc/web -n shop --yes -o json # in a script",
+    "vipring drill default/nginx --by-hand       # you power off the node",
+    "# As root, to measure a client without an ARP entry:",
     'sudo "$(command -v vipring)" drill default/nginx --kubeconfig ~/.kube/config',
 )
 
 
 def drill(
     service: Annotated[
-        str, typer.Argument(metavar="[NAMESPACE/]SERVICE", help="The Service; namespace default.")
+        str, typer.Argument(metavar="[NAMESPACE/]SERVICE", help="The Service, also as svc/NAME.")
     ],
     kubeconfig: Kubeconfig = None,
     context: Context = None,
-    namespace: Namespace = None,
+    namespace: EitherNamespace = None,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask before it begins.")] = False,
     by_hand: Annotated[
-        bool, typer.Option("--by-hand", help="Break the owner's node yourself; touches nothing.")
+        bool, typer.Option("--by-hand", help="Power off the owner's node yourself; changes nothing.")
     ] = False,
     rate: Annotated[
         int, typer.Option("--rate", min=10, max=500, metavar="N", help="Connections a second.")
@@ -55,24 +55,24 @@ def drill(
     ] = False,
     udp_question: Annotated[
         str | None,
-        typer.Option("--udp-question", metavar="TEXT", help="What makes the Service's UDP port answer."),
+        typer.Option("--udp-question", metavar="TEXT", help="A request that the Service's UDP port answers."),
     ] = None,
     as_json: Json = False,
 ) -> None:
     """Practise a failover of a Service's address, and measure what clients notice.
 
-    Run it where your clients are. It asks through the address all the time, ends the speaker that announces it as a crash would, and
-    waits until all is as it was. Before that it lists every other address that moves, and asks.
+    Run it where your clients are. It keeps connecting to the address, crashes the speaker that announces it, and waits for
+    recovery. First it lists every other address that will move, and asks.
 
     Needs `get` on services, and in the speakers' namespace `list` and `patch` on pods, `get` on pods/proxy and pods/log.
-    Exit 1 where it was refused or something is not as it was.
+    Exit 1 if the drill was refused, or the cluster did not recover.
     """
     from vipring.drill.run import How
     from vipring.kube import lab
     from vipring.kube.client import SourceError, Where
-    from vipring.kube.installation import locate
+    from vipring.kube.installation import locate_service
 
-    key = service_key(service)
+    service_key(service)
     how = How(rate=rate, question=udp_question.encode() if udp_question else None, warm=warm, by_hand=by_hand)
     where = Where(kubeconfig=kubeconfig, context=context)
     if refusal := lab.refusal(where):
@@ -81,7 +81,7 @@ def drill(
         fail("there is no terminal to ask at: --yes begins without a question", 2)
     end_as_interrupted()
     try:
-        where = locate(where, namespace)
+        where, key = locate_service(where, namespace, service)
         aim, played = _drill(where, key, how, yes=yes)
     except SourceError as error:
         fail(str(error))

@@ -82,7 +82,7 @@ def before(aim: Target, *, by_hand: bool) -> list[str]:
     what = (
         f"you break {aim.owner}, and mend it afterwards"
         if by_hand
-        else f"the speaker on {aim.owner} ends without a goodbye, as in a crash, and starts again; "
+        else f"the speaker on {aim.owner} exits abruptly, as in a crash, and starts again; "
         "nothing else there is touched"
     )
     return [*lines, what]

@@ -149,7 +149,7 @@ async def _crashed(cluster: Cluster, aim: Target, value: str, tell: Tell) -> str
     name = pod.metadata.name
     try:
         await cluster.annotate(name, value)
-        tell(f"the speaker on {aim.owner} ({name}) was told to end without a goodbye")
+        tell(f"the speaker on {aim.owner} ({name}) was told to exit abruptly")
         if not await _within(ENDS_WITHIN_S, ended):
             raise DrillError(
                 f"the speaker on {aim.owner} did not end within {ENDS_WITHIN_S:g} s: it must run this version of vipring, "

@@ -48,10 +48,10 @@ def report_with(
 
 
 def show_finding(console: Console, found: Finding, advice: Callable[[str], str]) -> None:
-    """Two lines: the cause, then the remedy and the place in the manual. `advice` aims commands at the cluster."""
+    """Two lines: the cause, then the remedy and the command that prints the manual's entry. `advice` aims commands at the cluster."""
     tables.say(
         console,
         advice(f"{found.severity} {found.id}: {found.object}: {found.cause}"),
         _STYLES[found.severity],
     )
-    tables.say(console, f"  {advice(found.remedy)} ({found.manual})")
+    tables.say(console, f"  {advice(found.remedy)} (`vipring help {found.id}`)")

@@ -164,8 +164,8 @@ def _seconds(seconds: float) -> str:
     return f"{seconds / 60:.0f} min" if seconds < 7200 else f"{seconds / 3600:.0f} h"
 
 
-def show(console: Console, timeline: Timeline, zone: tzinfo | None = None) -> None:
-    """Print the incidents under their date, in the local time zone unless another is given."""
+def show(console: Console, timeline: Timeline, zone: tzinfo | None = None, *, past: bool = False) -> None:
+    """Print the incidents under their date, in the local time zone unless another is given. `past`: it ends before now."""
     day = ""
     for incident in incidents(timeline):
         moment = datetime.fromtimestamp(incident.at).astimezone(zone)
@@ -177,8 +177,9 @@ def show(console: Console, timeline: Timeline, zone: tzinfo | None = None) -> No
         if incident.detail:
             footnote(console, f"{' ' * len(time)}    {incident.detail}")
     if not timeline.moves:
-        say(console, f"No move was witnessed in the last {_seconds(timeline.until - timeline.since)}.")
-    for each in timeline.addresses if len(timeline.addresses) <= 2 else ():
+        period = "that period" if past else f"the last {_seconds(timeline.until - timeline.since)}"
+        say(console, f"No move was witnessed in {period}.")
+    for each in timeline.addresses if len(timeline.addresses) <= 2 and not past else ():
         if each.periods and each.periods[-1].end == timeline.until and each.periods[-1].owners is not None:
             say(
                 console, f"{each.address} is now announced by {_nodes(each.periods[-1].owners) or 'no node'}."

@@ -4,18 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import anyio
 
 from cluster.errors import ApiError, ClusterError
 from cluster.text import few
-from vipring.kube.client import SourceError, Where
+from vipring.kube.client import SourceError, Where, fetch_status
 from vipring.kube.pods import speakers
 from vipring.manifests import NAMESPACE
 
 if TYPE_CHECKING:
     from cluster.client import ApiClient
+
+_SERVICE_KINDS: Final = ("svc", "service", "services")
+
+
+class Meanings(NamedTuple):
+    """The Services, as NAMESPACE/NAME, that a user's word may stand for. The first that exists is meant, and else `usual`."""
+
+    keys: tuple[str, ...]
+    usual: str
 
 
 def locate(where: Where, namespace: str | None, *, assume: Callable[[str], None] | None = None) -> Where:
@@ -48,6 +57,59 @@ def locate(where: Where, namespace: str | None, *, assume: Callable[[str], None]
     if not complete:
         assume(f"you may not list Pods in all namespaces, so {NAMESPACE} is assumed: -n names another one")
     return replace(where, namespace=NAMESPACE)
+
+
+def meanings(text: str, namespaces: tuple[str, ...]) -> Meanings:
+    """Of NAME or svc/NAME in one of these namespaces, or of NAMESPACE/NAME. A namespace may be called svc."""
+    first, slash, name = text.rpartition("/")
+    if slash and first not in _SERVICE_KINDS:
+        return Meanings((text,), text)
+    keys = [f"{each}/{name}" for each in namespaces]
+    return Meanings(tuple(dict.fromkeys([text, *keys] if slash else keys)), keys[0])
+
+
+def service_namespaces(namespace: str | None) -> tuple[str, ...]:
+    """Where to look for a Service after this -n, if no cluster tells whether the speakers run there."""
+    return ("default", NAMESPACE) if namespace == NAMESPACE else (namespace or "default", "default")
+
+
+def locate_beside(where: Where, namespace: str | None, text: str) -> tuple[Where, Meanings]:
+    """`locate` for a command about a Service, where -n is the Service's namespace unless speakers run in it.
+
+    Raises SourceError.
+    """
+    if not namespace or namespace == NAMESPACE or where.url:
+        return locate(where, namespace), meanings(text, service_namespaces(namespace))
+
+    async def look() -> list[str] | None:
+        async with where.client() as client:
+            return await _with_speakers(client, namespace)
+
+    there = meanings(text, (namespace,)).usual
+    try:
+        names_installation = not there.startswith(f"{namespace}/") or anyio.run(look)
+    except ClusterError as error:
+        raise SourceError(str(error)) from None
+    if names_installation:
+        return locate(where, namespace), meanings(text, ("default", namespace))
+    try:
+        return locate(where, None), Meanings((there,), there)
+    except SourceError as error:
+        raise SourceError(f"no speaker was found in namespace {namespace}, and {error}") from None
+
+
+def locate_service(where: Where, namespace: str | None, text: str) -> tuple[Where, str]:
+    """The installation, and the Service that the user means. A speaker is asked if that is ambiguous. Raises SourceError."""
+    where, meant = locate_beside(where, namespace, text)
+    for key in meant.keys[:-1] if meant.keys[-1] == meant.usual else meant.keys:
+        try:
+            service = fetch_status(where, service=key).service
+        except SourceError:
+            # The command asks again, and reports that in its own way.
+            break
+        if service is not None and service.problem != "serviceNotFound":
+            return where, key
+    return where, meant.usual
 
 
 async def _namespaces(client: ApiClient) -> tuple[list[str], bool]:

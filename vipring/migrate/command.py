@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import shlex
 import sys
 from collections.abc import Awaitable, Callable
@@ -15,7 +16,17 @@ import typer
 from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate
 from vipring.migrate.errors import MigrateError
-from vipring.terminal import Context, Json, Namespace, end_as_interrupted, examples, fail, print_json, tell
+from vipring.terminal import (
+    Context,
+    Json,
+    Namespace,
+    duration_option,
+    end_as_interrupted,
+    examples,
+    fail,
+    print_json,
+    tell,
+)
 
 if TYPE_CHECKING:
     from vipring.kube.objects import Store
@@ -97,7 +108,7 @@ def migrate(
     skipped_addresses: SkippedAddresses = None,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask before it begins.")] = False,
     timeout_s: Annotated[
-        int, typer.Option("--timeout", min=1, metavar="SECONDS", help="How long to wait for each Pod.")
+        float, duration_option("--timeout", "How long to wait for each Pod, such as 10m.", least=1)
     ] = 300,
     as_json: Json = False,
     keep_helm: Annotated[
@@ -129,7 +140,7 @@ def migrate(
     run, status = (
         _Run(
             Where(kubeconfig=kubeconfig, context=context),
-            timeout_s,
+            math.ceil(min(timeout_s, sys.maxsize)),
             image,
             back,
             skipped or [],

@@ -27,15 +27,15 @@ from vipring.health.render import report_with
 from vipring.health.snapshot import Snapshot
 from vipring.health.subjects import about_service
 from vipring.kube.client import SourceError, Where, fetch_status, survey
-from vipring.kube.installation import locate
+from vipring.kube.installation import locate_service
 from vipring.query import findings, renderexplain
 from vipring.query.renderrelay import relay_lines, spread_lines
 from vipring.tables import say
 from vipring.terminal import (
     Context,
+    EitherNamespace,
     Json,
     Kubeconfig,
-    Namespace,
     NodeName,
     Url,
     console,
@@ -47,6 +47,7 @@ from vipring.terminal import (
 
 EXAMPLES: Final = examples(
     "vipring explain default/nginx",
+    "vipring explain svc/web -n shop",
     "vipring explain 192.168.1.240",
     "vipring explain nginx --url http://10.0.0.11:7472 --json",
 )
@@ -86,29 +87,30 @@ def explain(
     service: Annotated[
         str,
         typer.Argument(
-            metavar="[NAMESPACE/]SERVICE|ADDRESS", help="The Service (namespace default), or its address."
+            metavar="[NAMESPACE/]SERVICE|ADDRESS", help="The Service, also as svc/NAME, or its address."
         ),
     ],
     url: Url = None,
     kubeconfig: Kubeconfig = None,
     context: Context = None,
-    namespace: Namespace = None,
+    namespace: EitherNamespace = None,
     node: NodeName = None,
     as_json: Json = False,
 ) -> None:
     """Say who announces a Service's address and why, or what is missing.
 
-    Exit 1 when there is no owner or it does not announce the address: its claim is held, asking or conflicted, or there is
-    another reason, which is printed. While it is held another node still answers, and clients notice nothing. With BGP,
+    Exit 1 when there is no owner or it does not announce the address. The reason is printed.
+    During a handover another node still answers, and clients notice nothing. With BGP,
     exit 1 when no router has the route. Each address of a dual-stack Service counts.
 
     Through the API server every speaker that should announce is asked. With --url, or where one does not answer, that is
     said. It is an error only for an owner without a ring. Where the Service has no address the controller is asked as well.
     """
     address = parse(service)
-    key = service_key(service)
+    service_key(service)
     try:
-        where = locate(Where(url=url, kubeconfig=kubeconfig, context=context, node=node), namespace)
+        where = Where(url=url, kubeconfig=kubeconfig, context=context, node=node)
+        where, key = locate_service(where, namespace, service)
         if address is not None:
             key = _service_at(where, str(address))
         status = fetch_status(where, service=key, tell=tell)

@@ -6,31 +6,39 @@ from typing import Annotated, Final
 
 import typer
 
+from vipring.group import Group
 from vipring.kube.client import Where
-from vipring.terminal import Context, Json, Kubeconfig, Namespace, escape_output, examples, fail
+from vipring.terminal import (
+    Context,
+    Json,
+    Kubeconfig,
+    Namespace,
+    duration_option,
+    escape_output,
+    examples,
+    fail,
+)
 
 EXAMPLES: Final = examples(
     "vipring status",
-    "vipring status --wait --timeout 120",
+    "vipring status --wait --timeout 2m",
     "vipring status --watch",
-    "vipring status --json | jq -r '.findings[].id'",
+    "vipring status -o json | jq -r '.findings[].id'",
     "vipring status --url http://10.0.0.11:7472",
 )
 
 
-app = typer.Typer(add_completion=False, rich_markup_mode=None, pretty_exceptions_enable=False)
+app = typer.Typer(cls=Group, add_completion=False, rich_markup_mode=None, pretty_exceptions_enable=False)
 """A command line with only this command."""
 app.callback()(escape_output)
 
 
-@app.command(short_help="Say whether all is well, and list all addresses.", epilog=EXAMPLES)
+@app.command(epilog=EXAMPLES)
 def status(
     wait: Annotated[
         bool, typer.Option("--wait", help="Wait until all is well and nothing is starting.")
     ] = False,
-    timeout: Annotated[
-        float, typer.Option("--timeout", min=0, metavar="SECONDS", help="How long --wait waits.")
-    ] = 300,
+    timeout: Annotated[float, duration_option("--timeout", "How long --wait waits, such as 2m.")] = 300,
     watch: Annotated[
         bool,
         typer.Option("--watch", "-w", help="Show each change until Ctrl-C; with --json, one line for each."),

@@ -10,7 +10,6 @@ from typing import Final
 
 import anyio
 import anyio.to_thread
-import msgspec
 from msgspec.structs import replace
 
 from cluster.text import shown
@@ -70,7 +69,7 @@ def watch(where: Where, namespace: str | None, *, as_json: bool, everything: boo
                 console.clear()
                 show(console, known, located.advice, everything=everything)
         elif timeless != last and as_json:
-            sys.stdout.write(msgspec.json.encode(known).decode() + "\n")
+            print_json(known, in_stream=True)
         elif timeless != last:
             footnote(console, f"--- {known.taken}")
             show(console, known, located.advice, everything=everything)

@@ -6,13 +6,16 @@ from typing import Annotated, Final
 
 import typer
 
-from speaker.durations import go_duration
+from cluster.text import quoted
 from vipring.kube.client import Where
-from vipring.terminal import Context, From, Json, Kubeconfig, Namespace, examples, fail
+from vipring.terminal import Context, EitherNamespace, From, Json, Kubeconfig, examples, fail
+from vipring.timeline.select import Window
+from vipring.times import DURATIONS_ALLOWED, LOCAL_MOMENTS_ALLOWED, duration, local_moment
 
 EXAMPLES: Final = examples(
     "vipring timeline",
-    "vipring timeline shop/web --since 24h",
+    "vipring timeline shop/web --since 2d",
+    "vipring timeline --since-time 2026-11-22T03:00 --until 2026-11-22T03:30",
     "vipring timeline 192.168.1.240 --json",
     "vipring timeline node-3 --from bundle.json.gz",
 )
@@ -22,29 +25,64 @@ MAX_SINCE_S: Final = 365 * 24 * 3600
 def timeline(
     name: Annotated[
         str | None,
-        typer.Argument(metavar="[SERVICE|ADDRESS|NODE]", help="A Service is NAME or NAMESPACE/NAME."),
+        typer.Argument(
+            metavar="[SERVICE|ADDRESS|NODE]", help="A Service is NAME, svc/NAME or NAMESPACE/NAME."
+        ),
     ] = None,
     since: Annotated[
-        str, typer.Option("--since", metavar="DURATION", help="How far to look back, e.g. 90s, 10m or 24h.")
-    ] = "1h",
+        str | None,
+        typer.Option(
+            "--since",
+            metavar="DURATION",
+            help="How far to look back, such as 90s, 10m or 2d (default: the hour before the end).",
+        ),
+    ] = None,
     bundle: From = None,
     kubeconfig: Kubeconfig = None,
     context: Context = None,
-    namespace: Namespace = None,
+    namespace: EitherNamespace = None,
     as_json: Json = False,
+    since_time: Annotated[
+        str | None,
+        typer.Option(
+            "--since-time", metavar="TIME", help="Start at this date or time; local unless it names a zone."
+        ),
+    ] = None,
+    until: Annotated[
+        str | None,
+        typer.Option(
+            "--until", metavar="TIME|DURATION", help="End at this time, or this long ago (default: now)."
+        ),
+    ] = None,
 ) -> None:
     """Show when addresses moved, why, and how long they had no owner, with the events of members and BGP sessions.
 
-    Speakers keep their journals in memory, and witness each other. The output names the periods that none of them saw.
+    Speakers keep their journals in memory, and record each other's announcements. The output names the periods without data.
 
     Exit 1 when no speaker has a journal or the name is unknown, and 2 for a bad argument.
     """
-    seconds = go_duration(since)
-    if not seconds or seconds > MAX_SINCE_S:
-        fail(
-            f"--since: {since!r} is no duration; allowed: a number with s, m or h, such as 1h30m, up to 8760h",
-            2,
-        )
+    if since is not None and since_time is not None:
+        fail("--since and --since-time exclude each other", 2)
+    window = Window()
+    if since is not None:
+        if not (seconds := duration(since)) or seconds > MAX_SINCE_S:
+            fail(
+                f"--since: {quoted(since)} is no duration; allowed: {DURATIONS_ALLOWED}, up to 8760h; --since-time takes a time",
+                2,
+            )
+        window = window._replace(start_ago_s=seconds)
+    if since_time is not None:
+        if (start := local_moment(since_time)) is None:
+            fail(f"--since-time: {quoted(since_time)} is no time; allowed: {LOCAL_MOMENTS_ALLOWED}", 2)
+        window = window._replace(start=start)
+    if until is not None:
+        end, ago_s = local_moment(until), duration(until)
+        if end is None and (ago_s is None or ago_s > MAX_SINCE_S):
+            fail(
+                f"--until: {quoted(until)} is no time; allowed: {LOCAL_MOMENTS_ALLOWED}, or a duration up to 365d",
+                2,
+            )
+        window = window._replace(end=end, end_ago_s=ago_s or 0.0)
     from vipring.timeline.run import run
 
-    run(name, seconds, bundle or Where(kubeconfig=kubeconfig, context=context), namespace, as_json=as_json)
+    run(name, window, bundle or Where(kubeconfig=kubeconfig, context=context), namespace, as_json=as_json)

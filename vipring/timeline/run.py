@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from datetime import datetime
 from pathlib import Path
 
 import anyio
@@ -16,10 +18,10 @@ from vipring.history.merge import merge
 from vipring.history.model import Timeline
 from vipring.kube import bundlefile
 from vipring.kube.client import SourceError, Where
-from vipring.kube.installation import locate
+from vipring.kube.installation import locate, locate_beside, meanings, service_namespaces
 from vipring.kube.pods import speakers
-from vipring.terminal import console, fail, print_json
-from vipring.timeline.select import as_address, of_addresses, select
+from vipring.terminal import all_or_nothing, console, fail, print_json
+from vipring.timeline.select import Window, as_address, of_addresses, select, until
 
 
 class _Bundle(msgspec.Struct):
@@ -29,26 +31,53 @@ class _Bundle(msgspec.Struct):
 
 
 def run(
-    name: str | None, seconds: float, source: Where | Path, namespace: str | None, *, as_json: bool
+    name: str | None, window: Window, source: Where | Path, namespace: str | None, *, as_json: bool
 ) -> None:
-    """Print the last so many seconds, of everything or of one name."""
-    where = None
+    """Print a period, of everything or of one name."""
     try:
-        if isinstance(source, Where):
+        if isinstance(source, Path):
+            journals = bundlefile.read(source, _Bundle).journals
+            keys = meanings(name or "", service_namespaces(namespace)).keys
+            with all_or_nothing(), bundlefile.evaluating(source):
+                bundlefile.require_date(journals.wall)
+                _print(journals, window, name, keys, None, as_json=as_json)
+        elif name is None:
             where = locate(source, namespace)
-            journals = anyio.run(_collect, where)
+            _print(anyio.run(_collect, where), window, None, (), where, as_json=as_json)
         else:
-            journals = _read(source)
-        _require_one(journals)
-        found = merge(journals, journals.wall - seconds)
-        if name is not None:
-            found = select(found, name) or _by_services(found, name, where)
+            where, meant = locate_beside(source, namespace, name)
+            _print(anyio.run(_collect, where), window, name, meant.keys, where, as_json=as_json)
     except (SourceError, ClusterError) as error:
         fail(str(error))
+    except bundlefile.BundleError as error:
+        fail(f"--from {error}", 2)
+
+
+def _print(
+    journals: Journals,
+    window: Window,
+    name: str | None,
+    keys: Sequence[str],
+    where: Where | None,
+    *,
+    as_json: bool,
+) -> None:
+    _require_one(journals)
+    start, end = window.bounds(journals.wall)
+    if start > end:
+        fail(
+            f"the period starts after its end, {datetime.fromtimestamp(end).astimezone():%Y-%m-%d %H:%M:%S %Z}",
+            2,
+        )
+    found = merge(journals, start)
+    if name is not None:
+        found = select(found, name, keys) or _by_services(found, name, keys, where)
+    if past := end < journals.wall:
+        found = until(found, end)
     if as_json:
         print_json(found)
     else:
-        show(console, found)
+        show(console, found, past=past)
 
 
 async def _collect(where: Where) -> Journals:
@@ -61,13 +90,6 @@ async def _collect(where: Where) -> Journals:
     return collector.journals()
 
 
-def _read(path: Path) -> Journals:
-    try:
-        return bundlefile.read(path, _Bundle).journals
-    except bundlefile.BundleError as error:
-        fail(f"--from {error}", 2)
-
-
 def _require_one(journals: Journals) -> None:
     if not journals.runs:
         why = "".join(
@@ -78,18 +100,17 @@ def _require_one(journals: Journals) -> None:
         )
 
 
-def _by_services(whole: Timeline, name: str, where: Where | None) -> Timeline:
+def _by_services(whole: Timeline, name: str, meant: Sequence[str], where: Where | None) -> Timeline:
     """The part about a Service or address that no journal names, such as one that BGP advertises."""
     services = anyio.run(_services, where) if where is not None else []
-    key, address = name if "/" in name else f"default/{name}", as_address(name)
+    listed, address = {each.metadata.key for each in services}, as_address(name)
+    key = next((each for each in meant if each in listed), None)
     for service in services:
         addresses = {each.ip for each in service.status.load_balancer.ingress}
         if service.metadata.key == key or address in addresses:
             return of_addresses(whole, {address} if address is not None else addresses)
-    keys = {each for one in whole.addresses for each in one.services} | {
-        each.metadata.key for each in services
-    }
-    alike = sorted(each for each in keys if each.endswith(f"/{name}"))
+    keys = {each for one in whole.addresses for each in one.services} | listed
+    alike = sorted(each for each in keys if each.endswith(f"/{name.rpartition('/')[2]}"))
     hint = (
         f"did you mean {alike[0]}?"
         if alike

@@ -1,21 +1,69 @@
-"""Narrows a timeline to one Service, address or node. Pure."""
+"""Narrows a timeline to a period, or to one Service, address or node. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from ipaddress import ip_address
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from vipring.history.model import Timeline
 
+DEFAULT_S: Final = 3600.0
 
-def select(timeline: Timeline, name: str) -> Timeline | None:
-    """The part about an address, a node, or a Service (NAME or NAMESPACE/NAME). None if the timeline knows no such name."""
+
+class Window(NamedTuple):
+    """The period that the user asks for. Each bound is in seconds since 1970, or in seconds before now."""
+
+    start: float | None = None
+    start_ago_s: float | None = None
+    end: float | None = None
+    end_ago_s: float = 0.0
+
+    def bounds(self, now: float) -> tuple[float, float]:
+        """Start and end, in seconds since 1970. The end is now at the latest."""
+        end = now - self.end_ago_s if self.end is None else min(self.end, now)
+        if self.start is not None:
+            return self.start, end
+        return end - DEFAULT_S if self.start_ago_s is None else now - self.start_ago_s, end
+
+
+def until(timeline: Timeline, end: float) -> Timeline:
+    """The part up to `end`, in seconds since 1970."""
+    end = round(end, 3)
+    moves = tuple(each for each in timeline.moves if each.at <= end)
+    moved = {each.address for each in moves}
+    addresses = (
+        replace(
+            each,
+            periods=tuple(replace(one, end=min(one.end, end)) for one in each.periods if one.start < end),
+        )
+        for each in timeline.addresses
+    )
+    return replace(
+        timeline,
+        until=end,
+        moves=moves,
+        addresses=tuple(each for each in addresses if each.periods or each.address in moved),
+        members=tuple(each for each in timeline.members if each.at <= end),
+        sessions=tuple(each for each in timeline.sessions if each.at <= end),
+        unwitnessed=tuple(
+            replace(gap, end=min(gap.end, end)) for gap in timeline.unwitnessed if gap.start < end
+        ),
+    )
+
+
+def select(timeline: Timeline, name: str, keys: Sequence[str] = ()) -> Timeline | None:
+    """The part about an address, a node, or a Service. None if the timeline knows no such name.
+
+    `keys` are the Services that the name may stand for, the likeliest first. Without them it is NAME in default, or NAMESPACE/NAME.
+    """
     nodes = {each.node for each in timeline.speakers} | {each.node for each in timeline.members}
     if name in nodes or any(name in (move.previous, move.owner) for move in timeline.moves):
         return _of_node(timeline, name)
-    key = name if "/" in name else f"default/{name}"
+    known = {key for each in timeline.addresses for key in each.services}
+    key = next((each for each in keys or (name, f"default/{name}") if each in known), None)
     address = as_address(name)
     found = {each.address for each in timeline.addresses if key in each.services or each.address == address}
     return of_addresses(timeline, found) if found else None

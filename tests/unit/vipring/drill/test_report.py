@@ -45,7 +45,7 @@ def test_what_is_going_to_happen():
         "2 other addresses move with it:",
         "  198.18.1.1  to n3  (default/a, default/b)",
         "  198.18.1.2  NOWHERE: silent until n1 is back  (default/c)",
-        "the speaker on n1 ends without a goodbye, as in a crash, and starts again; nothing else there is touched",
+        "the speaker on n1 exits abruptly, as in a crash, and starts again; nothing else there is touched",
     ]
     assert before(AIM, by_hand=True)[1:] == [
         "no other address moves with it",

@@ -225,7 +225,7 @@ def test_an_owner_that_does_not_know_the_address_yet() -> None:
 def test_the_help_tells_of_the_exit_status() -> None:
     helped = " ".join(runner.invoke(app, ["explain", "--help"]).output.split())
     assert "Exit 1 when there is no owner or it does not announce" in helped
-    assert "held, asking or conflicted" in helped
+    assert "During a handover" in helped
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,133 @@
+"""kubectl's habits, for all commands at once: -h, -o, flags before the command, and a help page in sections."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
+from typing import Annotated, Any, Final, NamedTuple
+
+import typer
+from typer.core import TyperGroup
+from typing_extensions import override
+
+from cluster.text import quoted
+from vipring.terminal import FORMATS, fail, output_format
+
+_GLOBAL_FLAGS: Final = ("--kubeconfig", "--context", "--namespace", "-n", "--output", "-o")
+"""Each takes a value."""
+_WITHOUT_CLUSTER: Final = ("completion", "help", "version")
+"""These accept and ignore the flags that choose a cluster.
+
+So they work through an alias such as `vipring --context edge`."""
+
+Completer = Callable[[Mapping[str, Any]], Iterable[str]]
+"""From the options that were typed so far to the possible values of a parameter."""
+
+
+def command_first(words: Sequence[str]) -> list[str]:
+    """The words of a command line, with global flags moved behind the command's name."""
+    at = 0
+    while at < len(words):
+        if words[at] in _GLOBAL_FLAGS:
+            at += 2
+        elif words[at].partition("=")[0] in _GLOBAL_FLAGS or words[at][:2] in _GLOBAL_FLAGS:
+            at += 1
+        elif words[at].startswith("-"):
+            break
+        else:
+            return [words[at], *words[:at], *words[at + 1 :]]
+    return list(words)
+
+
+def _choose_format(context: typer.Context, value: str | None) -> None:
+    if value is None or context.resilient_parsing:
+        return
+    if value not in FORMATS:
+        fail(f"--output: {quoted(value)} is no format; allowed: {', '.join(FORMATS)}", 2)
+    context.default_map = {"as_json": True}
+    context.call_on_close(partial(output_format.reset, output_format.set(value)))
+
+
+def _output_option() -> Any:
+    """typer builds an option only from a function's signature."""
+    holder = typer.Typer(add_completion=False)
+
+    @holder.command()
+    def _(
+        output: Annotated[
+            str | None,
+            typer.Option(
+                "--output",
+                "-o",
+                metavar="|".join(FORMATS),
+                help="Print a document for scripts.",
+                callback=_choose_format,
+                is_eager=True,
+                expose_value=False,
+            ),
+        ] = None,
+    ) -> None: ...
+
+    return typer.main.get_command(holder).params[0]
+
+
+def _ignored(option: Any) -> Any:
+    option = copy.copy(option)
+    option.hidden, option.expose_value = True, False
+    return option
+
+
+class _Candidate(NamedTuple):
+    """What typer reads of a completion."""
+
+    value: str
+    help: None = None
+
+
+def _candidates(completer: Completer, context: typer.Context, typed: str) -> list[_Candidate]:
+    return [_Candidate(each) for each in sorted({*completer(context.params)}) if each.startswith(typed)]
+
+
+class Group(TyperGroup):
+    """The root of a command line. Every command with the parameter `as_json` gets -o.
+
+    Some types are Any, because typer has moved their classes between its versions.
+    """
+
+    def __init__(self, **settings: Any) -> None:
+        super().__init__(**settings)
+        self.context_settings = {"help_option_names": ["-h", "--help"]}
+        output, completers = _output_option(), {"output": lambda _: FORMATS, **self.completers()}
+        ignored = [_ignored(each) for each in self.params if each.opts[0] in _GLOBAL_FLAGS]
+        self.params.insert(0, output)
+        for command in self.commands.values():
+            if command.name in _WITHOUT_CLUSTER:
+                command.params += ignored
+            names = [each.name for each in command.params]
+            if "as_json" in names:
+                command.params.insert(names.index("as_json"), output)
+        for parameter in (each for command in (self, *self.commands.values()) for each in command.params):
+            # An option is completed by its flag, and an argument by its name.
+            if completer := completers.get(parameter.opts[0].lstrip("-")):
+                parameter.shell_complete = partial(_candidates, completer)  # type: ignore[method-assign,assignment]
+
+    def completers(self) -> Mapping[str, Completer]:
+        """By long flag without its dashes, or by an argument's name."""
+        return {}
+
+    @override
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        return super().parse_args(ctx, command_first(args))
+
+    @override
+    def format_commands(self, ctx: Any, formatter: Any) -> None:
+        listed = {name: each for name, each in self.commands.items() if not each.hidden}
+        width = max(map(len, listed))
+        sections: dict[str, list[tuple[str, str]]] = {}
+        for name, command in listed.items():
+            title = getattr(command, "rich_help_panel", None) or "Commands"
+            sections.setdefault(title, []).append((name.ljust(width), command.get_short_help_str(200)))
+        for title, rows in sections.items():
+            with formatter.section(title):
+                formatter.write_dl(rows)
