@@ -70,11 +70,14 @@ async def replace_speaker(lab, node):
     stage = Stage(lab)
     old = (await stage.speaker_pods())[node].metadata.name
     await lab.api.delete(f"/api/v1/namespaces/{install.NAMESPACE}/pods/{old}")
+    await has_speaker(lab, node)
 
-    async def replaced():
-        return node in await stage.speaker_pods()
 
-    await until(f"{node} gets no new speaker", replaced, 60)
+async def has_speaker(lab, node):
+    async def there():
+        return node in await Stage(lab).speaker_pods()
+
+    await until(f"{node} gets no new speaker", there, 60)
 
 
 @asynccontextmanager
@@ -324,13 +327,14 @@ async def missing_image(lab):
         yield "n2", "Image"
 
 
-@fault("NodeWithoutSpeaker", slow=20)
+@fault("NodeWithoutSpeaker", slow=10)
 async def taint_and_an_update(lab):
     taint = {"spec": {"taints": [{"key": "gpu", "value": "yes", "effect": "NoSchedule"}]}}
     async with patched(lab, "/api/v1/nodes/n2", taint, {"spec": {"taints": None}}):
         pod = (await Stage(lab).speaker_pods())["n2"].metadata.name
         await lab.api.delete(f"/api/v1/namespaces/{install.NAMESPACE}/pods/{pod}")
         yield "node n2:", "gpu:NoSchedule"
+    await has_speaker(lab, "n2")
 
 
 @fault("ConfigRefused")

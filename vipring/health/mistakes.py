@@ -73,7 +73,7 @@ def check_classes(snapshot: Snapshot) -> Iterator[Finding]:
             "ClassNotServed",
             named("Service", keys),
             f"no address: nothing seems to serve {has}; vipring serves {f'the class {ours}' if ours else 'Services without a class'}",
-            f"create the Service again {f'with the class {ours}' if ours else 'without the class'}, or see to its own load balancer",
+            f"create the Service again {f'with the class {ours}' if ours else 'without the class'}, or check the load balancer that should serve it",
             services=keys,
         )
 
