@@ -18,6 +18,7 @@ class AddressEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=T
 
     `previous` is the former owner, and `elected` the time of the election. `reason` is the claim's, where the node
     reports on itself. `silent` is when the former owner stopped answering this node's probes for the address.
+    `waited` are the reasons for which the claim could not announce at once.
     """
 
     at: float
@@ -30,6 +31,7 @@ class AddressEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=T
     cause: str = ""
     elected: float | None = None
     silent: float | None = None
+    waited: tuple[str, ...] = ()
 
 
 class NodeEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, gc=False):
@@ -38,6 +40,9 @@ class NodeEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
     The log `members` has joined, suspect, alive, dead, left, limited and restored. The log `local` has sessionUp,
     sessionDown, sessionFailed, stalled, and lastHeard: the last sign of life of a member that was then declared dead.
     Between its entries deaf and hearing, this node may have missed other nodes' announcements.
+
+    The `detail` of lastHeard has the failure detector's reasons for a late verdict, separated by spaces. That of waiting
+    is what keeps this node from announcing until the next such entry: kubeProxy, podNetwork, relay, or empty for nothing.
     """
 
     at: float

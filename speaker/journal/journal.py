@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from itertools import accumulate
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -31,6 +31,10 @@ DOUBT_KEPT_S: Final = 60.0
 DEAF_S: Final = 0.4
 """A probe that proves nothing follows the loss of the link within this time, and the next probe too."""
 MAX_DETAIL: Final = 200
+CLAIM_WAITS: Final = frozenset(
+    {"holderAnswers", "otherAnnounces", "otherAsks", "strangerAnswers", "linkNotProven", "linkDown", "fenced"}
+)
+"""The reasons of a claim that delay its announcement."""
 TAKEOVER_BOUNDS_S: Final = (0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 10.0, 30.0)
 
 
@@ -60,6 +64,7 @@ class Arrival(NamedTuple):
     elected: float | None = None
     reason: str = ""
     silent: float | None = None
+    waited: tuple[str, ...] = ()
 
 
 class Journal:
@@ -87,7 +92,10 @@ class Journal:
         self._unexplained: list[tuple[Address, str, float]] = []
         self._doubts: dict[str, float] = {}
         """The last sign of life of each member that is doubted, suspected or dead."""
+        self._delays: dict[str, set[str]] = {}
+        """Why the verdict on such a member is late."""
         self._deaf_until: float | None = None
+        self._waiting = ""
 
     # The ring and BGP
 
@@ -96,15 +104,17 @@ class Journal:
         if self._joined is None:
             self._joined = now
 
-    def heard(self, name: str, at: float) -> None:
-        """A member that has missed a heartbeat gave a sign of life at this time."""
-        self._doubts[name] = max(at, self._doubts.get(name, at))
+    def heard(self, name: str, at: float, delays: Iterable[str] = ()) -> None:
+        """A member that has missed a heartbeat gave a sign of life at this time. `delays` postpone the verdict on it."""
+        if name not in self._doubts or at > self._doubts[name]:
+            self._doubts[name], self._delays[name] = at, set()
+        self._delays[name].update(delays)
 
     def member(self, name: str, event: str, by: str, now: float) -> None:
         """A membership event, by its name in the log. `by` is the accuser, if there is one."""
         self._causes.member(name, event)
         if event == "memberDead" and name in self._doubts:
-            self._note("local", self._doubts[name], "lastHeard", name)
+            self._note("local", self._doubts[name], "lastHeard", name, " ".join(sorted(self._delays[name])))
         elif event != "memberSuspect":
             self._doubts.pop(name, None)
         # A starting speaker hears all members join.
@@ -124,6 +134,12 @@ class Journal:
         """This node stopped answering at this time, because a process did not run."""
         if self._joined is not None and at > self._joined:
             self._note("local", at, "stalled", self._node, what)
+
+    def waiting(self, reason: str, now: float) -> None:
+        """What keeps this node from announcing: kubeProxy, podNetwork, relay, or empty for nothing."""
+        if reason != self._waiting:
+            self._waiting = reason
+            self._note("local", now, "waiting", self._node, reason)
 
     def deaf(self, start: float, end: float) -> None:
         """This node may have missed frames between these times."""
@@ -175,6 +191,12 @@ class Journal:
             arrival = arrival._replace(previous=holder, cause=cause, silent=None)
         self._due[address] = arrival._replace(reason=reason)
 
+    def claim_waits(self, address: Address, reason: str) -> None:
+        """This node's claim does not answer yet, for this reason."""
+        arrival = self._due.get(address)
+        if arrival is not None and reason in CLAIM_WAITS and reason not in arrival.waited:
+            self._due[address] = arrival._replace(waited=(*arrival.waited, reason))
+
     def announced(self, address: Address, at: float) -> Arrival | None:
         """This node has announced an address. Returns why, or None if it did before or no Service has the address."""
         arrival = self._due.pop(address, None) or Arrival(self._node, None, Cause.UNKNOWN)
@@ -222,8 +244,9 @@ class Journal:
         if self._deaf_until is not None and now > self._deaf_until:
             self._note("local", self._deaf_until, "hearing", self._node)
             self._deaf_until = None
-        if self._doubts:
+        if self._delays:
             self._doubts = {name: at for name, at in self._doubts.items() if now - at < DOUBT_KEPT_S}
+            self._delays = {name: self._delays[name] for name in self._doubts}
 
     # /journal
 
@@ -275,6 +298,7 @@ class Journal:
             arrival.cause,
             self._time(arrival.elected) if arrival.elected is not None else None,
             self._time(arrival.silent) if arrival.silent is not None else None,
+            arrival.waited,
         )
         self._logs[log].add(entry)
 

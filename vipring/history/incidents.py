@@ -11,7 +11,7 @@ from rich.console import Console
 
 from speaker.journal.causes import Cause, in_words
 from vipring.history.merge import GROUP_S
-from vipring.history.model import Gap, MemberEvent, Move, SessionEvent, Timeline
+from vipring.history.model import Gap, MemberEvent, Move, SessionEvent, Timeline, Wait
 from vipring.tables import conclude, footnote, say, some
 
 Event = TypeVar("Event", MemberEvent, SessionEvent)
@@ -38,17 +38,45 @@ _BLIND: Final = {
     "dropped": "the journals were full, and have dropped it",
     "noAnswer": "no speaker answers",
 }
+_STEPS: Final = {
+    "detection": "until {previous} was declared dead",
+    "election": "until {owner} was elected",
+    "claim": "until {owner} could announce",
+}
+_REASONS: Final = {
+    "recentSilence": "{previous} had been silent in the last 10 min, so its timeout was longer",
+    "lateWatcher": "the speakers that monitor it were short of CPU time",
+    "noWire": "it could not be probed by ARP or NDP, so more heartbeats had to fail",
+    "watcherCutOff": "a speaker that monitors it could not verify its own link",
+    "unconfirmed": "no second speaker confirmed the suspicion at once",
+    "starting": "the speaker on {owner} was still starting",
+    "stalled": "the speaker on {owner} stalled",
+    "fenced": "the speaker on {owner} stalled",
+    "kubeProxy": "kube-proxy was not ready on {owner}",
+    "podNetwork": "the Pod network was not ready on {owner}",
+    "relay": "the relay was starting on {owner}",
+    "holderAnswers": "the former owner still answered for the address",
+    "otherAnnounces": "another speaker announced the address",
+    "otherAsks": "another speaker claimed the address too",
+    "strangerAnswers": "a machine outside the ring answered for the address",
+    "linkNotProven": "no host answered on the segment of {owner}",
+    "linkDown": "the link of {owner} was down",
+}
 _STYLES: Final = {"outage": "red", "gap": "yellow", "member": "dim"}
 
 
 class Incident(NamedTuple):
-    """One line. `kind` is move, outage (a move with time without an owner), member, session or gap."""
+    """One line. `kind` is move, outage (a move with time without an owner), member, session or gap.
+
+    `waits` has a line for each step that made a move slow.
+    """
 
     at: float
     kind: str
     text: str
     detail: str = ""
     moves: tuple[Move, ...] = ()
+    waits: tuple[str, ...] = ()
 
 
 def incidents(timeline: Timeline) -> list[Incident]:
@@ -97,7 +125,7 @@ def _of_sessions(events: Sequence[SessionEvent]) -> Incident:
 
 def _of_gap(gap: Gap) -> Incident:
     why = _BLIND.get(gap.reason, gap.reason)
-    return Incident(gap.start, "gap", f"no witness for {_seconds(gap.end - gap.start)}: {why}")
+    return Incident(gap.start, "gap", f"no record for {_seconds(gap.end - gap.start)}: {why}")
 
 
 def _of_moves(moves: Sequence[Move]) -> Incident:
@@ -121,9 +149,17 @@ def _of_moves(moves: Sequence[Move]) -> Incident:
     if (uncertainty_s := max(move.uncertainty_s for move in moves)) > UNCERTAIN_MOVE_S:
         text += f"; time uncertain by {_seconds(uncertainty_s)}"
     outage = bool(times and times[-1]) or (not after and first.cause != Cause.RELEASED)
-    return Incident(
-        first.at, "outage" if outage else "move", text, _phases(first) if outage else "", tuple(moves)
-    )
+    slowest = max(moves, key=lambda move: sum(each.seconds for each in move.waits))
+    waits = tuple(_wait(slowest, each) for each in slowest.waits)
+    detail = _phases(slowest) if outage else ""
+    return Incident(first.at, "outage" if outage else "move", text, detail, tuple(moves), waits)
+
+
+def _wait(move: Move, wait: Wait) -> str:
+    names = {"previous": move.previous, "owner": move.owner}
+    reasons = (_REASONS[code].format_map(names) if code in _REASONS else code for code in wait.reasons)
+    why = "; ".join(dict.fromkeys(reasons)) or "no journal says why"
+    return f"waited {_seconds(wait.seconds)} {_STEPS[wait.step].format_map(names)}: {why}"
 
 
 def _phases(move: Move) -> str:
@@ -174,11 +210,11 @@ def show(console: Console, timeline: Timeline, zone: tzinfo | None = None, *, pa
             say(console, day, "bold")
         time = moment.time().isoformat("milliseconds")
         say(console, f"{time}  {incident.text}", _STYLES.get(incident.kind, ""))
-        if incident.detail:
-            footnote(console, f"{' ' * len(time)}    {incident.detail}")
+        for line in filter(None, (incident.detail, *incident.waits)):
+            footnote(console, f"{' ' * len(time)}    {line}")
     if not timeline.moves:
         period = "that period" if past else f"the last {_seconds(timeline.until - timeline.since)}"
-        say(console, f"No move was witnessed in {period}.")
+        say(console, f"No move is on record for {period}.")
     for each in timeline.addresses if len(timeline.addresses) <= 2 and not past else ():
         if each.periods and each.periods[-1].end == timeline.until and each.periods[-1].owners is not None:
             say(
@@ -195,7 +231,7 @@ def _notes(timeline: Timeline) -> Iterator[str]:
         if each.problem:
             problems.setdefault(each.problem.partition(":")[0], []).append(each.node)
     for problem, nodes in problems.items():
-        yield f"only witnesses speak for {_nodes(nodes)}: {problem}"
+        yield f"the history of {_nodes(nodes)} comes from the other speakers: {problem}"
     wrong = [
         f"{each.node} by {each.clock_offset_s:+.1f} s"
         for each in timeline.speakers

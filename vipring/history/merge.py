@@ -16,6 +16,7 @@ from vipring.history.model import AddressHistory, Move, Timeline
 from vipring.history.moves import History
 from vipring.history.sources import Span, gaps, sources_of, witnesses
 from vipring.history.tenures import evidence, tenures
+from vipring.history.waits import Waits
 
 GROUP_S: Final = 5.0
 """Moves with the same cause belong together while no longer pause lies between them."""
@@ -32,12 +33,13 @@ def merge(journals: Journals, since: float) -> Timeline:
     covered: dict[str, list[Span]] = {}
     for source in sources:
         covered.setdefault(source.run.node, []).append(source.covers(source.run.claims))
+    waits = Waits(sources)
     moves: list[Move] = []
     addresses = []
     for address, known in sorted(evidence(sources).items(), key=lambda item: _order(item[0])):
         history = History(address, known, tenures(known, covered, gone, blind), gone, covered, blind)
         recent = [move for move in history.moves(period.end) if move.at >= period.start]
-        moves += recent
+        moves += (replace(move, waits=waits.of(move)) for move in recent)
         if (periods := history.periods(period)) or recent:
             addresses.append(AddressHistory(address, history.services, periods))
     return Timeline(

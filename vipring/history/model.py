@@ -12,6 +12,14 @@ class Phase(msgspec.Struct, frozen=True):
     at: float
 
 
+class Wait(msgspec.Struct, frozen=True):
+    """A `step` of a move that took longer than usual: detection, election or claim. Its `reasons` may be unknown."""
+
+    step: str
+    seconds: float
+    reasons: tuple[str, ...] = ()
+
+
 class Move(msgspec.Struct, frozen=True, kw_only=True):
     """A node began to announce an address, or the last one stopped.
 
@@ -19,6 +27,7 @@ class Move(msgspec.Struct, frozen=True, kw_only=True):
     new or its past is unknown. `owner` is None if no node took it over. Both are the same if a node resumed.
     `cause` is a value of `speaker.journal.causes.Cause`. `ownerless_s` is the time before `at` in which no node
     answered: 0 for a handover, None if unknown. Moves with the same `group` have one cause, such as one death.
+    `waits` is empty unless the move was slow.
     """
 
     at: float
@@ -31,6 +40,7 @@ class Move(msgspec.Struct, frozen=True, kw_only=True):
     ownerless_s: float | None = None
     uncertainty_s: float = 0.0
     group: int = 0
+    waits: tuple[Wait, ...] = ()
 
 
 class Period(msgspec.Struct, frozen=True):

@@ -245,7 +245,7 @@ def test_a_death_with_many_addresses_reads_as_one_line_and_sessions_are_grouped(
         "                last heard, declared dead +0.50 s, elected +0.50 s, announced +0.56 s",
         "08:01:41.000  n2, n3: BGP session with 198.18.0.1:179 down: hold timer expired",
         "Name a Service or an address to see its moves alone; --json lists all.",
-        "note: only witnesses speak for n1: its speaker does not answer",
+        "note: the history of n1 comes from the other speakers: its speaker does not answer",
         "note: times are by this machine's clock; logs differ on n2 by +30.0 s",
     ]
 

@@ -1,0 +1,156 @@
+"""What the timeline says that a slow move waited for."""
+
+from __future__ import annotations
+
+import io
+
+import msgspec
+import pytest
+from rich.console import Console
+
+from speaker.journal.entries import AddressEntry
+from tests.unit.speaker.builders import piece
+from tests.unit.vipring.timeline.cluster import PROBE_S, VERDICT_S, Cluster, vip
+from vipring.history.incidents import incidents, show
+
+ADDRESS = vip(0)
+
+
+def waits(cluster, **how):
+    move = cluster.timeline(**how).moves[-1]
+    return [(each.step, round(each.seconds, 2), each.reasons) for each in move.waits]
+
+
+def tell(cluster, what, *arguments, but=None):
+    """Call a method of every journal, with the time as the second argument."""
+    for name, process in cluster.up.items():
+        if name != but:
+            getattr(process.journal, what)(arguments[0], process.boot + cluster.now, *arguments[1:])
+
+
+def die(cluster, seconds, *delays):
+    """The owner falls silent, and is declared dead so much later. Returns it; nobody has elected yet."""
+    dead = cluster.holder(ADDRESS)
+    del cluster.up[dead]
+    tell(cluster, "heard", dead)
+    tell(cluster, "heard", dead, delays)
+    cluster.now += seconds
+    for process in cluster.up.values():
+        process.journal.member(dead, "memberDead", "", process.boot + cluster.now)
+        process.decider.set_members(list(cluster.up), "memberDead")
+    return dead
+
+
+def elect(cluster):
+    """All elect, and nobody announces. Returns the new owner's process."""
+    for process in cluster.up.values():
+        while process.decider.pending:
+            process.journal.decided(process.decider.take(cluster.now), process.boot + cluster.now)
+    return cluster.up[process.decider.owner(ADDRESS)]
+
+
+def test_a_usual_failover_waited_for_nothing():
+    cluster = Cluster(services=1)
+    die(cluster, VERDICT_S, "noWire")
+    cluster.decide()
+    assert waits(cluster) == []
+
+
+def test_a_late_verdict_has_the_reasons_of_the_watchers():
+    cluster = Cluster(services=1)
+    dead = die(cluster, 2.1, "recentSilence", "lateWatcher")
+    cluster.decide()
+    assert waits(cluster) == [("detection", 2.1, ("lateWatcher", "recentSilence"))]
+    console = Console(width=200, record=True, file=io.StringIO())
+    show(console, cluster.timeline())
+    assert (
+        f"waited 2.10 s until {dead} was declared dead: the speakers that monitor it were short of CPU time;"
+        f" {dead} had been silent in the last 10 min, so its timeout was longer"
+    ) in console.export_text()
+
+
+def test_the_reasons_of_a_silence_that_ended_do_not_count():
+    cluster = Cluster(services=1)
+    owner = cluster.holder(ADDRESS)
+    tell(cluster, "heard", owner, ["lateWatcher"], but=owner)
+    cluster.now += 1
+    die(cluster, 1.2, "noWire")
+    cluster.decide()
+    assert waits(cluster) == [("detection", 1.2, ("noWire",))]
+
+
+@pytest.mark.parametrize(("delays", "why"), [((), "no journal says why"), (("{new}",), "{new}")])
+def test_older_and_newer_speakers_still_give_the_step(delays, why):
+    cluster = Cluster(services=1)
+    dead = die(cluster, 3.0, *delays)
+    cluster.decide()
+    assert incidents(cluster.timeline())[-1].waits == (
+        f"waited 3.00 s until {dead} was declared dead: {why}",
+    )
+
+
+def test_a_suspicion_that_nobody_confirms():
+    cluster = Cluster(services=1)
+    dead = cluster.holder(ADDRESS)
+    del cluster.up[dead]
+    for process in cluster.up.values():
+        process.journal.member(dead, "memberSuspect", "", process.boot + cluster.now)
+    cluster.now += 4
+    cluster._member(dead, "memberDead")
+    assert waits(cluster) == [("detection", 4.0, ("unconfirmed",))]
+
+
+def test_a_successor_that_stalled():
+    cluster = Cluster(services=1)
+    die(cluster, VERDICT_S)
+    for process in cluster.up.values():
+        process.journal.stalled("any words", process.boot + cluster.now + 0.5)
+    cluster.now += 2
+    cluster.decide()
+    assert waits(cluster) == [("election", 2.0, ("stalled",))]
+
+
+@pytest.mark.parametrize("reason", ["holderAnswers", "strangerAnswers", "linkNotProven"])
+def test_a_claim_that_could_not_announce(reason):
+    cluster = Cluster(services=1)
+    die(cluster, VERDICT_S)
+    heir = elect(cluster)
+    for each in ("wanted", reason, "wanted", reason):
+        heir.journal.claim_waits(ADDRESS, each)
+    cluster.now += 3 - PROBE_S
+    cluster.decide()
+    assert waits(cluster) == [("claim", 3.0, (reason,))]
+
+
+def test_the_waits_after_a_boot_count_only_while_they_last():
+    cluster = Cluster(services=1)
+    tell(cluster, "waiting", "podNetwork")
+    cluster.now += 1
+    tell(cluster, "waiting", "kubeProxy")
+    cluster.now += 1
+    die(cluster, VERDICT_S)
+    elect(cluster)
+    for reason in ("kubeProxy", "relay", ""):
+        cluster.now += 1
+        tell(cluster, "waiting", reason)
+    cluster.decide()
+    assert waits(cluster) == [("claim", 3 + PROBE_S, ("kubeProxy", "relay"))]
+
+
+def test_a_service_without_endpoints_is_no_slow_failover():
+    cluster = Cluster(services=1)
+    for nodes in ((), ("n1",)):
+        for process in cluster.up.values():
+            process.decider.set_slice(piece("web-0", *nodes))
+        cluster.decide()
+        cluster.now += 30
+    assert cluster.timeline().moves[-1].ownerless_s > 29
+    assert waits(cluster) == []
+
+
+def test_entries_with_and_without_reasons_are_read_by_both_versions():
+    *released, _ = msgspec.structs.fields(AddressEntry)
+    older = msgspec.defstruct("Older", [(each.name, each.type) for each in released], array_like=True)
+    entry = AddressEntry(1.0, "announced", "198.18.1.1", "n1", waited=("fenced",))
+    read = msgspec.json.decode(msgspec.json.encode(entry), type=older)
+    assert msgspec.json.decode(msgspec.json.encode(read), type=AddressEntry).waited == ()

@@ -1,0 +1,114 @@
+"""What a slow move waited for, from the codes in the journals. Pure; times are those of sources.py."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from math import inf
+from typing import Final, NamedTuple
+
+from speaker.journal.causes import OF_PREVIOUS, Cause
+from vipring.history.model import Move, Wait
+from vipring.history.sources import Source, Span
+from vipring.history.tenures import SAME_S
+
+SLOW_S: Final = 1.0
+"""A move that takes longer than this is explained. It is the upper bound in docs/failover.md."""
+USUAL_S: Final = {"detection": 0.75, "election": 0.25, "claim": 0.4}
+"""A step is named if it takes longer than this."""
+CONFIRMED_S: Final = 0.5
+"""How soon a second member usually confirms a suspicion."""
+LAST_HEARD_S: Final = 5.0
+"""How far the watchers of one dead member may differ on its last sign of life."""
+
+_OF_NODES: Final = OF_PREVIOUS | {Cause.SPEAKER_JOINED, Cause.LINK_RESTORED, Cause.UNKNOWN}
+"""After other causes, the time until the election was the user's, such as that for which a Service had no endpoint."""
+
+
+class _Reason(NamedTuple):
+    """A code, and when it applied."""
+
+    code: str
+    span: Span
+
+
+class Waits:
+    """The journals' reasons for delays. Speakers before 0.3.0 record only stalls."""
+
+    def __init__(self, sources: Iterable[Source]) -> None:
+        self._of_watchers: defaultdict[str, list[_Reason]] = defaultdict(list)
+        """By the dead node."""
+        self._of_speakers: defaultdict[str, list[_Reason]] = defaultdict(list)
+        self._of_claims: defaultdict[tuple[str, str], list[_Reason]] = defaultdict(list)
+        """By node and address."""
+        for source in sources:
+            self._add(source)
+
+    def _add(self, source: Source) -> None:
+        run, started = source.run, source.started
+        own = self._of_speakers[run.node]
+        own.append(_Reason("starting", Span(started, started + (run.joined or 0.0))))
+        waiting: tuple[str, float] | None = None
+        for entry in run.local.entries:
+            at = started + entry.at
+            if entry.event == "lastHeard" and entry.detail:
+                self._of_watchers[entry.name] += (
+                    _Reason(each, Span(at, at)) for each in entry.detail.split()
+                )
+            elif entry.event == "stalled":
+                own.append(_Reason("stalled", Span(at - SAME_S, at + SAME_S)))
+            elif entry.event == "waiting":
+                if waiting is not None:
+                    own.append(_Reason(waiting[0], Span(waiting[1], at)))
+                waiting = (entry.detail, at) if entry.detail else None
+        if waiting is not None:
+            own.append(_Reason(waiting[0], Span(waiting[1], source.covers(run.local).end)))
+        for claim in run.claims.entries:
+            for code in claim.waited:
+                at = started + claim.at
+                self._of_claims[run.node, claim.address].append(_Reason(code, Span(at - SAME_S, at + SAME_S)))
+
+    def of(self, move: Move) -> tuple[Wait, ...]:
+        """The steps that made a move slow, in order. There is none for a quick move, or for a new address."""
+        if move.previous is None or move.owner is None:
+            return ()
+        steps = [(step, span) for step, span in _steps(move) if span.start < span.end]
+        if sum(span.end - span.start for _, span in steps) <= SLOW_S:
+            return ()
+        return tuple(
+            Wait(step, round(span.end - span.start, 3), self._reasons(move, step, span))
+            for step, span in steps
+            if span.end - span.start > USUAL_S[step]
+        )
+
+    def _reasons(self, move: Move, step: str, span: Span) -> tuple[str, ...]:
+        if step == "detection":
+            watchers = self._of_watchers.get(move.previous or "", ())
+            codes = sorted(_during(watchers, Span(span.start - LAST_HEARD_S, span.end)))
+            if any(each.name == "suspected" and span.end - each.at > CONFIRMED_S for each in move.phases):
+                codes.append("unconfirmed")
+        else:
+            codes = _during(self._of_speakers.get(move.owner or "", ()), span)
+        if step == "claim":
+            codes += _during(
+                self._of_claims.get((move.owner or "", move.address), ()), Span(move.at, move.at)
+            )
+        return tuple(dict.fromkeys(codes))
+
+
+def _during(reasons: Iterable[_Reason], span: Span) -> list[str]:
+    return [each.code for each in reasons if each.span.start <= span.end and span.start <= each.span.end]
+
+
+def _steps(move: Move) -> Iterator[tuple[str, Span]]:
+    """The steps whose times are known. One may end before it starts, as when an owner answers after its election."""
+    at = {each.name: each.at for each in move.phases if each.at <= move.at}
+    vacant = move.at - move.ownerless_s if move.ownerless_s else inf
+    if "declaredDead" in at and move.cause == Cause.NODE_DEAD:
+        dead = at["declaredDead"]
+        yield "detection", Span(at.get("lastHeard", at.get("suspected", dead)), dead)
+        vacant = max(vacant, dead)
+    if "elected" in at and move.cause in _OF_NODES:
+        yield "election", Span(vacant, at["elected"])
+    # A node that resumes needs no election. Otherwise an unknown election leaves the claim's start unknown.
+    yield "claim", Span(at.get("elected", vacant if move.previous == move.owner else inf), move.at)
