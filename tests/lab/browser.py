@@ -102,7 +102,7 @@ async def violations(page: Page) -> list[str]:
 
 async def too_wide(page: Page) -> list[str]:
     """The sections whose content does not fit, and the page itself."""
-    return await page.locator("html, section").evaluate_all(
+    return await page.locator("html, section, dialog").evaluate_all(
         "(all) => all.filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.id || one.tagName)"
     )
 

@@ -78,7 +78,22 @@ async def test_the_page_shows_a_healthy_cluster(lab, url, browser):
         )
         await expect(page.get_by_role("img", name="3 of 3 members are alive")).to_be_visible()
         await expect(page.locator("#sessions")).to_contain_text("3 of 3 established")
+        await expect(page.locator("#source")).to_have_text("lab · metallb-system")
         await screenshots(page, "3-healthy")
+        dialog = page.get_by_role("dialog")
+        await row.get_by_role("button", name=WEB).click()
+        await expect(dialog.locator("tbody button")).to_have_text(list(vip.ranking))
+        await expect(dialog).to_contain_text(re.compile("3 of 3 ready.*announcing on eth0.*relay"))
+        await screenshots(page, "3-address")
+        await page.keyboard.press("Escape")
+        await page.locator("#addresses").get_by_role("button", name=doctor_lab.ROUTED).click()
+        await expect(dialog.get_by_role("table", name="BGP routes").locator("tbody tr")).to_contain_text(
+            [lab.node_address(node) for node in lab.nodes]
+        )
+        await screenshots(page, "3-routes")
+        await dialog.get_by_role("button", name="n1").click()
+        await expect(dialog.get_by_role("table", name="BGP sessions")).to_contain_text("established")
+        await screenshots(page, "3-node")
     async with httpx2.AsyncClient(trust_env=False) as http:
         assert (await http.get(f"{url}news", headers={"host": "rebound.test"})).status_code == 403
     assert (lab.run_dir / "page.log").read_text() == "vipring: the page is served until Ctrl-C\n"

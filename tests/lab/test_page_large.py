@@ -24,11 +24,13 @@ from vipring.history.model import (
     Phase,
     SessionEvent,
     Timeline,
+    Wait,
     Witness,
 )
 from vipring.ui import server
 from vipring.ui.board import OVERVIEW, TIMELINE, About, Board
 from vipring.ui.documents import history
+from vipring.ui.inspector import Inspector
 
 pytestmark = pytest.mark.timeout(180)
 
@@ -136,6 +138,7 @@ async def test_the_keyboard_filters_and_turns_pages(browser):
             await page.keyboard.press(key)
         await expect(pager).to_contain_text("25–36 of 2000 addresses")
         await page.locator("#addresses .address button").first.press("Enter")
+        await page.get_by_role("button", name="Filter the page").press("Enter")
         await expect(page.locator("#addresses tbody tr")).to_have_count(1)
         await expect(page.locator(":focus")).to_have_text(large("n7").addresses[24].address)
 
@@ -178,6 +181,52 @@ async def test_every_name_stays_text_however_long(browser):
         assert await too_wide(page) == []
 
 
+async def test_the_keyboard_opens_an_address_and_its_owner_and_users_text_stays_text(browser):
+    saved = clusters.snapshot(4, 8, routed=4, dead=["n2"])
+    after = overview(saved)
+    row = next(each for each in after.addresses if each.owner)
+    quoting = replace(after.findings[0], cause=MARKUP, services=row.services)
+    timeline = failover(overview(clusters.snapshot(4, 8, routed=4)), after)
+    async with showing(browser, after, timeline) as (page, board):
+        board.inspector = Inspector(saved, replace(after, findings=(quoting,)))
+        dialog, opener = page.get_by_role("dialog"), page.locator("#addresses").get_by_text(row.address)
+        await opener.locator("..").press("Enter")
+        await expect(dialog.locator("tbody tr").first).to_have_text(f"1{row.owner}owner: ranks first")
+        await expect(dialog.locator(".finding")).to_contain_text(MARKUP)
+        await screenshots(page, "address")
+        assert await violations(page) == []
+        await dialog.get_by_role("button", name=row.owner).press("Enter")
+        await expect(dialog).to_contain_text("BGP sessions")
+        await expect(dialog.get_by_role("button", name="Close")).to_be_focused()
+        await screenshots(page, "node")
+        await page.keyboard.press("Escape")
+        await expect(page.locator(":focus")).to_have_text(row.address)
+        await page.set_viewport_size(NARROW)
+        await page.goto(f"{page.url.partition('?')[0]}?node={row.owner}")
+        await expect(dialog).to_contain_text("BGP sessions")
+        assert await too_wide(page) == []
+
+
+async def test_the_legend_names_nodes_deleted_services_are_marked_and_empty_cards_hidden(browser):
+    before, after = (overview(clusters.snapshot(6, 14, dead=dead)) for dead in ((), ["n2"]))
+    timeline = failover(before, after)
+    gone = AddressHistory("198.18.9.9", ("default/gone",), (Period(NOW - 200, NOW - 20, ("n1",)),))
+    slow = replace(timeline.moves[0], waits=(Wait("detection", 2.1, ("recentSilence",)),))
+    timeline = replace(timeline, addresses=(gone, *timeline.addresses[:7]), moves=(slow,))
+    async with showing(browser, after, timeline) as (page, board):
+        board.post(TIMELINE, history(timeline, {row.services[0] for row in after.addresses}), good_for_s=3600)
+        await expect(page.locator(".lane").last).to_have_text("198.18.9.9 deleteddefault/gonen1")
+        await expect(page.locator(".events")).to_contain_text("waited 2.10 s until n2 was declared dead")
+        await expect(page.locator("nav a:visible")).to_have_text(["Addresses", "Timeline", "Ring"])
+        await expect(page.locator("#sessions")).to_be_hidden()
+        colours = "(all) => all.map((one) => [one.closest('li, span').textContent, getComputedStyle(one).backgroundColor])"
+        legend, bars = [await page.locator(each).evaluate_all(colours) for each in ("i.owned", "span.owned")]
+        assert {*map(tuple, bars)} == {*map(tuple, legend)}
+        assert len({colour for _, colour in legend}) == len(legend) > 3
+        await screenshots(page, "deleted")
+        assert await violations(page) == []
+
+
 async def test_an_overdue_document_is_called_stale(browser):
     async with showing(browser, large(), failover(large(), large())) as (page, board):
         await expect(page.get_by_role("alert")).to_be_empty()
@@ -210,8 +259,10 @@ async def test_a_bundle_is_shown_as_a_record(browser, tmp_path):
         await expect(page.locator("header")).to_contain_text("report.json.gz")
         await expect(page.locator("#link")).to_contain_text("Recorded")
         await expect(page.locator("#findings")).to_contain_text("NodeDown")
-        await expect(page.locator("#timeline")).to_contain_text("no speaker's journal")
+        await expect(page.locator("#timeline")).to_be_hidden()
         await expect(page.get_by_role("alert")).to_be_empty()
+        await page.locator("figure .member.bad").click()
+        await expect(page.get_by_role("dialog")).to_contain_text("NodeDown")
 
 
 async def test_a_hidden_tab_lets_the_pollers_rest(browser):

@@ -11,6 +11,8 @@ from typing import Final
 import anyio
 import msgspec
 
+from vipring.ui.inspector import Inspector
+
 OVERVIEW: Final = "overview"
 TIMELINE: Final = "timeline"
 """The names of the documents."""
@@ -69,9 +71,13 @@ class _Slot:
 
 @dataclass(slots=True)
 class Board:
-    """Pollers `post` documents by name, and wait until they are `wanted`. Tabs ask for `news`."""
+    """Pollers `post` documents by name, and wait until they are `wanted`. Tabs ask for `news`.
+
+    `inspector` has the details behind the last overview.
+    """
 
     about: About
+    inspector: Inspector | None = None
     _slots: dict[str, _Slot] = field(default_factory=dict)
     _posted: anyio.Event = field(default_factory=anyio.Event)
     _asked: anyio.Event = field(default_factory=anyio.Event)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from vipring.health.overview import Overview
+from vipring.health.snapshot import Snapshot
 from vipring.history.incidents import Incident, incidents
 from vipring.history.model import AddressHistory, Timeline, Witness
 
@@ -23,17 +24,19 @@ class TimelineRow(msgspec.Struct, frozen=True, kw_only=True):
     kind: str
     text: str
     detail: str
+    waits: tuple[str, ...]
     names: frozenset[str]
     moved: tuple[str, ...]
 
 
 class History(msgspec.Struct, frozen=True, kw_only=True):
-    """A timeline with its events in words."""
+    """A timeline with its events in words. `deleted` are its Services that are gone, or no longer of type LoadBalancer."""
 
     until: float
     addresses: tuple[AddressHistory, ...]
     speakers: tuple[Witness, ...]
     lines: tuple[TimelineRow, ...]
+    deleted: tuple[str, ...]
 
 
 def aimed(overview: Overview, advice: Callable[[str], str]) -> Overview:
@@ -44,13 +47,23 @@ def aimed(overview: Overview, advice: Callable[[str], str]) -> Overview:
     return replace(overview, findings=tuple(findings))
 
 
-def history(timeline: Timeline) -> History:
-    """What the page shows of a timeline."""
+def existing(snapshot: Snapshot) -> set[str] | None:
+    """The Services of type LoadBalancer, or None if they are unknown. A speaker knows a new one before it is listed."""
+    if not snapshot.services_listed or "services" in snapshot.unread or snapshot.table is None:
+        return None
+    keys = {each.key for each in snapshot.services} | {each.service for each in snapshot.table.unserved}
+    return keys.union(*(each.services for each in snapshot.table.addresses))
+
+
+def history(timeline: Timeline, services: Collection[str] | None = None) -> History:
+    """What the page shows of a timeline. `services` are those that exist, if that is known."""
+    named = {key for each in timeline.addresses for key in each.services}
     return History(
         until=timeline.until,
         addresses=timeline.addresses,
         speakers=timeline.speakers,
         lines=tuple(map(_row, incidents(timeline))),
+        deleted=tuple(sorted(named.difference(services))) if services is not None else (),
     )
 
 
@@ -63,6 +76,7 @@ def _row(incident: Incident) -> TimelineRow:
         kind=incident.kind,
         text=incident.text,
         detail=incident.detail,
+        waits=incident.waits,
         names=frozenset(names),
         moved=tuple(move.address for move in incident.moves if move.previous),
     )

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import time
-from typing import Final
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
 
 import anyio
 from anyio.abc import TaskGroup
@@ -16,7 +17,11 @@ from vipring.history.collect import Collector as JournalCollector
 from vipring.history.merge import merge
 from vipring.kube.client import SourceError, Where
 from vipring.ui.board import OVERVIEW, TIMELINE, Board
-from vipring.ui.documents import HISTORY_S, aimed, history
+from vipring.ui.documents import HISTORY_S, aimed, existing, history
+from vipring.ui.inspector import Inspector
+
+if TYPE_CHECKING:
+    from cluster.client import ApiClient
 
 OVERVIEW_S: Final = 0.25
 TIMELINE_S: Final = 1.0
@@ -54,16 +59,19 @@ class Pollers:
             except SourceError as error:
                 self._board.fail(OVERVIEW, str(error))
                 await anyio.sleep(RETRY_S)
+            if self._board.inspector is not None:
+                # The visit's client is closed.
+                self._board.inspector = replace(self._board.inspector, client=None)
 
     async def _visit(self, cluster: Collector, tasks: TaskGroup) -> None:
-        pause_s = self._post_overview(await cluster.snapshot())
+        pause_s = self._post_overview(await cluster.snapshot(), cluster.client)
         # The first snapshot has listed the Pods.
         tasks.start_soon(self._timelines, cluster)
         while True:
             await anyio.sleep(pause_s)
-            pause_s = self._post_overview(await cluster.snapshot())
+            pause_s = self._post_overview(await cluster.snapshot(), cluster.client)
 
-    def _post_overview(self, snapshot: Snapshot) -> float:
+    def _post_overview(self, snapshot: Snapshot, client: ApiClient | None = None) -> float:
         began = time.process_time()
         known = aimed(overview(snapshot), self._where.advice)
         blind = known.verdict == "unknown" and (bool(snapshot.failure) or not snapshot.heard())
@@ -73,13 +81,15 @@ class Pollers:
             self._board.fail(OVERVIEW, f"{why.cause}; {why.remedy}")
             return RETRY_S
         self._had_contact = not blind
+        self._board.inspector = Inspector(snapshot, known, self._where, client)
         return self._post(OVERVIEW, known, began, max(OVERVIEW_S, len(known.addresses) / ROWS_PER_S))
 
     async def _timelines(self, cluster: Collector) -> None:
         while True:
             await self._journals.poll(cluster.client, cluster.pods)
             began = time.process_time()
-            known = history(merge(self._journals.journals(), since=time.time() - HISTORY_S))
+            timeline, last = merge(self._journals.journals(), time.time() - HISTORY_S), self._board.inspector
+            known = history(timeline, existing(last.snapshot) if last is not None else None)
             await anyio.sleep(
                 self._post(TIMELINE, known, began, max(TIMELINE_S, len(cluster.pods) / JOURNALS_PER_S))
             )

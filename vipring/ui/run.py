@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import os
 import socket
 import threading
 import webbrowser
@@ -10,15 +11,20 @@ from pathlib import Path
 
 import anyio
 import typer
+import yaml
 
 from cluster.errors import ClusterError
+from cluster.files import read_bytes
+from cluster.kubeconfig import kubeconfig_paths
+from cluster.yamlfiles import first_document
 from vipring.health import bundle
 from vipring.health.overview import overview
 from vipring.history.merge import merge
 from vipring.kube.client import SourceError, Where
 from vipring.terminal import tell
 from vipring.ui.board import OVERVIEW, TIMELINE, About, Board
-from vipring.ui.documents import HISTORY_S, history
+from vipring.ui.documents import HISTORY_S, existing, history
+from vipring.ui.inspector import Inspector
 from vipring.ui.pollers import Pollers
 from vipring.ui.server import server
 
@@ -27,7 +33,7 @@ async def live(where: Where, listener: socket.socket, browse: bool) -> None:
     """The page of a cluster. Raises SourceError for credentials that cannot be used."""
     try:
         async with where.client() as client:
-            board = Board(About(source=where.context or client.shown, namespace=where.namespace))
+            board = Board(About(source=context_name(where) or client.shown, namespace=where.namespace))
     except ClusterError as error:
         raise SourceError(str(error)) from None
     async with anyio.create_task_group() as tasks:
@@ -36,12 +42,28 @@ async def live(where: Where, listener: socket.socket, browse: bool) -> None:
         tasks.cancel_scope.cancel()
 
 
+def context_name(where: Where) -> str:
+    """The context in use, or empty. A pipe is left alone, because it can be read only once."""
+    if where.context:
+        return where.context
+    for path in filter(Path.is_file, kubeconfig_paths(where.kubeconfig, os.environ)):
+        try:
+            document = first_document(read_bytes(path))
+        except (OSError, yaml.YAMLError, RecursionError):
+            continue
+        if isinstance(document, dict) and (name := document.get("current-context")):
+            return str(name)
+    return ""
+
+
 async def recorded(path: Path, listener: socket.socket, browse: bool) -> None:
     """The page of a bundle. Raises BundleError."""
     saved = bundle.read(path)
     board = Board(About(source=path.name, namespace=saved.snapshot.namespace, live=False))
-    board.post(OVERVIEW, overview(saved.snapshot), good_for_s=math.inf)
-    board.post(TIMELINE, history(merge(saved.journals, saved.journals.wall - HISTORY_S)), good_for_s=math.inf)
+    board.inspector = Inspector(saved.snapshot, overview(saved.snapshot))
+    board.post(OVERVIEW, board.inspector.overview, good_for_s=math.inf)
+    timeline = merge(saved.journals, saved.journals.wall - HISTORY_S)
+    board.post(TIMELINE, history(timeline, existing(saved.snapshot)), good_for_s=math.inf)
     await _serve(board, listener, browse)
 
 

@@ -1,4 +1,4 @@
-"""The page's HTTP server: static files and the board's news, for browsers on this machine alone."""
+"""The page's HTTP server: static files, the board's news and details, for browsers on this machine alone."""
 
 from __future__ import annotations
 
@@ -16,10 +16,12 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from vipring.ui.board import Board
+from vipring.ui.details import ADDRESS, NODE, Details
 
 HOST: Final = "127.0.0.1"
 PORT: Final = 7480
 NEWS: Final = "/news"
+DETAILS: Final = "/details"
 HEADERS: Final = {
     # With Trusted Types, the browser refuses to parse any string as markup.
     "content-security-policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
@@ -64,13 +66,18 @@ def application(board: Board) -> ASGIApp:
         if path in static:
             body, kind = static[path]
             return Response(body, media_type=kind)
-        if path != NEWS:
+        if path not in (NEWS, DETAILS):
             return PlainTextResponse("no such page\n", 404)
         # Another site cannot read the answer, but its requests would keep the pollers at work.
         if request.headers.get("sec-fetch-site", "none") not in {"same-origin", "none"}:
             return PlainTextResponse("other sites may not ask\n", 403)
-        news = await board.news(request.query_params)
-        return Response(msgspec.json.encode(news), media_type="application/json")
+        asked = request.query_params
+        if path == NEWS:
+            return _json(await board.news(asked))
+        kind = next((each for each in (ADDRESS, NODE) if each in asked), None)
+        if kind is None:
+            return PlainTextResponse(f"a parameter is missing; allowed: {ADDRESS}, {NODE}\n", 400)
+        return _json(await board.inspector.details(kind, asked[kind]) if board.inspector else Details())
 
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
         response = await answer(Request(scope, receive))
@@ -78,6 +85,10 @@ def application(board: Board) -> ASGIApp:
         await response(scope, receive, send)
 
     return app
+
+
+def _json(document: object) -> Response:
+    return Response(msgspec.json.encode(document), media_type="application/json")
 
 
 def server(board: Board) -> uvicorn.Server:

@@ -2,16 +2,15 @@
 
 import { h } from "./dom.js";
 import { byName, count, few, since } from "./format.js";
-import { empty, filterButton, paged, prose, state, table, title, unwellFirst, word } from "./parts.js";
+import { empty, filterButton, paged, prose, state, subjectButton, table, title, unwellFirst, word } from "./parts.js";
 import { filtered, view } from "./view.js";
 
 const TONES = { announced: "good", moving: "warning", conflict: "bad", unannounced: "bad" };
 const PROTOCOLS = { layer2: "layer 2", bgp: "BGP", "layer2+bgp": "layer 2, BGP" };
 
-const tone = (row) => TONES[row.state] ?? "unknown";
+export const tone = (row) => TONES[row.state] ?? "unknown";
 
 export function addresses(overview) {
-  if (!overview.addresses.length) return empty("No address is known. Each Service of type LoadBalancer gets one.");
   const nodes = (row) => [row.owner, ...row.nodes, ...Object.keys(row.shares)];
   const names = (row) => [row.address, ...row.services, row.pool, ...nodes(row), row.protocol, row.state];
   const rows = filtered(overview.addresses, names);
@@ -20,7 +19,7 @@ export function addresses(overview) {
     size: 12,
     key: (row) => row.address,
     columns: [
-      ["Address", (row) => filterButton(row.address), "address"],
+      ["Address", (row) => subjectButton("address", row.address), "address"],
       ["Service", (row) => few(row.services, 2), "wide"],
       [
         "State",
@@ -28,7 +27,7 @@ export function addresses(overview) {
         "condition",
       ],
       ["Owner", owner],
-      ["Successor", (row) => word(row.successor)],
+      ["Successor", (row) => row.successor && subjectButton("node", row.successor)],
       ["Pool", (row) => word(row.pool)],
       ["Protocol", (row) => PROTOCOLS[row.protocol], "word"],
       ["Age", (row) => since(row.since, overview.taken), "number"],
@@ -50,7 +49,7 @@ function spread({ shares }) {
 function owner(row) {
   const routed =
     row.node_count > 0 && h("span", { title: row.nodes.join(", ") }, count(row.node_count, "node"));
-  return [row.owner && filterButton(row.owner), row.owner && routed && " and ", routed];
+  return [row.owner && subjectButton("node", row.owner), row.owner && routed && " and ", routed];
 }
 
 export function pools(overview) {
@@ -63,9 +62,5 @@ export function pools(overview) {
       h("span.quiet", `${used} of ${capacity > 1e9 ? capacity.toExponential(1) : capacity} used`),
       h("span.bar", h("span", { style: `width:${capacity ? (100 * used) / capacity : 0}%` })),
     );
-  return [
-    title("pools", "Pools"),
-    shown.length ? h("ul", shown.map(pool)) : empty("No pool is known."),
-    pager,
-  ];
+  return shown.length > 0 && [title("pools", "Pools"), h("ul", shown.map(pool)), pager];
 }

@@ -1,6 +1,7 @@
 // Puts the documents of `vipring status` and `vipring timeline` on the page. It judges nothing itself.
 
 import { addresses, pools } from "./addresses.js";
+import { details } from "./details.js";
 import { h, render } from "./dom.js";
 import { moment, zone } from "./format.js";
 import { follow } from "./news.js";
@@ -32,6 +33,12 @@ function notice(text) {
   render(byId("notice"), text && h("p", icon("warning"), h("span", prose(text))));
 }
 
+/** Fill a card. An empty one is hidden, and so is its entry in the menu. */
+function card(id, content, place = id) {
+  render(byId(place), content);
+  for (const part of document.querySelectorAll(`#${id}, nav [href="#${id}"]`)) part.hidden = !content;
+}
+
 function draw() {
   const { about, entries } = news;
   const overview = entries.overview?.document;
@@ -50,11 +57,12 @@ function draw() {
     ...overview.addresses.flatMap((row) => [row.address, ...row.services]),
   ]);
   render(byId("findings"), findings(overview));
-  render(byId("address-list"), addresses(overview));
-  render(byId("timeline"), timeline(entries.timeline, overview));
-  render(byId("ring"), ring(overview));
-  render(byId("pools"), pools(overview));
-  render(byId("sessions"), sessions(overview));
+  card("addresses", overview.addresses.length > 0 && addresses(overview), "address-list");
+  card("timeline", overview.speakers.length > 0 && timeline(entries.timeline, overview));
+  card("ring", ring(overview));
+  card("pools", pools(overview));
+  card("sessions", sessions(overview));
+  details(old?.[1]);
 }
 
 function freshness(about, overview) {
@@ -64,6 +72,7 @@ function freshness(about, overview) {
 
 filter.addEventListener("input", () => filterBy(filter.value));
 document.addEventListener("keydown", (event) => {
+  if (view.subject) return;
   if (event.key === "Escape") filterBy("");
   if (event.key === "/" && event.target !== filter && !event.ctrlKey && !event.metaKey) {
     event.preventDefault();

@@ -1,7 +1,7 @@
 // Parts that several sections use.
 
 import { h } from "./dom.js";
-import { choose, filterBy, view } from "./view.js";
+import { choose, filterBy, inspect, view } from "./view.js";
 
 // Each tone has a shape of its own, so that no state depends on colour.
 const ICONS = {
@@ -45,15 +45,19 @@ export function filterButton(name) {
   );
 }
 
-/** The chosen page of a long list, and the buttons that turn it. */
-export function paged(name, items, size) {
+/** The name of an address or node, which opens its details. */
+export const subjectButton = (kind, name) =>
+  h("button.name.subject", { "aria-haspopup": "dialog", onclick: () => inspect({ kind, name }) }, word(name));
+
+/** The chosen page of a long list, and the buttons that turn it. `id` tells lists of the same name apart. */
+export function paged(name, items, size, id = name) {
   const last = Math.max(0, Math.ceil(items.length / size) - 1);
-  const page = Math.min(view.pages[name] ?? 0, last);
+  const page = Math.min(view.pages[id] ?? 0, last);
   const shown = items.slice(page * size, (page + 1) * size);
   // A button that became `disabled` would lose the focus.
   const turn = (to, label, sign) => {
     const possible = to >= 0 && to <= last;
-    const onclick = () => possible && choose({ pages: { ...view.pages, [name]: to } });
+    const onclick = () => possible && choose({ pages: { ...view.pages, [id]: to } });
     return h(
       "button",
       { "aria-label": `${label} ${name}`, "aria-disabled": String(!possible), onclick },
@@ -69,8 +73,8 @@ export function paged(name, items, size) {
 }
 
 /** A paged table. A column is `[heading, cell(item), class]`; narrow screens show the headings beside the cells. */
-export function table(name, items, { size, key, columns }) {
-  const [shown, pager] = paged(name, items, size);
+export function table(name, items, { label = name, size, key, columns }) {
+  const [shown, pager] = paged(name, items, size, `${name} ${label}`);
   const row = (item) =>
     h(
       "tr",
@@ -80,7 +84,7 @@ export function table(name, items, { size, key, columns }) {
   return [
     h(
       `table.${name}`,
-      { "aria-label": name },
+      { "aria-label": label },
       h(
         "thead",
         h(

@@ -2,8 +2,8 @@
 
 import { h } from "./dom.js";
 import { byName, few, words } from "./format.js";
-import { filterButton, shape, state, table, title, unwellFirst, word } from "./parts.js";
-import { filterBy, filtered, view } from "./view.js";
+import { shape, state, subjectButton, table, title, unwellFirst, word } from "./parts.js";
+import { filtered, inspect, view } from "./view.js";
 
 const TONES = {
   ready: "good",
@@ -21,11 +21,12 @@ const RADIUS = 84;
 // Up to so many nodes, the picture has room for all names and all heartbeats.
 const ROOMY = 12;
 
-const tone = (row) => TONES[row.state] ?? "unknown";
+export const tone = (row) => TONES[row.state] ?? "unknown";
 // The findings give the reason in full.
 const condition = (row) => h("span", { title: row.reason }, state(tone(row), words(row.state)));
 
 export function ring(overview) {
+  if (!overview.speakers.length) return null;
   const speakers = overview.speakers.toSorted((one, other) => byName(one.node, other.node));
   const matching = filtered(speakers, (speaker) => [speaker.node]);
   const versions = [...new Set(speakers.map((speaker) => speaker.version).filter(Boolean))];
@@ -36,7 +37,7 @@ export function ring(overview) {
       size: 14,
       key: (speaker) => speaker.node,
       columns: [
-        ["Speaker", (speaker) => filterButton(speaker.node)],
+        ["Speaker", (speaker) => subjectButton("node", speaker.node)],
         ["State", condition],
         ["Owns", (speaker) => speaker.addresses, "number"],
         [
@@ -87,7 +88,7 @@ function picture(speakers) {
     const transform = `translate(${x - size / 2} ${y - size / 2}) scale(${size / 16})`;
     return h(
       `g.member.icon.${tone(speaker)}`,
-      { key: speaker.node, transform, onclick: () => filterBy(speaker.node) },
+      { key: speaker.node, transform, onclick: () => inspect({ kind: "node", name: speaker.node }) },
       h("title", `${speaker.node}: ${words(speaker.state)}`),
       size < 12 ? shape("good")[0] : shape(tone(speaker)),
     );
@@ -122,7 +123,7 @@ function picture(speakers) {
       h("g", unwellFirst(speakers, tone).toReversed().map(member)),
       h("g", unwellFirst(speakers.filter(notable), tone).map(label)),
     ),
-    h("figcaption", roomy ? "Lines are heartbeats." : "Choose a node to see its heartbeats."),
+    h("figcaption", roomy ? "Lines are heartbeats." : "Filter by a node to see its heartbeats."),
   );
 }
 

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { byName, since } from "./format.js";
-import { empty, filterButton, state, table, title, unwellFirst } from "./parts.js";
+import { empty, filterButton, state, subjectButton, table, title, unwellFirst } from "./parts.js";
 import { filtered } from "./view.js";
 
 const tone = (session) => (session.state === "established" ? "good" : "bad");
@@ -11,13 +11,13 @@ export function sessions({ peers, taken }) {
   const all = peers.flatMap(({ peer, asn, sessions }) =>
     sessions.map((session) => ({ ...session, peer, asn })).sort((one, other) => byName(one.node, other.node)),
   );
-  if (!all.length) return [title("sessions", "BGP sessions"), empty("No speaker reports a BGP peer.")];
+  if (!all.length) return null;
   const established = peers.reduce((sum, peer) => sum + peer.established, 0);
   const rows = filtered(all, (session) => [session.peer, session.node, session.state]);
   const columns = [
     ["Peer", (session) => filterButton(session.peer), "address"],
     ["AS", (session) => session.asn, "word"],
-    ["Node", (session) => filterButton(session.node)],
+    ["Node", (session) => subjectButton("node", session.node)],
     [
       "State",
       (session) => [state(tone(session), session.state), session.error && h("small", session.error)],

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { byName, clock, duration, few, moment } from "./format.js";
-import { empty, paged, title } from "./parts.js";
+import { empty, paged, subjectButton, title } from "./parts.js";
 import { choose, filtered, view } from "./view.js";
 
 const WINDOWS = [
@@ -13,8 +13,9 @@ const WINDOWS = [
 ];
 const SPANS = [30, 60, 120, 300, 900, 1800, 3600];
 const STEPS = [5, 10, 30, 60, 300, 600, 3600, 14400];
-// No red and no amber: those mean trouble.
-const HUES = [255, 165, 305, 115, 210];
+// The colours of nodes, which charts.css has. Large clusters repeat them.
+const COLOURS = 6;
+const NODES_IN_LEGEND = 12;
 
 export function timeline(entry, overview) {
   const choice = ([seconds, text]) =>
@@ -30,16 +31,16 @@ export function timeline(entry, overview) {
   );
   const history = entry?.document;
   if (!history) return [heading, empty("Asking the speakers for their journals …")];
-  if (!history.speakers.length) return [heading, empty("There is no speaker's journal.")];
+  if (!history.speakers.length) return null;
   const start = history.until - (view.window || fitting(history));
   const pools = new Map(overview.addresses.map((row) => [row.address, row.pool]));
-  const problems = history.speakers.filter((witness) => witness.problem).map((witness) => witness.node);
+  const problems = history.speakers.filter((each) => each.problem).map((each) => each.node);
   return [
     heading,
     entry.stale && empty(`The timeline ends at ${moment(history.until)}.`),
     chart(history, start, pools, overview),
     events(history, start, pools),
-    problems.length > 0 && h("p.footnote", `No current journal from ${few(problems)}.`),
+    problems.length > 0 && h("p.footnote", `The history of ${few(problems)} comes from the other speakers.`),
   ];
 }
 
@@ -55,11 +56,14 @@ function fitting({ until, addresses, lines }) {
 function chart(history, start, pools, overview) {
   const span = history.until - start;
   const percent = (at) => Math.max(0, Math.min(100, (100 * (at - start)) / span));
-  const nodes = overview.speakers.map((speaker) => speaker.node).toSorted(byName);
   const recent = history.addresses
     .map((lane) => ({ ...lane, periods: lane.periods.filter((period) => period.end > start) }))
     .filter((lane) => lane.periods.length);
   const owners = (lane) => lane.periods.flatMap((period) => period.owners ?? []);
+  // A node that has left the cluster takes no colour from the others.
+  const present = overview.speakers.map((speaker) => speaker.node).toSorted(byName);
+  const nodes = [...new Set([...present, ...recent.flatMap(owners).toSorted(byName)])];
+  const colour = (node) => `colour-${nodes.indexOf(node) % COLOURS}`;
   const matching = filtered(recent, (lane) => [
     lane.address,
     ...lane.services,
@@ -69,11 +73,12 @@ function chart(history, start, pools, overview) {
   if (!matching.length)
     return empty(`No layer 2 address ${view.filter ? "matches the filter" : "is on record"} in this period.`);
 
-  // Addresses that changed hands come first, the latest on top.
+  // Addresses that changed hands come first, the latest on top. Those that are no longer in use come last.
   const moved = new Map(
     history.lines.flatMap(({ at, moved }) => (at > start ? moved.map((address) => [address, at]) : [])),
   );
-  const rank = (lane) => moved.get(lane.address) ?? -1;
+  const ended = (lane) => lane.periods.at(-1).end < history.until;
+  const rank = (lane) => (ended(lane) ? -2 : (moved.get(lane.address) ?? -1));
   const [lanes, pager] = paged(
     "lanes",
     matching.toSorted((one, other) => rank(other) - rank(one)),
@@ -83,28 +88,33 @@ function chart(history, start, pools, overview) {
   const bar = (period) => {
     const [kind, text] = meaning(period);
     const left = percent(period.start);
-    const hue = HUES[Math.max(0, nodes.indexOf(text)) % HUES.length];
-    const style = `left:min(${left}%,100% - 4px);width:${percent(period.end) - left}%;--hue:${hue}`;
+    const style = `left:min(${left}%,100% - 4px);width:${percent(period.end) - left}%`;
     const told = `${text}, ${clock(period.start)} to ${clock(period.end)} (${duration(period.end - period.start)})`;
     return h(
       `span.period.${kind}`,
-      { style, title: told, role: "img", "aria-label": told },
+      { class: kind === "owned" ? colour(text) : null, style, title: told, role: "img", "aria-label": told },
       kind === "owned" && h("span", text),
     );
   };
-  const lane = ({ address, services, periods }) =>
-    h(
+  const deleted = new Set(history.deleted);
+  const lane = (each) => {
+    const { address, services, periods } = each;
+    const existing = services.filter((service) => !deleted.has(service));
+    const mark = services.length > 0 && !existing.length ? "deleted" : ended(each) && "released";
+    return h(
       "div.lane",
       { key: address },
       h(
         "span",
         { title: [address, ...services].join(" ") },
-        h("code", address),
-        h("span.quiet", few(services, 1)),
+        h("code", mark ? address : subjectButton("address", address), mark && [" ", h("span.tag", mark)]),
+        existing.length ? h("span.quiet", few(existing, 1)) : h("s.quiet", few(services, 1)),
       ),
       h("div.track", periods.map(bar)),
     );
+  };
   const key = (kind, text) => h("li", h(`i.${kind}`), text);
+  const shown = [...new Set(lanes.flatMap(owners))].sort(byName);
   return [
     h(
       "div.chart",
@@ -113,17 +123,19 @@ function chart(history, start, pools, overview) {
     ),
     h(
       "ul.legend",
-      key("owned", "owner"),
+      shown.length > 0 && h("li", "Announced by"),
+      shown.slice(0, NODES_IN_LEGEND).map((node) => key(`owned.${colour(node)}`, node)),
+      shown.length > NODES_IN_LEGEND && h("li", `and ${shown.length - NODES_IN_LEGEND} more`),
       key("outage", "no owner"),
       key("contested", "two owners"),
-      key("unwitnessed", "not witnessed"),
+      key("unknown-owner", "no record"),
     ),
     pager,
   ];
 }
 
 function meaning({ owners }) {
-  if (!owners) return ["unwitnessed", "not witnessed"];
+  if (!owners) return ["unknown-owner", "no record"];
   if (!owners.length) return ["outage", "no owner"];
   return [owners.length === 1 ? "owned" : "contested", owners.join(" and ")];
 }
@@ -147,13 +159,13 @@ function ticks(start, span, percent) {
 function events(history, start, pools) {
   const recent = history.lines.filter((line) => line.at > start).reverse();
   const matching = filtered(recent, (line) => [...line.names, ...line.names.map((name) => pools.get(name))]);
-  const [lines, pager] = paged("events", matching, 4);
-  const row = ({ at, kind, text, detail }) =>
+  const [lines, pager] = paged("events", matching, 6);
+  const row = ({ at, kind, text, detail, waits }) =>
     h(
       "li",
       { key: text.split(/[:;]/)[0], "data-kind": kind },
       h("time", moment(at)),
-      h("span", h("span", text), detail && h("small", detail)),
+      h("span", h("span", text), [detail, ...waits].map((line) => line && h("small", line))),
     );
   return [h("ol.events", lines.map(row)), pager];
 }

@@ -21,14 +21,14 @@ export function verdict(overview, outdated) {
 
 export function findings(overview) {
   const [shown, pager] = paged("findings", overview.findings, 5);
-  return shown.length > 0 && h("section", { "aria-label": "Findings" }, h("ul", shown.map(finding)), pager);
+  return shown.length > 0 && h("section", { "aria-label": "Findings" }, h("ul", shown.map((each) => finding(each, "h2"))), pager);
 }
 
-function finding({ id, severity, object, cause, remedy, manual, services }) {
+export function finding({ id, severity, object, cause, remedy, manual, services }, heading) {
   return h(
     `li.finding.${SEVERITIES[severity]}`,
     { key: `${id} ${object}` },
-    h("div", h("h2", id), h("p", state(SEVERITIES[severity], severity), h("span.object", object))),
+    h("div", h(heading, id), h("p", state(SEVERITIES[severity], severity), h("span.object", object))),
     h(
       "dl",
       h("dt", "Cause"),

@@ -1,7 +1,11 @@
-// What the user has chosen. The filter is kept in the URL, so that a reload or a bookmark keeps it.
+// What the user has chosen. Filter and subject are kept in the URL, so that a reload or a bookmark keeps them.
+
+const asked = new URLSearchParams(location.search);
+const kind = ["address", "node"].find((each) => asked.get(each));
 
 export const view = {
-  filter: new URLSearchParams(location.search).get("filter") ?? "",
+  filter: asked.get("filter") ?? "",
+  subject: kind ? { kind, name: asked.get(kind) } : null,
   window: 0,
   pages: {},
 };
@@ -15,13 +19,21 @@ export function onChoice(changed) {
 }
 
 export function choose(choice) {
-  Object.assign(view, choice);
+  const { filter, subject } = Object.assign(view, choice);
+  const kept = { ...(filter && { filter }), ...(subject && { [subject.kind]: subject.name }) };
+  const query = String(new URLSearchParams(kept));
+  history.replaceState(null, "", query ? `?${query}` : location.pathname);
   listener();
 }
 
 export function filterBy(filter) {
-  history.replaceState(null, "", filter ? `?${new URLSearchParams({ filter })}` : location.pathname);
   choose({ filter, pages: {} });
+}
+
+/** Show the details of `{kind, name}`, or none. */
+export function inspect(subject) {
+  const pages = Object.entries(view.pages).filter(([name]) => !name.startsWith("rows"));
+  choose({ subject, pages: Object.fromEntries(pages) });
 }
 
 /** The names of all addresses, Services, pools and nodes. */

@@ -47,7 +47,7 @@ async def test_names_of_loopback_are_served_on_any_port(http, host):
     assert (answer.status_code, answer.headers["content-type"]) == (200, "text/html; charset=utf-8")
 
 
-@pytest.mark.parametrize("path", ["/", "/main.js", "/news"])
+@pytest.mark.parametrize("path", ["/", "/main.js", "/news", "/details?node=n1"])
 @pytest.mark.parametrize(
     "host", ["", "a.test:7480", "localhost.a.test", "127.0.0.1.a.test", "a.localhost", "localhost:1@a.test"]
 )

@@ -1,0 +1,46 @@
+"""What `vipring explain` and the page say about the relay and spreading. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import product
+
+from cluster.text import few
+from speaker.status import RelayStatus, SpreadStatus
+from vipring.tables import shares_line
+
+
+def spread_lines(spread: Mapping[str, Sequence[SpreadStatus]]) -> Iterator[str]:
+    """The shares of each address, once for all announcing nodes that agree on them."""
+    nodes: dict[tuple[str, str, str], list[str]] = {}
+    for node, found in sorted(spread.items()):
+        for each in found:
+            for address, (interface, shares) in product(each.addresses, each.shares.items()):
+                if each.announced and shares:
+                    nodes.setdefault((address, interface, shares_line(shares)), []).append(node)
+    for (address, interface, line), names in nodes.items():
+        yield f"{address}  spread by {few(names)} on {interface}: {line}"
+
+
+def relay_lines(relays: Mapping[str, RelayStatus], viewer: str) -> Iterator[str]:
+    """One Service's relay as the speaker on `viewer` sees it, and the connections of any node in maintenance."""
+    if viewer in relays:
+        yield from _view(viewer, relays[viewer])
+    for node, relay in relays.items():
+        if relay.connections is not None:
+            yield f"{node} is in maintenance; open TCP connections that it still carries: {relay.connections}"
+
+
+def _view(node: str, relay: RelayStatus) -> Iterator[str]:
+    if relay.state != "active":
+        yield f"relay on {node}: {relay.state}{f': {relay.reason}' if relay.reason else ''}"
+    for each in relay.addresses:
+        for interface, members in each.groups.items():
+            yield f"{each.address}  relay group on {node}'s {interface}: {', '.join(members)}"
+        if not each.groups:
+            yield f"{each.address}  no relay group on {node}: no other Node has an address on its segment"
+        for endpoint, where in each.avoided.items():
+            yield f"{each.address}  avoids the endpoint {endpoint}: its node {where} is down"
+    for neighbour in relay.neighbours:
+        if neighbour.state == "alive" and neighbour.interface:
+            yield f"{node} does not relay to {neighbour.node} ({neighbour.address}): relayed probes get no answer"

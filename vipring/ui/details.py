@@ -1,0 +1,182 @@
+"""What the page shows of one address or node, in the words of `vipring explain`. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
+
+import msgspec
+
+from speaker.status import RANKED, RouteStatus, SpeakerStatus, VipStatus
+from vipring.health.announcements import announcement, metallb_nodes, routing
+from vipring.health.catalog import Finding
+from vipring.health.explanation import owner_lines, ranking, why, without_route
+from vipring.health.overview import AddressRow, Overview, SpeakerRow
+from vipring.health.relaylines import relay_lines, spread_lines
+from vipring.health.snapshot import Snapshot
+
+ADDRESS: Final = "address"
+NODE: Final = "node"
+"""The kinds of subject. A table's column with such a heading names subjects."""
+AGAIN_S: Final = 1.0
+ASKED_PER_S: Final = 10.0
+"""A tab asks again after AGAIN_S, or later if that would ask more speakers a second than this."""
+
+
+class Section(msgspec.Struct, frozen=True):
+    """Sentences, and a table if there are `rows`."""
+
+    title: str
+    lines: tuple[str, ...] = ()
+    columns: tuple[str, ...] = ()
+    rows: tuple[tuple[str, ...], ...] = ()
+
+
+class Details(msgspec.Struct, frozen=True, kw_only=True):
+    """One subject. `state` is that of its row in the overview, or empty if it has none.
+
+    `command` shows more in a terminal. A tab asks again after `again_s`.
+    """
+
+    state: str = ""
+    reason: str = ""
+    facts: dict[str, str] = {}
+    findings: tuple[Finding, ...] = ()
+    sections: tuple[Section, ...] = ()
+    command: str = ""
+    again_s: float = AGAIN_S
+
+
+def of_address(
+    row: AddressRow, snapshot: Snapshot, overview: Overview, asked: Mapping[str, SpeakerStatus]
+) -> Details:
+    """`asked` are the answers to /status?service= by node, the most trusted first. Without any, the snapshot's count."""
+    heard = asked or {node: _with_only(status, row) for node, status in snapshot.heard().items()}
+    sections = [*_layer2(row, heard), *_bgp(row, heard), _relay(row, heard)]
+    diagnosis = next((each.service for each in asked.values()), None)
+    facts = {"Service": ", ".join(row.services), "Pool": row.pool}
+    if diagnosis is not None:
+        facts["Endpoints"] = f"{diagnosis.ready_endpoints} of {diagnosis.endpoints} ready"
+        sections.insert(0, Section("Notes", diagnosis.notes))
+    if not asked:
+        limits = (
+            f"Known are the first {RANKED} nodes of a ranking, but no excluded nodes, routes or relay groups."
+        )
+        sections.append(
+            Section("Limits", (f"No speaker was heard about this address in particular. {limits}",))
+        )
+    return Details(
+        state=row.state,
+        reason=row.reason,
+        facts={name: value for name, value in facts.items() if value},
+        findings=tuple(
+            each
+            for each in overview.findings
+            if row.address in each.object.replace(",", " ").split() or {*each.services} & {*row.services}
+        ),
+        sections=_filled(sections),
+        command=f"`vipring explain {row.address}`" if asked else "",
+        again_s=max(AGAIN_S, len(asked) / ASKED_PER_S),
+    )
+
+
+def _with_only(status: SpeakerStatus, row: AddressRow) -> SpeakerStatus:
+    """A brief status without the spreading of other addresses."""
+    spread = (each for each in status.spread if row.address in each.addresses)
+    return msgspec.structs.replace(
+        status, spread=tuple(msgspec.structs.replace(each, addresses=(row.address,)) for each in spread)
+    )
+
+
+def _layer2(row: AddressRow, heard: Mapping[str, SpeakerStatus]) -> Iterator[Section]:
+    views: list[tuple[SpeakerStatus, VipStatus]] = [
+        (status, vip) for status in heard.values() for vip in status.vips if vip.address == row.address
+    ]
+    if views:
+        status, vip = views[0]
+        lines = owner_lines(vip, status, announcement(vip, heard.get(vip.owner or "")))
+        yield Section(
+            f"Layer 2: owner {vip.owner or 'nobody'}",
+            tuple(lines),
+            ("Rank", "Node", "Why"),
+            tuple(ranking(vip)),
+        )
+
+
+def _bgp(row: AddressRow, heard: Mapping[str, SpeakerStatus]) -> Iterator[Section]:
+    views: dict[str, RouteStatus] = {
+        node: route
+        for node, status in heard.items()
+        for route in status.routes
+        if route.address == row.address
+    }
+    if not views:
+        yield Section("BGP", columns=("Node",), rows=tuple((node,) for node in row.nodes))
+        return
+    first, route = next(iter(views.items()))
+    known = routing(route, heard)
+    sent = tuple(
+        (node, each.peer, each.prefix, each.next_hop or f"not sent: {each.why}")
+        for node in route.nodes
+        for each in (views[node].routes if node in views else ())
+    )
+    backups = (f"only as a backup from {', '.join(route.backups)}: cordoned",) if route.backups else ()
+    yield Section("BGP routes", backups, ("Node", "Peer", "Prefix", "Next hop"), sent)
+    others = without_route(route, known, metallb_nodes(heard[first]))
+    yield Section(
+        "No route from", (), ("Node", "Why"), tuple((node, why(each)) for node, each in others.items())
+    )
+
+
+def _relay(row: AddressRow, heard: Mapping[str, SpeakerStatus]) -> Section:
+    relays = {node: each.relay for node, each in heard.items() if each.relay is not None}
+    # The owner's view counts, because clients' packets arrive there.
+    viewer = next((node for node in (row.owner, *row.nodes, *relays) if node in relays), "")
+    spread = spread_lines({node: each.spread for node, each in heard.items()})
+    return Section("Relay", (*spread, *relay_lines(relays, viewer or "")))
+
+
+def of_node(row: SpeakerRow, snapshot: Snapshot, overview: Overview) -> Details:
+    """The snapshot has all of it, so no speaker is asked."""
+    status = snapshot.heard().get(row.node)
+    relay = status.relay if status is not None else None
+    facts = {
+        "Address": row.address,
+        "Pod": row.pod,
+        "Version": row.version,
+        "In the ring": row.ring,
+        "Monitored by": ", ".join(row.watchers),
+        "Interfaces": ", ".join(status.responder.interfaces) if status is not None else "",
+        "Relay": ": ".join(filter(None, (relay.state, relay.reason))) if relay is not None else "",
+    }
+    owned = (
+        (each.address, ", ".join(each.services), each.state)
+        for each in overview.addresses
+        if each.owner == row.node
+    )
+    neighbours = (
+        (each.node, each.address, each.interface or "behind a router", each.state)
+        for each in (relay.neighbours if relay is not None else ())
+    )
+    sessions = (
+        (peer.peer, ": ".join(filter(None, (each.state, each.error))), each.bfd, str(each.routes))
+        for peer in overview.peers
+        for each in peer.sessions
+        if each.node == row.node
+    )
+    sections = (
+        Section("Layer 2 addresses", (), ("Address", "Service", "State"), tuple(owned)),
+        Section("Relay neighbours", (), ("Node", "IP", "Interface", "State"), tuple(neighbours)),
+        Section("BGP sessions", (), ("Peer", "State", "BFD", "Routes"), tuple(sessions)),
+    )
+    return Details(
+        state=row.state,
+        reason=row.reason,
+        facts={name: value for name, value in facts.items() if value},
+        findings=tuple(each for each in overview.findings if row.node in each.nodes),
+        sections=_filled(sections),
+    )
+
+
+def _filled(sections: Iterable[Section]) -> tuple[Section, ...]:
+    return tuple(each for each in sections if each.lines or each.rows)

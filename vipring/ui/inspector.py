@@ -1,0 +1,67 @@
+"""Answers a tab's question about one address or node. For an address it asks the speakers that `explain` asks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+import anyio
+from msgspec.structs import replace
+
+from speaker.status import SpeakerStatus
+from vipring.health.overview import AddressRow, Overview
+from vipring.health.snapshot import Snapshot
+from vipring.kube.client import Where, proxied
+from vipring.kube.fanout import Fanout, Silence
+from vipring.ui.details import NODE, Details, of_address, of_node
+
+if TYPE_CHECKING:
+    from cluster.client import ApiClient
+
+
+@dataclass(frozen=True, slots=True)
+class Inspector:
+    """The snapshot behind the overview that the page shows. Without a `client`, as for a bundle, nobody is asked."""
+
+    snapshot: Snapshot
+    overview: Overview
+    where: Where = Where()  # noqa: RUF009 - it is frozen
+    client: ApiClient | None = None
+
+    async def details(self, kind: str, name: str) -> Details:
+        """The details of a subject, which are empty if the overview has no such one."""
+        if kind == NODE:
+            speaker = next((each for each in self.overview.speakers if each.node == name), None)
+            return of_node(speaker, self.snapshot, self.overview) if speaker is not None else Details()
+        row = next((each for each in self.overview.addresses if each.address == name), None)
+        if row is None:
+            return Details()
+        found = of_address(row, self.snapshot, self.overview, await self._announcers(row))
+        return replace(found, command=self.where.advice(found.command))
+
+    async def _announcers(self, row: AddressRow) -> dict[str, SpeakerStatus]:
+        """The answers of the speaker that gave the table, and then of those that should announce the address."""
+        if self.client is None or self.snapshot.table is None or not row.services:
+            return {}
+        fanout, key = Fanout(self.client), row.services[0]
+        heard = await self._ask(fanout, key, (self.snapshot.table.node, row.owner))
+        routes = (route for each in heard.values() for route in each.routes if route.address == row.address)
+        return heard | await self._ask(
+            fanout, key, (n for each in routes for n in each.nodes if n not in heard)
+        )
+
+    async def _ask(self, fanout: Fanout, key: str, nodes: Iterable[str | None]) -> dict[str, SpeakerStatus]:
+        answering = self.snapshot.heard()
+        pods = {each.node: each.pod for each in self.snapshot.speakers if each.pod and each.node in answering}
+        asked = [node for node in dict.fromkeys(nodes) if node is not None and node in pods]
+        answers: dict[str, SpeakerStatus | Silence] = {}
+
+        async def ask(node: str) -> None:
+            path = proxied(self.where, pods[node].name, pods[node].port)
+            answers[node] = await fanout.get(path, SpeakerStatus, service=key)
+
+        async with anyio.create_task_group() as tasks:
+            for node in asked:
+                tasks.start_soon(ask, node)
+        return {node: answer for node in asked if isinstance(answer := answers[node], SpeakerStatus)}
