@@ -49,10 +49,10 @@ check-tag:  ## fail unless TAG is v and this checkout's version
 	@version=$$(sed -n 's/^__version__ = "\(.*\)"$$/\1/p' vipring/__init__.py); \
 	[ "$${TAG:-}" = "v$$version" ] || { echo "the tag is '$${TAG:-}', but vipring/__init__.py asks for v$$version" >&2; exit 1; }
 
-demo: tools $(STAMP)  ## the whole story on this machine: install, announce, kill the node, watch it fail over (JSON=FILE keeps the facts, IMAGE=FILE runs an image)
+demo: tools $(STAMP)  ## a failover in a local test cluster: install, announce, cut a node's power (JSON=FILE keeps the results, IMAGE=FILE runs an image)
 	$(BIN)/vipring demo $(if $(JSON),--json $(JSON)) $(if $(IMAGE),--image $(IMAGE))
 
-lab: tools $(STAMP)  ## a cluster in a box, left running: prints KUBECONFIG, the address of its page, and how to stop it
+lab: tools $(STAMP)  ## that cluster, left running: prints its status, its page, and how to cut a node's power
 	$(BIN)/vipring lab $(if $(IMAGE),--image $(IMAGE))
 
 # Tests run in stages, by their markers: check, heavy, system, alone (tests/selection.py).

@@ -1,4 +1,4 @@
-"""`vipring demo --bgp`: the story of demo.py with a router between client and nodes, which learns by BGP where addresses are."""
+"""`vipring demo --bgp`: the steps of demo.py with a router between client and nodes, which learns by BGP where addresses are."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class BgpDemoFacts(DemoFacts, frozen=True, kw_only=True):
 
 
 class BgpDemo(Demo):
-    """One telling of the story; the router is FRR."""
+    """One run of the demo; the router is FRR."""
 
     client = FAR_CLIENT
 
@@ -53,8 +53,8 @@ class BgpDemo(Demo):
         return str(NEXT_HOP), status
 
     @override
-    def _config(self) -> str:
-        return install.bgp_config(str(ROUTERS["frr"].address), ROUTER_ASN, NODE_ASN, str(ROUTED_POOL))
+    def _resources(self) -> list[dict[str, object]]:
+        return install.bgp_resources(str(ROUTERS["frr"].address), ROUTER_ASN, NODE_ASN, str(ROUTED_POOL))
 
     async def _learnt(self, address: str, hops: set[str]) -> dict[str, frozenset[str]]:
         """Wait until the router knows these ways to an address, and show its table; its routes to Services."""
@@ -80,5 +80,5 @@ class BgpDemo(Demo):
         patch = {
             "metadata": {"annotations": {_ANNOTATION: f"{NEXT_HOP}/{DATA_NETWORK.prefixlen}"}},
         }
-        path = f"/api/v1/namespaces/{install.NAMESPACE}/configmaps/config"
+        path = f"/apis/metallb.io/v1beta2/namespaces/{install.NAMESPACE}/bgppeers/router"
         await self._lab.api.patch(path, patch, msgspec.Raw)

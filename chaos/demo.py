@@ -15,6 +15,7 @@ from typing import ClassVar, Final, NamedTuple
 
 import anyio
 import msgspec
+import yaml
 
 import chaos
 from chaos import install, report, revision, run_figures
@@ -41,7 +42,7 @@ CLEAN_S: Final = 1.5
 WATCH_S: Final = 2.0
 """Where failures are expected to go on, they are counted for so long after the address has moved."""
 STAND_IN: Final = (
-    "kube-proxy is a stand-in here, with rules of the same kind; `python -m chaos.relay` uses the real one"
+    "kube-proxy is simulated here, with rules of the same kind; `python -m chaos.relay` uses the real one"
 )
 
 _SERVICE: Final = "nginx"
@@ -86,7 +87,7 @@ class PowerCut(NamedTuple):
 
 
 class Demo:
-    """One telling of the story; `tell` does the steps in order."""
+    """One run of the demo; `tell` does the steps in order."""
 
     client: ClassVar[HostPlan] = CLIENT
     """Where nginx is asked from."""
@@ -139,15 +140,15 @@ class Demo:
 
     async def _install(self) -> None:
         self._say("installing vipring as MetalLB is installed")
-        for name in ("namespace.yaml", "vipring.yaml"):
+        for name in ("namespace.yaml", "crds.yaml", "vipring.yaml"):
             await self._kubectl.apply(f"manifests/{name}", install.manifest(name).read_text(encoding="utf-8"))
         await self._kubectl.secret(await _random_key())
-        await self._kubectl.apply("config.yaml", self._config())
+        await self._kubectl.apply("resources.yaml", yaml.safe_dump_all(self._resources(), sort_keys=False))
         await self._stage.ring_is(self._stage.nodes, 60)
         self._say(f"the speakers on {', '.join(self._stage.nodes)} are ready and see each other")
 
-    def _config(self) -> str:
-        return install.pool_config()
+    def _resources(self) -> list[dict[str, object]]:
+        return install.resources(install.POOL)
 
     async def _workload(self) -> str:
         self._say("an nginx on every node, and a Service of type LoadBalancer in front of them")
@@ -381,7 +382,7 @@ async def _random_key() -> str:
 async def run_demo(
     *, json_path: str | None, nodes: int, say: Say, image: Path | None = None, bgp: bool = False
 ) -> DemoFacts:
-    """The whole story in a lab of `nodes` nodes; writes the facts to `json_path`. Controller and speakers run from `image`
+    """The demo in a lab of `nodes` nodes; writes the facts to `json_path`. Controller and speakers run from `image`
     where it is given, a file of `make image`. With `bgp` a router stands between client and nodes.
 
     Raises ChaosError, LabError or ClusterError, one line each, when anything did not hold.
@@ -390,7 +391,7 @@ async def run_demo(
     from chaos.bgp_demo import BgpDemo
 
     router = ", a BGP router" if bgp else ""
-    say(f"starting a cluster in a box: {nodes} nodes, a client, an observer{router}")
+    say(f"starting a local test cluster: {nodes} nodes, a client, an observer{router}")
     say(STAND_IN)
     settings = LabSettings(relay=True, routers=("frr",) if bgp else ())
     async with Lab(nodes=nodes, say=say, settings=settings, archives=install.archives(image)) as lab:
@@ -415,15 +416,15 @@ def summary(facts: DemoFacts) -> str:
 
 
 def main(argv: list[str] | None = None) -> int:
-    """`vipring demo`: 0 when the whole story held, 1 with one line on standard error otherwise."""
+    """`vipring demo`: 0 when every step held, 1 with one line on standard error otherwise."""
     parser = argparse.ArgumentParser(
         prog="vipring demo",
-        description="A cluster in a box: install, announce, kill the node, count failed requests and broken connections.\n"
+        description="Install vipring in a local test cluster, cut a node's power, and count failed requests and broken connections.\n"
         + STAND_IN,
         epilog="examples:\n  vipring demo\n  vipring demo --bgp\n  vipring demo --json facts.json\n  vipring demo --nodes 5",
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("--json", metavar="FILE", help="write the facts")
+    parser.add_argument("--json", metavar="FILE", help="write the results to this file")
     parser.add_argument(
         "--nodes", type=int, default=3, choices=range(2, 11), metavar="N", help="2 to 10 (default 3)"
     )

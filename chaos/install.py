@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import base64
+import json
 import re
 import secrets
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 import yaml
@@ -80,6 +81,29 @@ def resources(*addresses: str) -> list[dict[str, object]]:
     pool, advertisement = yaml.safe_load_all(manifest("example-resources.yaml").read_text(encoding="utf-8"))
     pool["spec"]["addresses"] = list(addresses)
     return [pool, advertisement]
+
+
+def bgp_resources(peer: str, peer_asn: int, my_asn: int, addresses: str) -> list[dict[str, object]]:
+    """The example's pool with these addresses, a BGPAdvertisement, and the BGPPeer `router`."""
+    pool, advertisement = resources(addresses)
+    router: dict[str, object] = {
+        "apiVersion": "metallb.io/v1beta2",
+        "kind": "BGPPeer",
+        "metadata": {"name": "router", "namespace": NAMESPACE},
+        "spec": {"peerAddress": peer, "peerASN": peer_asn, "myASN": my_asn},
+    }
+    return [pool, {**advertisement, "kind": "BGPAdvertisement"}, router]
+
+
+def as_applied(objects: Iterable[Mapping[str, Any]]) -> list[dict[str, object]]:
+    """The objects with the annotation of `kubectl apply`, which warns about objects without it."""
+    found: list[dict[str, object]] = []
+    for each in objects:
+        metadata = {"annotations": {}, **each["metadata"]}
+        text = json.dumps({**each, "metadata": metadata}, sort_keys=True, separators=(",", ":")) + "\n"
+        annotations = {**metadata["annotations"], "kubectl.kubernetes.io/last-applied-configuration": text}
+        found.append({**each, "metadata": {**metadata, "annotations": annotations}})
+    return found
 
 
 def bgp_config(peer: str, peer_asn: int, my_asn: int, addresses: str) -> str:

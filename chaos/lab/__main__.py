@@ -7,10 +7,13 @@ import base64
 import os
 import secrets
 import shlex
+import shutil
 import signal
 import sys
-from collections.abc import Sequence
+import sysconfig
+from collections.abc import Iterator, Sequence
 from contextlib import AsyncExitStack
+from functools import partial
 from pathlib import Path
 
 import anyio
@@ -20,13 +23,18 @@ from chaos.errors import ChaosError
 from chaos.lab.errors import LabError
 from chaos.lab.kubeconfig import name_client
 from chaos.lab.lab import Lab
+from chaos.lab.network.switch import SWITCH
 from chaos.lab.page import page
 from chaos.lab.plan import CLIENT
+from chaos.lab.pods.images import find_image
+from chaos.lab.power import power_switch, switch
 from chaos.lab.settings import LabSettings
+from chaos.stage import Stage
 from cluster.errors import ClusterError
 from cluster.objects import Pod
 
 _READY_WITHIN_S = 60.0
+_WELL_WITHIN_S = 15
 
 
 def _say(text: str) -> None:
@@ -61,20 +69,75 @@ async def _hold(nodes: int, with_vipring: bool, image: Path | None) -> None:
         AsyncExitStack() as stack,
     ):
         await _name_client(lab)
+        await _route_any_pool(lab)
         if with_vipring:
             await install_vipring(lab)
+        address = await _example(lab) if with_vipring else None
         print(lab.describe(), end="\n\n")
-        print(f"export KUBECONFIG={lab.kubeconfig}")
+        url = ""
         if with_vipring:
-            for pod in await _speakers(lab):
-                print(f"kubectl get --raw {status_path(pod)}   # {pod.spec.node_name}")
-            served = page(lab.kubeconfig, lab.run_dir / "page.log")
-            print(f"{await stack.enter_async_context(served)}   # the page of vipring ui")
-        print(
-            f"{shlex.join(lab.entrance(CLIENT.name))} curl http://ADDRESS   # as the client; drill and doctor --connect too"
-        )
-        print(f"stop with Ctrl-C, or kill {os.getpid()}", flush=True)
+            print(f"$ vipring status\n{await _status(lab)}")
+            url = await stack.enter_async_context(page(lab.kubeconfig, lab.run_dir / "page.log"))
+        await stack.enter_async_context(power_switch(lab))
+        print(*_instructions(lab, address, url), sep="\n", flush=True)
         await anyio.sleep_forever()
+
+
+def _instructions(lab: Lab, address: str | None, url: str) -> Iterator[str]:
+    """What to type in another shell. `address` is the example Service's, and `url` the page's."""
+    yield "In another shell:"
+    yield f"export KUBECONFIG={shlex.quote(str(lab.kubeconfig))}"
+    scripts = sysconfig.get_path("scripts")
+    if shutil.which("vipring") is None and shutil.which("vipring", path=scripts):
+        yield f'export PATH={shlex.quote(scripts)}:"$PATH"'
+    node, client = lab.nodes[0], shlex.join(lab.entrance(CLIENT.name))
+    yield "vipring status"
+    yield f"vipring lab --power-off {node}   # cuts a node's power"
+    yield f"vipring lab --power-on {node}    # restores it"
+    yield f"{client} curl http://{address or 'ADDRESS'}/   # as the client; drill and doctor --connect too"
+    yield ""
+    if url:
+        yield f"{url}   # the page of vipring ui"
+    yield f"stop with Ctrl-C, or kill {os.getpid()}"
+
+
+async def _route_any_pool(lab: Lab) -> None:
+    """Let the lab's router ask for unknown addresses on the nodes' segment, so that a pool of any range works.
+
+    The router's namespace has no link to the machine, so nothing leaves the lab.
+    """
+    for version in ("-4", "-6") if lab.plan.ipv6 else ("-4",):
+        code, said = await lab.run(SWITCH, ["ip", version, "route", "add", "default", "dev", "br-data"])
+        if code:
+            raise LabError(f"the lab's router takes no default route: {said.strip()}")
+
+
+async def _example(lab: Lab) -> str | None:
+    """Apply the README's Service, and return its address once its Pods are ready. None on a machine without nginx."""
+    try:
+        find_image("nginx")
+    except LabError as error:
+        _say(f"there is no example Service, because {error}")
+        return None
+    text = install.manifest("example-nginx.yaml").read_text(encoding="utf-8")
+    await lab.apply(install.as_applied(install.documents(text)))
+    stage = Stage(lab)
+    await lab.wait(partial(stage.ready_nodes, "nginx"), _READY_WITHIN_S, "a ready nginx")
+    address = (await stage.external_ips(["nginx"], _READY_WITHIN_S))["nginx"]
+    _say(f"the Service nginx has {address}")
+    return address
+
+
+async def _status(lab: Lab) -> str:
+    """What `vipring status` prints once all is well, or after a while. Its verdict does not end the lab."""
+    command = [sys.executable, "-P", "-m", "vipring", "status", "--wait", "--timeout", str(_WELL_WITHIN_S)]
+    done = await anyio.run_process(
+        ["setpriv", "--pdeathsig", "KILL", *command],
+        env={**os.environ, "KUBECONFIG": str(lab.kubeconfig)},
+        check=False,
+        start_new_session=True,
+    )
+    return (done.stdout or done.stderr).decode(errors="replace")
 
 
 async def _name_client(lab: Lab) -> None:
@@ -97,10 +160,11 @@ def status_path(pod: Pod) -> str:
 
 
 async def install_vipring(lab: Lab) -> None:
-    """The shipped manifests, a fresh secret and a layer 2 pool; returns when a speaker answers on every node."""
+    """The shipped manifests, a fresh secret and the README's resources with the lab's pool. Waits for the speakers."""
     await lab.apply(install.manifest("namespace.yaml"))
     await lab.apply(install.secret(base64.b64encode(secrets.token_bytes(128)).decode()))
-    await lab.apply(install.pool_config())
+    await lab.apply(install.manifest("crds.yaml"))
+    await lab.apply(install.as_applied(install.resources(install.POOL)))
     await lab.apply(install.manifest("vipring.yaml"))
 
     async def answer() -> bool:
@@ -118,25 +182,36 @@ async def install_vipring(lab: Lab) -> None:
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Run a lab; the exit code is 1 when it could not be started."""
+    """Run a lab; the exit code is 1 when it could not be started, or a node's power not be switched."""
     parser = argparse.ArgumentParser(
         prog="vipring lab",
-        description="A cluster in a box, left running until Ctrl-C: network namespaces, an API server, node agents."
-        " A stand-in plays kube-proxy.",
-        epilog="example: vipring lab --nodes 5, then in another shell: export KUBECONFIG=…; kubectl get pods -A",
+        description="Run a local test cluster in network namespaces until Ctrl-C, with vipring and the example Service.\n"
+        "The API server, the kubelets and kube-proxy are simulated.",
+        epilog="examples:\n  vipring lab --nodes 5\nthen in another shell:\n  export KUBECONFIG=…\n"
+        "  vipring lab --power-off n1\n  vipring timeline",
+        formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--nodes", type=int, default=3, metavar="N", help="number of nodes (default: 3)")
     parser.add_argument(
         "--install",
         action=argparse.BooleanOptionalAction,
         default=True,
-        help="install vipring with a fresh secret and a pool (default), or leave the cluster empty",
+        help="install vipring, a pool and the example Service (default), or leave the cluster empty",
     )
     parser.add_argument(
         "--image", type=Path, metavar="FILE", help="run controller and speakers from this image (make image)"
     )
+    power = parser.add_argument_group(
+        "for the running lab that $KUBECONFIG names"
+    ).add_mutually_exclusive_group()
+    power.add_argument("--power-off", metavar="NODE", help="cut a node's power")
+    power.add_argument("--power-on", metavar="NODE", help="restore it")
     given = parser.parse_args(argv)
     try:
+        for node, on in ((given.power_off, False), (given.power_on, True)):
+            if node is not None:
+                print(anyio.run(switch, node, on))
+                return 0
         return anyio.run(_serve, given.nodes, given.install, given.image)
     except LabError as error:
         _say(f"lab: {error}")

@@ -1,4 +1,4 @@
-"""The demo as a user runs it: the whole story holds, twice in a row and without root; nothing is left behind."""
+"""The demo as a user runs it: every step holds, twice in a row and without root; nothing is left behind."""
 
 import os
 import signal
@@ -79,11 +79,12 @@ def test_demo(nodes: int, prefix: tuple[str, ...], flags: tuple[str, ...], tmp_p
         assert "run the demo as root" in said, "only a lab in a user namespace may lack the relay"
     for step in (
         "kubectl apply -f manifests/vipring.yaml",
+        "ipaddresspool.metallb.io/default created",
         "EXTERNAL-IP",
         "HTTP 200",
         "powering off",
         "outage",
-        "kube-proxy is a stand-in",
+        "kube-proxy is simulated",
         f"the dead nginx on {facts.owner_before} is still a ready endpoint",
         "tearing everything down",
     ):

@@ -1,4 +1,4 @@
-"""`drill` and `doctor --connect` in the shell of `vipring lab`: no packet leaves the lab.
+"""The shell of `vipring lab`: the README's files and the printed commands work, and no packet leaves the lab.
 
 The lab and the commands run in a network namespace that plays the user's machine, with a default route of its own.
 """
@@ -8,12 +8,13 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import shlex
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from itertools import takewhile
 
 import pytest
 
@@ -46,6 +47,23 @@ class Machine:
 
     network: Namespace
     kubeconfig: str = ""
+    printed: list[str] = field(default_factory=list)
+
+    def line(self, part: str) -> str:
+        """The last line with this text that the lab has printed."""
+        found = [line for line in self.printed if part in line]
+        assert found, self.printed
+        return found[-1]
+
+    def typed(self, part: str) -> subprocess.CompletedProcess[str]:
+        """Run a printed line in a shell, after the printed exports."""
+        exports = [line for line in self.printed if line.startswith("export ")]
+        return self.run("sh", "-ec", "\n".join([*exports, self.line(part)]), exported=False)
+
+    def until_well(self) -> dict:
+        seen = self.run(*VIPRING, "status", "--wait", "--timeout", "60", "--json")
+        assert seen.returncode == 0, seen.stdout
+        return json.loads(seen.stdout)
 
     def run(self, *command: str, exported: bool = True, text: str = "") -> subprocess.CompletedProcess[str]:
         environment = {**os.environ, "KUBECONFIG": self.kubeconfig if exported else os.devnull}
@@ -80,28 +98,16 @@ def machine() -> Iterator[Machine]:
         command = [*made.network.enter, "setpriv", "--pdeathsig", "TERM", *VIPRING, "lab", "--nodes", "2"]
         lab = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))
         stack.callback(lab.terminate)
-        exports = (
-            line.strip().partition("=")[2] for line in lab.stdout if line.startswith("export KUBECONFIG=")
-        )
-        made.kubeconfig = next(exports, "")
-        assert made.kubeconfig, "the lab did not start"
-        _serve(made)
+        made.printed = [line.rstrip() for line in takewhile(lambda line: "stop with" not in line, lab.stdout)]
+        made.kubeconfig = made.line("export KUBECONFIG=").partition("=")[2]
+        made.until_well()
         yield made
 
 
-def _serve(machine: Machine) -> None:
-    """An echo Service on TCP, announced and with both Pods as its endpoints."""
-    *pods, service = install.echo_objects(["n1", "n2"], {"echo": ()})
-    service["spec"]["ports"][0]["protocol"] = "TCP"
-    objects = json.dumps({"apiVersion": "v1", "kind": "List", "items": [*pods, service]})
-    applied = machine.run("kubectl", "create", "--validate=false", "-f", "-", text=objects)
-    assert applied.returncode == 0, applied.stderr
-    deadline = time.monotonic() + 120
-    while True:
-        seen = machine.run(*VIPRING, "status", "--wait", "--timeout", "60", "--json")
-        if seen.returncode == 0 and json.loads(seen.stdout)["addresses"]:
-            return
-        assert time.monotonic() < deadline, seen.stdout
+def test_the_lab_prints_its_status_and_a_command_that_reaches_the_example_service(machine: Machine) -> None:
+    assert "default/nginx" in machine.line("198.18.1.0")
+    assert "Welcome to nginx" in machine.typed("curl http://").stdout
+    assert machine.packets_left() == 0
 
 
 @pytest.mark.parametrize("exported", [True, False], ids=["$KUBECONFIG", "--kubeconfig"])
@@ -117,7 +123,7 @@ def test_doctor_refuses_and_offers_a_command_that_connects(machine: Machine, exp
 
 def test_drill_refuses_and_offers_a_command_that_measures(machine: Machine) -> None:
     before = machine.packets_left()
-    refused = machine.run(*VIPRING, "drill", "echo", "--yes", "--json")
+    refused = machine.run(*VIPRING, "drill", "nginx", "--yes", "--json")
     assert (machine.packets_left() - before, refused.returncode, refused.stdout) == (0, 1, "")
     done = machine.offered(refused)
     assert done.returncode == 0, done.stderr
@@ -136,3 +142,48 @@ def test_the_counter_sees_a_packet_to_an_address_of_the_lab(machine: Machine) ->
     send = "import socket; socket.socket(type=socket.SOCK_DGRAM).sendto(b'', ('198.18.1.0', 7))"
     machine.run(sys.executable, "-c", send)
     assert machine.packets_left() == before + 1
+
+
+def test_the_readmes_files_apply_and_a_pool_of_any_range_is_reached_inside_the_lab(machine: Machine) -> None:
+    before, address = machine.packets_left(), "198.19.250.240"
+    resources = install.manifest("example-resources.yaml").read_text()
+    edited = re.sub(r"[0-9.]+-[0-9.]+", f"{address}/32", resources)
+    nginx = install.manifest("example-nginx.yaml").read_text()
+    for text in (nginx, edited):
+        applied = machine.run("kubectl", "apply", "-f", "-", text=text)
+        assert (applied.returncode, applied.stderr) == (0, "")
+    client = shlex.split(machine.line("curl http://").partition(" curl ")[0])
+    curl = [
+        "curl",
+        "-sS",
+        "--noproxy",
+        "*",
+        "--max-time",
+        "1",
+        "--retry",
+        "30",
+        "--retry-delay",
+        "1",
+        "--retry-all-errors",
+    ]
+    assert "Welcome to nginx" in machine.run(*client, *curl, f"http://{address}/").stdout
+    assert machine.packets_left() == before
+
+
+def test_the_printed_commands_cut_and_restore_a_nodes_power(machine: Machine) -> None:
+    def answers() -> bool:
+        client = shlex.split(machine.line("curl http://").partition(" curl ")[0])
+        return machine.run(*client, "ping", "-c1", "-W1", "198.18.0.11").returncode == 0
+
+    assert machine.typed("--power-off").stdout == "n1 is powered off\n"
+    assert not answers()
+    assert machine.typed("--power-off").stdout == "n1 is already powered off\n"
+    assert machine.typed("--power-on").stdout == "n1 is powered on\n"
+    assert answers()
+    unknown = machine.run(*VIPRING, "lab", "--power-off", "n9")
+    assert (unknown.returncode, unknown.stderr) == (
+        1,
+        "lab: node 'n9': there is no such node; the nodes are n1, n2\n",
+    )
+    elsewhere = machine.run(*VIPRING, "lab", "--power-off", "n1", exported=False)
+    assert (elsewhere.returncode, "names no running lab" in elsewhere.stderr) == (1, True)
