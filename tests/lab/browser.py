@@ -110,6 +110,7 @@ async def too_wide(page: Page) -> list[str]:
 async def screenshots(page: Page, name: str) -> None:
     """Light, dark and narrow, if VIPRING_SCREENSHOTS names a directory."""
     if directory := os.environ.get("VIPRING_SCREENSHOTS"):
+        whole = not await page.get_by_role("dialog").is_visible()
         for look, scheme, size in (
             ("narrow", "light", NARROW),
             ("dark", "dark", WIDE),
@@ -117,4 +118,4 @@ async def screenshots(page: Page, name: str) -> None:
         ):
             await page.emulate_media(color_scheme=scheme)
             await page.set_viewport_size(size)
-            await page.screenshot(path=Path(directory, f"{name}-{look}.png"), full_page=True)
+            await page.screenshot(path=Path(directory, f"{name}-{look}.png"), full_page=whole)

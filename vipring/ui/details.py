@@ -21,6 +21,7 @@ NODE: Final = "node"
 AGAIN_S: Final = 1.0
 ASKED_PER_S: Final = 10.0
 """A tab asks again after AGAIN_S, or later if that would ask more speakers a second than this."""
+_NOT_ASKED: Final = f"Ranks after the first {RANKED}, excluded nodes, routes and relay groups need a running speaker's answer."
 
 
 class Section(msgspec.Struct, frozen=True):
@@ -59,12 +60,7 @@ def of_address(
         facts["Endpoints"] = f"{diagnosis.ready_endpoints} of {diagnosis.endpoints} ready"
         sections.insert(0, Section("Notes", diagnosis.notes))
     if not asked:
-        limits = (
-            f"Known are the first {RANKED} nodes of a ranking, but no excluded nodes, routes or relay groups."
-        )
-        sections.append(
-            Section("Limits", (f"No speaker was heard about this address in particular. {limits}",))
-        )
+        sections.append(Section("Not shown", (_NOT_ASKED,)))
     return Details(
         state=row.state,
         reason=row.reason,

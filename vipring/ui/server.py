@@ -74,10 +74,10 @@ def application(board: Board) -> ASGIApp:
         asked = request.query_params
         if path == NEWS:
             return _json(await board.news(asked))
-        kind = next((each for each in (ADDRESS, NODE) if each in asked), None)
-        if kind is None:
+        subject = next((each for each in (ADDRESS, NODE) if each in asked), None)
+        if subject is None:
             return PlainTextResponse(f"a parameter is missing; allowed: {ADDRESS}, {NODE}\n", 400)
-        return _json(await board.inspector.details(kind, asked[kind]) if board.inspector else Details())
+        return _json(await board.inspector.details(subject, asked[subject]) if board.inspector else Details())
 
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
         response = await answer(Request(scope, receive))

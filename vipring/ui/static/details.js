@@ -64,8 +64,11 @@ function draw() {
       "div.title",
       h("h2", { id: "details-title" }, h("span.quiet", kind === "node" ? "Node " : "Address "), name),
       answer?.state && state(TONES[kind](answer), words(answer.state)),
-      h("button.action", { onclick: filter }, "Filter the page"),
-      h("button.action", { id: "details-close", autofocus: true, onclick: () => inspect(null) }, "Close"),
+      h(
+        "div.actions",
+        h("button", { onclick: filter }, "Filter the page"),
+        h("button", { id: "details-close", autofocus: true, onclick: () => inspect(null) }, "Close"),
+      ),
     ),
     warning && h("p.lines", state("warning", "Outdated"), " ", prose(warning)),
     !answer ? empty("Asking …") : answer.state ? content(answer) : empty(`No such ${kind} is known now.`),

@@ -76,7 +76,7 @@ async def test_a_bundle_gives_what_it_has_and_says_what_it_lacks():
     details = await Inspector(saved, overview(saved)).details(ADDRESS, row.address)
     layer2, limits = details.sections
     assert [node for _, node, _ in layer2.rows][:2] == [row.owner, row.successor]
-    assert ("no excluded nodes" in limits.lines[0], details.command) == (True, "")
+    assert ("excluded nodes" in limits.lines[0], details.command) == (True, "")
 
 
 async def test_a_node_has_its_own_addresses_neighbours_sessions_and_findings():
