@@ -163,7 +163,7 @@ async def install_vipring(lab: Lab) -> None:
     """The shipped manifests, a fresh secret and the README's resources with the lab's pool. Waits for the speakers."""
     await lab.apply(install.manifest("namespace.yaml"))
     await lab.apply(install.secret(base64.b64encode(secrets.token_bytes(128)).decode()))
-    await lab.apply(install.manifest("crds.yaml"))
+    await lab.apply(install.as_applied(install.documents(install.manifest("crds.yaml").read_text("utf-8"))))
     await lab.apply(install.as_applied(install.resources(install.POOL)))
     await lab.apply(install.manifest("vipring.yaml"))
 

@@ -105,7 +105,7 @@ def machine() -> Iterator[Machine]:
 
 
 def test_the_lab_prints_its_status_and_a_command_that_reaches_the_example_service(machine: Machine) -> None:
-    assert "default/nginx" in machine.line("198.18.1.0")
+    assert "All is well: 1 of 1 address announced" in machine.line("speakers ready")
     assert "Welcome to nginx" in machine.typed("curl http://").stdout
     assert machine.packets_left() == 0
 
@@ -149,7 +149,9 @@ def test_the_readmes_files_apply_and_a_pool_of_any_range_is_reached_inside_the_l
     resources = install.manifest("example-resources.yaml").read_text()
     edited = re.sub(r"[0-9.]+-[0-9.]+", f"{address}/32", resources)
     nginx = install.manifest("example-nginx.yaml").read_text()
-    for text in (nginx, edited):
+    # The controller would leave an address of the former range to its Service for some seconds.
+    assert machine.run("kubectl", "delete", "service", "nginx").returncode == 0
+    for text in (edited, nginx):
         applied = machine.run("kubectl", "apply", "-f", "-", text=text)
         assert (applied.returncode, applied.stderr) == (0, "")
     client = shlex.split(machine.line("curl http://").partition(" curl ")[0])

@@ -82,7 +82,7 @@ async def test_the_page_shows_a_healthy_cluster(lab, url, browser):
         await screenshots(page, "3-healthy")
         dialog = page.get_by_role("dialog")
         await row.get_by_role("button", name=WEB).click()
-        await expect(dialog.locator("tbody button")).to_have_text(list(vip.ranking))
+        await expect(dialog.locator("tbody tr")).to_contain_text([f"1{vip.owner}owner", "2n", "3n"])
         await expect(dialog).to_contain_text(re.compile("3 of 3 ready.*announcing on eth0.*relay"))
         await screenshots(page, "3-address")
         await page.keyboard.press("Escape")

@@ -40,7 +40,7 @@ export function timeline(entry, overview) {
     entry.stale && empty(`The timeline ends at ${moment(history.until)}.`),
     chart(history, start, pools, overview),
     events(history, start, pools),
-    problems.length > 0 && h("p.footnote", `The history of ${few(problems)} comes from the other speakers.`),
+    problems.length > 0 && h("p.footnote", `No current journal from ${few(problems)}.`),
   ];
 }
 
