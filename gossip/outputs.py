@@ -156,6 +156,8 @@ class MemberDoubtful:
     misses: int
     heard_at: float | None = field(default=None, compare=False)
     """When the member last answered or asked this node, in monotonic seconds."""
+    delays: tuple[str, ...] = field(default=(), compare=False)
+    """Why the usual number of misses is not enough: recentSilence, lateWatcher, noWire or watcherCutOff."""
 
 
 @dataclass(frozen=True, slots=True)

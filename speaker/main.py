@@ -412,6 +412,8 @@ class Speaker:
                 self._watches.retry_config()
                 self.state.decider.tick(now)
                 self.state.journal.tick(now)
+                gate = "relay" if self._gate.holds_back else ""
+                self.state.journal.waiting(self.state.wait.reason if self.state.wait else gate, now)
                 if self.state.joined and not self._leaving:
                     self._events.tick(self.state, now)
                     self._session_events.tick(own_sessions(self._bgp.routers, now), now)

@@ -107,7 +107,7 @@ class RingEventHandler:
             case MemberDoubtful():
                 # One lost packet causes a doubt, so doubts are counted but not logged.
                 if event.heard_at is not None:
-                    self._state.journal.heard(event.view.name, event.heard_at)
+                    self._state.journal.heard(event.view.name, event.heard_at, event.delays)
                 for prober in self._state.probers():
                     prober.probe(event.view)
                 for watcher in self._state.node_watchers():

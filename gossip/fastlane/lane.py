@@ -375,7 +375,8 @@ class FastLane:
             wait_s = self._config.pace_s * self._config.misses_without_wire
             ping = self._ping(member, Way.BY_TCP, now)
             self._exchanges.open(StreamPurpose.PING, member.endpoint, now, timeout_s=wait_s, ping=ping)
-        self._context.emit(MemberDoubtful(member.view(), watch.misses, self._heard.get(watch.name)))
+        heard_at = self._heard.get(watch.name)
+        self._context.emit(MemberDoubtful(member.view(), watch.misses, heard_at, self._delays(watch, now)))
 
     def _reach_beyond(self, now: float) -> None:
         """Begin with the next members beyond those already asked."""
@@ -444,6 +445,19 @@ class FastLane:
         past = self._pasts.get(watch.name)
         longest = past.longest(now) if past is not None else 0
         return min(MISSES_MAX, max(base, 2 * longest)) * self._lateness.stretch
+
+    def _delays(self, watch: Watch, now: float) -> tuple[str, ...]:
+        """What keeps `_judge` from accusing a member that has missed the usual number of answers."""
+        if watch.misses < self._config.misses or watch.accused:
+            return ()
+        past = self._pasts.get(watch.name)
+        delays = {
+            "recentSilence": past is not None and 2 * past.longest(now) > self._config.misses,
+            "lateWatcher": self._lateness.stretch > 1,
+            "noWire": watch.wire is WireAnswer.NO_WIRE,
+            "watcherCutOff": watch.unproven,
+        }
+        return tuple(code for code, applies in delays.items() if applies)
 
     def _link_proven(self, watch: Watch, now: float) -> bool:
         """Whether our link is proven since the doubt began, and just lately."""

@@ -70,6 +70,7 @@ class Journaling:
         if event.state not in ANSWERING:
             stalled_at = self._stalled_since(now) if event.reason is Reason.FENCED else None
             journal.withdrawn(event.address, reason, stalled_at or now)
+            journal.claim_waits(event.address, reason)
         # A member that only asks too has never had the address.
         holder = self._claims.name_of(event.holder) if event.reason is not Reason.OTHER_ASKS else ""
         silent = now - _SILENT_S if event.reason is Reason.HOLDER_SILENT else None

@@ -92,3 +92,21 @@ async def test_after_a_long_storm_on_all_nodes_what_is_missing_is_said_to_be_unw
             deaths += check_deaths(storm, timeline)
     print(f"off by at most {max(matched) * 1000:.1f} ms; {deaths} times without an owner checked")
     assert len(matched) > 300
+
+
+@pytest.mark.slow(seconds=30)
+@pytest.mark.timeout(180)
+async def test_the_death_of_a_node_that_was_silent_before_is_explained():
+    async with stormy_lab(nodes=3, services=1, seed=0) as storm:
+        lab, stage = storm.lab, storm.stage
+        (owner,) = (vip.owner for vip in (await stage.status("n1")).vips)
+        others = [node for node in stage.nodes if node != owner]
+        await lab.disconnect(owner)
+        await stage.ring_is(others, 30)
+        await lab.connect(owner)
+        await storm.settled()
+        await lab.power_off(owner)
+        await stage.ring_is(others, 30)
+        text = await storm.timeline()
+    print(text)
+    assert f"{owner} had been silent in the last 10 min" in text

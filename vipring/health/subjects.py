@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable
+
 from vipring.health.catalog import CATALOG, Finding, Subject
 from vipring.health.findings import findings
 from vipring.health.snapshot import Snapshot
@@ -18,11 +20,12 @@ def about_configuration(snapshot: Snapshot) -> list[Finding]:
     return [each for each in findings(snapshot) if each.services or Subject.CONFIG & CATALOG[each.id].subject]
 
 
-def about_service(snapshot: Snapshot, key: str, *, by_bgp: bool) -> list[Finding]:
-    """The findings that name a Service, and those about what all Services depend on."""
+def about_services(found: Iterable[Finding], keys: Collection[str], *, by_bgp: bool) -> list[Finding]:
+    """The findings that name one of these Services, and those about what all Services depend on."""
     shared = Subject.RING | Subject.CONFIG | (Subject.BGP if by_bgp else Subject.NONE)
     return [
         each
-        for each in findings(snapshot)
-        if key in each.services or (CATALOG[each.id].subject & shared and (each.nodes or not each.services))
+        for each in found
+        if any(key in keys for key in each.services)
+        or (CATALOG[each.id].subject & shared and (each.nodes or not each.services))
     ]

@@ -23,13 +23,14 @@ from vipring.health.allocation import ASKED_FOR, hindrance
 from vipring.health.announcements import Announcement, Routing, announcement, metallb_nodes, routing
 from vipring.health.catalog import Finding
 from vipring.health.collect import collect
+from vipring.health.findings import findings as all_findings
+from vipring.health.relaylines import relay_lines, spread_lines
 from vipring.health.render import report_with
 from vipring.health.snapshot import Snapshot
-from vipring.health.subjects import about_service
+from vipring.health.subjects import about_services
 from vipring.kube.client import SourceError, Where, fetch_status, survey
 from vipring.kube.installation import locate_service
 from vipring.query import findings, renderexplain
-from vipring.query.renderrelay import relay_lines, spread_lines
 from vipring.tables import say
 from vipring.terminal import (
     Context,
@@ -126,7 +127,7 @@ def explain(
     of_controller = _hindrance(where, key, status, snapshot)
     found = findings.of_service(key, where.namespace, status, heard, layer2, bgp, all_asked=url is None)
     found = found.reworded(where.advice)
-    causes = about_service(snapshot, key, by_bgp=bool(routes))
+    causes = about_services(all_findings(snapshot), {key}, by_bgp=bool(routes))
 
     relays = {name: each.relay for name, each in heard.items() if each.relay is not None}
     spread = {name: each.spread for name, each in heard.items() if each.spread}

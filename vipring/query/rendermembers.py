@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Final
 
 from rich.console import Console
 from rich.text import Text
 
 from speaker.status import SpeakerStatus
+from vipring.health.explanation import clock as clock  # noqa: PLC0414 - released under this name
 from vipring.query.ringhistory import Phase, Sighting, Timeline
 from vipring.tables import FEW, add_row, age, footnote, more, print_table, say, table
 from vipring.times import NEWS_S, moment
@@ -18,15 +19,6 @@ _OUTSIDERS: Final = 10
 """Speakers outside the ring that are named: it may be all of them, where the one asked is cut off."""
 _EVERYTHING = {"0.0.0.0/0": "any IPv4 segment", "::/0": "any IPv6 segment"}
 _COLOURS = {"alive": "green", "suspect": "yellow", "dead": "red", "left": "dim"}
-
-
-def clock(ts: str) -> str:
-    """Date and milliseconds of an RFC 3339 moment, in UTC; nanoseconds are for machines."""
-    nanoseconds = moment(ts)
-    if nanoseconds is None:
-        return ts
-    wall = datetime.fromtimestamp(nanoseconds // 1_000_000_000, UTC)
-    return f"{wall:%Y-%m-%d %H:%M:%S}.{nanoseconds // 1_000_000 % 1000:03d}"
 
 
 def state(word: str) -> Text:

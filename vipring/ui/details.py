@@ -14,6 +14,7 @@ from vipring.health.explanation import owner_lines, ranking, why, without_route
 from vipring.health.overview import AddressRow, Overview, SpeakerRow
 from vipring.health.relaylines import relay_lines, spread_lines
 from vipring.health.snapshot import Snapshot
+from vipring.health.subjects import about_services
 
 ADDRESS: Final = "address"
 NODE: Final = "node"
@@ -65,11 +66,7 @@ def of_address(
         state=row.state,
         reason=row.reason,
         facts={name: value for name, value in facts.items() if value},
-        findings=tuple(
-            each
-            for each in overview.findings
-            if row.address in each.object.replace(",", " ").split() or {*each.services} & {*row.services}
-        ),
+        findings=tuple(about_services(overview.findings, {*row.services}, by_bgp=bool(row.node_count))),
         sections=_filled(sections),
         command=f"`vipring explain {row.address}`" if asked else "",
         again_s=max(AGAIN_S, len(asked) / ASKED_PER_S),

@@ -328,6 +328,24 @@ def test_nobody_agrees_with_others_whose_own_link_is_gone_since_it_accused() -> 
     assert [event.by for event in of(MemberDead, outputs)] == ["me"], "the word of the other still counts"
 
 
+def test_a_doubt_says_what_delays_the_verdict() -> None:
+    def delays(made: Bench, silent: set[str], wire: WireAnswer | None = WireAnswer.SILENT) -> set[str]:
+        return {
+            code for each in of(MemberDoubtful, live(made, 1.5, silent, wire=wire)) for code in each.delays
+        }
+
+    usual, stalled, late = (bench("a", "b") for _ in range(3))
+    assert delays(usual, {"a"}) == set()
+    assert delays(bench("a", "b"), {"a"}, None) == {"noWire"}
+    assert delays(bench("a", "b"), {"a", "b"}, None) == {"noWire", "watcherCutOff"}
+    live(stalled, 0.8, {"a"})
+    live(stalled, 1.0, set())
+    assert delays(stalled, {"a"}) == {"recentSilence"}
+    live(late, 0.5, set())
+    late.now += 0.3
+    assert delays(late, {"a"}) == {"lateWatcher"}
+
+
 def test_late_ticks_count_no_misses() -> None:
     made = bench("a", "b")
     live(made, 1.0, set())
