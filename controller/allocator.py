@@ -12,7 +12,7 @@ from cluster.address import Address, by_number
 from cluster.config.model import Config, Pool, Source
 from cluster.config.orphans import orphans, refusal_for
 from cluster.families import Version
-from controller.errors import AllocationError, IncompatiblePoolsError
+from controller.errors import AllocationError, IncompatiblePoolsError, PendingCode
 from controller.pools import Pools, PoolState, Port, Taken, Terms, Use
 from controller.reasons import (
     has_family,
@@ -24,6 +24,7 @@ from controller.reasons import (
     nothing_left,
     port_in_use,
     shown_by,
+    why_none_fits,
 )
 from controller.reservations import Reservations
 from controller.space import SATURATED, capacity
@@ -209,7 +210,7 @@ class Allocator:
                 if len(addresses) == len(versions):
                     self.hold(service, addresses, terms)
                     return addresses
-        raise AllocationError(self._nothing_left(service, tuple(chain(*groups)), choices[0], terms, pool))
+        raise self._nothing_left(service, tuple(chain(*groups)), choices[0], terms, pool)
 
     def add(self, service: str, version: Version, terms: Terms) -> Address:
         """Give a service an address of another family beside the one that it holds, from the same pool, and return it.
@@ -245,7 +246,7 @@ class Allocator:
         versions: Sequence[Version],
         terms: Terms,
         asked: str | None,
-    ) -> str:
+    ) -> AllocationError:
         """Why no pool has an address of each of these families for a service."""
         states = list(map(self._pools.states.__getitem__, names))
         gone = [
@@ -256,7 +257,7 @@ class Allocator:
             if self._first(service, state, version, terms) is None
         ]
         request = names, tuple(versions), asked, tuple(gone)
-        if (why := self._pools.refusals.get(request)) is None:
+        if request not in self._pools.refusals:
             pools = [each.pool for each in self._pools.states.values()]
             why = nothing_left(pools, versions, asked, gone, self.source)
             if asked is None:
@@ -266,8 +267,11 @@ class Allocator:
                 )
             if len(self._pools.refusals) >= _REFUSALS:
                 self._pools.refusals.clear()
-            self._pools.refusals[request] = why
-        return why + "".join(self._clash(states, version, terms) for version in versions)
+            unfit = why_none_fits(pools, versions, asked, self.source)
+            self._pools.refusals[request] = why, PendingCode.OTHER if unfit else PendingCode.POOL_EXHAUSTED
+        why, code = self._pools.refusals[request]
+        clashes = "".join(self._clash(states, version, terms) for version in versions)
+        return AllocationError(why + clashes, code=code)
 
     def _clash(self, states: Sequence[PoolState], version: Version, terms: Terms) -> str:
         """Why a service with a sharing key does not share an address of these pools."""

@@ -2,6 +2,16 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
+
+
+class PendingCode(StrEnum):
+    """Why a Service has no address."""
+
+    UNKNOWN_POOL = "unknownPool"
+    POOL_EXHAUSTED = "poolExhausted"
+    OTHER = "other"
+
 
 class ControllerError(Exception):
     """Base of all errors raised by this package."""
@@ -9,6 +19,10 @@ class ControllerError(Exception):
 
 class AllocationError(ControllerError):
     """An address cannot be given to a service; the text is MetalLB's (internal/allocator). No state was touched."""
+
+    def __init__(self, *args: object, code: PendingCode = PendingCode.OTHER) -> None:
+        super().__init__(*args)
+        self.code = code
 
 
 class RequestError(AllocationError):

@@ -9,6 +9,7 @@ from typing import Literal
 from cluster.address import Address
 from cluster.config.model import Source
 from cluster.objects import LoadBalancerIngress, Service
+from controller.errors import PendingCode
 from controller.reasons import listed
 
 
@@ -59,6 +60,7 @@ class Outcome:
     second: Address | None = None
     lacks: str | None = None
     reserved: str | None = None
+    error_code: PendingCode = PendingCode.OTHER
 
     @property
     def addresses(self) -> tuple[Address, ...]:
@@ -92,6 +94,7 @@ class Pending:
 
     service: Service
     error: str
+    code: PendingCode = PendingCode.OTHER
 
     def repeats(self, other: Pending | None) -> bool:
         """Whether `other` says the same of the same request; a status written in between does not count."""
@@ -119,6 +122,7 @@ class Findings:
         self._events: list[EventFact] = []
         self._lost: list[str] = []
         self._error: str | None = None
+        self._error_code = PendingCode.OTHER
         self._lacks: str | None = None
         self.invalid = False
 
@@ -143,9 +147,9 @@ class Findings:
         elif reason == "familyMismatch":
             self._events.append(EventFact("Normal", "ClearAssignment", f'Released IP "{address}": {why}'))
 
-    def failed(self, error: str) -> None:
+    def failed(self, error: str, code: PendingCode = PendingCode.OTHER) -> None:
         """There is no address for the service."""
-        self._error = error
+        self._error, self._error_code = error, code
         self._facts.append(
             LogFact("allocation failed", {"service": self._key, "error": error}, op="allocateIP")
         )
@@ -187,6 +191,7 @@ class Findings:
             facts=tuple(self._facts),
             second=second,
             lacks=self._lacks,
+            error_code=self._error_code,
         )
 
 

@@ -9,7 +9,7 @@ from typing import TypeAlias
 from cluster.address import Address
 from cluster.config.lookup import Lookup
 from cluster.config.model import Pool
-from controller.errors import AllocationError
+from controller.errors import AllocationError, PendingCode
 from controller.reasons import unknown_pool
 from controller.space import Space
 
@@ -91,7 +91,7 @@ class Pools:
         self.states = {pool.name: PoolState(pool) for pool in pools}
         self.full: dict[int, set[str]] = {4: set(), 6: set()}
         """By family, the pools that had no free address at the last search and have got none back since."""
-        self.refusals: dict[object, str] = {}
+        self.refusals: dict[object, tuple[str, PendingCode]] = {}
         """Why nothing is left, by request. Each takes a look at all pools."""
         self._homes = Lookup(
             (network, state) for state in self.states.values() for network in state.pool.networks
@@ -102,7 +102,7 @@ class Pools:
         if asked is None:
             return [state for state in self.states.values() if state.pool.auto_assign]
         if asked not in self.states:
-            raise AllocationError(unknown_pool(asked, list(self.states)))
+            raise AllocationError(unknown_pool(asked, list(self.states)), code=PendingCode.UNKNOWN_POOL)
         return [self.states[asked]]
 
     def find(self, address: Address) -> PoolState | None:

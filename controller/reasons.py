@@ -82,18 +82,13 @@ def nothing_left(
 
     `gone` are the pools in which all of one family are used, where that is to be told.
     """
-    why = _nothing_left(pools, versions, asked, gone, source)
+    why = why_none_fits(pools, versions, asked, source) or _used_up(versions, asked, gone)
     name = asked if source == "resources" else f'"{asked}"'
     return "no available IPs" + (f" in pool {name}" if asked else "") + (f": {why}" if why else "")
 
 
-def _nothing_left(
-    pools: Sequence[Pool],
-    versions: Sequence[int],
-    asked: str | None,
-    gone: Sequence[tuple[str, int]],
-    source: Source,
-) -> str:
+def why_none_fits(pools: Sequence[Pool], versions: Sequence[int], asked: str | None, source: Source) -> str:
+    """Why no pool would have such addresses even if all were free. Empty if one would, so that the pools are exhausted."""
     if not pools:
         return "the configuration has no address pools"
     usable = [pool for pool in pools if (pool.name == asked if asked else pool.auto_assign)]
@@ -109,6 +104,10 @@ def _nothing_left(
             return f"{no_pool} IPv{version} addresses{automatic}"
     if not any(all(has_family(pool, version) for version in versions) for pool in usable):
         return f"no pool has both IPv4 and IPv6 addresses{automatic}"
+    return ""
+
+
+def _used_up(versions: Sequence[int], asked: str | None, gone: Sequence[tuple[str, int]]) -> str:
     return " and ".join(
         f"no IPv{version} address is left" + ("" if asked else f" in {few(names)}")
         for version in versions

@@ -467,7 +467,7 @@ class Reconciler:
                 self._said[key] = lasting
             return True, tuple(event for event in outcome.events if event not in said)
         stale = stale_pools(self.refusal, self.config_name)
-        pending = Pending(service, outcome.error + stale)
+        pending = Pending(service, outcome.error + stale, outcome.error_code)
         repeated = pending.repeats(self.pending.get(key))
         self.pending[key] = pending
         if repeated:

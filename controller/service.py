@@ -136,7 +136,7 @@ def converge(service: Service, current: Sequence[Address], allocator: Allocator)
         try:
             addresses = _allocate(service, terms, allocator)
         except AllocationError as error:
-            found.failed(str(error))
+            found.failed(str(error), error.code)
             return found.outcome((), None)
         found.assigned(_in_order(service, addresses), allocator.pool_of(key))
     if not found.invalid:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from cluster.config.reading import MISSING
 from controller.allocator import FamilyUsage
 from controller.metrics import Duty, EventCounts
 
@@ -64,7 +65,7 @@ class ControllerStatus(msgspec.Struct, frozen=True):
     waiting: dict[str, str] = {}
     blocked: str = ""
     pending_codes: dict[str, str] = {}
-    """For each Service in `pending`: unknownPool, poolExhausted or other."""
+    """For each Service in `pending`: a `PendingCode`."""
 
 
 def controller_status(
@@ -91,6 +92,7 @@ def controller_status(
             unused=core.unused,
             bgp_only=core.refusal is not None and core.refusal.bgp_only,
             ignored=core.config.ignored if core.config is not None else (),
+            missing=core.refusal == MISSING,
         ),
         pools=tuple(
             PoolStatus(usage.pool, usage.capacity, usage.addresses, usage.services, dict(usage.families))
@@ -108,4 +110,5 @@ def controller_status(
         holder=duty.holder,
         waiting=dict(sorted(core.grace.waiting.items())),
         blocked=blocked,
+        pending_codes={key: pending.code for key, pending in sorted(core.pending.items())},
     )

@@ -17,7 +17,7 @@ from gossip.member import MemberView
 from speaker.announcements import Announcements, Notice
 from speaker.decide.changes import Decisions
 from speaker.logevents import Line
-from speaker.status import SpeakerStatus, WireStatus
+from speaker.status import SpeakerStatus, Unready, WireStatus
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -162,11 +162,18 @@ class Handover(ABC):
         """Wait until this node announces nothing. The caller limits the time."""
 
 
+class NotReady(NamedTuple):
+    """One reason for being unready. `detail` fills the gap in its sentence."""
+
+    code: Unready
+    detail: str = ""
+
+
 class ReadinessCheck(ABC):
-    """Takes part in /readyz."""
+    """Takes part in /readyz (speaker/readiness.py)."""
 
     @abstractmethod
-    def why_not_ready(self) -> str | None:
+    def why_not_ready(self) -> NotReady | None:
         """What is missing, or None when ready."""
 
 

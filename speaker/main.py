@@ -46,6 +46,7 @@ from speaker.announcer import (
     Loop,
     MemberProbed,
     NeighboursProven,
+    NotReady,
     Output,
     Witnessed,
 )
@@ -68,6 +69,7 @@ from speaker.logevents import (
     ring_off_line,
 )
 from speaker.options import DEFAULT_RING_PORT, RingOptions, SpeakerOptions
+from speaker.readiness import first_reason, sentence
 from speaker.relay.announcer import Relay
 from speaker.ring.members import PeerComplaints, SpeakerPods
 from speaker.ring.shell import LEAVE_S, RingKeeper
@@ -189,12 +191,12 @@ class Speaker:
 
     def ready(self) -> str | None:
         """None when a rolling update may proceed to the next node, else what is missing."""
-        if self._leaving:
-            return "leaving"
-        missing = self.state.why_not_ready()
-        if missing is None and self._gate.holds_back:
-            return "waiting for the relay"
-        return missing or self._startup.why_not_ready()
+        return sentence(self._not_ready())
+
+    def _not_ready(self) -> NotReady | None:
+        return first_reason(
+            self.state, leaving=self._leaving, held_back=self._gate.holds_back, startup=self._startup
+        )
 
     def healthy(self) -> str | None:
         """None while the main loop runs."""
@@ -206,7 +208,7 @@ class Speaker:
         for number, _ in enumerate(page.fill(), start=1):
             if number % VIPS_A_TURN == 0:
                 await anyio.lowlevel.checkpoint()
-        return msgspec.json.encode(page.document(self.ready(), time.monotonic()))
+        return msgspec.json.encode(page.document(self._not_ready(), time.monotonic()))
 
     async def journal(self, params: Mapping[str, str]) -> bytes:
         """The body of /journal. Raises ValueError for a bad parameter."""

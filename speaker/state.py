@@ -19,8 +19,8 @@ from speaker.announcer import (
     Announcer,
     Listener,
     NodeWatcher,
+    NotReady,
     Prober,
-    ReadinessCheck,
     Spreader,
     is_blocked,
 )
@@ -33,12 +33,12 @@ from speaker.decide.unannounced import Unannounced
 from speaker.decide.views import service_view
 from speaker.journal.journal import Journal
 from speaker.options import DEFAULT_RING_PORT
+from speaker.readiness import first_reason, sentence
 from speaker.ring.compatibility import CompatibilityMode
 from speaker.ring.members import PeerComplaints, SpeakerPods
 from speaker.ring.unreachable import Reachability, UnreachableSpeaker
 from speaker.status import (
     BRIEF,
-    POD_NETWORK,
     TABLE,
     AddressStatus,
     ApiStatus,
@@ -110,6 +110,8 @@ class SpeakerState:
     api_errors: dict[str, str] = field(default_factory=dict)
     config_stale: bool = False
     config_error: str | None = None
+    config_missing: bool = False
+    """The error only says that there is no configuration."""
     config_bgp_only: bool = False
     """Only BGP objects are invalid, and everything else is applied."""
     partial_config: bool = False
@@ -164,20 +166,8 @@ class SpeakerState:
         return (self.fallback_active or not self.lacks_config()) and not is_blocked(self.announcers)
 
     def why_not_ready(self) -> str | None:
-        """What is missing, or None when ready."""
-        missing = self.awaited - self.synced
-        if missing:
-            return f"waiting for the first list of {', '.join(sorted(missing))}"
-        if self.lacks_config():
-            return f"no configuration could be loaded yet: {self.config_error or 'there is none, though a Service has an address'}"
-        if self.ring_selector and not self.peers.pods():
-            return f"no Pod has the ring's labels, so this speaker finds no others: {self.ring_selector}"
-        if not self.joined:
-            return "waiting for the ring"
-        if self.wait is not None and self.wait.reason == POD_NETWORK:
-            return "waiting for the Pod network"
-        checks = (each for each in self.announcers if isinstance(each, ReadinessCheck))
-        return next(filter(None, (each.why_not_ready() for each in checks)), None)
+        """What is missing, or None. The running speaker adds the reasons of its start and shutdown."""
+        return sentence(first_reason(self))
 
     def advertisers(self) -> list[Advertiser]:
         """The announcers that put addresses on the wire."""
@@ -251,6 +241,7 @@ class SpeakerState:
             source=self.config_source,
             unused=self.config_unused,
             bgp_only=self.config_stale and self.config_bgp_only,
+            missing=self.config_stale and self.config_missing,
             pools=tuple(pool.name for pool in config.pools) if config is not None else (),
         )
 
@@ -365,8 +356,8 @@ class StatusPage:
             if found.addresses:
                 yield found
 
-    def document(self, not_ready: str | None, now: float) -> SpeakerStatus:
-        """The answer, after `fill`. `not_ready` is what /readyz says."""
+    def document(self, not_ready: NotReady | None, now: float) -> SpeakerStatus:
+        """The answer, after `fill`."""
         state, decider = self._state, self._state.decider
         document = SpeakerStatus(
             node=state.node,
@@ -382,7 +373,8 @@ class StatusPage:
             maintenance=decider.in_maintenance(),
             cordoned=decider.election.cordoned(state.node),
             routes=tuple(self._routes),
-            not_ready=not_ready or "",
+            not_ready=sentence(not_ready) or "",
+            not_ready_code=not_ready.code if not_ready is not None else "",
             now=state.wall(now),
             last_move=state.wall(state.last_owner_change) if state.last_owner_change is not None else "",
             view=self._view,

@@ -279,7 +279,7 @@ class KubernetesWatches:
 
     def _config_refused(self, refusal: Refusal) -> None:
         self._state.config_stale, self._state.config_error = True, refusal.error
-        self._state.config_bgp_only = refusal.bgp_only
+        self._state.config_bgp_only, self._state.config_missing = refusal.bgp_only, refusal == MISSING
         self._state.update_errors += 1
         log.error("configStale", **self._source(), error=refusal.error)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from ipaddress import IPv4Address
 from random import Random
@@ -71,6 +71,16 @@ class Close:
     """Close the connection, or give up opening it. Nothing of it is to be passed on any more."""
 
 
+class Ending(StrEnum):
+    """The kind of a reason for which a session or an attempt ended."""
+
+    BFD_DOWN = "bfdDown"
+    """BFD went down, on either side."""
+    REFUSED = "refused"
+    """The peer sent another Cease, or closed the connection before its OPEN."""
+    OTHER = "other"
+
+
 @dataclass(frozen=True, slots=True)
 class Changed:
     """The session is in another state. `reason` says in words why it ended or failed, empty for progress."""
@@ -78,6 +88,8 @@ class Changed:
     state: State
     previous: State
     reason: str = ""
+    ending: Ending = field(default=Ending.OTHER, compare=False)
+    """The kind of `reason`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,6 +154,7 @@ class Session:
         self.sent: Final[Counter[Kind]] = Counter()
         self.received: Final[Counter[Kind]] = Counter()
         """Messages since this session was made, by kind."""
+        self._verdict_ending = Ending.OTHER
         self._framer = Framer()
         self._outputs: list[Output] = []
         self._own: Mapping[Family, Address] = {}
@@ -185,7 +198,7 @@ class Session:
     def path_down(self, now: float) -> None:
         """BFD says that the peer cannot be reached."""
         if self.state in _CONNECTED:
-            self._end("BFD session down", now, tell=cease(Cease.BFD_DOWN))
+            self._end("BFD session down", now, tell=cease(Cease.BFD_DOWN), ending=Ending.BFD_DOWN)
 
     # What the node's interfaces say
 
@@ -244,11 +257,13 @@ class Session:
 
     def closed(self, reason: str, now: float) -> None:
         """The connection is gone, by the peer or the network."""
+        ending = Ending.OTHER
         if self.state is State.OPEN_SENT:
+            ending = self._verdict_ending if self._verdict else Ending.REFUSED
             stranger = "the peer closed the connection at once: it may not expect this node"
             reason = self._verdict or self._lasting(stranger)
         if self.state in _CONNECTED:
-            self._end(reason, now, tell=None)
+            self._end(reason, now, tell=None, ending=ending)
 
     def receive(self, data: bytes, now: float) -> None:
         """Bytes have come. Never raises for them."""
@@ -328,14 +343,14 @@ class Session:
         """Act on one message. True where it has ended the session, and what came with it counts no more."""
         if kind is Kind.NOTIFICATION:
             said = Notification(body[0], body[1], body[2:])
-            reason = f"the peer said: {said}"
+            reason, ending = f"the peer said: {said}", _ending_of(said)
             if (said.code, said.subcode) == (Code.CEASE, Cease.COLLISION):
                 reason = self._lasting(reason)
             elif (said.code, said.subcode) == _UNSUPPORTED_CAPABILITY and self._offer_next():
-                self._verdict, reason = reason, ""
+                self._verdict, self._verdict_ending, reason = reason, ending, ""
             else:
-                self._verdict = reason
-            self._end(reason, now, tell=None)
+                self._verdict, self._verdict_ending = reason, ending
+            self._end(reason, now, tell=None, ending=ending)
             return True
         if self.state is State.OPEN_SENT and kind is Kind.OPEN:
             self._opened(decode_open(body), now)
@@ -442,10 +457,12 @@ class Session:
         """A reason that counts once it has come again and again: a peer may still be busy with the session before."""
         return reason if self._failures >= BUSY_ATTEMPTS or self.state is State.ESTABLISHED else ""
 
-    def _end(self, reason: str, now: float, *, tell: Notification | None) -> None:
+    def _end(
+        self, reason: str, now: float, *, tell: Notification | None, ending: Ending = Ending.OTHER
+    ) -> None:
         """Close what is there, and begin again after a pause."""
         if tell is not None:
-            self._verdict = reason
+            self._verdict, self._verdict_ending = reason, ending
         if self.state in _CONNECTED and tell is not None:
             self._send([encode_notification(tell)])
         if self.state not in (State.IDLE, State.ACTIVE):
@@ -454,9 +471,9 @@ class Session:
             self.outgoing.begin(None)
             if now - self._established_at >= STEADY_S:
                 self._failures = 0
-        self._fail(reason, now, State.IDLE)
+        self._fail(reason, now, State.IDLE, ending)
 
-    def _fail(self, reason: str, now: float, state: State) -> None:
+    def _fail(self, reason: str, now: float, state: State, ending: Ending = Ending.OTHER) -> None:
         self.peer = None
         self._expires_at = self._keepalive_at = self._update_at = self._missing_at = None
         pause = self.config.longest_pause_s
@@ -466,12 +483,18 @@ class Session:
         self._attempt_at = now + pause * self._rng.uniform(0.75, 1.0)
         if reason:
             self.last_error = reason
-        self._enter(state, reason)
+        self._enter(state, reason, ending)
 
-    def _enter(self, state: State, reason: str = "") -> None:
+    def _enter(self, state: State, reason: str = "", ending: Ending = Ending.OTHER) -> None:
         if state is not self.state or reason:
-            self._outputs.append(Changed(state, self.state, reason))
+            self._outputs.append(Changed(state, self.state, reason, ending))
         self.state = state
+
+
+def _ending_of(said: Notification) -> Ending:
+    if said.code != Code.CEASE:
+        return Ending.OTHER
+    return Ending.BFD_DOWN if said.subcode == Cease.BFD_DOWN else Ending.REFUSED
 
 
 def _offers(wanted: frozenset[Family]) -> list[frozenset[Family]]:

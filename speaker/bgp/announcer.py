@@ -229,7 +229,11 @@ class Bgp(Announcer, Advertiser):
         """The status of each session."""
         watch = self._routers.watch
         return [
-            msgspec.structs.replace(router.status(wall, watch.state(router)), error=watch.error(router))
+            msgspec.structs.replace(
+                router.status(wall, watch.state(router)),
+                error=watch.error(router),
+                bfd_fault=watch.fault(router),
+            )
             for router in self.routers.values()
         ]
 

@@ -19,18 +19,17 @@ from announcer.bfd.handle import Bfd
 from announcer.bfd.session import Path
 from announcer.bfd.shell import source_towards
 from announcer.bfd.table import Report
-from announcer.bgp.session import State
+from announcer.bgp.session import Ending, State
 from cluster.address import Address
 from cluster.config.model import Peer
 from speaker.bgp.peer import PeerSession
+from speaker.status import BfdFault
 
 log = structlog.get_logger()
 
 SETTLE_S: Final = 0.1
 """The delay between the end of a BFD session and the next BGP connection to its router."""
 LOCKED_OUT: Final = "after a BFD failure BIRD refuses a node for 60 s or more, unless it has `error wait time 1, 5`, see docs/bfd.md"
-_REFUSALS: Final = ("BFD session down", "closed the connection at once", "the peer said: closed")
-"""Parts of the last error while BIRD refuses a node."""
 _NO_ROUTE: Final = Report(Key(""), problem="this node has no route to the peer")
 
 
@@ -103,15 +102,18 @@ class BfdMonitor:
 
     def error(self, router: PeerSession) -> str:
         """The last error for a router's status: BGP's, or why BFD is not up although BGP is."""
-        report, error = self._report(router), router.last_error
-        if report is None:
-            return error
-        if router.state is State.ESTABLISHED:
-            why = report.reason if report.path in (Path.ADMIN_DOWN, Path.UNKNOWN) else report.problem
-            return f"BFD: {why}" if why and report.path is not Path.UP else error
+        if why := self._why_not_up(router):
+            return f"BFD: {why}"
         # BIRD keeps BFD up while it refuses BGP.
-        refused = report.path is Path.UP and any(part in error for part in _REFUSALS)
-        return f"{error}; {LOCKED_OUT}" if refused else error
+        refused = router.state is not State.ESTABLISHED and router.last_ending is not Ending.OTHER
+        locked_out = refused and self.state(router) == Path.UP
+        return f"{router.last_error}; {LOCKED_OUT}" if locked_out else router.last_error
+
+    def fault(self, router: PeerSession) -> str:
+        """What BFD has to do with `error`, as a `BfdFault`. Empty for nothing."""
+        if self._why_not_up(router):
+            return BfdFault.NOT_UP
+        return BfdFault.ENDED_SESSION if router.last_ending is Ending.BFD_DOWN else ""
 
     # Internals
 
@@ -120,6 +122,13 @@ class BfdMonitor:
             return None
         watched = self._watched.get(router)
         return self._bfd.reports.get(watched.key, Report(watched.key)) if watched else _NO_ROUTE
+
+    def _why_not_up(self, router: PeerSession) -> str:
+        """Why BFD is not up although BGP is. Empty otherwise, or without a known reason."""
+        report = self._report(router)
+        if report is None or report.path is Path.UP or router.state is not State.ESTABLISHED:
+            return ""
+        return report.reason if report.path in (Path.ADMIN_DOWN, Path.UNKNOWN) else report.problem
 
     def _want(self) -> None:
         # If two profiles share a session, the faster one wins.

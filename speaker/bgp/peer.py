@@ -13,7 +13,7 @@ from typing import Final
 
 from announcer.bgp.outgoing import Outgoing, Route
 from announcer.bgp.ownaddresses import is_link_local_v6
-from announcer.bgp.session import RETRY_S, Changed, PeerConfig, Session, State
+from announcer.bgp.session import RETRY_S, Changed, Ending, PeerConfig, Session, State
 from announcer.bgp.shell import News, Peering, Remote
 from announcer.bgp.wire.framing import Kind
 from announcer.bgp.wire.notification import Cease, Notification
@@ -82,6 +82,8 @@ class PeerSession:
         """When the session came into its state."""
         self.last_error = ""
         """Why the last session or attempt ended, empty if none has."""
+        self.last_ending = Ending.OTHER
+        """The kind of `last_error`."""
         self.told_error = ""
         """The last error that has a log line; a session that has come up forgets it."""
         self._on_news = on_news
@@ -208,6 +210,7 @@ class PeerSession:
             routes=len(self.told),
             untold=len(self.untold),
             bfd=bfd,
+            router=key_of(self.config),
         )
 
     def carries(self, version: int) -> bool:
@@ -238,6 +241,8 @@ class PeerSession:
 
     def _heard(self, news: News) -> None:
         if isinstance(news, Changed):
+            if news.reason:
+                self.last_ending = news.ending
             news = explained(news, self.last_error, self._peering.local, self.address, self.config.peer_port)
             self.last_error = news.reason or self.last_error
             if news.state is not news.previous:

@@ -8,14 +8,17 @@ from typing import Final, Protocol
 
 import anyio
 import structlog
+from typing_extensions import override
 
 from announcer.bgp.session import State
 from cluster.text import few
+from speaker.announcer import NotReady, ReadinessCheck
 from speaker.bgp.peer import PeerSession
 from speaker.bgp.readiness import VERSIONS, Expectation, OwnSession
 from speaker.bgp.scrape import SessionScraper
 from speaker.decide.readonly import DecisionView
 from speaker.ring.members import SpeakerPods
+from speaker.status import Unready
 
 log = structlog.get_logger()
 
@@ -50,7 +53,7 @@ def own_sessions(routers: Mapping[str, PeerSession], now: float) -> list[OwnSess
     ]
 
 
-class StartupCheck:
+class StartupCheck(ReadinessCheck):
     """Passes once, and for good: the DaemonSet controller replaces all unready Pods at once, so a later loss must not count."""
 
     def __init__(
@@ -63,16 +66,13 @@ class StartupCheck:
         """The node whose speaker had more at the last scrape."""
         self._missed: str | None = None
 
-    def why_not_ready(self) -> str | None:
+    @override
+    def why_not_ready(self) -> NotReady | None:
         """None once the check has passed."""
         if self._passed or self._met():
             return None
-        lack = self._expected().lack(self._missed)
-        return (
-            f"BGP routes may be missing: {lack}"
-            if self._state.config_error
-            else f"no BGP session yet: {lack}"
-        )
+        code = Unready.ROUTES_MISSING if self._state.config_error else Unready.NO_SESSION
+        return NotReady(code, self._expected().lack(self._missed))
 
     async def run(self, scraper: SessionScraper) -> None:
         """Returns when the check has passed."""

@@ -50,6 +50,7 @@ from speaker.announcer import (
     Listener,
     Loop,
     MemberProbed,
+    NotReady,
     Prober,
     ProcessOwner,
     ReadinessCheck,
@@ -65,7 +66,7 @@ from speaker.layer2.idle import IdleResponder
 from speaker.layer2.interfaces import InterfaceRestrictions
 from speaker.layer2.journaling import Journaling
 from speaker.layer2.watchdog import Watchdog, unread
-from speaker.status import ClaimStatus, ResponderStatus, SpeakerStatus, WireStatus
+from speaker.status import ClaimStatus, ResponderStatus, SpeakerStatus, Unready, WireStatus
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -228,18 +229,18 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         return Links(usable=usable, lost=facts.lost(self._decider.has_address_in))
 
     @override
-    def why_not_ready(self) -> str | None:
+    def why_not_ready(self) -> NotReady | None:
         """What is missing to announce, or None."""
         if self.facts.exited is not None:
-            return f"the responder has ended: {self.facts.exited}"
+            return NotReady(Unready.RESPONDER_ENDED, self.facts.exited)
         if not self._awake:
             # No pool has addresses for it, so nothing is missing.
             return None
         # A node without IPv6 still announces IPv4 addresses, and must not block a rolling update.
         if not self.facts.interfaces and (self.version == 4 or not self.facts.told):
-            return "no interface to announce on"
+            return NotReady(Unready.NO_INTERFACE)
         if missed := self.facts.missed(self._decider.has_address_in):
-            return f"nobody is heard on {', '.join(missed)}: its link may be cut"
+            return NotReady(Unready.LINK_CUT, ", ".join(missed))
         return None
 
     @property

@@ -28,6 +28,7 @@ from speaker.announcer import (
     Loop,
     NeighboursProven,
     NodeWatcher,
+    NotReady,
     Output,
     Prerequisite,
     ReadinessCheck,
@@ -41,7 +42,7 @@ from speaker.relay.core import RelayCore
 from speaker.relay.draining import Draining
 from speaker.relay.neighbours import NeighbourChanged
 from speaker.relay.segmentwatch import watch_segments
-from speaker.status import RelayStatus, SpeakerStatus
+from speaker.status import RelayStatus, SpeakerStatus, Unready
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -152,13 +153,13 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         return self._core.kube_proxy.waiting
 
     @override
-    def why_not_ready(self) -> str | None:
+    def why_not_ready(self) -> NotReady | None:
         """The wait for kube-proxy, or with --relay=on why the relay does not work."""
         if self.is_blocked():
-            return "waiting for kube-proxy"
+            return NotReady(Unready.KUBE_PROXY)
         if self._availability.mode != "on" or self._availability.state == "active":
             return None
-        return f"the relay is unavailable: {self._availability.reason or 'its process is starting'}"
+        return NotReady(Unready.RELAY_UNAVAILABLE, self._availability.reason or "its process is starting")
 
     @override
     def add_status(self, document: SpeakerStatus, wall: Callable[[float], str]) -> SpeakerStatus:

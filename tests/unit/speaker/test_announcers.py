@@ -13,12 +13,12 @@ from announcer.layer2.messages import Announced, Exited, InterfacesChanged
 from cluster.config.model import Pool
 from gossip.outputs import MemberJoined
 from speaker.announcements import Announcements
-from speaker.announcer import Advertiser, Announcer, Listener, ReadinessCheck
+from speaker.announcer import Advertiser, Announcer, Listener, NotReady, ReadinessCheck
 from speaker.decide.decider import Decider
 from speaker.decide.protocols import ANNOUNCED
 from speaker.main import Speaker
 from speaker.options import SpeakerOptions
-from speaker.status import WireStatus
+from speaker.status import Unready, WireStatus
 from tests.unit.speaker.builders import CONFIG, VIP, elect, node, piece, service, view
 from tests.unit.speaker.test_said import Process
 from tests.unit.speaker.test_state import samples
@@ -85,7 +85,7 @@ class Observer(Quiet, Listener, ReadinessCheck):
         self.members.add(view.name)
 
     def why_not_ready(self):
-        return None if self.members else "no member"
+        return None if self.members else NotReady(Unready.RING)
 
     def add_status(self, document, wall):
         return replace(document, version="observed")
@@ -185,7 +185,7 @@ async def test_an_announcer_needs_no_protocol():
     made.state.joined = True
     elect(made.state.decider)
     made._perform(made.state.decider.take(1.0))
-    assert made.ready() == "no member"
+    assert made.ready() == "waiting for the ring"
     with capture_logs():
         made._ring_events.heard(MemberJoined(view("n2", "198.18.0.12")))
     assert made.ready() is None

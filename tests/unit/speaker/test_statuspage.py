@@ -6,8 +6,9 @@ from dataclasses import replace
 from ipaddress import ip_address, ip_network
 
 from cluster.config.model import Peer, Pool
+from speaker.announcer import NotReady
 from speaker.state import SpeakerState, StatusPage
-from speaker.status import BRIEF, RANKED, TABLE, DoubtStatus, SpeakerStatus
+from speaker.status import BRIEF, RANKED, TABLE, DoubtStatus, SpeakerStatus, Unready
 from tests.unit.speaker.builders import CONFIG, node, piece, pod, service, view
 from tests.unit.speaker.test_state import MEMBERS, state
 
@@ -37,7 +38,7 @@ def busy() -> SpeakerState:
     return made
 
 
-def answer(of: SpeakerState, not_ready: str | None = None, **params: str) -> SpeakerStatus:
+def answer(of: SpeakerState, not_ready: NotReady | None = None, **params: str) -> SpeakerStatus:
     page = StatusPage(of, params)
     for _ in page.fill():
         pass
@@ -47,7 +48,7 @@ def answer(of: SpeakerState, not_ready: str | None = None, **params: str) -> Spe
 def test_the_brief_view_has_only_what_this_speaker_alone_knows() -> None:
     made = busy()
     made.peers.set_pod(pod("speaker-x", "n5", "198.18.0.15"))
-    full, brief = answer(made), answer(made, "leaving", view=BRIEF, service="/")
+    full, brief = answer(made), answer(made, NotReady(Unready.LEAVING), view=BRIEF, service="/")
     own = [(vip.address, vip.ranking[:RANKED]) for vip in full.vips if vip.owner == "n1" or vip.announcing]
     assert [(vip.address, vip.ranking) for vip in brief.vips] == own
     assert 0 < len(own) < len(full.vips)

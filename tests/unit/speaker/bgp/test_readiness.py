@@ -21,6 +21,7 @@ from speaker.bgp.startup import StartupCheck
 from speaker.decide.changes import Offer
 from speaker.decide.decider import Decider
 from speaker.metrics import registry
+from speaker.readiness import sentence
 from speaker.ring.members import SpeakerPods
 from tests.resources import RACK, bgp, config, peer, pool
 from tests.unit.speaker.builders import VIP, piece, pod, service
@@ -160,10 +161,10 @@ async def test_a_speaker_waits_for_its_session_and_stays_ready_after_losing_it(s
     check, router, others = started
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(check.run, others)
-        assert check.why_not_ready() == f"no BGP session yet: {ROUTER}: connection refused"
+        assert sentence(check.why_not_ready()) == f"no BGP session yet: {ROUTER}: connection refused"
         for answer in ([OtherSession("n2", ROUTER)], None, None, None):
             await others.send.send(answer)
-        assert f"the speaker on n2 has a session with {ROUTER}" in check.why_not_ready()
+        assert f"the speaker on n2 has a session with {ROUTER}" in sentence(check.why_not_ready())
         assert others.asked[0] == {"n2": "198.18.0.12"}
         router.state = State.ESTABLISHED
     router.state = State.ACTIVE

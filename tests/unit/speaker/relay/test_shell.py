@@ -14,6 +14,7 @@ from election.order import Order
 from gossip.meta import Meta
 from speaker.announcer import Failed, KubeProxyFound, Loop
 from speaker.decide.decider import Decider
+from speaker.readiness import sentence
 from speaker.relay import announcer
 from speaker.relay.announcer import COUNTERS_S, MAX_UNANSWERED, Relay
 from tests.unit.speaker.builders import elect, view
@@ -89,7 +90,9 @@ async def test_an_unavailable_relay_delays_nothing(monkeypatch):
     async with started(monkeypatch) as bench:
         await bench.send(Unavailable(4, Reason.IPVS), Unavailable(6, Reason.IPVS))
         assert bench.relay.is_prepared()
-        assert bench.relay.why_not_ready() == "the relay is unavailable: kube-proxy runs in IPVS mode"
+        assert (
+            sentence(bench.relay.why_not_ready()) == "the relay is unavailable: kube-proxy runs in IPVS mode"
+        )
 
 
 async def test_a_missing_kube_proxy_blocks_the_start_if_another_node_has_one(monkeypatch):
@@ -98,7 +101,10 @@ async def test_a_missing_kube_proxy_blocks_the_start_if_another_node_has_one(mon
             [view("n2", "", meta=Meta(software="", version="", kube_proxy=(4,)).encode())]
         )
         await bench.send(Unavailable(4, Reason.NO_KUBE_PROXY), Unavailable(6, Reason.NO_KUBE_PROXY))
-        assert (bench.relay.is_blocked(), bench.relay.why_not_ready()) == (True, "waiting for kube-proxy")
+        assert (bench.relay.is_blocked(), sentence(bench.relay.why_not_ready())) == (
+            True,
+            "waiting for kube-proxy",
+        )
         speaker = state()
         speaker.announcers = (bench.relay,)
         assert not speaker.may_own()

@@ -1,0 +1,68 @@
+"""Why a speaker is not ready: the ordered list of reasons, and their sentences. /readyz, /status and the metric use it. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Final
+
+from speaker.announcer import NotReady, ReadinessCheck
+from speaker.status import POD_NETWORK, Unready
+
+if TYPE_CHECKING:
+    from speaker.state import SpeakerState
+
+SENTENCES: Final = {
+    Unready.LEAVING: "leaving",
+    Unready.FIRST_LIST: "waiting for the first list of {}",
+    Unready.NO_CONFIG: "no configuration could be loaded yet: {}",
+    Unready.NO_RING_PODS: "no Pod has the ring's labels, so this speaker finds no others: {}",
+    Unready.RING: "waiting for the ring",
+    Unready.POD_NETWORK: "waiting for the Pod network",
+    Unready.RESPONDER_ENDED: "the responder has ended: {}",
+    Unready.NO_INTERFACE: "no interface to announce on",
+    Unready.LINK_CUT: "nobody is heard on {}: its link may be cut",
+    Unready.KUBE_PROXY: "waiting for kube-proxy",
+    Unready.RELAY_UNAVAILABLE: "the relay is unavailable: {}",
+    Unready.RELAY: "waiting for the relay",
+    Unready.ROUTES_MISSING: "BGP routes may be missing: {}",
+    Unready.NO_SESSION: "no BGP session yet: {}",
+}
+
+
+def sentence(reason: NotReady | None) -> str | None:
+    """The text of /readyz, or None when ready."""
+    return None if reason is None else SENTENCES[reason.code].format(reason.detail)
+
+
+def first_reason(
+    state: SpeakerState,
+    *,
+    leaving: bool = False,
+    held_back: bool = False,
+    startup: ReadinessCheck | None = None,
+) -> NotReady | None:
+    """The first reason that holds. `held_back`: the start gate delays announcements. `startup` waits for BGP sessions."""
+
+    def reasons() -> Iterator[NotReady | None]:
+        if leaving:
+            yield NotReady(Unready.LEAVING)
+        if missing := state.awaited - state.synced:
+            yield NotReady(Unready.FIRST_LIST, ", ".join(sorted(missing)))
+        if state.lacks_config():
+            why = state.config_error or "there is none, though a Service has an address"
+            yield NotReady(Unready.NO_CONFIG, why)
+        if state.ring_selector and not state.peers.pods():
+            yield NotReady(Unready.NO_RING_PODS, state.ring_selector)
+        if not state.joined:
+            yield NotReady(Unready.RING)
+        if state.wait is not None and state.wait.reason == POD_NETWORK:
+            yield NotReady(Unready.POD_NETWORK)
+        # ARP, NDP, and then the relay.
+        yield from (each.why_not_ready() for each in state.announcers if isinstance(each, ReadinessCheck))
+        if held_back:
+            yield NotReady(Unready.RELAY)
+        # Last, because it passes for good once it is met.
+        if startup is not None:
+            yield startup.why_not_ready()
+
+    return next(filter(None, reasons()), None)
