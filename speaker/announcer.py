@@ -9,7 +9,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from cluster.address import Address, Network
 from gossip.fastlane.watch import WireAnswer
@@ -17,7 +17,7 @@ from gossip.member import MemberView
 from speaker.announcements import Announcements, Notice
 from speaker.decide.changes import Decisions
 from speaker.logevents import Line
-from speaker.status import SpeakerStatus, Unready, WireStatus
+from speaker.status import SpeakerStatus, UnprotectedStatus, Unready, WireStatus
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -257,8 +257,24 @@ class LinkMonitor(ABC):
         """The current state of the links."""
 
 
+class GapFinder(Protocol):
+    """See speaker/relay/gaps.py. The results have no `addresses`."""
+
+    def of_owned(
+        self, address: Address, interfaces: Iterable[str], successor: str | None
+    ) -> Iterable[UnprotectedStatus]:
+        """The gaps of an address that this node owns."""
+
+    def of_routes(self, versions: Iterable[int]) -> Iterable[UnprotectedStatus]:
+        """The gaps of the addresses of these IP versions that every node announces."""
+
+
 class Spreader(ABC):
-    """Hands new connections to other nodes."""
+    """Hands connections to other nodes."""
+
+    @abstractmethod
+    def gaps(self) -> GapFinder:
+        """What finds the addresses whose connections it cannot keep, for one answer of /status."""
 
     @abstractmethod
     def shares(self, address: Address) -> tuple[Mapping[str, Mapping[str, float]], str]:

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterator, Sequence
+from typing import Final, Protocol
 
-from speaker.announcer import NotReady, ReadinessCheck
-from speaker.status import POD_NETWORK, Unready
-
-if TYPE_CHECKING:
-    from speaker.state import SpeakerState
+from speaker.announcer import Announcer, NotReady, ReadinessCheck
+from speaker.ring.members import SpeakerPods
+from speaker.status import POD_NETWORK, Unready, WaitStatus
 
 SENTENCES: Final = {
     Unready.LEAVING: "leaving",
@@ -29,13 +27,29 @@ SENTENCES: Final = {
 }
 
 
+class _State(Protocol):
+    """The part of `SpeakerState` that readiness depends on."""
+
+    awaited: frozenset[str]
+    synced: set[str]
+    config_error: str | None
+    ring_selector: str
+    peers: SpeakerPods
+    joined: bool
+    wait: WaitStatus | None
+
+    @property
+    def announcers(self) -> Sequence[Announcer]: ...
+    def lacks_config(self) -> bool: ...
+
+
 def sentence(reason: NotReady | None) -> str | None:
     """The text of /readyz, or None when ready."""
     return None if reason is None else SENTENCES[reason.code].format(reason.detail)
 
 
 def first_reason(
-    state: SpeakerState,
+    state: _State,
     *,
     leaving: bool = False,
     held_back: bool = False,

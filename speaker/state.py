@@ -52,6 +52,7 @@ from speaker.status import (
     ServiceDiagnosis,
     SpeakerStatus,
     SpreadStatus,
+    UnprotectedStatus,
     VipStatus,
     WaitStatus,
     address_status,
@@ -290,6 +291,9 @@ class StatusPage:
         self._unserved: list[ServiceDiagnosis] = []
         self._spread: dict[Hashable, tuple[SpreadStatus, Collection[str], list[str]]] = {}
         """For addresses that are treated alike: the status, the nodes that should have a share, and the addresses."""
+        self._spreader = next((each for each in state.announcers if isinstance(each, Spreader)), None)
+        self._gaps = self._spreader.gaps() if self._spreader is not None else None
+        self._unprotected: dict[UnprotectedStatus, list[str]] = {}
 
     def fill(self) -> Iterator[None]:
         """Work through the addresses, and yield after each."""
@@ -309,9 +313,21 @@ class StatusPage:
                 if decider.is_elected(address):
                     vip = vip_status(address, decider, wires, state.wall)
                     self._vips.append(briefly(vip) if self._view else vip)
+                    self._note_gaps(address, vip)
                 if not self._view and (route := route_status(address, decider, wires)) is not None:
                     self._routes.append(route)
             yield
+
+    def _note_gaps(self, address: Address, vip: VipStatus) -> None:
+        if self._gaps is not None and vip.announcing and vip.services:
+            successor = next((node for node in vip.ranking if node != self._state.node), None)
+            for gap in self._gaps.of_owned(address, vip.interfaces, successor):
+                self._unprotected.setdefault(gap, []).append(vip.address)
+
+    def _unprotected_statuses(self, document: SpeakerStatus) -> Iterator[UnprotectedStatus]:
+        yield from (replace(gap, addresses=tuple(found)) for gap, found in self._unprotected.items())
+        if self._gaps is not None:
+            yield from self._gaps.of_routes(document.routed_versions or ())
 
     def _table(self) -> Iterator[None]:
         decider = self._state.decider
@@ -329,12 +345,11 @@ class StatusPage:
 
     def _read_shares(self) -> Iterator[None]:
         decider = self._state.decider
-        spreader = next((each for each in self._state.announcers if isinstance(each, Spreader)), None)
         addresses = decider.spread_addresses() if self._key is None else decider.announced_for(self._key)
         if self._view == BRIEF:
             addresses = [each for each in addresses if decider.offers(each)]
         for address, planned in planned_shares(decider, addresses):
-            shares, why = spreader.shares(address) if spreader is not None else ({}, "")
+            shares, why = self._spreader.shares(address) if self._spreader is not None else ({}, "")
             announced = bool(decider.offers(address))
             written = tuple((name, *each.items()) for name, each in shares.items())
             alike = address.version, announced, why, written, tuple(planned)
@@ -385,7 +400,11 @@ class StatusPage:
         )
         for announcer in state.announcers:
             document = announcer.add_status(document, state.wall)
-        return replace(document, spread=tuple(self._spread_statuses(document)))
+        return replace(
+            document,
+            spread=tuple(self._spread_statuses(document)),
+            unprotected=tuple(self._unprotected_statuses(document)),
+        )
 
 
 def _has_address(service: Service) -> bool:

@@ -260,6 +260,10 @@ class ResponderStatus(msgspec.Struct, frozen=True):
     lease: str = "none"
     networks: tuple[str, ...] = ()
     """The subnets of its interfaces. Hosts there ask by ARP or NDP for their addresses, and use no router."""
+    missing_interfaces: dict[str, tuple[str, ...]] = {}
+    """For each owned address whose L2Advertisements name none of `interfaces`, those that they name."""
+    kernel_answers: bool | None = None
+    """The kernel answers ARP for the addresses on kube-ipvs0, as without strictARP. Null for NDP, and if unknown."""
 
 
 class RelayNeighbourStatus(msgspec.Struct, frozen=True):
@@ -299,6 +303,32 @@ class RelayStatus(msgspec.Struct, frozen=True):
     neighbours: tuple[RelayNeighbourStatus, ...] = ()
     addresses: tuple[RelayAddressStatus, ...] = ()
     connections: int | None = None
+    reason_code: str = ""
+    """The `Reason` (announcer/relay/messages.py) of `reason`."""
+
+
+class Gap(StrEnum):
+    """Why a relay that runs cannot keep an address's connections."""
+
+    NO_GROUP = "noGroup"
+    """No Node lists an address on the segment of the interface that announces it."""
+    NO_NEIGHBOUR = "noNeighbour"
+    """Only this Node does."""
+    PROOFS_FAIL = "proofsFail"
+    """No neighbour there is proven, or the next owner is not, although they answer pings."""
+
+
+class UnprotectedStatus(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Addresses that this node announces on `interface`, and that have the same `Gap`. `nodes` fail its proofs.
+
+    Without `addresses` and `interface`, it stands for all addresses of the IP version that this node announces by BGP.
+    """
+
+    reason: str
+    version: int
+    interface: str = ""
+    nodes: tuple[str, ...] = ()
+    addresses: tuple[str, ...] = ()
 
 
 class SpreadStatus(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -382,6 +412,7 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
     """Only its cordon puts the node into maintenance."""
     not_ready_code: str = ""
     """The `Unready` of `not_ready`."""
+    unprotected: tuple[UnprotectedStatus, ...] = ()
 
 
 def route_status(address: Address, decider: DecisionState, wires: Sequence[WireStatus]) -> RouteStatus | None:

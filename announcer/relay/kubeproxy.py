@@ -37,21 +37,25 @@ def proxy_mode(kernel: Netfilter, version: int) -> str | None:
     hooked = any(b"KUBE-SERVICES\0" in rule for rule in rules_of(kernel, version, "nat", "PREROUTING"))
     if hooked and has_chain(kernel, version, "nat", "KUBE-NODEPORTS"):
         return "iptables-nft"
+    legacy = legacy_table_has(version, "filter", _ONLY_IN_IPTABLES_MODE, beside="nat")
+    return "iptables-legacy" if legacy else None
+
+
+def legacy_table_has(version: int, table: str, text: bytes, *, beside: str = "") -> bool:
+    """Whether the rules of a table of iptables-legacy contain a text. The table `beside` must exist too."""
     with suppress(OSError), open(_LEGACY_TABLES[version], encoding="ascii") as names:
         # Asking for a legacy table that is not listed would create it.
-        if {"filter", "nat"} <= set(names.read().split()):
-            info = _legacy_option(version, _GET_INFO, _INFO.pack(b"filter", 0))
-            return "iptables-legacy" if _has_legacy_rules(version, info) else None
-    return None
+        if {table, beside or table} <= set(names.read().split()):
+            info = _legacy_option(version, _GET_INFO, _INFO.pack(table.encode(), 0))
+            return _has_legacy_rules(version, info, text)
+    return False
 
 
-@lru_cache(maxsize=2)
-def _has_legacy_rules(version: int, info: bytes) -> bool:
+@lru_cache(maxsize=4)
+def _has_legacy_rules(version: int, info: bytes, text: bytes) -> bool:
     """The rules are read again only when their number or size changes."""
     table, size = _INFO.unpack(info)
-    return _ONLY_IN_IPTABLES_MODE in _legacy_option(
-        version, _GET_ENTRIES, _ENTRIES.pack(table, size) + bytes(size)
-    )
+    return text in _legacy_option(version, _GET_ENTRIES, _ENTRIES.pack(table, size) + bytes(size))
 
 
 def _legacy_option(version: int, option: int, question: bytes) -> bytes:

@@ -225,6 +225,13 @@ class Reason(StrEnum):
     """The kernel lacks a module, or refused the rules for another reason."""
     NO_KUBE_PROXY = "NoKubeProxyRules"
     IPVS = "KubeProxyIPVS"
+    CILIUM = "CiliumReplacement"
+    ANTREA = "AntreaProxyAll"
+    CALICO = "CalicoEBPF"
+
+
+OTHER_PROXIES: Final = frozenset({Reason.CILIUM, Reason.ANTREA, Reason.CALICO})
+"""kube-proxy has rules, but another proxy takes the packets before them."""
 
 
 class Available(NamedTuple):

@@ -29,6 +29,7 @@ from announcer.relay.messages import (
     ReadCounters,
     Remove,
 )
+from announcer.relay.otherproxy import OtherProxies
 from announcer.relay.protocol import COMMANDS, EVENTS
 from announcer.relay.table import Table
 
@@ -53,7 +54,8 @@ def main() -> None:
 class _Shell:
     def __init__(self, link: Link) -> None:
         self._channel = Channel(link, EVENTS, COMMANDS)
-        self._tables = {version: Table(version, self._channel.send) for version in (4, 6)}
+        others = OtherProxies()
+        self._tables = {version: Table(version, self._channel.send, others) for version in (4, 6)}
         self._check_at: float | None = None
         """None before the first Commit, and after Remove."""
         self._deletions: list[DeleteFlows] = []

@@ -16,6 +16,7 @@ import structlog
 from msgspec.structs import replace
 from typing_extensions import override
 
+from announcer.host.arp import answers_for_ipvs
 from announcer.layer2.gratuitous import FRAMES_PER_S
 from announcer.layer2.messages import Announced as AddressAnnounced
 from announcer.layer2.messages import (
@@ -264,7 +265,14 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
     def add_status(self, document: SpeakerStatus, wall: Callable[[float], str]) -> SpeakerStatus:
         """The responder: `responder` for ARP, `ndp` for NDP."""
         facts = self.facts
-        process = ResponderStatus(facts.pid, facts.interfaces, facts.lease, facts.networks)
+        process = ResponderStatus(
+            facts.pid,
+            facts.interfaces,
+            facts.lease,
+            facts.networks,
+            missing_interfaces=self._restrictions.missing(),
+            kernel_answers=answers_for_ipvs(facts.interfaces) if self.version == 4 else None,
+        )
         return replace(document, responder=process) if self.version == 4 else replace(document, ndp=process)
 
     @override

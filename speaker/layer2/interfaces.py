@@ -37,6 +37,11 @@ class InterfaceRestrictions:
             del self._restricted[address]
         return gone
 
+    def missing(self) -> dict[str, tuple[str, ...]]:
+        """The wanted interfaces of each address that the last call of `stranded` found."""
+        found = (each for each in self._stranded if each in self._restricted)
+        return {str(each): tuple(sorted(self._restricted[each])) for each in found}
+
     def stranded(self, interfaces: Collection[str]) -> set[Address]:
         """This node's addresses that may use none of these interfaces. Each is returned once while that lasts."""
         decider, before = self._decider, self._stranded

@@ -40,6 +40,7 @@ from speaker.relay import logevents, status
 from speaker.relay.availability import VERSIONS, Availability
 from speaker.relay.core import RelayCore
 from speaker.relay.draining import Draining
+from speaker.relay.gaps import Gaps
 from speaker.relay.neighbours import NeighbourChanged
 from speaker.relay.segmentwatch import watch_segments
 from speaker.status import RelayStatus, SpeakerStatus, Unready
@@ -129,6 +130,8 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             self._availability.needed = {address.version for address in self._decider.in_use()}
         self._loop.emit(filter(None, [self._availability.take_line()]))
         if self._child is None or not self._availability.working:
+            # Connections that bypass kube-proxy are in no count, so an earlier one must not stand.
+            self._draining.reset()
             return
         if self._draining.count_is_due(now, in_maintenance=self._decider.in_maintenance()):
             self._child.send(messages.CountConnections())
@@ -167,7 +170,9 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         asked = document.service if self._availability.working else None
         addresses = self._decider.announced_for(asked.service) if asked is not None else ()
         described = tuple(
-            status.of_address(self._core, each, self._availability.cannot_spread(each.version))
+            status.of_address(
+                self._core, each, self._availability.cannot_spread(each.version), self._only_on(each)
+            )
             for each in addresses
         )
         return replace(document, relay=replace(self._status(), addresses=described))
@@ -177,11 +182,19 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         return status.of_shares(self._core, address, self._availability.cannot_spread(address.version))
 
     @override
+    def gaps(self) -> Gaps:
+        return Gaps(self._core, self._availability.working)
+
+    @override
     def metrics(self) -> Iterator[Metric]:
         """The relay's metrics."""
         from speaker.relay.metrics import relay_metrics
 
         yield from relay_metrics(self._status(), self._counters)
+
+    def _only_on(self, address: Address) -> frozenset[str]:
+        """The only interfaces on which the address's packets can arrive. Empty for any."""
+        return frozenset() if self._decider.has_route(address) else self._decider.interfaces(address)
 
     def _status(self) -> RelayStatus:
         return RelayStatus(
@@ -191,6 +204,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             pid=self._child.pid if self._child is not None and not self._child.ended else 0,
             neighbours=status.of_neighbours(self._core),
             connections=self._draining.connections,
+            reason_code=self._availability.reason_code,
         )
 
     # Tasks

@@ -16,6 +16,9 @@ _WHY: Final = {
     Reason.KERNEL: "the kernel refused the nftables rules",
     Reason.NO_KUBE_PROXY: "no iptables or nftables rules of kube-proxy were found",
     Reason.IPVS: "kube-proxy runs in IPVS mode",
+    Reason.CILIUM: "Cilium's kube-proxy replacement takes the Services' packets before kube-proxy",
+    Reason.ANTREA: "Antrea's proxyAll takes the Services' packets before kube-proxy",
+    Reason.CALICO: "Calico's eBPF mode takes the Services' packets before kube-proxy",
 }
 
 
@@ -60,6 +63,11 @@ class Availability:
         first = self._missing()[0]
         detail = f" ({first.detail})" if first.detail else ""
         return f"{_WHY[first.reason]}{f' for IPv{first.version}' if self.working else ''}{detail}"
+
+    @property
+    def reason_code(self) -> str:
+        """The `Reason` of `reason`."""
+        return self._missing()[0].reason if self.state == "unavailable" else ""
 
     def cannot_spread(self, version: int) -> str:
         """Why the kernel does not spread addresses of an IP version. Empty if it does, or has not been asked to."""

@@ -158,6 +158,10 @@ class RelayCore:
         """The address's relay groups. There is none if no Node has an address on a segment that fits."""
         return self._planner.groups(address)
 
+    def interfaces(self, address: Address) -> list[str] | None:
+        """The interfaces on which the address has a group. None if it is not relayed, or not planned yet."""
+        return self._planner.interfaces(address)
+
     def shares(self, address: Address) -> dict[str, dict[str, float]]:
         """Each node's fraction of the address's new connections, on each interface where it is spread."""
         return self._planner.shares(address)

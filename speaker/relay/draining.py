@@ -25,12 +25,16 @@ class Draining:
     def count_is_due(self, now: float, *, in_maintenance: bool) -> bool:
         """Whether to count the connections now. Call it at every tick."""
         if not in_maintenance:
-            self.connections, self._count_at, self._empty_counts, self._posted = None, None, 0, ""
+            self.reset()
             return False
         if self._count_at is not None and now < self._count_at:
             return False
         self._count_at = now + (DRAINED_COUNT_S if self._posted == "ended" else COUNT_S)
         return True
+
+    def reset(self) -> None:
+        """Forget the count, and ignore one that is under way."""
+        self.connections, self._count_at, self._empty_counts, self._posted = None, None, 0, ""
 
     def counted(self, connections: int, *, announcing: bool) -> None:
         """Take a count, which is negative if it failed. `announcing`: new connections still come to this node."""

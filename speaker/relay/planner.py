@@ -242,6 +242,13 @@ class Planner:
             for members in [hop.shortlist.group()]
         ]
 
+    def interfaces(self, address: Address) -> list[str] | None:
+        """The interfaces on which the address has a group. None if it is not relayed, or not planned yet."""
+        if address not in self._planned or address in self._to_read:
+            return None
+        links = {hop.link.interface for hop in self._planned[address].hops}
+        return [segment.name for segment in self._segments if segment.interface in links]
+
     def shares(self, address: Address) -> dict[str, dict[str, float]]:
         """Each node's fraction of the address's new connections, on each interface where it is spread."""
         names = {segment.interface: segment.name for segment in self._segments}

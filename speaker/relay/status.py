@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from announcer.relay.messages import MAX_MAPS
 from cluster.address import Address
 from speaker.relay.core import RelayCore
@@ -21,12 +23,18 @@ def of_shares(
     return shares, ""
 
 
-def of_address(core: RelayCore, address: Address, cannot_spread: str = "") -> RelayAddressStatus:
-    """The relay groups, avoided endpoints and shares of one address."""
+def of_address(
+    core: RelayCore, address: Address, cannot_spread: str = "", only_on: Collection[str] = ()
+) -> RelayAddressStatus:
+    """The relay groups, avoided endpoints and shares of one address. `only_on` limits the groups to these interfaces."""
     shares, not_spread = of_shares(core, address, cannot_spread)
     return RelayAddressStatus(
         address=str(address),
-        groups={group.interface: tuple(group.members) for group in core.groups(address)},
+        groups={
+            group.interface: tuple(group.members)
+            for group in core.groups(address)
+            if not only_on or group.interface in only_on
+        },
         avoided={str(each.address): each.node for each in core.avoided(address)},
         shares=shares,
         not_spread=not_spread,

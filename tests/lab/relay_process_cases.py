@@ -4,10 +4,12 @@ Each needs namespaces of its own: `python -m tests.lab.relay_process_cases NAME`
 """
 
 import os
+import tempfile
 from ipaddress import ip_address
 from pathlib import Path
 
 from announcer.child import privileges
+from announcer.host.arp import answers_for_ipvs
 from announcer.relay import launch, nftables, table
 from announcer.relay.elements import version_of_entry
 from announcer.relay.messages import (
@@ -197,6 +199,85 @@ def kube_proxy_is_detected():
     a.ip("link add kube-ipvs0 type bridge")
     assert status() == [Unavailable(version, Reason.IPVS) for version in VERSIONS]
     assert "vipring" not in a.nft("list ruleset")
+
+
+_ANTREA = """*raw
+:ANTREA-PREROUTING - [0:0]
+-A ANTREA-PREROUTING -m comment --comment "Antrea: do not track {}" -j ACCEPT
+COMMIT
+"""
+_CILIUM = "0000000000000000 T _stext\n0000000000000000 t bpf_prog_0123456789abcdef_{}\t[bpf]\n"
+
+
+@case
+def other_proxies_are_detected():
+    """With stand-ins for their marks. Each is also tried in the form that it has beside kube-proxy."""
+    net = Network(1)
+    (a,) = net.nodes
+    works = [Available(version, "nftables") for version in VERSIONS]
+
+    def changes() -> list:
+        a.commit()
+        found, a.events = a.events, []
+        return found
+
+    def turns_the_relay_off(reason: Reason) -> None:
+        assert changes() == [Unavailable(version, reason) for version in VERSIONS]
+        assert "vipring" not in a.nft("list tables")
+
+    def antrea(backend: str, packets: str) -> None:
+        for program in ("iptables", "ip6tables"):
+            a.run(f"{program}-{backend}-restore", text=_ANTREA.format(packets))
+
+    assert changes() == works
+    for backend in ("nft", "legacy"):
+        antrea(backend, "request packets destined to external IPs")
+        turns_the_relay_off(Reason.ANTREA)
+        antrea(backend, "incoming encapsulation packets")
+        assert changes() == works
+    for ip in IP.values():
+        a.nft(
+            f"table {ip} antrea {{ chain raw-prerouting-proxy-all {{ counter; }}; chain forward-offload {{ counter; }}; }}"
+        )
+    turns_the_relay_off(Reason.ANTREA)
+    a.nft("\n".join(f"flush chain {ip} antrea raw-prerouting-proxy-all" for ip in IP.values()))
+    assert changes() == works
+
+    a.ip("link add bpfin.cali type veth peer name bpfout.cali")
+    turns_the_relay_off(Reason.CALICO)
+    a.ip("link del bpfin.cali", "link add vxlan.calico type bridge")
+    assert changes() == works
+
+    with tempfile.NamedTemporaryFile("w") as symbols:
+        # This case has its own mount namespace.
+        a.run("mount", "--bind", symbols.name, "/proc/kallsyms")
+        Path(symbols.name).write_text(_CILIUM.format("cil_sock4_post_bind"))
+        assert changes() == [], "that is the Cilium of another network namespace"
+        a.ip("link add cilium_host type bridge")
+        turns_the_relay_off(Reason.CILIUM)
+        Path(symbols.name).write_text(_CILIUM.format("cil_sock4_connect"))
+        a.ip("link del cilium_host", "link add cilium_host type bridge")
+        assert changes() == works
+
+
+@case
+def strict_arp_is_read_from_the_kernel():
+    (a,) = Network(1).nodes
+
+    def answers() -> bool | None:
+        with a.entered():
+            return answers_for_ipvs(["eth0"])
+
+    for name in ("all", "eth0"):
+        a.sysctl(f"ipv4/conf/{name}/arp_ignore", 0)
+    assert answers() is False
+    a.ip("link add kube-ipvs0 type bridge")
+    assert answers() is False
+    a.ip("address add 198.18.1.2/32 dev kube-ipvs0")
+    for everywhere, own, expected in ((0, 0, True), (1, 0, False), (0, 2, False), (1, 3, True)):
+        a.sysctl("ipv4/conf/all/arp_ignore", everywhere)
+        a.sysctl("ipv4/conf/eth0/arp_ignore", own)
+        assert answers() is expected
 
 
 @case

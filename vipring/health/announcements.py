@@ -4,18 +4,23 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Mapping
+from typing import Final
 
 import msgspec
 
-from speaker.status import ClaimStatus, RouteStatus, SpeakerStatus, VipStatus
+from cluster.text import few
+from speaker.status import ClaimStatus, ResponderStatus, RouteStatus, SpeakerStatus, VipStatus
+
+INTERFACE_MISSING: Final = "interfaceMissing"
 
 
 class Announcement(msgspec.Struct, frozen=True):
     """What the owner of one address does. `announcing` is null where its own speaker was not heard.
 
     `reason` says why it does not announce: the state of its claim (docs/internals/claims.md), or noOwner, otherOwner,
-    ipv6NotAnnounced, leaseExpired, noInterface, notYet; empty while it does, or nobody knows. `other` is the node that
-    the owner's own speaker takes for the owner, where that is another one.
+    ipv6NotAnnounced, leaseExpired, noInterface, interfaceMissing, notYet; empty while it does, or nobody knows.
+    `other` is the node that the owner's own speaker takes for the owner, where that is another one. With interfaceMissing,
+    the L2Advertisements name `wanted_interfaces`, and the owner can announce only on `own_interfaces`.
     """
 
     owner: str | None
@@ -24,6 +29,8 @@ class Announcement(msgspec.Struct, frozen=True):
     interfaces: tuple[str, ...] = ()
     claim: ClaimStatus | None = None
     other: str | None = None
+    wanted_interfaces: tuple[str, ...] = ()
+    own_interfaces: tuple[str, ...] = ()
 
 
 class Routing(msgspec.Struct, frozen=True):
@@ -87,8 +94,29 @@ def by_owner(owner: str, view: VipStatus | None, own: SpeakerStatus) -> Announce
         return Announcement(owner, False, "notYet")
     if view.announcing:
         return Announcement(owner, True, interfaces=view.interfaces, claim=view.claim)
+    responder = _responder(view, own)
+    # Without any interface, the links are at fault, and not their names.
+    if responder and responder.interfaces and (wanted := responder.missing_interfaces.get(view.address)):
+        return Announcement(
+            owner,
+            False,
+            INTERFACE_MISSING,
+            claim=view.claim,
+            wanted_interfaces=wanted,
+            own_interfaces=responder.interfaces,
+        )
     other = view.owner if view.owner != owner else None
     return Announcement(owner, False, _reason(view, own), claim=view.claim, other=other)
+
+
+def missing_interfaces(known: Announcement) -> str:
+    """The sentence for the reason interfaceMissing."""
+    wanted, own = few(known.wanted_interfaces), few(known.own_interfaces)
+    return f"the L2Advertisement's `interfaces` names {wanted}, but the owner {known.owner} can announce only on {own}"
+
+
+def _responder(view: VipStatus, own: SpeakerStatus) -> ResponderStatus | None:
+    return own.responder if ipaddress.ip_address(view.address).version == 4 else own.ndp
 
 
 def _reason(view: VipStatus, own: SpeakerStatus) -> str:
@@ -96,7 +124,7 @@ def _reason(view: VipStatus, own: SpeakerStatus) -> str:
         return view.claim.state
     if view.owner != own.node:
         return "otherOwner"
-    responder = own.responder if ipaddress.ip_address(view.address).version == 4 else own.ndp
+    responder = _responder(view, own)
     if responder is None:
         return "ipv6NotAnnounced"
     if responder.lease == "expired":

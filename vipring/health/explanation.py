@@ -7,7 +7,13 @@ from datetime import UTC, datetime
 from typing import Final
 
 from speaker.status import ClaimStatus, RouteStatus, SpeakerStatus, VipStatus
-from vipring.health.announcements import Announcement, Routing, metallb_nodes
+from vipring.health.announcements import (
+    INTERFACE_MISSING,
+    Announcement,
+    Routing,
+    metallb_nodes,
+    missing_interfaces,
+)
 from vipring.times import moment
 
 _METALLB: Final = "MetalLB's speaker, which cannot be asked"
@@ -78,6 +84,8 @@ def _announcement(known: Announcement) -> str:
         # Clients go wherever the last answer came from.
         other = f"; MAC {known.claim.mac} says that it has the address too" if known.claim.mac else ""
         return on + _since(known.claim) + other
+    if known.reason == INTERFACE_MISSING:
+        return f"not announcing: {missing_interfaces(known)}"
     sentences = {
         "otherOwner": f"its own speaker takes {known.other or 'nobody'} for the owner",
         "ipv6NotAnnounced": "its speaker is of a version that announces no IPv6 addresses",

@@ -38,7 +38,7 @@ def _view(node: str, relay: RelayStatus) -> Iterator[str]:
         for interface, members in each.groups.items():
             yield f"{each.address}  relay group on {node}'s {interface}: {', '.join(members)}"
         if not each.groups:
-            yield f"{each.address}  no relay group on {node}: no other Node has an address on its segment"
+            yield f"{each.address}  no relay group on {node}: no other Node has an address on the segment where it is announced"
         for endpoint, where in each.avoided.items():
             yield f"{each.address}  avoids the endpoint {endpoint}: its node {where} is down"
     for neighbour in relay.neighbours:

@@ -8,7 +8,7 @@ import pytest
 
 from announcer.child.channel import Channel
 from announcer.relay.handle import attach
-from announcer.relay.messages import Applied, Available, Commit, Counters, Reason, Unavailable
+from announcer.relay.messages import Applied, Available, Commit, Connections, Counters, Reason, Unavailable
 from announcer.relay.protocol import COMMANDS, EVENTS
 from election.order import Order
 from gossip.meta import Meta
@@ -93,6 +93,23 @@ async def test_an_unavailable_relay_delays_nothing(monkeypatch):
         assert (
             sentence(bench.relay.why_not_ready()) == "the relay is unavailable: kube-proxy runs in IPVS mode"
         )
+
+
+async def test_behind_another_proxy_no_event_says_that_connections_have_ended(monkeypatch):
+    async with started(monkeypatch) as bench:
+        events = []
+        bench.relay._draining._record = lambda *event: events.append(event)
+        monkeypatch.setattr(bench.decider, "in_maintenance", lambda: True)
+        bench.relay._announcing = False
+        await bench.send(Available(4, "nftables"), Available(6, "nftables"))
+        bench.relay.tick(0.0)
+        await bench.send(Connections(0, 0), Unavailable(4, Reason.CILIUM), Unavailable(6, Reason.CILIUM))
+        bench.relay.tick(10.0)
+        await bench.send(Connections(0, 0))
+        status = bench.relay._status()
+        assert (events, status.connections, status.reason_code) == ([], None, Reason.CILIUM)
+        assert bench.outputs.count(KubeProxyFound(frozenset())) == 1
+        assert "Cilium" in bench.relay._availability.cannot_spread(4)
 
 
 async def test_a_missing_kube_proxy_blocks_the_start_if_another_node_has_one(monkeypatch):

@@ -1,0 +1,1 @@
+"""What the speaker reads of its own node from the kernel, without any capability."""

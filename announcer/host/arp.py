@@ -1,0 +1,39 @@
+"""Whether this node's kernel answers ARP for the Services' addresses, which kube-proxy's IPVS mode puts on an interface."""
+
+import fcntl
+import socket
+import struct
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final
+
+_IPVS: Final = "kube-ipvs0"
+_SIOCGIFADDR: Final = 0x8915
+_STRICT: Final = (1, 2, 8)
+"""The values of arp_ignore with which an interface does not answer for another's addresses (ip-sysctl.rst)."""
+
+
+def answers_for_ipvs(interfaces: Iterable[str]) -> bool | None:
+    """Whether the kernel answers on any of these interfaces. None if the settings cannot be read."""
+    if not _ipvs_has_address():
+        return False
+    try:
+        everywhere = _arp_ignore("all")
+        return any(max(everywhere, _arp_ignore(name)) not in _STRICT for name in interfaces)
+    except OSError:
+        return None
+
+
+def _ipvs_has_address() -> bool:
+    """kube-proxy leaves the interface behind when it changes to another mode. An empty one does no harm."""
+    try:
+        socket.if_nametoindex(_IPVS)
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asker:
+            fcntl.ioctl(asker, _SIOCGIFADDR, struct.pack("40s", _IPVS.encode()))
+    except OSError:
+        return False
+    return True
+
+
+def _arp_ignore(interface: str) -> int:
+    return int(Path("/proc/sys/net/ipv4/conf", interface, "arp_ignore").read_bytes())

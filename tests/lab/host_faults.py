@@ -1,0 +1,78 @@
+"""More faults for tests/lab/test_doctor.py: those that a speaker sees on its own node."""
+
+import subprocess
+import sys
+from contextlib import AsyncExitStack, asynccontextmanager
+
+from announcer.relay.probes import FOREIGN
+from chaos import install
+from chaos.lab.network.awkward import run
+from tests.lab.doctor_faults import dropping, fault, patched
+from tests.lab.doctor_lab import WEB
+
+LAN = f"/apis/metallb.io/v1beta1/namespaces/{install.NAMESPACE}/l2advertisements/lan"
+
+
+@asynccontextmanager
+async def link(lab, node, name, peer):
+    await run(lab, node, ["ip", "link", "add", name, "up", "type", "veth", "peer", "name", peer])
+    try:
+        await run(lab, node, ["ip", "link", "set", peer, "up"])
+        yield
+    finally:
+        await run(lab, node, ["ip", "link", "del", name])
+
+
+def only_on(lab, interface):
+    return patched(lab, LAN, {"spec": {"interfaces": [interface]}}, {"spec": {"interfaces": None}})
+
+
+async def explain(lab):
+    command = [sys.executable, "-m", "vipring", "explain", "default/web", f"--kubeconfig={lab.kubeconfig}"]
+    process = await lab.client_exec(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    text = b"".join([piece async for piece in process.stdout]).decode()
+    await process.wait()
+    return text
+
+
+@fault("InterfaceMissing")
+async def wrong_interface(lab):
+    async with only_on(lab, "ens18"):
+        yield "ens18", "eth0"
+        said = await explain(lab)
+        assert ("names ens18" in said, "linkDown" in said) == (True, False), said
+
+
+@fault("AddressUnprotected", slow=10)
+async def pool_on_a_vlan_without_addresses(lab):
+    async with AsyncExitStack() as stack:
+        for node in lab.nodes:
+            await stack.enter_async_context(link(lab, node, "vlan9", "veth9"))
+        await stack.enter_async_context(only_on(lab, "vlan9"))
+        yield WEB, "vlan9"
+        said = await explain(lab)
+        assert ("announcing on vlan9" in said, "no relay group" in said) == (True, True), said
+
+
+@fault("AddressUnprotected", slow=30)
+async def source_filter(lab):
+    async with AsyncExitStack() as stack:
+        match = f'iifname "eth0" ip saddr {FOREIGN[4]}'
+        for node in lab.nodes:
+            await stack.enter_async_context(dropping(lab, node, "prerouting", match))
+        yield WEB, "probes"
+
+
+@fault("OtherProxy", slow=10)
+async def calico_in_ebpf_mode(lab):
+    """Only its mark."""
+    async with link(lab, "n2", "bpfin.cali", "bpfout.cali"):
+        yield "node n2:", "Calico"
+
+
+@fault("StrictArpOff")
+async def ipvs_interface_without_strict_arp(lab):
+    """Only the interface, with a ClusterIP."""
+    async with link(lab, "n2", "kube-ipvs0", "vethipvs"):
+        await run(lab, "n2", ["ip", "address", "add", "198.19.250.1/32", "dev", "kube-ipvs0"])
+        yield "node n2:", "strictARP"

@@ -1,0 +1,110 @@
+"""The findings that follow from what speakers see on their own nodes."""
+
+import pytest
+from msgspec.structs import replace
+
+from announcer.relay.messages import OTHER_PROXIES
+from speaker.status import ClaimStatus, Gap, RelayStatus, UnprotectedStatus
+from tests.clusters import Cluster
+from tests.unit.vipring.health.test_findings import each_of, says, told
+from vipring.health.announcements import announcement
+from vipring.health.environment import STRICT_ARP
+from vipring.health.findings import findings
+from vipring.health.inspection import Inspection, KubeProxy
+from vipring.query.renderexplain import _announcement
+
+CLUSTER = Cluster(3, 2, routed=2)
+HEALTHY = CLUSTER.snapshot()
+ROUTED, OWNED = CLUSTER.rows
+OWNER = OWNED.owner
+OTHER = next(node for node in CLUSTER.nodes if node != OWNER)
+FAILING = UnprotectedStatus(Gap.PROOFS_FAIL, 4, "eth0", (OTHER,), (OWNED.address,))
+
+
+def responder(**fields):
+    return lambda before: replace(before, **fields)
+
+
+@pytest.mark.parametrize(
+    ("gap", "word", "nodes"),
+    [
+        (replace(FAILING, reason=Gap.NO_GROUP, interface="vlan9", nodes=()), "vlan9", {OWNER}),
+        (replace(FAILING, reason=Gap.NO_NEIGHBOUR, nodes=()), "no other Node", {OWNER}),
+        (FAILING, f"no answer from {OTHER}", {OWNER, OTHER}),
+    ],
+)
+def test_an_unprotected_address(gap, word, nodes):
+    (found,) = findings(says(HEALTHY, OWNER, unprotected=(gap,)))
+    assert (found.id, found.severity, found.object) == (
+        "AddressUnprotected",
+        "note",
+        f"address {OWNED.address}",
+    )
+    assert (set(found.nodes), found.services, word in found.cause) == (nodes, OWNED.services, True)
+
+
+def test_one_entry_stands_for_all_routes_of_its_family():
+    (found,) = findings(says(HEALTHY, OTHER, unprotected=(UnprotectedStatus(Gap.NO_NEIGHBOUR, 4),)))
+    assert (found.nodes, found.services) == ((OTHER,), ROUTED.services)
+    assert told(says(HEALTHY, OTHER, unprotected=(UnprotectedStatus(Gap.NO_NEIGHBOUR, 6),))) == []
+
+
+@pytest.mark.parametrize("node", [OWNER, OTHER])
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({"since": CLUSTER.ago(1)}, []),
+        ({"relay": RelayStatus("off", "off")}, ["RelayOff"]),
+        ({"relay": RelayStatus("auto", "unavailable", "why")}, ["RelayUnavailable"]),
+    ],
+)
+def test_no_note_for_a_speaker_that_starts_or_has_no_relay(node, fields, expected):
+    known = says(says(HEALTHY, OWNER, unprotected=(FAILING,)), node, **fields)
+    assert [each.id for each in findings(known)] == expected
+
+
+def test_a_single_node_gets_no_note():
+    alone = Cluster(1, 1)
+    gap = UnprotectedStatus(Gap.NO_NEIGHBOUR, 4, "eth0", (), (alone.rows[0].address,))
+    assert told(says(alone.snapshot(), *alone.nodes, unprotected=(gap,))) == []
+
+
+@pytest.mark.parametrize("code", sorted(OTHER_PROXIES))
+@pytest.mark.parametrize(("mode", "severity"), [("auto", "note"), ("on", "warning")])
+def test_another_proxy_is_one_finding(code, mode, severity):
+    relay = RelayStatus(mode, "unavailable", "any words", reason_code=code)
+    assert told(says(HEALTHY, OTHER, relay=relay)) == [(severity, "OtherProxy", OTHER)]
+
+
+def test_strict_arp_needs_no_inspection_and_is_told_once():
+    known = says(HEALTHY, OTHER, responder=responder(kernel_answers=True))
+    inspected = replace(known, inspection=Inspection(kube_proxy=KubeProxy(source="there", ipvs=True, strict_arp=False)))
+    for each in (known, inspected):
+        assert [(found.id, found.object) for found in findings(each)] == [("StrictArpOff", f"node {OTHER}")]
+
+
+@pytest.mark.parametrize("unchecked", [{}, {STRICT_ARP: "403 Forbidden"}])
+@pytest.mark.parametrize(("answers", "expected"), [(False, []), (None, ["NotChecked"])])
+def test_strict_arp_is_checked_if_the_speakers_know(unchecked, answers, expected):
+    known = says(HEALTHY, *CLUSTER.nodes, relay=None, responder=responder(kernel_answers=answers))
+    assert [
+        each.id for each in findings(replace(known, inspection=Inspection(unchecked=unchecked)))
+    ] == expected
+
+
+def test_a_missing_interface_explains_the_silent_owner():
+    vips = each_of(announcing=False, claim=ClaimStatus("asking", "linkDown", since=CLUSTER.ago(60)))
+    silent = says(HEALTHY, OWNER, vips=vips)
+    assert told(silent) == [("error", "AddressNotAnnounced", OWNER)]
+    known = says(silent, OWNER, responder=responder(missing_interfaces={OWNED.address: ("ens18",)}))
+    (found,) = findings(known)
+    assert (found.id, found.severity, found.nodes, found.services) == (
+        "InterfaceMissing",
+        "error",
+        (OWNER,),
+        OWNED.services,
+    )
+    own = known.heard()[OWNER]
+    said = _announcement(announcement(own.vips[0], own))
+    assert said.partition(": ")[2] == found.cause.partition(": ")[2]
+    assert ("ens18" in said, "eth0" in said, "linkDown" in said) == (True, True, False)

@@ -1,0 +1,50 @@
+"""kube-proxy's IPVS mode without strict ARP, from the speakers' kernels, or else from kube-proxy's configuration. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from speaker.status import SpeakerStatus
+from vipring.health.catalog import Finding, finding
+from vipring.health.inspection import Inspection
+from vipring.health.snapshot import Snapshot
+from vipring.health.words import named
+
+_CAUSE: Final = "kube-proxy runs in IPVS mode without strictARP, so {} answers ARP for every address"
+_REMEDY: Final = "set ipvs.strictARP (--ipvs-strict-arp) to true {}, and restart kube-proxy"
+
+
+def check_strict_arp(snapshot: Snapshot) -> Iterator[Finding]:
+    """It matters only while an IPv4 address is announced on layer 2, or before an installation."""
+    seen = snapshot.inspection or Inspection()
+    answered = _by_arp(snapshot)
+    if not (answered or seen.before_install):
+        return
+    services = (key for keys in answered for key in keys)
+    if nodes := sorted(node for node, each in snapshot.heard().items() if each.responder.kernel_answers):
+        where = f"in {seen.kube_proxy.source}" if seen.kube_proxy else "in kube-proxy's configuration"
+        cause, remedy = _CAUSE.format("the kernel there"), _REMEDY.format(where)
+        yield finding("StrictArpOff", named("node", nodes), cause, remedy, services=services)
+    elif seen.kube_proxy is not None and seen.kube_proxy.ipvs and not seen.kube_proxy.strict_arp:
+        cause, remedy = _CAUSE.format("every node"), _REMEDY.format("there")
+        yield finding("StrictArpOff", seen.kube_proxy.source, cause, remedy, services=services)
+
+
+def needs_kube_proxy(snapshot: Snapshot) -> bool:
+    """Whether the check matters, and only kube-proxy's configuration can decide it."""
+    if snapshot.inspection is not None and snapshot.inspection.before_install:
+        return True
+    return bool(_by_arp(snapshot)) and not all(map(_knows, snapshot.heard().values()))
+
+
+def _by_arp(snapshot: Snapshot) -> list[tuple[str, ...]]:
+    """The Services of each address that is announced by ARP."""
+    rows = snapshot.table.addresses if snapshot.table is not None else ()
+    return [each.services for each in rows if each.elected and "." in each.address]
+
+
+def _knows(status: SpeakerStatus) -> bool:
+    """An older speaker does not say it, but its relay works only beside kube-proxy's other modes."""
+    relays = status.relay is not None and status.relay.state == "active"
+    return status.responder.kernel_answers is not None or relays
