@@ -178,6 +178,8 @@ def test_what_is_not_known_is_not_called_a_failure(tmp_path: Path) -> None:
         "interfaces": [],
         "claim": None,
         "other": None,
+        "wanted_interfaces": [],
+        "own_interfaces": [],
     }
 
 
