@@ -261,7 +261,7 @@ class GapFinder(Protocol):
     """See speaker/relay/gaps.py. The results have no `addresses`."""
 
     def of_owned(
-        self, address: Address, interfaces: Iterable[str], successor: str | None
+        self, address: Address, interfaces: Collection[str], successor: str | None
     ) -> Iterable[UnprotectedStatus]:
         """The gaps of an address that this node owns."""
 

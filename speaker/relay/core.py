@@ -162,6 +162,10 @@ class RelayCore:
         """The interfaces on which the address has a group. None if it is not relayed, or not planned yet."""
         return self._planner.interfaces(address)
 
+    def interfaces_containing(self, address: Address) -> list[str]:
+        """The interfaces whose subnet contains the address."""
+        return [each.name for each in self._segments or () if address in each.address.network]
+
     def shares(self, address: Address) -> dict[str, dict[str, float]]:
         """Each node's fraction of the address's new connections, on each interface where it is spread."""
         return self._planner.shares(address)

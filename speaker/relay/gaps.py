@@ -23,13 +23,17 @@ class Gaps:
         self._known: dict[tuple[str, int, str | None], UnprotectedStatus | None] = {}
 
     def of_owned(
-        self, address: Address, interfaces: Iterable[str], successor: str | None
+        self, address: Address, interfaces: Collection[str], successor: str | None
     ) -> Iterator[UnprotectedStatus]:
-        """The gap of a layer 2 address on each interface that announces it. `successor` would own it next."""
+        """The gap of a layer 2 address on each of the announcing `interfaces` where clients are expected.
+
+        Those are the ones whose subnet contains it, or else all. `successor` would own it next.
+        """
         grouped = self._core.interfaces(address) if address.version in self._versions else None
         if grouped is None:
             return
-        for name in interfaces:
+        subnets = self._core.interfaces_containing(address)
+        for name in [each for each in interfaces if each in subnets] or interfaces:
             alike = name, address.version, successor
             if name not in grouped:
                 yield UnprotectedStatus(Gap.NO_GROUP, address.version, name)

@@ -44,14 +44,11 @@ async def wrong_interface(lab):
 
 
 @fault("AddressUnprotected", slow=10)
-async def pool_on_a_vlan_without_addresses(lab):
-    async with AsyncExitStack() as stack:
-        for node in lab.nodes:
-            await stack.enter_async_context(link(lab, node, "vlan9", "veth9"))
-        await stack.enter_async_context(only_on(lab, "vlan9"))
-        yield WEB, "vlan9"
+async def announced_where_no_node_lists_an_address(lab):
+    async with only_on(lab, "mgmt0"):
+        yield WEB, "mgmt0"
         said = await explain(lab)
-        assert ("announcing on vlan9" in said, "no relay group" in said) == (True, True), said
+        assert ("announcing on mgmt0" in said, "no relay group" in said) == (True, True), said
 
 
 @fault("AddressUnprotected", slow=30)

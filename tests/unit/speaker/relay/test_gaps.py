@@ -34,6 +34,10 @@ def test_a_healthy_cluster_has_none_even_after_a_death():
     assert owned(cluster) == routed(cluster) == []
 
 
+def test_only_the_interface_of_the_address_s_subnet_counts():
+    assert [*Gaps(started(2)["n1"].core, [4]).of_owned(VIP, ["eth0", "storage"], "n2")] == []
+
+
 def test_an_interface_without_addresses_has_no_group():
     cluster = started(2)
     assert owned(cluster, "vlan9") == [UnprotectedStatus(Gap.NO_GROUP, 4, "vlan9")]
