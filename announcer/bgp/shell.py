@@ -22,6 +22,7 @@ from announcer.bgp.ownaddresses import Interfaces, Own, is_link_local_v6, link_o
 from announcer.bgp.session import Changed, Close, Connect, Oddity, Send, Session, Told
 from announcer.bgp.wire.notification import Cease, Notification, cease
 from announcer.bgp.wire.prefixes import Address, Prefix
+from announcer.host import watch
 
 LAST_WORDS_S: Final = 5.0
 """How long a closing connection has to send what is left, such as a NOTIFICATION, and to see the peer close its side."""
@@ -94,7 +95,7 @@ class Peering:
 
     def start(self) -> None:
         """Begin to call the peer."""
-        interfaces.subscribe(self._addresses_changed)
+        watch.subscribe(interfaces.ADDRESSES, self._addresses_changed)
         self.session.start(self._loop.time())
         self.perform()
 
@@ -111,7 +112,7 @@ class Peering:
                     why = why or cease(Cease.CONFIGURATION_CHANGED)
         self.session.stop(why, self._loop.time())
         self._neighbour.close()
-        interfaces.unsubscribe(self._addresses_changed)
+        watch.unsubscribe(interfaces.ADDRESSES, self._addresses_changed)
         self.perform()
 
     async def closed(self) -> None:

@@ -4,6 +4,7 @@ import socket
 from ipaddress import IPv4Interface, IPv6Interface
 from typing import Final, NamedTuple
 
+from announcer.host.watch import Subject
 from announcer.layer2.process import netlink
 from announcer.layer2.segment.interfaces import IFF_BROADCAST, IFF_LOOPBACK, IFF_NOARP, IFF_UP, Link
 
@@ -66,6 +67,10 @@ def listing() -> Listing:
         ]
     segments = [LocalSegment(index, names[index], address) for index, address in addresses if index in names]
     return Listing(segments, frozenset(addresses))
+
+
+SEGMENTS: Final = Subject(listing, lambda last, datagram: last is None or last.is_outdated_by(datagram))
+"""For `announcer.host.watch.subscribe`."""
 
 
 def _has_prefix(notice: netlink.AddressSet) -> bool:

@@ -14,10 +14,12 @@ from msgspec.structs import replace
 from typing_extensions import override
 
 from announcer.child.handle import Child, running
+from announcer.host import watch
 from announcer.relay import messages
 from announcer.relay.messages import Command, Event, Reason
 from announcer.relay.probes import Probe, version_of
 from announcer.relay.probesocket import ProbeSocket
+from announcer.relay.segments import SEGMENTS, Listing
 from cluster.address import Address
 from gossip.member import MemberView
 from speaker.announcer import (
@@ -42,7 +44,6 @@ from speaker.relay.core import RelayCore
 from speaker.relay.draining import Draining
 from speaker.relay.gaps import Gaps
 from speaker.relay.neighbours import NeighbourChanged
-from speaker.relay.segmentwatch import watch_segments
 from speaker.status import RelayStatus, SpeakerStatus, Unready
 
 if TYPE_CHECKING:
@@ -218,16 +219,17 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             await _remove_rules(child)
             return
         child.send(*self._core.first_commands())
-        async with anyio.create_task_group() as tasks:
-            tasks.start_soon(self._run_timer, child)
-            tasks.start_soon(
-                watch_segments, lambda found: self._input(partial(self._core.set_segments, found))
-            )
-            while not child.ended:
-                await anyio.wait_readable(child.fileno())
-                for event in child.receive():
-                    self._heard(event, tasks)
-            tasks.cancel_scope.cancel()
+        watch.subscribe(SEGMENTS, self._segments_changed, at_once=True)
+        try:
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(self._run_timer, child)
+                while not child.ended:
+                    await anyio.wait_readable(child.fileno())
+                    for event in child.receive():
+                        self._heard(event, tasks)
+                tasks.cancel_scope.cancel()
+        finally:
+            watch.unsubscribe(SEGMENTS, self._segments_changed)
         self._emit(Failed(f"the relay process has ended: {child.bad_frame or f'status {child.status}'}"))
 
     @override
@@ -237,6 +239,9 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             each.close()
         if self._child is not None:
             self._child.stop()
+
+    def _segments_changed(self, found: Listing) -> None:
+        self._input(partial(self._core.set_segments, found.segments))
 
     async def _run_timer(self, child: Child[Command, Event]) -> None:
         while True:

@@ -3,12 +3,15 @@
 Each needs namespaces of its own: `python -m tests.lab.relay_process_cases NAME`.
 """
 
+import asyncio
 import os
 import tempfile
 from ipaddress import ip_address
 from pathlib import Path
 
+from announcer.bgp.interfaces import ADDRESSES
 from announcer.child import privileges
+from announcer.host import watch
 from announcer.host.arp import answers_for_ipvs
 from announcer.relay import launch, nftables, table
 from announcer.relay.elements import version_of_entry
@@ -22,6 +25,7 @@ from announcer.relay.messages import (
     Restored,
     Unavailable,
 )
+from announcer.relay.segments import SEGMENTS
 from tests.lab.relay_cases import BOTH, NEITHER, Cases, connections, dropped, proofs, survive
 from tests.lab.relay_hosts import (
     IP,
@@ -203,8 +207,10 @@ def kube_proxy_is_detected():
 
 _ANTREA = """*raw
 :ANTREA-PREROUTING - [0:0]
--A ANTREA-PREROUTING -m comment --comment "Antrea: do not track {}" -j ACCEPT
-COMMIT
+-A ANTREA-PREROUTING -m comment --comment "Antrea: do not track incoming encapsulation packets" -j ACCEPT
+{}COMMIT
+"""
+_PROXY_ALL = """-A ANTREA-PREROUTING -m comment --comment "Antrea: do not track request packets destined to external IPs" -j ACCEPT
 """
 _CILIUM = "0000000000000000 T _stext\n0000000000000000 t bpf_prog_0123456789abcdef_{}\t[bpf]\n"
 
@@ -225,15 +231,15 @@ def other_proxies_are_detected():
         assert changes() == [Unavailable(version, reason) for version in VERSIONS]
         assert "vipring" not in a.nft("list tables")
 
-    def antrea(backend: str, packets: str) -> None:
+    def antrea(backend: str, rule: str) -> None:
         for program in ("iptables", "ip6tables"):
-            a.run(f"{program}-{backend}-restore", text=_ANTREA.format(packets))
+            a.run(f"{program}-{backend}-restore", text=_ANTREA.format(rule))
 
     assert changes() == works
     for backend in ("nft", "legacy"):
-        antrea(backend, "request packets destined to external IPs")
+        antrea(backend, _PROXY_ALL)
         turns_the_relay_off(Reason.ANTREA)
-        antrea(backend, "incoming encapsulation packets")
+        antrea(backend, "")
         assert changes() == works
     for ip in IP.values():
         a.nft(
@@ -278,6 +284,38 @@ def strict_arp_is_read_from_the_kernel():
         a.sysctl("ipv4/conf/all/arp_ignore", everywhere)
         a.sysctl("ipv4/conf/eth0/arp_ignore", own)
         assert answers() is expected
+
+
+@case
+def bgp_and_relay_share_one_watch_of_the_addresses():
+    (a,) = Network(1).nodes
+
+    def sockets() -> int:
+        rows = (line.split() for line in Path("/proc/self/net/netlink").read_text().splitlines()[1:])
+        return sum(row[1] == "0" and int(row[3], 16) != 0 for row in rows)
+
+    async def follow() -> None:
+        addresses, segments = asyncio.Queue(), asyncio.Queue()
+        watch.subscribe(ADDRESSES, addresses.put_nowait)
+        watch.subscribe(SEGMENTS, segments.put_nowait, at_once=True)
+        assert "198.19.7.1" not in str(segments.get_nowait())
+        assert sockets() == 1
+        a.ip("address add 198.19.7.1/24 dev eth0")
+        assert "198.19.7.1/24" in str(await segments.get())
+        assert "198.19.7.1" in str(addresses.get_nowait())
+        # A Pod's address is no segment, and a link is no address.
+        a.ip("address add 198.19.8.1/32 dev eth0")
+        assert "198.19.8.1" in str(await addresses.get())
+        assert segments.empty()
+        a.ip("link set eth0 mtu 1400")
+        await segments.get()
+        assert addresses.empty()
+        watch.unsubscribe(ADDRESSES, addresses.put_nowait)
+        watch.unsubscribe(SEGMENTS, segments.put_nowait)
+        assert sockets() == 0
+
+    with a.entered():
+        asyncio.run(asyncio.wait_for(follow(), 20))
 
 
 @case

@@ -78,7 +78,9 @@ def test_another_proxy_is_one_finding(code, mode, severity):
 
 def test_strict_arp_needs_no_inspection_and_is_told_once():
     known = says(HEALTHY, OTHER, responder=responder(kernel_answers=True))
-    inspected = replace(known, inspection=Inspection(kube_proxy=KubeProxy(source="there", ipvs=True, strict_arp=False)))
+    inspected = replace(
+        known, inspection=Inspection(kube_proxy=KubeProxy(source="there", ipvs=True, strict_arp=False))
+    )
     for each in (known, inspected):
         assert [(found.id, found.object) for found in findings(each)] == [("StrictArpOff", f"node {OTHER}")]
 

@@ -1,0 +1,131 @@
+"""Follows this node's links and addresses with one netlink socket, for every announcer of the speaker's process."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, Final, Generic, TypeVar
+
+SETTLE_S: Final = 0.5
+"""Changes within this time cost one reading. It is well below BGP's `ADDRESS_GRACE_S`."""
+
+_GROUPS: Final = 0x1 | 0x10 | 0x100
+"""RTMGRP_LINK, RTMGRP_IPV4_IFADDR and RTMGRP_IPV6_IFADDR."""
+_RECEIVE_BYTES: Final = 65_536
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class Subject(Generic[T]):
+    """Something to read from the kernel. `read` may raise OSError, and is then tried again.
+
+    `is_outdated` says whether a datagram of the kernel's notices may change the last reading, which is None before the first.
+    """
+
+    read: Callable[[], T]
+    is_outdated: Callable[[T | None, bytes], bool]
+
+
+class _Followed(Generic[T]):
+    def __init__(self, subject: Subject[T]) -> None:
+        self.subject = subject
+        self.subscribers: dict[Callable[[T], None], None] = {}
+        self.last: T | None = None
+        self.due = False
+
+    def publish(self) -> None:
+        try:
+            self.last = present = self.subject.read()
+        except OSError:
+            self.due = True
+            return
+        self.due = False
+        for subscriber in list(self.subscribers):
+            subscriber(present)
+
+
+class _Monitor:
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self.followed: Final[dict[Subject[Any], _Followed[Any]]] = {}
+        self._loop = loop
+        self._alarm: asyncio.TimerHandle | None = None
+        self._socket = socket.socket(
+            socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE
+        )
+        try:
+            self._socket.bind((0, _GROUPS))
+        except OSError:
+            self._socket.close()
+            raise
+        loop.add_reader(self._socket, self._settle)
+
+    def close(self) -> None:
+        if self._alarm is not None:
+            self._alarm.cancel()
+        self._loop.remove_reader(self._socket)
+        self._socket.close()
+
+    def publish(self, followed: _Followed[Any]) -> None:
+        followed.publish()
+        if followed.due:
+            self._settle()
+
+    def _settle(self) -> None:
+        if self._alarm is None:
+            self._loop.remove_reader(self._socket)
+            self._alarm = self._loop.call_later(SETTLE_S, self._settled)
+
+    def _settled(self) -> None:
+        self._alarm = None
+        self._read_notices()
+        self._loop.add_reader(self._socket, self._settle)
+        for each in list(self.followed.values()):
+            if each.due and each.subscribers:
+                self.publish(each)
+
+    def _read_notices(self) -> None:
+        try:
+            while True:
+                datagram = self._socket.recv(_RECEIVE_BYTES)
+                for each in self.followed.values():
+                    each.due = each.due or each.subject.is_outdated(each.last, datagram)
+        except BlockingIOError:
+            pass
+        except OSError:
+            # The socket has overflowed, so notices are lost.
+            for each in self.followed.values():
+                each.due = True
+
+
+_monitors: Final[dict[asyncio.AbstractEventLoop, _Monitor]] = {}
+
+
+def subscribe(subject: Subject[T], subscriber: Callable[[T], None], *, at_once: bool = False) -> None:
+    """Call it in the running event loop with a new reading after each change, and with `at_once` now too.
+
+    Where netlink is forbidden it is never called.
+    """
+    loop = asyncio.get_running_loop()
+    if loop not in _monitors:
+        with suppress(OSError):
+            _monitors[loop] = _Monitor(loop)
+    if (monitor := _monitors.get(loop)) is not None:
+        followed = monitor.followed.setdefault(subject, _Followed(subject))
+        followed.subscribers[subscriber] = None
+        if at_once:
+            monitor.publish(followed)
+
+
+def unsubscribe(subject: Subject[T], subscriber: Callable[[T], None]) -> None:
+    """Call it no more. The socket is closed with the last subscriber."""
+    for loop, monitor in list(_monitors.items()):
+        if (followed := monitor.followed.get(subject)) is not None:
+            followed.subscribers.pop(subscriber, None)
+            if not followed.subscribers:
+                del monitor.followed[subject]
+        if not monitor.followed:
+            _monitors.pop(loop).close()
