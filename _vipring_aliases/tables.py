@@ -109,6 +109,7 @@ MODULES = {
     "vipring.query.lab": "vipring.kube.lab",
     "vipring.query.logfiles": "vipring.kube.logfiles",
     "vipring.query.pods": "vipring.kube.pods",
+    "vipring.query.renderrelay": "vipring.health.relaylines",
     "vipring.query.spreading": "vipring.health.obstacles",
     "vipring.query.subnets": "vipring.health.subnets",
     "vipring.query.timeline": "vipring.query.ringhistory",

@@ -10,17 +10,13 @@ from typing import TypeAlias
 
 from msgspec.structs import replace
 
+from cluster.annotations import EXCLUDE_LABEL as EXCLUDE_LABEL  # noqa: PLC0414 - released under this name
+from cluster.annotations import MAINTENANCE_LABEL as MAINTENANCE_LABEL  # noqa: PLC0414 - released under this name
 from cluster.annotations import SPREAD, flag
 from cluster.config.model import Pool
 from cluster.errors import ConfigError
 from cluster.objects import Endpoint, EndpointSlice, Node, Service
 from election.model import Address, EndpointView, NodeView, ServiceView
-
-EXCLUDE_LABEL = "node.kubernetes.io/exclude-from-external-load-balancers"
-"""Label that keeps a node from announcing addresses, whatever its value. kubeadm puts it on control-plane nodes."""
-
-MAINTENANCE_LABEL = "vipring.io/maintenance"
-"""Label that moves a node's addresses to others, whatever the flags say; with the value `false` it counts for nothing."""
 
 SHUTTING_DOWN = "node is shutting down"
 """What a kubelet says in its condition Ready then."""

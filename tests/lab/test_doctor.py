@@ -16,6 +16,7 @@ from chaos import install
 from chaos.lab.apiserver.audit import WRITES
 from chaos.lab.tools import run_tool
 from chaos.stage import Stage
+from tests.lab import host_faults  # noqa: F401 - adds to FAULTS
 from tests.lab.doctor_faults import (
     CONTROLLERS,
     FAULTS,
@@ -175,12 +176,12 @@ async def test_what_the_user_may_not_read_is_said_to_be_unchecked(lab):
     said = await doctor(lab, kubeconfig=await as_user(lab, "humble", rule))
     assert said.text.startswith("No fault was found, but not everything was checked.\n")
     for check in (
-        "kube-proxy's strictARP",
         "other load balancers",
         "leftover webhooks",
         "Services on a single node",
     ):
         assert f"NotChecked: {check}: 403 Forbidden" in said.text
+    assert "strictARP" not in said.text, "the speakers know that themselves"
 
 
 async def test_a_bundle_has_no_secret_and_gives_the_same_findings(lab, tmp_path):

@@ -21,6 +21,7 @@ from election.model import Reason
 from gossip.counters import Counters
 from speaker.bgp.metrics import bfd_metrics, bgp_metrics
 from speaker.metrics import registry as speaker_registry
+from speaker.readiness import SENTENCES
 from speaker.relay.metrics import relay_metrics
 from speaker.status import RelayStatus
 from tests.released.loglines import ROOT, log_lines, modules, text_of
@@ -53,10 +54,10 @@ def kubernetes_events() -> set[tuple[str, str]]:
 
 def readiness() -> set[str]:
     """Why a process is not ready, with … for what differs."""
-    found: set[str] = set()
+    found = {text.format("…") for text in SENTENCES.values()}
     for module in modules():
         for node in ast.walk(module.tree):
-            if isinstance(node, ast.FunctionDef) and node.name in ("ready", "why_not_ready"):
+            if isinstance(node, ast.FunctionDef) and node.name == "ready":
                 for each in (part for part in ast.walk(node) if isinstance(part, ast.Return)):
                     found.update(sentences(each.value))
     return found

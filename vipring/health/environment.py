@@ -9,6 +9,7 @@ from cluster.text import few
 from vipring.health.catalog import Finding, finding
 from vipring.health.inspection import Balancer, Inspection
 from vipring.health.snapshot import Snapshot
+from vipring.health.strictarp import check_strict_arp, needs_kube_proxy
 from vipring.health.words import grouped, named
 
 METALLB: Final = "MetalLB"
@@ -29,9 +30,14 @@ def check_environment(snapshot: Snapshot) -> Iterator[Finding]:
     yield from _cpu_limits(seen)
     yield from _versions(snapshot)
     yield from _relay_off(snapshot)
-    if snapshot.inspection is not None:
-        yield from _strict_arp(snapshot, seen)
-    for why, checks in grouped((why, check) for check, why in seen.unchecked.items()):
+    yield from check_strict_arp(snapshot)
+    unchecked = dict(seen.unchecked)
+    if not needs_kube_proxy(snapshot):
+        unchecked.pop(STRICT_ARP, None)
+    elif snapshot.inspection is not None and seen.kube_proxy is None and STRICT_ARP not in unchecked:
+        why = "kube-system has no ConfigMap or Pod of kube-proxy"
+        yield not_checked(STRICT_ARP, why, "if kube-proxy runs in IPVS mode, check that strictARP is true")
+    for why, checks in grouped((why, check) for check, why in unchecked.items()):
         yield not_checked(", ".join(checks), why)
 
 
@@ -55,30 +61,6 @@ def _obstacles(seen: Inspection) -> Iterator[Finding]:
                 "MetalLB runs there, and its speakers use the same ports",
                 f"replace it in place: `vipring migrate -n {namespace} --dry-run` shows how",
             )
-
-
-def _strict_arp(snapshot: Snapshot, seen: Inspection) -> Iterator[Finding]:
-    answered = [each for each in (snapshot.table.addresses if snapshot.table else ()) if each.elected]
-    if not seen.before_install and not any("." in each.address for each in answered):
-        return
-    if seen.kube_proxy is None:
-        # The relay works only beside kube-proxy's other modes.
-        relays = [each.relay for each in snapshot.heard().values()]
-        if STRICT_ARP not in seen.unchecked and not (
-            relays and all(each and each.state == "active" for each in relays)
-        ):
-            why = "kube-system has no ConfigMap or Pod of kube-proxy"
-            yield not_checked(
-                STRICT_ARP, why, "if kube-proxy runs in IPVS mode, check that strictARP is true"
-            )
-    elif seen.kube_proxy.ipvs and not seen.kube_proxy.strict_arp:
-        yield finding(
-            "StrictArpOff",
-            seen.kube_proxy.source,
-            "kube-proxy runs in IPVS mode without strictARP, so every node answers ARP for every address",
-            "set ipvs.strictARP (--ipvs-strict-arp) to true there, and restart kube-proxy",
-            services=(key for each in answered for key in each.services),
-        )
 
 
 def _rivals(snapshot: Snapshot, seen: Inspection) -> Iterator[Balancer]:
