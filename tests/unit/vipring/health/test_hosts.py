@@ -9,9 +9,9 @@ from tests.clusters import Cluster
 from tests.unit.vipring.health.test_findings import each_of, says, told
 from vipring.health.announcements import announcement
 from vipring.health.environment import STRICT_ARP
+from vipring.health.explanation import _announcement
 from vipring.health.findings import findings
 from vipring.health.inspection import Inspection, KubeProxy
-from vipring.query.renderexplain import _announcement
 
 CLUSTER = Cluster(3, 2, routed=2)
 HEALTHY = CLUSTER.snapshot()
