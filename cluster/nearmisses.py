@@ -32,7 +32,9 @@ _READ: Final = {
 """Each key with its place, and the kinds on which it is read."""
 _DOMAINS: Final = ("metallb.io", "metallb.universe.tf", "vipring.io")
 _ALIKE: Final = 0.75
-"""The least share of common characters. Other products' keys, such as purelb.io/allow-shared-ip, stay below it."""
+"""The least share of common characters in two names."""
+_SAME_DOMAIN: Final = 0.9
+"""Other products' domains, such as metal3.io, stay below it."""
 _COMMON_WORD: Final = len("maintenance")
 """Without a domain, a name up to this length may well be the user's own."""
 
@@ -45,6 +47,9 @@ def near_misses(kind: str, metadata: ObjectMeta) -> Iterator[str]:
             if (meant := _meant(key)) is None:
                 continue
             proper, *kinds = _READ[meant]
+            # Users choose such labels for their selectors.
+            if sum(("/" not in key, place == "label", kind not in kinds)) > 1:
+                continue
             # Charts copy keys from annotations to labels, and some set both spellings.
             if kind not in kinds:
                 yield f"the {place} {shown(key)} has no effect: {meant} is read only on a {' or '.join(kinds)}"
@@ -56,7 +61,7 @@ def near_misses(kind: str, metadata: ObjectMeta) -> Iterator[str]:
 def _meant(key: str) -> str | None:
     domain, _, name = key.lower().rpartition("/")
     ours = domain.startswith(("metallb", "vipring")) or any(
-        _share(domain, each) >= _ALIKE for each in _DOMAINS
+        _share(domain, each) >= _SAME_DOMAIN for each in _DOMAINS
     )
     scores = {}
     for known in _READ:

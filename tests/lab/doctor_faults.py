@@ -241,14 +241,6 @@ async def no_route_from_here(lab):
 # What runs beside vipring
 
 
-@fault("StrictArpOff")
-async def ipvs_without_strict_arp(lab):
-    """Only the setting: the lab has no kube-proxy in IPVS mode."""
-    text = yaml.safe_dump({"kind": "KubeProxyConfiguration", "mode": "ipvs", "ipvs": {"strictARP": False}})
-    async with created(lab, config_map("kube-system", "kube-proxy", **{"config.conf": text})):
-        yield "IPVS", "kube-system/kube-proxy"
-
-
 def service_lb():
     """The DaemonSet that k3s makes for a Service. The lab cannot pull its image."""
     labels = {"app": "svclb-web"}

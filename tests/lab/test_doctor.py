@@ -42,7 +42,6 @@ WITHIN_S = 60
 ONLY_DOCTOR = {
     "ConnectionFailed",
     "SingleNodeService",
-    "StrictArpOff",
     "OtherLoadBalancer",
     "LeftoverWebhook",
     "CpuLimit",

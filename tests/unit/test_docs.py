@@ -89,7 +89,9 @@ def test_pages_are_short_and_leave_commits_to_the_generated_ones(page: Path) -> 
     if FIGURES in page.parents:
         return
     text = page.read_text()
-    assert len(text.splitlines()) <= (90 if page.name == "README.md" else 200)
+    # Troubleshooting is looked up, not read, and grows with the findings.
+    lines = {"README.md": 90, "trouble.md": 4 * text.count("\n### ")}.get(page.name, 200)
+    assert len(text.splitlines()) <= lines
     assert len(text.split()) <= (1_700 if page in MANUAL else 2_600)
     words = re.findall(r"\b[0-9a-f]{7,40}\b", text)
     assert not [word for word in words if re.search("[0-9]", word) and re.search("[a-f]", word)]

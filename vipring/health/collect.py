@@ -46,7 +46,7 @@ from vipring.kube.client import (
     if_there,
     proxied,
 )
-from vipring.kube.fanout import AT_ONCE, Fanout, Silence
+from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, Silence
 from vipring.kube.scheduling import PlacedNode
 
 if TYPE_CHECKING:
@@ -83,7 +83,8 @@ class _Question:
 class Collector:
     """Takes one snapshot after the other. `pods` are the speakers' Pods as last listed."""
 
-    def __init__(self, where: Where, client: ApiClient, tasks: TaskGroup) -> None:
+    def __init__(self, where: Where, client: ApiClient, tasks: TaskGroup, wait_s: float = WAIT_S) -> None:
+        self._wait_s = wait_s
         self.client = client
         self.pods: list[pods.RunningPod] = []
         self._where = where
@@ -311,7 +312,7 @@ class Collector:
     async def _ask_speaker(self, pod: PodFacts) -> None:
         # A speaker of an earlier version knows no views. For a Service that does not exist, it leaves all addresses out.
         only = {} if self._is_small() else {"service": NO_SERVICE}
-        answer = await self._fanout.get(self._path(pod), SpeakerStatus, view=BRIEF, **only)
+        answer = await self._fanout.get(self._path(pod), SpeakerStatus, self._wait_s, view=BRIEF, **only)
         await self._check_pods(answer, self._speakers.get(pod.name))
         if (before := self._speakers.get(pod.name)) is None:
             return
@@ -389,7 +390,7 @@ def _now() -> str:
 
 
 @contextlib.asynccontextmanager
-async def collector(where: Where) -> AsyncIterator[Collector]:
+async def collector(where: Where, wait_s: float = WAIT_S) -> AsyncIterator[Collector]:
     """A collector for a located installation. Raises SourceError for credentials that cannot be used."""
     try:
         client = where.client()
@@ -398,7 +399,7 @@ async def collector(where: Where) -> AsyncIterator[Collector]:
     raised: BaseException | None = None
     async with client, anyio.create_task_group() as tasks:
         try:
-            yield Collector(where, client, tasks)
+            yield Collector(where, client, tasks, wait_s)
         except (Exception, SystemExit, KeyboardInterrupt) as error:  # noqa: BLE001
             # It is raised below, where the task group cannot wrap it.
             raised = error
@@ -426,13 +427,13 @@ def one_speaker(where: Where) -> Snapshot:
     return replace(known, taken=now, speakers=(speaker,), table=as_table(answer), table_answered=now)
 
 
-def collect(where: Where) -> Snapshot:
-    """One snapshot. Raises SourceError for credentials that cannot be used."""
+def collect(where: Where, wait_s: float = WAIT_S) -> Snapshot:
+    """One snapshot, for which each speaker has `wait_s` to answer. Raises SourceError for credentials that cannot be used."""
     if where.url:
         return one_speaker(where)
 
     async def once() -> Snapshot:
-        async with collector(where) as opened:
+        async with collector(where, wait_s) as opened:
             return await opened.snapshot()
 
     return anyio.run(once)

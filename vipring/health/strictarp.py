@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from speaker.status import SpeakerStatus
-from vipring.health.catalog import Finding, finding
+from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.inspection import Inspection
 from vipring.health.snapshot import Snapshot
 from vipring.health.words import named
@@ -22,13 +22,22 @@ def check_strict_arp(snapshot: Snapshot) -> Iterator[Finding]:
     if not (answered or seen.before_install):
         return
     services = (key for keys in answered for key in keys)
-    if nodes := sorted(node for node, each in snapshot.heard().items() if each.responder.kernel_answers):
+    answers = {node: each.responder.kernel_answers for node, each in snapshot.heard().items()}
+    # A single node is the owner anyway.
+    severity: Severity = "note" if len(snapshot.nodes) == 1 else "error"
+    if nodes := sorted(node for node in answers if answers[node]):
         where = f"in {seen.kube_proxy.source}" if seen.kube_proxy else "in kube-proxy's configuration"
         cause, remedy = _CAUSE.format("the kernel there"), _REMEDY.format(where)
-        yield finding("StrictArpOff", named("node", nodes), cause, remedy, services=services)
+        yield finding(
+            "StrictArpOff", named("node", nodes), cause, remedy, services=services, severity=severity
+        )
+    elif answers and None not in answers.values():
+        return  # The kernels know better than a ConfigMap, which may be a leftover.
     elif seen.kube_proxy is not None and seen.kube_proxy.ipvs and not seen.kube_proxy.strict_arp:
         cause, remedy = _CAUSE.format("every node"), _REMEDY.format("there")
-        yield finding("StrictArpOff", seen.kube_proxy.source, cause, remedy, services=services)
+        yield finding(
+            "StrictArpOff", seen.kube_proxy.source, cause, remedy, services=services, severity=severity
+        )
 
 
 def needs_kube_proxy(snapshot: Snapshot) -> bool:

@@ -29,6 +29,9 @@ MOST_BYTES: Final = 192 * 2**20
 """Of the unpacked file."""
 MOST_MEMORY: Final = 380 * 2**20
 """For the unpacked file and the parts that are decoded. The interpreter needs about 70 MiB more."""
+LARGE: Final = "VIPRING_LARGE_BUNDLE"
+"""This variable lifts the limit on memory, and allows _LARGE_BYTES, as releases before 0.3.0 did."""
+_LARGE_BYTES: Final = 512 * 2**20
 _COST: Final = {b"{": 1000, b"[": 200, b",": 60}
 """Bytes of memory for an object, an array and a value, with room for what is computed from them."""
 _CHUNK: Final = 2**20
@@ -79,10 +82,12 @@ def read(path: Path, model: type[T]) -> T:
     except _UNDECODABLE:
         raise BundleError(f"{path}: it is no such bundle; {_ALLOWED}") from None
     left = MOST_MEMORY - len(data)
-    for part in (memoryview(each) for each in parts.values()):
+    for part in () if os.environ.get(LARGE) else map(memoryview, parts.values()):
         for at in range(0, len(part), _CHUNK):
             if (left := left - _memory(bytes(part[at : at + _CHUNK]))) < 0:
-                raise BundleError(f"{path}: too large: it would take more than 500 MB of memory; {_ALLOWED}")
+                raise BundleError(
+                    f"{path}: too large: it would take more than 500 MB of memory; {LARGE}=1 allows that"
+                )
     return _decoded(path, data, model, _header(parts))
 
 
@@ -94,10 +99,13 @@ def _unpacked(path: Path) -> bytearray:
             stream = _Peeked(gzip.GzipFile(fileobj=stream))
         wide = stream.start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
         decoder, data = codecs.getincrementaldecoder("utf-16" if wide else "utf-8-sig")(), bytearray()
+        most = _LARGE_BYTES if os.environ.get(LARGE) else MOST_BYTES
         while chunk := stream.read(_CHUNK):
             data += decoder.decode(chunk).encode()
-            if len(data) > MOST_BYTES:
-                raise BundleError(f"{path}: larger than {MOST_BYTES >> 20} MiB; {_ALLOWED}")
+            if len(data) > most:
+                raise BundleError(
+                    f"{path}: larger than {most >> 20} MiB; allowed: {_LARGE_BYTES >> 20} MiB with {LARGE}=1"
+                )
         return data
 
 

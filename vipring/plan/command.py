@@ -192,9 +192,9 @@ def plan(
     found: list[Finding] = []
     if where and installed(objects.pods.values()).namespace is not None:
         # Other objects may lead to other sessions, and other findings.
-        snapshot, unchanged = collect(where), not files and not changes
+        snapshot, unchanged = cache(partial(collect, where, where.ask_s)), not files and not changes
         planned = partial(planned, observe=cache(partial(_observe, snapshot, where, sessions=unchanged)))
-        found = about_configuration(snapshot) if unchanged else []
+        found = about_configuration(snapshot()) if unchanged else []
     result = overlaid(objects, load([*documents, *changes]), planned) if changes else planned(objects)
     # They often follow from another error, which is then the one to mend.
     (result.remarks if result.errors else result.errors).extend(result.unannounced or ())
@@ -213,10 +213,10 @@ def plan(
         raise typer.Exit(1)
 
 
-def _observe(snapshot: Snapshot, where: Where, *, sessions: bool) -> Observed:
+def _observe(snapshot: Callable[[], Snapshot], where: Where, *, sessions: bool) -> Observed:
     """What the running speakers know beyond the cluster's objects."""
     try:
-        heard, unanswered = answers(snapshot, where)
+        heard, unanswered = answers(snapshot(), where)
     except SourceError as error:
         return Observed(
             remarks=(f"the speakers cannot be asked, so BGP sessions count as established: {error}",)

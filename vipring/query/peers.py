@@ -51,7 +51,7 @@ def peers(
     kubeconfig: Kubeconfig = None,
     context: Context = None,
     namespace: Namespace = None,
-    node: str | None = typer.Option(None, "--node", help="Ask the speaker of this node alone."),
+    node: str | None = typer.Option(None, "--node", help="Show only the sessions of this node."),
     as_json: Json = False,
 ) -> None:
     """List the BGP sessions of all nodes: their state, since when, the last error, and how many routes the router was told.
@@ -61,7 +61,7 @@ def peers(
     """
     try:
         where = locate(Where(url=url, kubeconfig=kubeconfig, context=context, node=node), namespace)
-        snapshot = collect(where)
+        snapshot = collect(where, where.ask_s)
         heard, unanswered = answers(snapshot, where)
         without_peer = _without_peer(where, snapshot.table) if snapshot.table else None
     except SourceError as error:

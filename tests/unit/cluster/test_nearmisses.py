@@ -60,5 +60,7 @@ def test_what_is_right_or_another_products_is_left_alone():
         "node.kubernetes.io/instance-type",
         "node.kubernetes.io/exclude-from-external-load-balancers",
     ]
-    assert lines("Node", labels=labels) == []
+    selecting = ["loadbalancer", "load-balancer-type", "address-pool", "metal3.io/maintenance"]
+    assert lines("Node", labels=[*labels, *selecting, "metallb.io/address-pool"]) == []
+    assert lines("Service", labels=selecting) == []
     assert lines("IPAddressPool", ["vipring.io/annotations-before-migration", "vipring.io/ping"]) == []

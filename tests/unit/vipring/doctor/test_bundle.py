@@ -170,6 +170,14 @@ def test_a_file_is_unpacked_only_up_to_a_limit(saved, monkeypatch):
     assert "larger than 1 MiB" in refusal(["doctor"], saved)
 
 
+def test_a_variable_lifts_the_limits(saved, monkeypatch):
+    monkeypatch.setattr(bundlefile, "MOST_BYTES", 10)
+    monkeypatch.setattr(bundlefile, "MOST_MEMORY", 10)
+    assert bundlefile.LARGE in refusal(["doctor"], saved)
+    monkeypatch.setenv(bundlefile.LARGE, "1")
+    assert bundle.read(saved).snapshot.speakers
+
+
 def test_a_bundle_with_the_most_lines_of_logs_is_read(saved):
     line = json.dumps({f"field{number}": "value" for number in range(12)}, separators=(",", ":"))
     tree = json.loads(gzip.decompress(saved.read_bytes())) | {"logs": {"n1": [line] * LOG_LINES}}

@@ -130,6 +130,10 @@ def test_strict_arp_in_the_config_map(settings, faulty):
     proxy = facts.configured_proxy("there", files)
     assert ids(kube_proxy=proxy) == ["StrictArpOff"] * faulty
     assert ids(snapshot(routed=1), kube_proxy=proxy) == []
+    known = CLUSTER
+    for each in CLUSTER.speakers:
+        known = with_status(known, each.node, responder=replace(each.status.responder, kernel_answers=False))
+    assert ids(known, kube_proxy=proxy) == [], "the speakers' kernels know better"
 
 
 @pytest.mark.parametrize(
