@@ -138,7 +138,9 @@ class Allocator:
         if use is not None and use.users.get(service) == terms:
             return
         if self._pools.find(address) is None:
-            raise AllocationError(f"{listed([address], self.source)} is not allowed in config")
+            raise AllocationError(
+                f"{listed([address], self.source)} is not allowed in config", code=PendingCode.NOT_IN_POOL
+            )
         if use is not None:
             _check_terms(use, service, address, terms, self.source)
         other = None if address in self._shows.get(service, ()) else self._bar(service, address, terms)

@@ -10,6 +10,7 @@ class PendingCode(StrEnum):
 
     UNKNOWN_POOL = "unknownPool"
     POOL_EXHAUSTED = "poolExhausted"
+    NOT_IN_POOL = "notInPool"
     OTHER = "other"
 
 

@@ -49,7 +49,7 @@ def _unshared(other: str, keys: tuple[str, str], theirs: tuple[str, str], annota
     if key != their_key:
         return f'the sharing keys differ, "{shown(key)}" and "{shown(their_key)}"'
     if backend and their_backend:
-        return "externalTrafficPolicy is Local, and the selectors differ"
+        return "externalTrafficPolicy is Local, and the selectors differ; use Cluster for both, or separate addresses"
     return "externalTrafficPolicy is Local for one of them only"
 
 

@@ -63,7 +63,7 @@ class Cluster:
         )
 
     def _add(self, number):
-        address, keys = str(IPv4Address("198.19.0.0") + number), (f"team-{number % 40}/web-{number}",)
+        address, keys = str(IPv4Address("198.19.1.0") + number), (f"team-{number % 40}/web-{number}",)
         if self.routed and number % self.routed == 0:
             address = str(IPv4Address("198.19.128.0") + number)
             first = tuple(sorted(self.alive)[:RANKED])

@@ -99,7 +99,7 @@ def why_nobody(problem: str | None, endpoints: int) -> str:
         return "no valid L2Advertisement or BGPAdvertisement selects its pool and the Service"
     if problem == "noPeers":
         return "no BGP peer gets its route; check the peers' node selectors and address families, and the advertisement's peers"
-    return "no node that may announce it runs a live speaker"
+    return "no node with a live speaker may announce it"
 
 
 def pooled_addresses(decider: DecisionState, key: str) -> list[Address]:
@@ -221,6 +221,7 @@ def _notes(
     for address, problem in problems.items():
         if problem is not None and not all(problems.values()):
             yield f"nobody announces {address}: {why_nobody(problem, len(decider.endpoints(key)))}"
+    yield from _pods_not_selected(decider, key)
     if (why := decider.why_no_next_hops()) and any(map(decider.goes_everywhere, addresses)):
         yield why
     for address in addresses:
@@ -234,6 +235,27 @@ def _notes(
                 f"{owner} goes on announcing {address} in spite of its label {MAINTENANCE_LABEL}: a speaker in the ring does "
                 "not know the label (MetalLB's, or an earlier vipring)"
             )
+
+
+def _pods_not_selected(decider: DecisionState, key: str) -> Iterable[str]:
+    """A sentence if nobody announces a Service of policy Local, because no advertisement selects a node of its Pods."""
+    service = decider.services.get(key)
+    if service is None or service.spec.external_traffic_policy != "Local":
+        return
+    ready = (each for each in decider.endpoints(key) if each.conditions.ready is not False)
+    nodes = sorted({each.node_name for each in ready if each.node_name})
+    for address in decider.announced_for(key):
+        if not nodes or address_problem(decider, key, address) != "noCandidate":
+            continue
+        excluded = (
+            decider.ranking(address).excluded if decider.is_elected(address) else decider.everywhere(address)
+        )
+        if all(excluded.get(node) == Reason.NO_MATCHING_ADVERTISEMENT for node in nodes):
+            yield (
+                f"externalTrafficPolicy is Local, and the advertisement's nodeSelectors select no node of its Pods ({_few(nodes)}). "
+                "Select one of them, run a Pod on a selected node, or use Cluster"
+            )
+            return
 
 
 def _announced_for_others(decider: DecisionState, key: str) -> list[str]:

@@ -157,7 +157,7 @@ def test_a_missing_configuration(written, missing):
         (ONE, service(annotations={POOL: "address is left"}), "unknownPool"),
         (ONE, dual(policy="SingleStack", first=6), "other"),
         (ONE, dual(policy="SingleStack", first=6, annotations={POOL: "p"}), "other"),
-        (ONE, service(loadBalancerIP="198.18.9.9"), "other"),
+        (ONE, service(loadBalancerIP="198.18.9.9"), "notInPool"),
     ],
 )
 def test_why_a_service_is_pending(config, waiting, code):

@@ -15,7 +15,7 @@ from speaker.status import ESTABLISHED, AddressStatus, ServiceDiagnosis, Speaker
 from vipring.health.announcements import by_owner
 from vipring.health.catalog import Finding, finding
 from vipring.health.sentences import missing
-from vipring.health.snapshot import Snapshot, seconds_between
+from vipring.health.snapshot import ResourceFacts, Snapshot, seconds_between
 from vipring.health.speakers import FIRST_S, WAITING_S, conditions
 from vipring.health.spreading import shares_by_address
 from vipring.health.words import WAIT, counted, grouped, named
@@ -314,12 +314,23 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
             remedy = (
                 "read the controller's log, and check its right to services/status and any admission webhook"
             )
+        elif problem == "noMatchingAdvertisement" and (stray := _naming_unknown_pool(snapshot)):
+            cause = (
+                f"{missing(first, table, snapshot.namespace)}; "
+                f"{stray.kind} {stray.name} names {few(stray.unknown_pools)}, but there is no such pool"
+            )
+            remedy = f"put {few(first.pools) or 'its pool'} into spec.ipAddressPools of an advertisement"
         elif services[0].problem:
             cause = missing(first, table, snapshot.namespace)
         else:
             cause = why_nobody(problem, first.endpoints)
         example = f"for example {keys[0]}: " if len(keys) > 1 else ""
         yield finding(kind, what, example + cause, remedy, services=keys, severity="note" if empty else None)
+
+
+def _naming_unknown_pool(snapshot: Snapshot) -> ResourceFacts | None:
+    own = (each for each in snapshot.resources if each.namespace == snapshot.namespace)
+    return next((each for each in own if each.unknown_pools), None)
 
 
 def _remedy(snapshot: Snapshot, diagnosis: ServiceDiagnosis) -> str:

@@ -104,6 +104,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "ClassNotServed": Kind("note", caveat="a Service has no address"),
     "PoolOutsideSubnet": Kind("note", caveat="clients may not reach a pool"),
     "BgpPoolInSubnet": Kind("note", caveat="hosts in the nodes' subnet cannot reach a pool"),
+    "ExternalIpNotAnnounced": Kind("note", caveat="an external IP is not announced"),
     "MisspeltKey": Kind("note", subject=_CONFIG, caveat="an annotation or label is ignored"),
     "NodeWithoutSpeaker": Kind("note", subject=_SPEAKER, caveat="a node has no speaker"),
     "OtherProxy": Kind("note", ("RelayUnavailable",), subject=_RING, caveat=_NO_RELAY),

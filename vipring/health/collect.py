@@ -247,15 +247,19 @@ class Collector:
 
     async def _list_resources(self) -> None:
         """Those of a namespace with other speakers belong to another installation."""
-        found: list[ResourceFacts] = []
+        every: list[tuple[str, Resource]] = []
         for kind in (POOL, L2_ADVERTISEMENT, BGP_ADVERTISEMENT, PEER):
             listed, _ = await if_there(self.client.list(kind.path(), Resource)) or ([], "")
-            found += (objects.resource_facts(kind.name, each.metadata) for each in listed)
+            every += ((kind.name, each) for each in listed)
+        found = [*objects.resources_facts(every)]
         own = self._where.namespace
         others = {each.namespace for each in found} - {own}
         unread = {namespace for namespace in others if not await pods.speakers(self.client, namespace)}
         self._resources = tuple(
-            each for each in found if each.namespace in unread or (each.namespace == own and each.near_misses)
+            each
+            for each in found
+            if each.namespace in unread
+            or (each.namespace == own and (each.near_misses or each.unknown_pools))
         )
 
     async def _list_services(self) -> None:

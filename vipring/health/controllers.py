@@ -27,6 +27,10 @@ _NO_ADDRESS: Final = "no new Service gets an address"
 _PENDING: Final = {
     "unknownPool": ("UnknownPool", "correct the annotation metallb.io/address-pool, or create the pool"),
     "poolExhausted": ("PoolExhausted", "extend the pool, or free an address"),
+    "notInPool": (
+        "ServicePending",
+        "no pool gives out the address that it asks for: correct loadBalancerIP or metallb.io/loadBalancerIPs, or extend a pool",
+    ),
 }
 """The finding and the remedy for a code of the controller."""
 _OTHER: Final = ("ServicePending", "see `vipring explain {}`")

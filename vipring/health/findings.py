@@ -39,6 +39,8 @@ CHECKS: Final[tuple[Check, ...]] = (
     mistakes.check_near_misses,
     mistakes.check_classes,
     mistakes.check_subnets,
+    mistakes.check_subnet_ends,
+    mistakes.check_external_ips,
     mistakes.check_unused,
     mistakes.check_taints,
     speakers.check_speakers,

@@ -57,6 +57,46 @@ def check_subnets(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding("BgpPoolInSubnet", f"pool {pool}", cause, remedy, services=keys)
 
 
+def check_subnet_ends(snapshot: Snapshot) -> Iterator[Finding]:
+    """Layer 2 addresses that are the network or broadcast address of the nodes' IPv4 subnet."""
+    subnets = [each for each in subnets_of(snapshot.heard().values()) if each.version == 4]
+    ends = {
+        str(address): f"the {name} address of the nodes' subnet {subnet}"
+        for subnet in subnets
+        for name, address in (("network", subnet[0]), ("broadcast", subnet[-1]))
+        if subnet.num_addresses > 2
+    }
+    for row in snapshot.table.addresses if snapshot.table else ():
+        if row.elected and row.services and row.address in ends:
+            yield finding(
+                "PoolOutsideSubnet",
+                f"pool {row.pool}",
+                f"{row.address} is {ends[row.address]}, which clients may not accept as a host's",
+                "write the pool as a range FIRST-LAST without that address",
+                services=row.services,
+            )
+
+
+def check_external_ips(snapshot: Snapshot) -> Iterator[Finding]:
+    """Addresses in spec.externalIPs of vipring's Services that are neither a Service's nor a Node's."""
+    having = [each for each in snapshot.services if each.external_ips]
+    if not having or snapshot.table is None:
+        return
+    rows = snapshot.table.addresses
+    ours = {key for row in rows for key in row.services}
+    answered = {parse(each.address) for each in rows} | {parse(each.address) for each in snapshot.nodes}
+    for each in having:
+        silent = [text for text in each.external_ips if parse(text) not in answered]
+        if silent and each.key in ours:
+            yield finding(
+                "ExternalIpNotAnnounced",
+                named("Service", [each.key]),
+                f"vipring does not announce {few(silent)}, because it ignores spec.externalIPs",
+                "unless something else brings that traffic to the nodes, use the annotation metallb.io/loadBalancerIPs instead",
+                services=[each.key],
+            )
+
+
 def check_classes(snapshot: Snapshot) -> Iterator[Finding]:
     """Services without an address that are not vipring's, by their class."""
     classes = {each.pod.lb_class for each in snapshot.controllers}

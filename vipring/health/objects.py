@@ -5,9 +5,12 @@ Annotations, arguments and variables stay out, because they can hold secrets.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+
+import msgspec
 
 from cluster.annotations import POOL_ANNOTATIONS, SPREAD, bad_flags, first_annotation
+from cluster.config.resources.kinds import POOL, Resource
 from cluster.nearmisses import near_misses
 from cluster.objects import Object, ObjectMeta, Service, ServiceSpec
 from speaker.ring.compatibility import speaker_of
@@ -24,9 +27,10 @@ from vipring.kube.scheduling import PlacedNode, Placement
 
 
 class RangedSpec(ServiceSpec, frozen=True):
-    """Service.spec with the clients that may connect."""
+    """Service.spec with the clients that may connect, and the addresses that no load balancer manages."""
 
     load_balancer_source_ranges: list[str] | None = None
+    external_ips: list[str] | None = msgspec.field(default=None, name="externalIPs")
 
 
 class DatedService(Service, frozen=True):
@@ -136,6 +140,7 @@ def service_facts(service: DatedService) -> ServiceFacts:
         near_misses=tuple(near_misses("Service", service.metadata)),
         pool=first_annotation(service, POOL_ANNOTATIONS)[1],
         has_hostname=any(not each.ip for each in service.status.load_balancer.ingress),
+        external_ips=tuple(service.spec.external_ips or ()),
     )
 
 
@@ -143,6 +148,16 @@ def resource_facts(kind: str, metadata: ObjectMeta) -> ResourceFacts:
     """A metallb.io resource."""
     missed = tuple(near_misses(kind, metadata))
     return ResourceFacts(kind=kind, namespace=metadata.namespace, name=metadata.name, near_misses=missed)
+
+
+def resources_facts(listed: Sequence[tuple[str, Resource]]) -> Iterator[ResourceFacts]:
+    """All metallb.io resources, each given with its kind."""
+    pools = {each.metadata.key for kind, each in listed if kind == POOL.name}
+    for kind, each in listed:
+        names = each.spec.get("ipAddressPools")
+        named = map(str, names) if isinstance(names, list) else ()
+        unknown = tuple(name for name in named if f"{each.metadata.namespace}/{name}" not in pools)
+        yield msgspec.structs.replace(resource_facts(kind, each.metadata), unknown_pools=unknown)
 
 
 def daemon_set_facts(daemons: DaemonSet) -> DaemonSetFacts:

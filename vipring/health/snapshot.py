@@ -114,15 +114,18 @@ class ServiceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """The pool that its annotation asks for."""
     has_hostname: bool = False
     """Its status has a host name, as from a cloud's load balancer."""
+    external_ips: tuple[str, ...] = ()
 
 
 class ResourceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A metallb.io resource that has near misses, or is in a namespace without speakers."""
+    """A metallb.io resource that has near misses or unknown pools, or is in a namespace without speakers."""
 
     kind: str = ""
     namespace: str = ""
     name: str = ""
     near_misses: tuple[str, ...] = ()
+    unknown_pools: tuple[str, ...] = ()
+    """The names in an advertisement's ipAddressPools that no pool of its namespace has."""
 
 
 class DaemonSetFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

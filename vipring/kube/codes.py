@@ -33,6 +33,7 @@ _UNREADY: Final = {
 _PENDING: Final = {
     "unknown pool": "unknownPool",
     r"^no available IPs(?!:| in pool \S+:)|address is left": "poolExhausted",
+    "is not allowed in config$": "notInPool",
 }
 
 
@@ -67,6 +68,6 @@ def is_refused(config: speaker.ConfigStatus | controller.ConfigStatus) -> bool:
 
 
 def pending(status: controller.ControllerStatus, service: str) -> str:
-    """Why a Service in `pending` has no address: unknownPool, poolExhausted or other."""
+    """Why a Service in `pending` has no address: unknownPool, poolExhausted, notInPool or other."""
     by_text = (code for pattern, code in _PENDING.items() if re.search(pattern, status.pending[service]))
     return status.pending_codes.get(service) or next(by_text, "other")

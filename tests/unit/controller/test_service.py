@@ -181,7 +181,7 @@ def test_two_local_services_share_only_with_the_same_selector(allocator: Allocat
     assert (
         third.error
         == 'can\'t change sharing key for "default/c", address also in use by default/a,default/b: '
-        "externalTrafficPolicy is Local, and the selectors differ"
+        "externalTrafficPolicy is Local, and the selectors differ; use Cluster for both, or separate addresses"
     )
 
 

@@ -86,7 +86,7 @@ def test_one_event_says_that_nobody_announces_a_service_any_more() -> None:
             [l2("serviceSelectors: [{matchLabels: {app: other}}]")],
             "no valid L2Advertisement or BGPAdvertisement selects",
         ),
-        ([l2(RACK)], "no node that may announce it"),
+        ([l2(RACK)], "no node with a live speaker may announce it"),
         ([bgp()], "no BGP peer gets its route"),
         ([bgp(), peer(RACK)], "no BGP peer gets its route"),
         ([bgp("peers: [another]"), peer()], "no BGP peer gets its route"),

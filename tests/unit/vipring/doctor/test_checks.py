@@ -193,7 +193,7 @@ def test_an_address_that_only_one_node_can_announce():
     [("nodeDead", 3, True), ("nodeDead", 2, False), ("speakerLeft", 9, False), ("stalled", 9, False)],
 )
 def test_only_repeated_failures_are_flapping(cause, count, flaps):
-    move = Move(at=1, address="198.19.0.0", services=(SERVICE,), previous="n1", owner="n2", cause=cause)
+    move = Move(at=1, address="198.19.1.0", services=(SERVICE,), previous="n1", owner="n2", cause=cause)
     moves = facts.unplanned_moves(Timeline(since=0, until=2, moves=(move,) * count))
     assert ids(flapping=moves) == ["AddressFlapping"] * flaps
 

@@ -4,11 +4,12 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from cluster.config.resources.kinds import Resource
 from speaker.status import AddressStatus, ApiStatus, BfdFault, ConfigStatus, RelayStatus, Unready
 from tests.clusters import ROUTER, snapshot
 from tests.unit.vipring.health.test_findings import ALL, ago, each_of, leader_says, says, told, unserved
 from vipring.health.findings import findings
-from vipring.health.objects import DaemonSet, node_facts
+from vipring.health.objects import DaemonSet, DatedService, node_facts, resources_facts, service_facts
 from vipring.health.overview import overview
 from vipring.health.snapshot import NodeFacts, ResourceFacts, ServiceFacts
 from vipring.kube.scheduling import PlacedNode
@@ -61,6 +62,52 @@ def test_a_resource_in_another_namespace_explains_only_what_waits_for_it():
     assert stray(quiet, "BGPPeer") == [("error", "ServiceNotAnnounced"), ("note", "WrongNamespace")]
     empty = says(unserved(snapshot(3, 0), "noConfig", "a/b"), *ALL, config=ConfigStatus(False, False))
     assert stray(empty, "IPAddressPool") == [("error", "WrongNamespace")]
+
+
+@pytest.mark.parametrize(
+    ("address", "name"), [("198.18.0.0", "network"), ("198.18.255.255", "broadcast"), ("198.18.7.0", None)]
+)
+def test_the_ends_of_the_subnet_are_no_host_addresses(address, name):
+    row = AddressStatus(address, ("a/b",), "wide", elected=True, owner="n1")
+    found = [each for each in findings(with_row(snapshot(), row)) if each.id == "PoolOutsideSubnet"]
+    assert [(each.severity, f"the {name} address" in each.cause) for each in found] == [
+        ("note", True)
+    ] * bool(name)
+
+
+def test_an_external_ip_is_noted_unless_somebody_answers_for_it():
+    known = replace(snapshot(), nodes=(NodeFacts(name="n1", address="198.18.0.11", ready="True"),))
+    row = known.table.addresses[0]
+
+    def having(address, key=row.services[0]):
+        facts = service_facts(msgspec.convert({"spec": {"externalIPs": [address]}}, DatedService))
+        return told(replace(known, services=(replace(facts, key=key, addresses=(row.address,)),)))
+
+    assert having("198.18.9.92") == [("note", "ExternalIpNotAnnounced")]
+    assert having(row.address) == having("198.18.0.11") == having("198.18.9.92", "not/ours") == []
+
+
+def test_an_advertisement_of_an_unknown_pool_is_named_when_a_service_lacks_one():
+    def resource(name, **spec):
+        return msgspec.convert(
+            {"metadata": {"namespace": "metallb-system", "name": name}, "spec": spec}, Resource
+        )
+
+    listed = [
+        ("IPAddressPool", resource("other")),
+        ("L2Advertisement", resource("odd", ipAddressPools=7)),
+        ("L2Advertisement", resource("lan", ipAddressPools=["other", "first-pool"])),
+    ]
+    known = replace(snapshot(), resources=tuple(resources_facts(listed)))
+    assert findings(known) == []
+    (found,) = findings(unserved(known, "noMatchingAdvertisement", "a/b"))
+    assert found.cause.endswith("L2Advertisement lan names first-pool, but there is no such pool")
+    assert "spec.ipAddressPools" in found.remedy
+
+
+def test_a_requested_address_outside_the_pools_has_a_remedy():
+    (found,) = findings(leader_says(snapshot(), pending={"a/b": "x"}, pending_codes={"a/b": "notInPool"}))
+    assert (found.id, "correct loadBalancerIP" in found.remedy) == ("ServicePending", True)
 
 
 GPU = {"key": "gpu", "value": "yes", "effect": "NoSchedule"}

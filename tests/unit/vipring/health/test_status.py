@@ -194,7 +194,7 @@ def test_watch_prints_a_line_for_each_change_until_ctrl_c(tmp_path) -> None:
 
 def test_explain_takes_an_address(tmp_path) -> None:
     with served(cluster(), tmp_path) as api:
-        known, unknown = run(api, "explain", "198.19.0.2"), run(api, "explain", "198.19.0.99")
-    assert "198.19.0.2 belongs to team-2/web-2" in known.stderr
+        known, unknown = run(api, "explain", "198.19.1.2"), run(api, "explain", "198.19.1.99")
+    assert "198.19.1.2 belongs to team-2/web-2" in known.stderr
     assert unknown.exit_code == 1
-    assert "no Service has 198.19.0.99" in unknown.stderr
+    assert "no Service has 198.19.1.99" in unknown.stderr

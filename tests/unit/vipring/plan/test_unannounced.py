@@ -57,7 +57,7 @@ BROKEN = [
         [pool(), l2("serviceSelectors: [{matchLabels: {a: z}}]")],
         "no valid L2Advertisement or BGPAdvertisement",
     ),
-    ([pool(), l2(rack(9))], "no node that may announce it"),
+    ([pool(), l2(rack(9))], "no node with a live speaker may announce it"),
     ([pool(), bgp()], "no BGP peer"),
     ([pool(), bgp(), peer(rack(9))], "no BGP peer"),
     ([pool(), bgp(rack(1)), peer(rack(2))], "no BGP peer"),

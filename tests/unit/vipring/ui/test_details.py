@@ -103,7 +103,7 @@ async def test_a_node_has_its_own_addresses_neighbours_sessions_and_findings():
     ids=["listed", "newer than the list", "not listed"],
 )
 def test_a_service_counts_as_deleted_only_if_that_is_known(changes, deleted):
-    lane = AddressHistory("198.19.0.0", ("default/gone", "team-0/web-0"), ())
+    lane = AddressHistory("198.19.1.0", ("default/gone", "team-0/web-0"), ())
     timeline = Timeline(since=0, until=1, addresses=(lane,))
     assert history(timeline, existing(replace(snapshot(), **changes))).deleted == deleted
 
