@@ -329,8 +329,7 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _naming_unknown_pool(snapshot: Snapshot) -> ResourceFacts | None:
-    own = (each for each in snapshot.resources if each.namespace == snapshot.namespace)
-    return next((each for each in own if each.unknown_pools), None)
+    return next((each for each in snapshot.resources if each.is_read and each.unknown_pools), None)
 
 
 def _remedy(snapshot: Snapshot, diagnosis: ServiceDiagnosis) -> str:

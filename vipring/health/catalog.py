@@ -48,7 +48,7 @@ _SPEAKER: Final = Subject.RING | Subject.BGP
 _BGP: Final = Subject.BGP
 _CONFIG: Final = Subject.CONFIG
 _ALL: Final = _SPEAKER | _CONFIG
-_NO_RELAY: Final = "without the relay a move resets connections and a failover takes longer"
+NO_RELAY: Final = "without the relay a move resets connections and a failover takes longer"
 _OF_NO_API: Final = ("SpeakerNotReady", "ControllerNotReady", "NoLeader")
 _OF_A_CUT: Final = ("TwoOwners", "AddressNotAnnounced", "AddressConflict")
 
@@ -75,7 +75,7 @@ CATALOG: Final[dict[str, Kind]] = {
         caveat="a resource is ignored",
     ),
     "ConfigRefused": Kind("warning", subject=_ALL),
-    "ConfigMissing": Kind("error", subject=_CONFIG),
+    "ConfigMissing": Kind("error", subject=_CONFIG, caveat="there is no pool"),
     "LinkCheckFailed": Kind("warning", ("AddressNotAnnounced", "InterfaceMissing"), subject=_RING),
     "InterfaceMissing": Kind("error", ("AddressNotAnnounced",)),
     "SpeakerSilent": Kind("warning", subject=_SPEAKER),
@@ -91,12 +91,12 @@ CATALOG: Final[dict[str, Kind]] = {
     "SpeakerNotReady": Kind("warning", subject=_SPEAKER),
     "UnknownPool": Kind("error"),
     "PoolExhausted": Kind("error"),
-    "ServicePending": Kind("error"),
+    "ServicePending": Kind("error", caveat="a Service lacks an address"),
     "AddressConflict": Kind("error", ("ConnectionFailed",)),
     "TwoOwners": Kind("error"),
-    "NoEndpoints": Kind("error"),
+    "NoEndpoints": Kind("error", caveat="a Service has no Pods"),
     "ServiceNotAnnounced": Kind("error"),
-    "AddressNotAnnounced": Kind("error"),
+    "AddressNotAnnounced": Kind("error", caveat="a router lacks some routes"),
     "ConnectionFailed": Kind("error"),
     "AddressFlapping": Kind("warning"),
     "AnnotationIgnored": Kind("warning", subject=_CONFIG),
@@ -104,13 +104,14 @@ CATALOG: Final[dict[str, Kind]] = {
     "ClassNotServed": Kind("note", caveat="a Service has no address"),
     "PoolOutsideSubnet": Kind("note", caveat="clients may not reach a pool"),
     "BgpPoolInSubnet": Kind("note", caveat="hosts in the nodes' subnet cannot reach a pool"),
+    "NodeAddressInPool": Kind("note", caveat="an address cannot fail over"),
     "ExternalIpNotAnnounced": Kind("note", caveat="an external IP is not announced"),
     "MisspeltKey": Kind("note", subject=_CONFIG, caveat="an annotation or label is ignored"),
     "NodeWithoutSpeaker": Kind("note", subject=_SPEAKER, caveat="a node has no speaker"),
-    "OtherProxy": Kind("note", ("RelayUnavailable",), subject=_RING, caveat=_NO_RELAY),
-    "RelayUnavailable": Kind("note", subject=_RING, caveat=_NO_RELAY),
-    "RelayOff": Kind("note", subject=_RING, caveat=_NO_RELAY),
-    "AddressUnprotected": Kind("note", caveat=_NO_RELAY),
+    "OtherProxy": Kind("note", ("RelayUnavailable",), subject=_RING, caveat=NO_RELAY),
+    "RelayUnavailable": Kind("note", subject=_RING, caveat=NO_RELAY),
+    "RelayOff": Kind("note", subject=_RING, caveat=NO_RELAY),
+    "AddressUnprotected": Kind("note", caveat=NO_RELAY),
     "SpeakerNotTolerated": Kind("note", subject=_RING),
     "ConfigUnused": Kind("note", subject=_CONFIG),
     "CpuLimit": Kind("warning"),

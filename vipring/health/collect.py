@@ -18,13 +18,13 @@ import anyio
 from anyio.abc import TaskGroup
 from msgspec.structs import replace
 
-from cluster.config.resources.kinds import BGP_ADVERTISEMENT, L2_ADVERTISEMENT, PEER, POOL, Resource
 from cluster.errors import ClusterError
 from controller.status import ControllerStatus
 from speaker.status import BRIEF, TABLE, SpeakerStatus
 from vipring.health import objects
 from vipring.health.answers import as_brief, as_table, current_pods, has_changed, teller
 from vipring.health.installation import check_sight
+from vipring.health.resources import read_resources
 from vipring.health.snapshot import (
     RESOURCES,
     Controller,
@@ -43,7 +43,6 @@ from vipring.kube.client import (
     Survey,
     Where,
     fetch_status,
-    if_there,
     proxied,
 )
 from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, Silence
@@ -110,6 +109,7 @@ class Collector:
         self._services_listed = ""
         self._daemon_sets: list[objects.DaemonSet] = []
         self._resources: tuple[ResourceFacts, ...] = ()
+        self._config_namespace = ""
 
     async def snapshot(self) -> Snapshot:
         """The cluster as of now. What cannot be had is said in the snapshot, and nothing is raised."""
@@ -162,6 +162,7 @@ class Collector:
             services_listed=self._services_listed,
             daemon_sets=tuple(map(objects.daemon_set_facts, self._daemon_sets)),
             resources=self._resources,
+            config_namespace=self._config_namespace,
             unread=dict(self._unread),
         )
 
@@ -246,21 +247,10 @@ class Collector:
         self._nodes = tuple(objects.node_facts(each, self._daemon_sets) for each in self._listed_nodes)
 
     async def _list_resources(self) -> None:
-        """Those of a namespace with other speakers belong to another installation."""
-        every: list[tuple[str, Resource]] = []
-        for kind in (POOL, L2_ADVERTISEMENT, BGP_ADVERTISEMENT, PEER):
-            listed, _ = await if_there(self.client.list(kind.path(), Resource)) or ([], "")
-            every += ((kind.name, each) for each in listed)
-        found = [*objects.resources_facts(every)]
-        own = self._where.namespace
-        others = {each.namespace for each in found} - {own}
-        unread = {namespace for namespace in others if not await pods.speakers(self.client, namespace)}
-        self._resources = tuple(
-            each
-            for each in found
-            if each.namespace in unread
-            or (each.namespace == own and (each.near_misses or each.unknown_pools))
-        )
+        await self._questions["/pods"].done.wait()
+        if self.pods:
+            self._config_namespace, name = self.pods[0].config_map
+            self._resources = await read_resources(self.client, self._config_namespace, name)
 
     async def _list_services(self) -> None:
         began = _now()
@@ -460,6 +450,5 @@ def answers(snapshot: Snapshot, where: Where) -> Survey:
             or silent
             or f"no running speaker{on} in namespace {where.namespace}"
         )
-    return Survey(
-        heard, {each.node: each.silence or "its Pod does not run" for each in named if each.status is None}
-    )
+    silent_ones = (each for each in named if each.status is None and each.pod and each.pod.scheduled)
+    return Survey(heard, {each.node: each.silence or "its Pod does not run" for each in silent_ones})

@@ -40,6 +40,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     mistakes.check_classes,
     mistakes.check_subnets,
     mistakes.check_subnet_ends,
+    mistakes.check_node_addresses,
     mistakes.check_external_ips,
     mistakes.check_unused,
     mistakes.check_taints,

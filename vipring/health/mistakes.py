@@ -77,6 +77,20 @@ def check_subnet_ends(snapshot: Snapshot) -> Iterator[Finding]:
             )
 
 
+def check_node_addresses(snapshot: Snapshot) -> Iterator[Finding]:
+    """Services that got a Node's own address. With a single node, that is a common choice."""
+    nodes = {each.address: each.name for each in snapshot.nodes}
+    for row in snapshot.table.addresses if snapshot.table and len(nodes) > 1 else ():
+        if row.services and row.address in nodes:
+            yield finding(
+                "NodeAddressInPool",
+                f"pool {row.pool}",
+                f"{row.address} is the own address of node {nodes[row.address]}, so it cannot fail over",
+                "unless that is meant, take the nodes' addresses out of the pool",
+                services=row.services,
+            )
+
+
 def check_external_ips(snapshot: Snapshot) -> Iterator[Finding]:
     """Addresses in spec.externalIPs of vipring's Services that are neither a Service's nor a Node's."""
     having = [each for each in snapshot.services if each.external_ips]
@@ -122,15 +136,16 @@ def check_namespaces(snapshot: Snapshot) -> Iterator[Finding]:
     """Resources in a namespace that nobody reads. They are an error if a Service waits for such an object."""
     stray: dict[str, list[ResourceFacts]] = {}
     for each in snapshot.resources:
-        if each.namespace != snapshot.namespace:
+        if not each.is_read:
             stray.setdefault(each.namespace, []).append(each)
+    home = snapshot.config_namespace or snapshot.namespace
     for namespace, resources in stray.items():
         waiting = _waiting_for(snapshot, resources)
         yield finding(
             "WrongNamespace",
             few(f"{each.kind} {namespace}/{each.name}" for each in resources),
-            f"nobody reads namespace {namespace}: controller and speakers read only {snapshot.namespace}",
-            f"apply the file again with `namespace: {snapshot.namespace}`, and delete what is in {namespace}",
+            f"nobody reads namespace {namespace}: controller and speakers read only {home}",
+            f"apply the file again with `namespace: {home}`, and delete what is in {namespace}",
             services=waiting,
             severity="error" if waiting else None,
         )

@@ -5,21 +5,19 @@ Annotations, arguments and variables stay out, because they can hold secrets.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 import msgspec
 
 from cluster.annotations import POOL_ANNOTATIONS, SPREAD, bad_flags, first_annotation
-from cluster.config.resources.kinds import POOL, Resource
 from cluster.nearmisses import near_misses
-from cluster.objects import Object, ObjectMeta, Service, ServiceSpec
+from cluster.objects import Object, Service, ServiceSpec
 from speaker.ring.compatibility import speaker_of
 from vipring.health.snapshot import (
     DaemonSetFacts,
     NodeFacts,
     PodFacts,
     PortFacts,
-    ResourceFacts,
     ServiceFacts,
 )
 from vipring.kube.pods import DatedMeta, RunningPod
@@ -85,6 +83,7 @@ def pod_facts(pod: RunningPod, *, speaker: bool) -> PodFacts:
         image=container.image if container is not None else "",
         metallb=speaker and pod.runs_metallb,
         port=pod.http_port,
+        scheduled=bool(pod.spec.node_name),
         lb_class=(container.flags.get("lb-class") or "") if container is not None else None,
     )
 
@@ -142,22 +141,6 @@ def service_facts(service: DatedService) -> ServiceFacts:
         has_hostname=any(not each.ip for each in service.status.load_balancer.ingress),
         external_ips=tuple(service.spec.external_ips or ()),
     )
-
-
-def resource_facts(kind: str, metadata: ObjectMeta) -> ResourceFacts:
-    """A metallb.io resource."""
-    missed = tuple(near_misses(kind, metadata))
-    return ResourceFacts(kind=kind, namespace=metadata.namespace, name=metadata.name, near_misses=missed)
-
-
-def resources_facts(listed: Sequence[tuple[str, Resource]]) -> Iterator[ResourceFacts]:
-    """All metallb.io resources, each given with its kind."""
-    pools = {each.metadata.key for kind, each in listed if kind == POOL.name}
-    for kind, each in listed:
-        names = each.spec.get("ipAddressPools")
-        named = map(str, names) if isinstance(names, list) else ()
-        unknown = tuple(name for name in named if f"{each.metadata.namespace}/{name}" not in pools)
-        yield msgspec.structs.replace(resource_facts(kind, each.metadata), unknown_pools=unknown)
 
 
 def daemon_set_facts(daemons: DaemonSet) -> DaemonSetFacts:

@@ -48,6 +48,7 @@ class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     port: int | None = None
     lb_class: str | None = None
     """Its --lb-class. Null in a snapshot from before 0.3.0."""
+    scheduled: bool = True
 
 
 class Speaker(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -118,11 +119,12 @@ class ServiceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
 
 
 class ResourceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A metallb.io resource that has near misses or unknown pools, or is in a namespace without speakers."""
+    """A resource or ConfigMap that has near misses or unknown pools, or is in a namespace that no speaker reads."""
 
     kind: str = ""
     namespace: str = ""
     name: str = ""
+    is_read: bool = True
     near_misses: tuple[str, ...] = ()
     unknown_pools: tuple[str, ...] = ()
     """The names in an advertisement's ipAddressPools that no pool of its namespace has."""
@@ -161,6 +163,8 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     services_listed: str = ""
     daemon_sets: tuple[DaemonSetFacts, ...] = ()
     resources: tuple[ResourceFacts, ...] = ()
+    config_namespace: str = ""
+    """Where the processes read their configuration. A flag can make that differ from `namespace`."""
     unread: dict[str, str] = {}
     inspection: Inspection | None = None
     """Only `vipring doctor` adds it."""

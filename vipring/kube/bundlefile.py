@@ -82,7 +82,7 @@ def read(path: Path, model: type[T]) -> T:
     except _UNDECODABLE:
         raise BundleError(f"{path}: it is no such bundle; {_ALLOWED}") from None
     left = MOST_MEMORY - len(data)
-    for part in () if os.environ.get(LARGE) else map(memoryview, parts.values()):
+    for part in (memoryview(each) for each in parts.values() if not os.environ.get(LARGE)):
         for at in range(0, len(part), _CHUNK):
             if (left := left - _memory(bytes(part[at : at + _CHUNK]))) < 0:
                 raise BundleError(

@@ -109,6 +109,13 @@ class RunningPod(Pod, frozen=True):
         return next((int(port) for port in ports if re.fullmatch("[0-9]{1,5}", port)), None)
 
     @property
+    def config_map(self) -> tuple[str, str]:
+        """The namespace of a speaker's configuration, and the name of its ConfigMap."""
+        found = speaker_of(self) or Container()
+        namespace = found.flags.get("namespace") or found.variable("METALLB_NAMESPACE")
+        return namespace or self.metadata.namespace, found.flags.get("config") or "config"
+
+    @property
     def ready(self) -> bool:
         """Whether Kubernetes holds it ready and wants it to live."""
         return self.metadata.deletion_timestamp is None and self.condition("Ready") == "True"

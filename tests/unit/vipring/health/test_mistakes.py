@@ -4,14 +4,19 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from cluster.config.resources.kinds import Resource
+from cluster.config.resources.kinds import POOL, Resource
 from speaker.status import AddressStatus, ApiStatus, BfdFault, ConfigStatus, RelayStatus, Unready
 from tests.clusters import ROUTER, snapshot
+from tests.unit.vipring.fakeapi import PODS, fake_api
 from tests.unit.vipring.health.test_findings import ALL, ago, each_of, leader_says, says, told, unserved
+from vipring.health.collect import collect
 from vipring.health.findings import findings
-from vipring.health.objects import DaemonSet, DatedService, node_facts, resources_facts, service_facts
+from vipring.health.mistakes import check_namespaces, check_near_misses
+from vipring.health.objects import DaemonSet, DatedService, node_facts, service_facts
 from vipring.health.overview import overview
+from vipring.health.resources import mistaken
 from vipring.health.snapshot import NodeFacts, ResourceFacts, ServiceFacts
+from vipring.kube.client import Where
 from vipring.kube.scheduling import PlacedNode
 
 
@@ -54,7 +59,11 @@ def test_a_pending_service_of_another_class(ours, service, noted):
 
 def test_a_resource_in_another_namespace_explains_only_what_waits_for_it():
     def stray(known, kind):
-        return told(replace(known, resources=(ResourceFacts(kind=kind, namespace="default", name="lan"),)))
+        return told(
+            replace(
+                known, resources=(ResourceFacts(kind=kind, namespace="default", name="lan", is_read=False),)
+            )
+        )
 
     assert stray(snapshot(), "IPAddressPool") == [("note", "WrongNamespace")]
     quiet = unserved(snapshot(), "noMatchingAdvertisement", "a/b")
@@ -98,7 +107,7 @@ def test_an_advertisement_of_an_unknown_pool_is_named_when_a_service_lacks_one()
         ("L2Advertisement", resource("odd", ipAddressPools=7)),
         ("L2Advertisement", resource("lan", ipAddressPools=["other", "first-pool"])),
     ]
-    known = replace(snapshot(), resources=tuple(resources_facts(listed)))
+    known = replace(snapshot(), resources=mistaken(listed, "metallb-system"))
     assert findings(known) == []
     (found,) = findings(unserved(known, "noMatchingAdvertisement", "a/b"))
     assert found.cause.endswith("L2Advertisement lan names first-pool, but there is no such pool")
@@ -108,6 +117,42 @@ def test_an_advertisement_of_an_unknown_pool_is_named_when_a_service_lacks_one()
 def test_a_requested_address_outside_the_pools_has_a_remedy():
     (found,) = findings(leader_says(snapshot(), pending={"a/b": "x"}, pending_codes={"a/b": "notInPool"}))
     assert (found.id, "correct loadBalancerIP" in found.remedy) == ("ServicePending", True)
+
+
+def test_a_nodes_own_address_cannot_fail_over():
+    known = with_row(snapshot(), AddressStatus("198.18.0.12", ("a/b",), "mine", elected=True, owner="n2"))
+    (found,) = (each for each in findings(known) if each.id == "NodeAddressInPool")
+    assert "node n2" in found.cause
+
+
+def test_only_a_cluster_of_several_nodes_misses_the_relay():
+    def summary(nodes):
+        return overview(says(snapshot(nodes), "n1", relay=RelayStatus("off", "off"))).summary
+
+    assert (summary(1).startswith("All is well"), "a move resets connections" in summary(2)) == (True, True)
+
+
+@pytest.mark.system
+def test_resources_count_in_the_namespace_that_the_speakers_flag_names(tmp_path):
+    def pool(namespace):
+        return {"metadata": {"name": "lan", "namespace": namespace}}
+
+    container = {"name": "speaker", "args": ["speaker", "--namespace", "lb", "--config=other"]}
+    pod = {
+        "metadata": {"name": "speaker-n1", "namespace": "metallb-system"},
+        "spec": {"containers": [container]},
+    }
+    misspelt = {"metadata": {"name": "other", "namespace": "lb", "annotations": {"vipring.io/spred": "true"}}}
+    objects = {
+        PODS: {"items": [pod]},
+        POOL.path(): {"items": [pool("lb"), pool("default")]},
+        "/api/v1/namespaces/lb/configmaps/other": misspelt,
+    }
+    with fake_api(tmp_path, objects=objects) as api:
+        known = collect(Where(kubeconfig=api.kubeconfig))
+    said = [(each.id, each.object) for each in (*check_namespaces(known), *check_near_misses(known))]
+    assert said == [("WrongNamespace", "IPAddressPool default/lan"), ("MisspeltKey", "ConfigMap other")]
+    assert "read only lb" in next(check_namespaces(known)).cause
 
 
 GPU = {"key": "gpu", "value": "yes", "effect": "NoSchedule"}

@@ -68,6 +68,11 @@ def test_bfd_that_is_down_is_shown_and_leaves_the_exit_status(tmp_path):
     assert (said.exit_code, "warning BfdDown: peer 10.0.0.1:179" in said.stdout) == (0, True)
 
 
+def test_a_pod_that_is_not_scheduled_has_no_sessions_to_miss(tmp_path):
+    said, document = ask(tmp_path, speaker("n1"), FakePod("", 503, phase="Pending"))
+    assert (said.exit_code, "unanswered" in document) == (0, False)
+
+
 def test_without_peers_that_is_said(tmp_path):
     said, document = ask(tmp_path, FakePod("n1", status("n1")))
     assert "no node has a BGP peer" in said.stdout

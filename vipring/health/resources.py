@@ -1,0 +1,62 @@
+"""Reads the metallb.io resources of all namespaces and the ConfigMap, and keeps those that look like a mistake."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from cluster.config.resources.kinds import BGP_ADVERTISEMENT, L2_ADVERTISEMENT, PEER, POOL, Kind, Resource
+from cluster.errors import ApiError
+from cluster.nearmisses import near_misses
+from vipring.health.snapshot import ResourceFacts
+from vipring.kube.client import if_there
+from vipring.kube.objects import Ref
+from vipring.kube.pods import speakers
+
+if TYPE_CHECKING:
+    from cluster.client import ApiClient
+
+
+async def read_resources(client: ApiClient, namespace: str, config_map: str) -> tuple[ResourceFacts, ...]:
+    """`namespace` is the one that is read. One with other speakers belongs to another installation. Raises ClusterError."""
+    kinds = (POOL, L2_ADVERTISEMENT, BGP_ADVERTISEMENT, PEER)
+    listed = [(kind.name, each) for kind in kinds for each in await _listed(client, kind, namespace)]
+    with suppress(ApiError):
+        listed.append(("ConfigMap", await client.get(Ref("ConfigMap", namespace, config_map).path, Resource)))
+    others = {each.metadata.namespace for _, each in listed} - {namespace}
+    foreign = {each for each in others if await speakers(client, each)}
+    return mistaken(
+        [(kind, each) for kind, each in listed if each.metadata.namespace not in foreign], namespace
+    )
+
+
+def mistaken(listed: Sequence[tuple[str, Resource]], namespace: str) -> tuple[ResourceFacts, ...]:
+    """The facts of those objects that a check may report. Each is given with its kind. Pure."""
+    pools = {each.metadata.key for kind, each in listed if kind == POOL.name}
+    found = (_facts(kind, each, namespace, pools) for kind, each in listed)
+    return tuple(each for each in found if each.near_misses or each.unknown_pools or not each.is_read)
+
+
+async def _listed(client: ApiClient, kind: Kind, namespace: str) -> list[Resource]:
+    """Those of all namespaces, or of one if the user may not see more."""
+    try:
+        found = await if_there(client.list(kind.path(), Resource))
+    except ApiError as error:
+        if error.status != 403:
+            raise
+        found = await if_there(client.list(kind.path(namespace), Resource))
+    return found[0] if found else []
+
+
+def _facts(kind: str, resource: Resource, namespace: str, pools: set[str]) -> ResourceFacts:
+    metadata, names = resource.metadata, resource.spec.get("ipAddressPools")
+    named = map(str, names) if isinstance(names, list) else ()
+    return ResourceFacts(
+        kind=kind,
+        namespace=metadata.namespace,
+        name=metadata.name,
+        is_read=metadata.namespace == namespace,
+        near_misses=tuple(near_misses(kind, metadata)),
+        unknown_pools=tuple(name for name in named if f"{metadata.namespace}/{name}" not in pools),
+    )
