@@ -23,6 +23,8 @@ class Subject(Flag):
     RING = auto()
     BGP = auto()
     CONFIG = auto()
+    ALLOCATION = auto()
+    """`explain` shows these for a Service that lacks an address."""
 
 
 class Kind(NamedTuple):
@@ -47,7 +49,8 @@ _RING: Final = Subject.RING
 _SPEAKER: Final = Subject.RING | Subject.BGP
 _BGP: Final = Subject.BGP
 _CONFIG: Final = Subject.CONFIG
-_ALL: Final = _SPEAKER | _CONFIG
+_ALLOCATION: Final = Subject.ALLOCATION
+_ALL: Final = _SPEAKER | _CONFIG | _ALLOCATION
 NO_RELAY: Final = "without the relay a move resets connections and a failover takes longer"
 _OF_NO_API: Final = ("SpeakerNotReady", "ControllerNotReady", "NoLeader")
 _OF_A_CUT: Final = ("TwoOwners", "AddressNotAnnounced", "AddressConflict")
@@ -70,28 +73,28 @@ CATALOG: Final[dict[str, Kind]] = {
     "WrongNamespace": Kind(
         "note",
         ("ConfigMissing", "UnknownPool", "ServiceNotAnnounced"),
-        subject=_CONFIG,
+        subject=_CONFIG | _ALLOCATION,
         by_service=True,
         caveat="a resource is ignored",
     ),
     "ConfigRefused": Kind("warning", subject=_ALL),
-    "ConfigMissing": Kind("error", subject=_CONFIG, caveat="there is no pool"),
+    "ConfigMissing": Kind("error", subject=_CONFIG | _ALLOCATION, caveat="there is no pool"),
     "LinkCheckFailed": Kind("warning", ("AddressNotAnnounced", "InterfaceMissing"), subject=_RING),
     "InterfaceMissing": Kind("error", ("AddressNotAnnounced",)),
     "SpeakerSilent": Kind("warning", subject=_SPEAKER),
     "StrictArpOff": Kind("error", ("AddressConflict",)),
     "OtherLoadBalancer": Kind("warning"),
     "LeftoverWebhook": Kind("warning"),
-    "ControllerAbsent": Kind("warning", ("ServicePending",)),
-    "NoLeader": Kind("warning", ("ServicePending",)),
-    "ControllerNotReady": Kind("warning"),
+    "ControllerAbsent": Kind("warning", ("ServicePending",), subject=_ALLOCATION),
+    "NoLeader": Kind("warning", ("ServicePending",), subject=_ALLOCATION),
+    "ControllerNotReady": Kind("warning", subject=_ALLOCATION),
     "BfdDown": Kind("warning", subject=_BGP),
     "BgpSessionDown": Kind("warning", subject=_BGP),
     "BootWait": Kind("note", ("SpeakerNotReady", "PodStarting"), passing=True, subject=_SPEAKER),
     "SpeakerNotReady": Kind("warning", subject=_SPEAKER),
-    "UnknownPool": Kind("error"),
-    "PoolExhausted": Kind("error"),
-    "ServicePending": Kind("error", caveat="a Service lacks an address"),
+    "UnknownPool": Kind("error", subject=_ALLOCATION),
+    "PoolExhausted": Kind("error", subject=_ALLOCATION),
+    "ServicePending": Kind("error", caveat="a Service lacks an address", subject=_ALLOCATION),
     "AddressConflict": Kind("error", ("ConnectionFailed",)),
     "TwoOwners": Kind("error"),
     "NoEndpoints": Kind("error", caveat="a Service has no Pods"),

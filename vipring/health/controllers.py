@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from vipring.health.allocation import why_no_leader
+from cluster.text import shown
+from controller.status import ControllerStatus
 from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Controller, Snapshot
 from vipring.health.speakers import (
@@ -117,7 +118,7 @@ def _without_leader(snapshot: Snapshot, known: dict[str, Condition]) -> Iterator
     standby = next((each for each in snapshot.controllers if each.status is not None), None)
     if standby is None or standby.status is None:
         return
-    cause = why_no_leader(standby.status)
+    cause = _why_no_leader(standby.status)
     holder = next((each.pod for each in snapshot.controllers if each.pod.name == standby.status.holder), None)
     young = any(snapshot.age_s(each.pod.created) < WAITING_S for each in snapshot.controllers)
     if young and not standby.status.api_errors and (holder is None or known[holder.name].state == "standby"):
@@ -154,3 +155,9 @@ def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
     if full and not exhausted:
         cause = f"{full[0].name} has {counted(full[0].capacity - full[0].addresses, 'address')} left of {full[0].capacity}"
         yield finding("PoolAlmostFull", named("pool", [each.name for each in full]), cause, "extend the pool")
+
+
+def _why_no_leader(standby: ControllerStatus) -> str:
+    """Why no controller is at work, by one that stands by."""
+    why = standby.api_errors.get("leases", standby.blocked or "one takes the Lease over within some 10 s")
+    return f"no controller is at work: {shown(why, 500)}"

@@ -20,9 +20,12 @@ def about_configuration(snapshot: Snapshot) -> list[Finding]:
     return [each for each in findings(snapshot) if each.services or Subject.CONFIG & CATALOG[each.id].subject]
 
 
-def about_services(found: Iterable[Finding], keys: Collection[str], *, by_bgp: bool) -> list[Finding]:
+def about_services(
+    found: Iterable[Finding], keys: Collection[str], *, by_bgp: bool, pending: bool = False
+) -> list[Finding]:
     """The findings that name one of these Services, and those about what all Services depend on."""
     shared = Subject.RING | Subject.CONFIG | (Subject.BGP if by_bgp else Subject.NONE)
+    shared |= Subject.ALLOCATION if pending else Subject.NONE
     return [
         each
         for each in found

@@ -13,6 +13,7 @@ from vipring.history.journals import Journals, Problem, Run, extended, first_run
 from vipring.kube.client import Where, proxied
 from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, Silence
 from vipring.kube.pods import RunningPod
+from vipring.kube.pods import by_node as pods_by_node
 from vipring.serve import JOURNAL
 
 if TYPE_CHECKING:
@@ -51,8 +52,7 @@ class Collector:
     async def poll(self, client: ApiClient, pods: Iterable[RunningPod]) -> None:
         """Ask each of these speakers for what is new. One that fails becomes a problem, and raises nothing."""
         self._polls += 1
-        ordered = sorted(pods, key=lambda pod: (pod.status.phase == "Running", pod.ready))
-        by_node = {pod.spec.node_name: pod for pod in ordered if pod.spec.node_name}
+        by_node = pods_by_node(pods)
         for node in (self._runs.keys() | self._problems.keys()) - by_node.keys():
             self._report(node, Problem("notRunning", "it has no speaker Pod any more"))
         fanout, turns = Fanout(client), anyio.Semaphore(AT_ONCE)

@@ -16,7 +16,7 @@ from cluster.errors import ApiError, ClusterError
 from cluster.wire import decode_status
 from speaker.status import SpeakerStatus
 from vipring.kube.fanout import AT_ONCE, Fanout, Silence
-from vipring.kube.pods import RunningPod, speakers
+from vipring.kube.pods import RunningPod, by_node, speakers
 from vipring.manifests import NAMESPACE
 from vipring.serve import NOT_SHOWN, STATUS
 
@@ -142,11 +142,9 @@ async def _all_from_api(
     try:
         async with where.client() as client:
             fanout, pods = Fanout(client), await speakers(client, where.namespace)
-            # An update can leave two Pods on a node.
-            best_last = sorted(pods, key=lambda pod: (pod.status.phase == "Running", pod.ready))
             async with anyio.create_task_group() as tasks:
-                for node, pod in {pod.spec.node_name: pod for pod in best_last}.items():
-                    if node and (nodes is None or node in nodes):
+                for node, pod in by_node(pods).items():
+                    if nodes is None or node in nodes:
                         tasks.start_soon(one, node, pod)
     except ClusterError as error:
         raise SourceError(str(error)) from None

@@ -147,6 +147,12 @@ class RunningPod(Pod, frozen=True):
         return ""
 
 
+def by_node(pods: Iterable[RunningPod]) -> dict[str, RunningPod]:
+    """One scheduled Pod for each node. Where an update has left two, the one that is more likely to answer counts."""
+    best_last = sorted(pods, key=lambda pod: (pod.status.phase == "Running", pod.ready))
+    return {pod.spec.node_name: pod for pod in best_last if pod.spec.node_name}
+
+
 async def speakers(client: ApiClient, namespace: str) -> list[RunningPod]:
     """The speakers' pods in a namespace, or in all for an empty one. Raises ClusterError."""
     found = await _listed(client, namespace, SPEAKER_LABELS)

@@ -19,9 +19,9 @@ from speaker.status import (
     SpreadStatus,
     VipStatus,
 )
-from vipring.health.allocation import ASKED_FOR, hindrance
 from vipring.health.announcements import Announcement, Routing, announcement, metallb_nodes, routing
-from vipring.health.catalog import Finding
+from vipring.health.answers import as_table
+from vipring.health.catalog import CATALOG, Finding, Subject
 from vipring.health.collect import collect
 from vipring.health.findings import findings as all_findings
 from vipring.health.relaylines import relay_lines, spread_lines
@@ -54,9 +54,10 @@ EXAMPLES: Final = examples(
 )
 
 
-_IN_DETAIL: Final = frozenset(
-    {"ServicePending", "ServiceNotAnnounced", "AddressNotAnnounced", "ServiceStarting"}
-)
+_IN_DETAIL: Final = frozenset({"ServiceNotAnnounced", "AddressNotAnnounced", "ServiceStarting"})
+_UNALLOCATED: Final = frozenset({"noIPAllocated", "ipNotAllowed", "noConfig", "noPools"})
+_OF_CONTROLLER: Final = {kind for kind, each in CATALOG.items() if Subject.ALLOCATION in each.subject}
+_NO_HINDRANCE: Final = "no fault of the controller is known: the address should be there in a moment"
 
 
 class ExplainDocument(msgspec.Struct, omit_defaults=True):
@@ -112,10 +113,10 @@ def explain(
     try:
         where = Where(url=url, kubeconfig=kubeconfig, context=context, node=node)
         where, key = locate_service(where, namespace, service)
-        if address is not None:
-            key = _service_at(where, str(address))
-        status = fetch_status(where, service=key, tell=tell)
         snapshot = collect(where)
+        if address is not None:
+            key = _service_at(where, snapshot, str(address))
+        status = fetch_status(where, service=key, tell=tell)
     except SourceError as error:
         fail(str(error))
     vips = [vip for vip in status.vips if key in vip.services]
@@ -124,10 +125,13 @@ def explain(
     layer2 = {vip.address: announcement(vip, heard.get(vip.owner or "")) for vip in vips}
     bgp = {route.address: routing(route, heard) for route in routes}
     samples = [_example(route, bgp[route.address], heard, status.node) for route in routes]
-    of_controller = _hindrance(where, key, status, snapshot)
     found = findings.of_service(key, where.namespace, status, heard, layer2, bgp, all_asked=url is None)
-    found = found.reworded(where.advice)
-    causes = about_services(all_findings(snapshot), {key}, by_bgp=bool(routes))
+    lacks = status.service is not None and (
+        status.service.problem in _UNALLOCATED or bool(status.service.missing_family)
+    )
+    causes = about_services(all_findings(snapshot), {key}, by_bgp=bool(routes), pending=lacks)
+    hindrances = (f"{each.cause}; {each.remedy}" for each in causes if each.id in _OF_CONTROLLER)
+    of_controller = next(hindrances, _NO_HINDRANCE) if lacks and url is None else None
 
     relays = {name: each.relay for name, each in heard.items() if each.relay is not None}
     spread = {name: each.spread for name, each in heard.items() if each.spread}
@@ -147,11 +151,12 @@ def explain(
         status.service,
         vips,
         layer2,
-        of_controller,
+        of_controller and where.advice(of_controller),
         shown,
         status.config.unused,
         bgp,
-        *found,
+        [*map(where.advice, found.errors)],
+        [*map(where.advice, found.remarks)],
         relays,
         spread,
         causes,
@@ -161,20 +166,14 @@ def explain(
         new = [each for each in causes if as_json or not found.errors or each.id not in _IN_DETAIL]
         report_with(new, document, show, where.advice, as_json=as_json)
     finally:
-        if of_controller is not None and not as_json:
-            say(console, of_controller)
+        if of_controller is _NO_HINDRANCE and not as_json:
+            say(console, _NO_HINDRANCE)
 
 
-def _service_at(where: Where, address: str) -> str:
+def _service_at(where: Where, snapshot: Snapshot, address: str) -> str:
     """The Service to explain for an address. Of several that share it, one that is unserved. Raises SourceError."""
-    table = fetch_status(where, view=TABLE, tell=tell)
-    # A speaker of an earlier version gives its full status.
-    rows = [
-        row.services
-        for each in (table.addresses, table.vips, table.routes)
-        for row in each
-        if row.address == address
-    ]
+    table = snapshot.table or as_table(fetch_status(where, view=TABLE, tell=tell))
+    rows = [row.services for row in table.addresses if row.address == address]
     unserved = [each.service for each in table.unserved if address in map(str, map(parse, each.addresses))]
     keys = [*dict.fromkeys((*unserved, *(key for row in rows for key in row)))]
     if not keys:
@@ -191,20 +190,12 @@ def _announcers(
 ) -> dict[str, SpeakerStatus]:
     """By node, the statuses of the speakers that should announce and can be asked; only they know whether they do."""
     heard = {status.node: status}
-    if where.url is not None:
-        return heard
-    routing_nodes = {node for route in routes for node in route.nodes}
-    done = {status.node, *metallb_nodes(status)}
-    if others := routing_nodes - done:
+    nodes = {vip.owner for vip in vips if vip.owner} | {node for route in routes for node in route.nodes}
+    if where.url is None and (others := nodes - {status.node, *metallb_nodes(status)}):
         try:
             heard |= survey(replace(where, node=None), service=key, nodes=others, tell=tell).heard
         except SourceError as error:
-            tell(f"the other nodes cannot be asked: {error}")
-    for owner in sorted({vip.owner for vip in vips if vip.owner is not None} - done - routing_nodes):
-        try:
-            heard[owner] = fetch_status(replace(where, node=owner), service=key, tell=tell)
-        except SourceError as error:
-            tell(f"owner {owner}: {error}")
+            tell(f"{few(sorted(others))} cannot be asked: {error}")
     return heard
 
 
@@ -215,13 +206,3 @@ def _example(
     node = asked if asked in route.nodes else next(iter((*known.announcing, *known.failing)), asked)
     own = next((each for each in heard[node].routes if each.address == route.address), route)
     return msgspec.structs.replace(own, nodes=known.announcing), node
-
-
-def _hindrance(where: Where, key: str, status: SpeakerStatus, snapshot: Snapshot) -> str | None:
-    """What the controller says of a Service without a good address, or without the second one, where it can be asked."""
-    service = status.service
-    if where.url is not None or service is None:
-        return None
-    if service.problem not in ASKED_FOR and service.missing_family is None:
-        return None
-    return None if snapshot.failure else where.advice(hindrance(key, snapshot))

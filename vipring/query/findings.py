@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
 from cluster.text import few
@@ -21,10 +21,6 @@ class Findings(NamedTuple):
     def add(self, line: str, *, error: bool) -> None:
         """Add a line of either kind."""
         (self.errors if error else self.remarks).append(line)
-
-    def reworded(self, by: Callable[[str], str]) -> Findings:
-        """The same with each line passed through a function."""
-        return Findings([*map(by, self.errors)], [*map(by, self.remarks)])
 
 
 def of_service(

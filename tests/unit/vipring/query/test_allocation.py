@@ -20,76 +20,68 @@ GOOD = {
     "version": "0.1.0",
     "ready": True,
     "config": {"loaded": True, "stale": False, "error": None},
-    "pools": [],
+    "pools": [{"name": "lan", "capacity": 1, "addresses": 1, "services": 1}],
     "services": 2,
     "pending": {},
     "waiting_writes": 0,
     "api_errors": {},
 }
-LOOK = (
-    "see `kubectl describe pod -n metallb-system controller-n2 --kubeconfig FILE` "
-    "and `kubectl logs -n metallb-system controller-n2 --kubeconfig FILE`"
-)
 
 
 def controller(**changed):
     return FakePod("n2", json.dumps({**GOOD, **changed}).encode(), component="controller")
 
 
+def explained(tmp_path, service, *pods):
+    """The ids of the findings, and the field `controller`, which the text must have too."""
+    with fake_api(tmp_path, *pods) as api:
+        asked = ["explain", service, "--kubeconfig", api.kubeconfig]
+        told, printed = CliRunner().invoke(app, asked), CliRunner().invoke(app, [*asked, "--json"])
+    document = json.loads(printed.stdout)
+    assert all(part in told.stdout for part in document["controller"].split("; "))
+    return [each["id"] for each in document.get("findings", ())], document["controller"]
+
+
 @pytest.mark.parametrize(
-    ("pods", "said"),
+    ("pods", "kind", "words"),
     [
-        (
-            [],
-            "no controller runs in metallb-system, so that no Service gets an address: "
-            "see `kubectl describe deployment controller -n metallb-system --kubeconfig FILE`",
-        ),
+        ([], "ControllerAbsent", "`kubectl describe deployment -n metallb-system --kubeconfig "),
         (
             [FakePod("n2", 503, ready=False, phase="Pending", component="controller")],
-            "the controller's pod controller-n2 is Pending (it does not answer), so that no Service gets an address: "
-            + LOOK,
+            "ControllerAbsent",
+            "Pending",
         ),
         (
-            [controller(config={"loaded": False, "stale": True, "error": "address-pools[0]: no name"})],
-            "the controller has no good configuration now, nobody gets an address until it is mended: address-pools[0]: no name",
+            [controller(config={"loaded": False, "stale": True, "error": "pools[0]: no name"})],
+            "ConfigRefused",
+            "pools[0]: no name",
         ),
         (
-            [controller(pending={"default/new": "pool lan is full", "default/a": "no"})],
-            "the controller cannot give it an address: pool lan is full",
+            [controller(pending={"default/new": "lan is full", "default/a": "no"})],
+            "ServicePending",
+            "no address: lan is full",
         ),
         (
             [controller(api_errors={"services": "403 Forbidden"})],
-            "the controller cannot read services from the API server: 403 Forbidden",
+            "ApiServerUnreachable",
+            "services: 403 Forbidden",
         ),
-        (
-            [controller(ready=False)],
-            "the controller's pod controller-n2 runs, but is not well (it has not read everything yet), "
-            "so that no Service gets an address: " + LOOK,
-        ),
-        (
-            [controller()],
-            "the controller runs and knows of no hindrance: the address should be there in a moment",
-        ),
+        ([controller(ready=False)], "ControllerNotReady", "it has not read everything yet"),
+        ([controller()], None, "no fault of the controller is known"),
     ],
     ids=["none", "not running", "refused", "pending", "no API", "not ready", "well"],
 )
-def test_explain_asks_the_controller_why_a_service_has_no_address(tmp_path, pods, said):
-    with fake_api(tmp_path, SPEAKER, *pods) as api:
-        told = CliRunner().invoke(app, ["explain", "new", "--kubeconfig", api.kubeconfig])
-        document = CliRunner().invoke(app, ["explain", "new", "--json", "--kubeconfig", api.kubeconfig])
-    said = said.replace("FILE", api.kubeconfig)
-    assert (told.exit_code, told.stdout.splitlines()[-1]) == (1, said)
-    assert json.loads(document.stdout)["controller"] == said
+def test_explain_says_why_the_controller_gives_a_service_no_address(tmp_path, pods, kind, words):
+    kinds, said = explained(tmp_path, "new", SPEAKER, *pods)
+    assert (kinds, words in said) == ([kind] if kind else [], True)
 
 
 def test_explain_says_why_there_is_one_address_where_two_should_be(tmp_path):
     why = 'no available IPs in pool "p": it has no IPv6 addresses'
     one = {**RECORDED, "node": "n2", "service": {**RECORDED["service"], "missing_family": "IPv6"}}
     lacking = controller(lacking={"default/nginx": why})
-    with fake_api(tmp_path, FakePod("n2", json.dumps(one).encode()), lacking) as api:
-        told = CliRunner().invoke(app, ["explain", "nginx", "--kubeconfig", api.kubeconfig])
-    said = f"the controller cannot give it an address of the other family too: {why}"
-    assert told.stdout.splitlines()[-1] == said
+    _, said = explained(tmp_path, "nginx", FakePod("n2", json.dumps(one).encode()), lacking)
+    assert f"no address of the second family: {why}" in said
 
 
 def test_nothing_is_said_of_the_controller_where_there_is_an_address(tmp_path):
@@ -103,24 +95,20 @@ def test_users_text_stays_text(tmp_path):
     with fake_api(tmp_path, SPEAKER, controller(pending={"default/new": "\x1b[2J" + "x" * 9000})) as api:
         told = CliRunner().invoke(app, ["explain", "new", "--kubeconfig", api.kubeconfig])
     assert "\x1b" not in told.stdout
-    assert told.stdout.splitlines()[-1].endswith("… (9004 characters)")
+    assert "characters)" in told.stdout
 
 
 @pytest.mark.parametrize(
     ("holder", "said"),
     [
-        ([controller(pending={"default/new": "full"})], "the controller cannot give it an address: full"),
-        (
-            [FakePod("n2", 503, component="controller")],
-            "the controller's pod controller-n2 runs, but is not well",
-        ),
-        ([controller(at_work=False, api_errors={"leases": "403"})], "no controller is at work: 403"),
+        ([controller(pending={"default/new": "full"})], "no address: full"),
+        ([FakePod("n2", 503, ready=False, component="controller")], "no controller is at work"),
+        ([controller(at_work=False, api_errors={"leases": "403"})], "leases: 403"),
         ([], "no controller is at work: one takes the Lease over"),
     ],
     ids=["at work", "silent", "cannot renew", "gone"],
 )
 def test_of_two_controllers_the_holder_of_the_lease_counts(tmp_path, holder, said):
     idle = json.dumps({**GOOD, "at_work": False, "holder": "controller-n2"}).encode()
-    with fake_api(tmp_path, SPEAKER, FakePod("n0", idle, component="controller"), *holder) as api:
-        told = CliRunner().invoke(app, ["explain", "new", "--kubeconfig", api.kubeconfig])
-    assert told.stdout.splitlines()[-1].startswith(said.replace("FILE", api.kubeconfig))
+    first = FakePod("n0", idle, component="controller")
+    assert said in explained(tmp_path, "new", SPEAKER, first, *holder)[1]

@@ -15,8 +15,6 @@ from tests.contract.client import CORE, Api
 from tests.contract.namespaces import noted_namespaces
 from tests.contract.server import embedded
 from vipring.cli import app
-from vipring.health.allocation import hindrance
-from vipring.health.collect import collect
 from vipring.kube.client import Where
 from vipring.kube.installation import locate
 from vipring.kube.pods import RunningPod, controllers, speakers
@@ -181,14 +179,10 @@ def test_the_configuration_is_read_where_the_speakers_run(cluster):
 
 
 @pytest.mark.system
-def test_advice_names_context_namespace_and_the_workload_of_a_chart(cluster):
+def test_advice_names_context_and_namespace(cluster):
     cluster.add("edge", pod("lb-metallb-speaker-x7k2p", of_chart("speaker")))
     said = "vipring: no running speaker in namespace edge: see `kubectl get pods -n edge --context lab`\n"
     assert cluster.run("members").stderr == said
-    where = locate(cluster.where, None)
-    assert where.advice(hindrance("default/nginx", collect(where))).endswith(
-        f"`kubectl describe deployment lb-metallb-controller -n edge --kubeconfig {cluster.where.kubeconfig} --context lab`"
-    )
 
 
 @pytest.mark.system
