@@ -527,3 +527,7 @@ async def owner_stalls_again_and_again(lab):
         await lab.kill(owner, "speaker", signal.SIGCONT)
         await owned(True)
     yield f"away from {owner}", WEB, "vipring timeline"
+
+
+LAST = [*FAULTS][[*FAULTS].index("another_machine_has_the_address") :]
+"""Other modules' faults must come before these too."""

@@ -21,6 +21,7 @@ from tests.lab.doctor_faults import (
     CONTROLLERS,
     FAULTS,
     FRR,
+    LAST,
     SPEAKERS,
     altered_speaker,
     config_map,
@@ -247,7 +248,7 @@ async def test_a_rolling_update_raises_no_error(lab):
     "name",
     [
         pytest.param(name, marks=[pytest.mark.slow(seconds=slow)] * bool(slow))
-        for name, (*_, slow) in FAULTS.items()
+        for name, (*_, slow) in sorted(FAULTS.items(), key=lambda each: each[0] in LAST)
     ],
 )
 async def test_the_first_three_lines_name_cause_and_node_and_no_command_contradicts(lab, name):
