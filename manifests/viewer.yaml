@@ -45,4 +45,4 @@ rules:
   verbs: [get]
 - apiGroups: [""]
   resources: [configmaps]
-  verbs: [list]
+  verbs: [get, list]

@@ -249,8 +249,8 @@ class Collector:
     async def _list_resources(self) -> None:
         await self._questions["/pods"].done.wait()
         if self.pods:
-            self._config_namespace, name = self.pods[0].config_map
-            self._resources = await read_resources(self.client, self._config_namespace, name)
+            self._config_namespace, _ = self.pods[0].config_map
+            self._resources = await read_resources(self.client, self.pods[0])
 
     async def _list_services(self) -> None:
         began = _now()

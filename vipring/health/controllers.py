@@ -34,7 +34,7 @@ _PENDING: Final = {
     ),
 }
 """The finding and the remedy for a code of the controller."""
-_OTHER: Final = ("ServicePending", "see `vipring explain {}`")
+_OTHER: Final = ("ServicePending", "change what the Service asks for, or the pools")
 
 
 def controller_conditions(snapshot: Snapshot) -> dict[str, Condition]:
@@ -118,7 +118,7 @@ def _without_leader(snapshot: Snapshot, known: dict[str, Condition]) -> Iterator
     standby = next((each for each in snapshot.controllers if each.status is not None), None)
     if standby is None or standby.status is None:
         return
-    cause = _why_no_leader(standby.status)
+    cause = why_no_leader(standby.status)
     holder = next((each.pod for each in snapshot.controllers if each.pod.name == standby.status.holder), None)
     young = any(snapshot.age_s(each.pod.created) < WAITING_S for each in snapshot.controllers)
     if young and not standby.status.api_errors and (holder is None or known[holder.name].state == "standby"):
@@ -141,12 +141,10 @@ def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
     for why, keys in grouped((why, key) for key, why in leader.pending.items()):
         kind, remedy = _PENDING.get(codes.pending(leader, keys[0]), _OTHER)
         exhausted |= kind == "PoolExhausted"
-        yield finding(
-            kind, named("Service", keys), f"no address: {why}", remedy.format(keys[0]), services=keys
-        )
+        yield finding(kind, named("Service", keys), f"no address: {why}", remedy, services=keys)
     for why, keys in grouped((why, key) for key, why in leader.lacking.items()):
         cause = f"no address of the second family: {why}"
-        remedy = f"see `vipring explain {keys[0]}`"
+        remedy = "unless one address is enough, give its pool free addresses of that family"
         yield finding("ServicePending", named("Service", keys), cause, remedy, services=keys, severity="note")
     # A pool of a few addresses is usually meant to be full.
     full = [
@@ -157,7 +155,7 @@ def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding("PoolAlmostFull", named("pool", [each.name for each in full]), cause, "extend the pool")
 
 
-def _why_no_leader(standby: ControllerStatus) -> str:
+def why_no_leader(standby: ControllerStatus) -> str:
     """Why no controller is at work, by one that stands by."""
     why = standby.api_errors.get("leases", standby.blocked or "one takes the Lease over within some 10 s")
     return f"no controller is at work: {shown(why, 500)}"

@@ -131,6 +131,7 @@ def check_starts(snapshot: Snapshot) -> Iterator[Finding]:
 def check_config(snapshot: Snapshot) -> Iterator[Finding]:
     """A configuration that is refused or missing."""
     heard, leader = snapshot.heard(), snapshot.leader()
+    home = snapshot.config_namespace or snapshot.namespace
     unserved = snapshot.table.unserved if snapshot.table is not None else ()
     waiting = [each.service for each in unserved if each.problem in {"noConfig", "noPools"}]
     errors = {node: each.config.error for node, each in heard.items() if each.config.error}
@@ -160,8 +161,8 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
         diagnosis = ServiceDiagnosis("", "noPools" if table.config.loaded else "noConfig")
         yield finding(
             "ConfigMissing",
-            f"namespace {snapshot.namespace}",
-            missing(diagnosis, table, snapshot.namespace),
+            f"namespace {home}",
+            missing(diagnosis, table, home),
             "create an IPAddressPool and an advertisement (docs/resources.md)",
             services=waiting,
             severity="error" if waiting else "warning" if without else "note",
@@ -170,7 +171,7 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
         effect = f", so the speaker on {few(without)} is not ready" if without else ""
         yield finding(
             "ConfigMissing",
-            f"namespace {snapshot.namespace}",
+            f"namespace {home}",
             f"the configuration is gone{effect}; running speakers keep the last one until they restart",
             "restore it: a Pod that starts has no configuration",
             nodes=without,

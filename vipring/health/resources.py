@@ -12,19 +12,20 @@ from cluster.nearmisses import near_misses
 from vipring.health.snapshot import ResourceFacts
 from vipring.kube.client import if_there
 from vipring.kube.objects import Ref
-from vipring.kube.pods import speakers
+from vipring.kube.pods import RunningPod, speakers
 
 if TYPE_CHECKING:
     from cluster.client import ApiClient
 
 
-async def read_resources(client: ApiClient, namespace: str, config_map: str) -> tuple[ResourceFacts, ...]:
-    """`namespace` is the one that is read. One with other speakers belongs to another installation. Raises ClusterError."""
+async def read_resources(client: ApiClient, speaker: RunningPod) -> tuple[ResourceFacts, ...]:
+    """For this speaker's installation. A namespace with other speakers belongs to another one. Raises ClusterError."""
+    namespace, config_map = speaker.config_map
     kinds = (POOL, L2_ADVERTISEMENT, BGP_ADVERTISEMENT, PEER)
     listed = [(kind.name, each) for kind in kinds for each in await _listed(client, kind, namespace)]
     with suppress(ApiError):
         listed.append(("ConfigMap", await client.get(Ref("ConfigMap", namespace, config_map).path, Resource)))
-    others = {each.metadata.namespace for _, each in listed} - {namespace}
+    others = {each.metadata.namespace for _, each in listed} - {namespace, speaker.metadata.namespace}
     foreign = {each for each in others if await speakers(client, each)}
     return mistaken(
         [(kind, each) for kind, each in listed if each.metadata.namespace not in foreign], namespace

@@ -26,9 +26,12 @@ def about_services(
     """The findings that name one of these Services, and those about what all Services depend on."""
     shared = Subject.RING | Subject.CONFIG | (Subject.BGP if by_bgp else Subject.NONE)
     shared |= Subject.ALLOCATION if pending else Subject.NONE
+    # These take over the Services that they explain, but stop all others too.
+    stopping = ("ControllerAbsent", "NoLeader") if pending else ()
     return [
         each
         for each in found
-        if any(key in keys for key in each.services)
+        if each.id in stopping
+        or any(key in keys for key in each.services)
         or (CATALOG[each.id].subject & shared and (each.nodes or not each.services))
     ]

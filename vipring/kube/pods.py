@@ -113,7 +113,9 @@ class RunningPod(Pod, frozen=True):
         """The namespace of a speaker's configuration, and the name of its ConfigMap."""
         found = speaker_of(self) or Container()
         namespace = found.flags.get("namespace") or found.variable("METALLB_NAMESPACE")
-        return namespace or self.metadata.namespace, found.flags.get("config") or "config"
+        # $(NAME) stands for a variable, which nearly always has the Pod's namespace.
+        literal = namespace and not namespace.startswith("$(")
+        return (namespace if literal else self.metadata.namespace), found.flags.get("config") or "config"
 
     @property
     def ready(self) -> bool:

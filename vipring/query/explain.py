@@ -56,8 +56,6 @@ EXAMPLES: Final = examples(
 
 _IN_DETAIL: Final = frozenset({"ServiceNotAnnounced", "AddressNotAnnounced", "ServiceStarting"})
 _UNALLOCATED: Final = frozenset({"noIPAllocated", "ipNotAllowed", "noConfig", "noPools"})
-_OF_CONTROLLER: Final = {kind for kind, each in CATALOG.items() if Subject.ALLOCATION in each.subject}
-_NO_HINDRANCE: Final = "no fault of the controller is known: the address should be there in a moment"
 
 
 class ExplainDocument(msgspec.Struct, omit_defaults=True):
@@ -130,8 +128,10 @@ def explain(
         status.service.problem in _UNALLOCATED or bool(status.service.missing_family)
     )
     causes = about_services(all_findings(snapshot), {key}, by_bgp=bool(routes), pending=lacks)
-    hindrances = (f"{each.cause}; {each.remedy}" for each in causes if each.id in _OF_CONTROLLER)
-    of_controller = next(hindrances, _NO_HINDRANCE) if lacks and url is None else None
+    cause = _first_cause(key, causes)
+    of_controller = None
+    if lacks and url is None:
+        of_controller = f"{cause.cause}; {cause.remedy}" if cause else _without_finding(key, snapshot)
 
     relays = {name: each.relay for name, each in heard.items() if each.relay is not None}
     spread = {name: each.spread for name, each in heard.items() if each.spread}
@@ -166,8 +166,24 @@ def explain(
         new = [each for each in causes if as_json or not found.errors or each.id not in _IN_DETAIL]
         report_with(new, document, show, where.advice, as_json=as_json)
     finally:
-        if of_controller is _NO_HINDRANCE and not as_json:
-            say(console, _NO_HINDRANCE)
+        if of_controller and not cause and not as_json:
+            say(console, of_controller)
+
+
+def _first_cause(key: str, found: list[Finding]) -> Finding | None:
+    """Why a Service lacks an address. A finding that names it counts before a general fault."""
+    causes = [each for each in found if Subject.ALLOCATION in CATALOG[each.id].subject]
+    general = (each for each in causes if each.severity != "note")
+    return next((each for each in causes if key in each.services), None) or next(general, None)
+
+
+def _without_finding(key: str, snapshot: Snapshot) -> str:
+    if (leader := snapshot.leader()) is None:
+        why = next((each.silence for each in snapshot.controllers if each.silence), "none is at work")
+        return f"the controller's reason is unknown: {why}"
+    if key in leader.pending:
+        return f"the controller cannot give it an address: {leader.pending[key]}"
+    return "the controller knows of no hindrance: the address should be there in a moment"
 
 
 def _service_at(where: Where, snapshot: Snapshot, address: str) -> str:

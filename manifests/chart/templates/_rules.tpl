@@ -131,5 +131,5 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
   verbs: [get]
 - apiGroups: [""]
   resources: [configmaps]
-  verbs: [list]
+  verbs: [get, list]
 {{- end -}}

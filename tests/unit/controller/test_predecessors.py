@@ -9,7 +9,7 @@ from controller.predecessors import OwnedPod, predecessors
 from tests.unit.controller import test_two_api
 from tests.unit.controller.test_end_to_end import SYSTEM, controller, status
 from tests.unit.controller.test_two_api import FIRST, says
-from vipring.health.allocation import why_no_leader
+from vipring.health.controllers import why_no_leader
 
 bench = test_two_api.bench
 

@@ -57,7 +57,7 @@ function draw() {
     ...overview.addresses.flatMap((row) => [row.address, ...row.services]),
   ]);
   render(byId("findings"), findings(overview));
-  card("addresses", overview.addresses.length > 0 && addresses(overview), "address-list");
+  card("addresses", (overview.addresses.length > 0 || Boolean(view.filter)) && addresses(overview), "address-list");
   card("timeline", overview.speakers.length > 0 && timeline(entries.timeline, overview));
   card("ring", ring(overview));
   card("pools", pools(overview));

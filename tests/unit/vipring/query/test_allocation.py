@@ -67,9 +67,15 @@ def explained(tmp_path, service, *pods):
             "services: 403 Forbidden",
         ),
         ([controller(ready=False)], "ControllerNotReady", "it has not read everything yet"),
-        ([controller()], None, "no fault of the controller is known"),
+        ([controller()], None, "knows of no hindrance"),
+        ([FakePod("n2", 503, component="controller")], None, "reason is unknown: 503"),
+        (
+            [controller(pools=[], pending={"default/new": "no pools"})],
+            None,
+            "cannot give it an address: no pools",
+        ),
     ],
-    ids=["none", "not running", "refused", "pending", "no API", "not ready", "well"],
+    ids=["none", "not running", "refused", "pending", "no API", "not ready", "well", "silent", "no pools"],
 )
 def test_explain_says_why_the_controller_gives_a_service_no_address(tmp_path, pods, kind, words):
     kinds, said = explained(tmp_path, "new", SPEAKER, *pods)
