@@ -208,7 +208,9 @@ async def test_the_keyboard_opens_an_address_and_its_owner_and_users_text_stays_
 
 
 async def test_the_legend_names_nodes_deleted_services_are_marked_and_empty_cards_hidden(browser):
-    before, after = (overview(clusters.snapshot(6, 14, dead=dead)) for dead in ((), ["n2"]))
+    before = overview(clusters.snapshot(6, 14))
+    dead = before.addresses[0].owner
+    after = overview(clusters.snapshot(6, 14, dead=[dead]))
     timeline = failover(before, after)
     gone = AddressHistory("198.18.9.9", ("default/gone",), (Period(NOW - 200, NOW - 20, ("n1",)),))
     slow = replace(timeline.moves[0], waits=(Wait("detection", 2.1, ("recentSilence",)),))
@@ -216,7 +218,7 @@ async def test_the_legend_names_nodes_deleted_services_are_marked_and_empty_card
     async with showing(browser, after, timeline) as (page, board):
         board.post(TIMELINE, history(timeline, {row.services[0] for row in after.addresses}), good_for_s=3600)
         await expect(page.locator(".lane").last).to_have_text("198.18.9.9 deleteddefault/gonen1")
-        await expect(page.locator(".events")).to_contain_text("waited 2.10 s until n2 was declared dead")
+        await expect(page.locator(".events")).to_contain_text(f"waited 2.10 s until {dead} was declared dead")
         await expect(page.locator("nav a:visible")).to_have_text(["Addresses", "Timeline", "Ring"])
         await expect(page.locator("#sessions")).to_be_hidden()
         colours = "(all) => all.map((one) => [one.closest('li, span').textContent, getComputedStyle(one).backgroundColor])"

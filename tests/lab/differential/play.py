@@ -2,7 +2,7 @@
 
 from ipaddress import ip_address, ip_interface
 
-from announcer.relay.messages import Applied, Commit, DeleteClosed, DeleteFlows, FlowsDeleted
+from announcer.relay.messages import Applied, Commit, FlowsDeleted
 from announcer.relay.segments import LocalSegment
 from cluster.objects import Endpoint, EndpointConditions
 from speaker.decide.views import MAINTENANCE_LABEL
@@ -39,7 +39,8 @@ class _Process:
         self._node.child.send(command)
         if isinstance(command, Commit):
             self._node.event(Applied, serial=command.serial)
-        elif isinstance(command, DeleteFlows | DeleteClosed):
+        # By name, because the release whose faults this finds lacks the second.
+        elif type(command).__name__ in ("DeleteFlows", "DeleteClosed"):
             self._node.event(FlowsDeleted)
 
 

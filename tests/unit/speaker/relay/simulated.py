@@ -10,7 +10,6 @@ from announcer.relay.messages import (
     Avoided,
     BucketMap,
     Commit,
-    DeleteClosed,
     DeleteFlows,
     Dropped,
     NextHop,
@@ -86,7 +85,8 @@ class Kernel:
             assert not self.staged
             assert command.endpoint in self.keys(Avoided)
             self.deleted_flows.append((ip_address(command.endpoint), command.udp))
-        elif isinstance(command, DeleteClosed):
+        # By name, because tests/lab/differential also runs this file with a release that lacks it.
+        elif type(command).__name__ == "DeleteClosed":
             self.deletions_of_closed += 1
         elif isinstance(command, Commit):
             self.commits += 1

@@ -170,7 +170,7 @@ def test_what_is_not_known_is_not_called_a_failure(tmp_path: Path) -> None:
     assert said.exit_code == 0
     assert "whether it announces only its own speaker knows, which was not heard (--node n2)" in said.stdout
     assert "vipring: n2: speaker speaker-n2 does not answer: 503" in said.stderr
-    assert "vipring: owner n2: the speaker does not answer" in said.stderr
+    assert "vipring: n2 cannot be asked" in said.stderr
     assert document["announcements"][VIP] == {
         "owner": "n2",
         "announcing": None,
