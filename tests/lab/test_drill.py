@@ -55,7 +55,7 @@ async def test_a_drill_measures_what_the_lab_measures_and_cleans_up():
         async def interrupt(process) -> None:
             process.send_signal(signal.SIGINT)
 
-        code, _, told = await drill(lab, ["--yes"], once="was told to end", act=interrupt)
+        code, _, told = await drill(lab, ["--yes"], once="was told to exit", act=interrupt)
         assert (code, told.splitlines()[-1]) == (130, "vipring: interrupted; the speaker's pod is as it was")
         await as_it_was(stage)
 
