@@ -52,7 +52,7 @@ def check_protection(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding(
             "AddressUnprotected",
             named("address", [*addresses]),
-            f"a move resets open connections, because {why}",
+            f"the relay cannot keep open connections through a move, because {why}",
             remedy,
             nodes=(*nodes, *others),
             services=(key for keys in addresses.values() for key in keys),
