@@ -295,7 +295,7 @@ def completion(shell: Shell) -> None:
 
     `kubectl vipring` needs none: kubectl's own completion runs kubectl_complete-vipring.
     """
-    from typer.completion import get_completion_script  # type: ignore[attr-defined]
+    from typer.completion import get_completion_script  # type: ignore[attr-defined]  # not re-exported
 
     typer.echo(
         get_completion_script(prog_name="vipring", complete_var="_VIPRING_COMPLETE", shell=shell.value)

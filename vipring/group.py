@@ -110,6 +110,7 @@ class Group(TyperGroup):
         for parameter in (each for command in (self, *self.commands.values()) for each in command.params):
             # An option is completed by its flag, and an argument by its name.
             if completer := completers.get(parameter.opts[0].lstrip("-")):
+                # The options are built already, so the method is replaced on the instance.
                 parameter.shell_complete = partial(_candidates, completer)  # type: ignore[method-assign,assignment]
 
     def completers(self) -> Mapping[str, Completer]:

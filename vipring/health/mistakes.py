@@ -178,9 +178,9 @@ def check_near_misses(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_unused(snapshot: Snapshot) -> Iterator[Finding]:
-    """A ConfigMap beside resources, of which only one is in force."""
+    """A ConfigMap beside resources, of which only one is active."""
     if snapshot.table is not None and snapshot.table.config.unused:
-        remedy = "delete the one that you no longer want; `vipring plan --live` shows what is in force"
+        remedy = "delete the one that you no longer want; `vipring plan --live` shows which is active"
         yield finding("ConfigUnused", "the configuration", snapshot.table.config.unused, remedy)
 
 

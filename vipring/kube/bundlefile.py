@@ -75,6 +75,7 @@ def read(path: Path, model: type[T]) -> T:
         raise BundleError(f"{path}: it is no such bundle; {_ALLOWED}") from None
     except OSError as error:
         raise BundleError(f"{path}: {error.strerror}") from None
+    # Both are Structs, which mypy loses in a tuple of two classes.
     wanted = {each.name for kind in (Header, model) for each in msgspec.structs.fields(kind)}  # type: ignore[arg-type]
     undecoded = msgspec.defstruct("Parts", [(name, msgspec.Raw, msgspec.Raw()) for name in wanted])
     try:

@@ -30,6 +30,7 @@ class Requirement(Object, frozen=True):
         """Whether it holds. Gt and Lt never do here."""
         if self.operator not in ("In", "NotIn", "Exists", "DoesNotExist"):
             return False
+        # mypy does not narrow a str to the four literals that were just checked.
         return LabelRequirement(self.key, self.operator, frozenset(self.values)).matches(labels)  # type: ignore[arg-type]
 
 

@@ -72,7 +72,6 @@ _REPLAN_S: Final = 5.0
 """Between two looks at Services and their Pods while something is missing."""
 _EXPLAIN_S: Final = 15.0
 """A wait that takes longer says what it is for."""
-"""How /readyz begins when a speaker lacks nothing else."""
 _REVIEWS: Final = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 _IN_NAMESPACE: Final = (
     *("DaemonSet", "Deployment", "Pod", "Service", "ConfigMap", "Secret", "Role", "RoleBinding", "Lease"),
