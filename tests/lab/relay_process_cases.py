@@ -201,8 +201,7 @@ def kube_proxy_is_detected():
     a.proxy(a)
     assert status() == [Available(version, "nftables") for version in VERSIONS]
     a.ip("link add kube-ipvs0 type bridge")
-    assert status() == [Unavailable(version, Reason.IPVS) for version in VERSIONS]
-    assert "vipring" not in a.nft("list ruleset")
+    assert status() == [Available(version, "ipvs") for version in VERSIONS]
 
 
 _ANTREA = """*raw
