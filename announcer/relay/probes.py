@@ -1,6 +1,7 @@
 """The ICMP echo messages that probe other nodes. Kernels answer them, so they hold through a speaker's restart.
 
 An echo shows that a node's kernel is alive. A proof shows that a relayed packet arrives there and is forwarded.
+A path proof shows the same for a client on a second network, whose packets a strict reverse path filter would drop.
 """
 
 import struct
@@ -15,16 +16,17 @@ FOREIGN: Final[dict[int, IPv4Address | IPv6Address]] = {4: IPv4Address("192.0.0.
 """The source of a proof on the wire: the dummy address of RFC 7600, and one of the discard prefix of RFC 6666."""
 
 _MESSAGE: Final = struct.Struct("!BBHHH8s8s")
-"""Type, code, checksum, identifier, sequence number, tag, token. The other node's address follows."""
+"""Type, code, checksum, identifier, sequence number, tag, token. The other node's address follows, and a path proof's source."""
 TAG_OFFSET: Final = 8
 PROVEN: Final = b"prviingP"
 """The tag of a proof's answer. Only the rules write it: if the sender's rules are gone, a proof is echoed unchanged.
 
-It is the proof's tag with two words swapped, so the checksum stays valid.
+It is either proof's tag with two words swapped, so the checksum stays valid.
 """
 _OPENER: Final = b"vipringO"
 _BARE_ACK: Final = struct.pack("!HHIIBBHHH", 49152, 9, 0, 0, 5 << 4, 0x10, 1024, 0, 0)
 _TCP: Final = 6
+_ICMP: Final = {4: 1, 6: 58}
 
 
 class Kind(Enum):
@@ -32,6 +34,7 @@ class Kind(Enum):
 
     ECHO = b"vipringE"
     PROOF = b"vipringP"
+    PATH = b"inviprgP"
 
 
 class EndpointAddress(NamedTuple):
@@ -53,6 +56,8 @@ class Probe(NamedTuple):
     """With this, the echo is a TCP SYN to an endpoint on the other node. A SYN-ACK or a reset answers it."""
     service: bytes | None = None
     """A Service's address, as the destination of a proof's firewall test. An answer has none."""
+    source: bytes = b""
+    """The source address of a path proof."""
 
 
 def version_of(address: bytes) -> int:
@@ -77,27 +82,44 @@ def _request(address: bytes, fields: tuple[int, int, bytes, bytes]) -> bytes:
     return _MESSAGE.pack(ECHO_REQUEST[version], 0, checksum, *fields) + address
 
 
+def path_proof(probe: Probe, own: bytes, identifier: int, token: bytes) -> bytes:
+    """The IP packet of a path proof, to this node's address `own`. Send it by way of the neighbour, just after a proof."""
+    version = version_of(own)
+    fields = identifier, probe.sequence & 0xFFFF, Kind.PATH.value, token
+    payload = probe.address + probe.source
+    length = _MESSAGE.size + len(payload)
+    pseudo_header = b"" if version == 4 else probe.source + own + struct.pack("!HH", length, _ICMP[6])
+    checksum = -int.from_bytes(pseudo_header + _MESSAGE.pack(ECHO_REQUEST[version], 0, 0, *fields) + payload)
+    message = _MESSAGE.pack(ECHO_REQUEST[version], 0, checksum % 0xFFFF, *fields) + payload
+    return _ip_packet(probe.source, own, _ICMP[version], 255, message)
+
+
 def firewall_test(address: bytes) -> bytes:
     """An IP packet with a TCP ACK from the foreign source, to send just before a proof. It never leaves the node.
 
     Output firewalls often pass all ICMP, but only tracked TCP, or only packets to other nodes. So `address` should be
     a Service's. The rules send a proof only after this packet got through.
     """
-    version = version_of(address)
-    if version == 4:
-        header = struct.pack("!BxH4xBB2x", 0x45, 20 + len(_BARE_ACK), 1, _TCP)
+    return _ip_packet(FOREIGN[version_of(address)].packed, address, _TCP, 1, _BARE_ACK)
+
+
+def _ip_packet(source: bytes, destination: bytes, protocol: int, ttl: int, payload: bytes) -> bytes:
+    """The kernel fills in the checksum of an IPv4 header."""
+    if version_of(source) == 4:
+        header = struct.pack("!BxH4xBB2x", 0x45, 20 + len(payload), ttl, protocol)
     else:
-        header = struct.pack("!B3xHBB", 0x60, len(_BARE_ACK), _TCP, 1)
-    return header + FOREIGN[version].packed + address + _BARE_ACK
+        header = struct.pack("!B3xHBB", 0x60, len(payload), protocol, ttl)
+    return header + source + destination + payload
 
 
 def decode(message: bytes, version: int, token: bytes) -> Probe | None:
     """The probe that an ICMP message answers. None for any other bytes."""
-    address = message[_MESSAGE.size :]
-    if len(address) != len(FOREIGN[version].packed):
+    size, payload = len(FOREIGN[version].packed), message[_MESSAGE.size :]
+    if len(payload) not in {size, 2 * size}:
         return None
+    address, source = payload[:size], payload[size:]
     icmp_type, _code, _checksum, _identifier, sequence, tag, echoed = _MESSAGE.unpack_from(message)
-    kind = {Kind.ECHO.value: Kind.ECHO, PROVEN: Kind.PROOF}.get(tag)
+    kind = ({PROVEN: Kind.PATH} if source else {Kind.ECHO.value: Kind.ECHO, PROVEN: Kind.PROOF}).get(tag)
     if kind is None or icmp_type != ECHO_REPLY[version] or echoed != token:
         return None
-    return Probe(kind, address, sequence)
+    return Probe(kind, address, sequence, source=source)

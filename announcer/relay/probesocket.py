@@ -55,6 +55,13 @@ class ProbeSocket:
                 self._send_syn(probe, probe.endpoint)
             return
         target = socket.inet_ntop(self._family, probe.address), 0
+        if probe.kind is Kind.PATH:
+            with contextlib.suppress(OSError):
+                packet = probes.path_proof(
+                    probe, self._address_towards(target), self._identifier, self._token
+                )
+                self._packets.sendto(packet, target)
+            return
         sends = [(self._socket, request) for request in probes.requests(probe, self._identifier, self._token)]
         if probe.kind is Kind.PROOF:
             sends.insert(0, (self._packets, probes.firewall_test(probe.service or probe.address)))
@@ -87,6 +94,12 @@ class ProbeSocket:
         self._poll.close()
         self._packets.close()
         self._socket.close()
+
+    def _address_towards(self, target: tuple[str, int]) -> bytes:
+        """The source address that the kernel chooses. Connecting a UDP socket sends nothing."""
+        with socket.socket(self._family, socket.SOCK_DGRAM) as unused:
+            unused.connect(target)
+            return socket.inet_pton(self._family, unused.getsockname()[0])
 
     def _send_syn(self, probe: Probe, endpoint: EndpointAddress) -> None:
         if len(self._syns) >= MAX_OPEN_SYNS:

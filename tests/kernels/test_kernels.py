@@ -9,7 +9,14 @@ import pytest
 from tests.kernels import link_cases, loading_cases, speaker_cases
 from tests.kernels.guest import Guest, booted
 from tests.kernels.packages import SUITES
-from tests.lab import relay_cases, relay_host_cases, relay_process_cases, search_cases, spread_cases
+from tests.lab import (
+    relay_cases,
+    relay_host_cases,
+    relay_process_cases,
+    search_cases,
+    second_network_cases,
+    spread_cases,
+)
 
 # Cases have their limits by the guest's clock. This one only ends a guest that hangs.
 pytestmark = [pytest.mark.kernels, pytest.mark.timeout(3600)]
@@ -19,6 +26,7 @@ MODULES = (
     link_cases,
     relay_cases,
     search_cases,
+    second_network_cases,
     relay_process_cases,
     relay_host_cases,
     spread_cases,

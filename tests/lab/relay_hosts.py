@@ -212,14 +212,22 @@ class Node(Host):
         self.child.send(ReadCounters())
         return self.event(Counters)
 
-    def answered(self, other: "Node", version: int, kind: Kind = Kind.PROOF, port: int = 0) -> bool:
-        """Whether the other node answers a probe. With a port, whether its Pod does."""
+    def answered(
+        self, other: "Node", version: int, kind: Kind = Kind.PROOF, port: int = 0, *, source: str = ""
+    ) -> bool:
+        """Whether the other node answers a probe. With a port, whether its Pod does. `source` is a path proof's."""
         if version not in self._probes:
             with self.entered():
                 self._probes[version] = ProbeSocket(version)
         prober = self._probes[version]
         endpoint = EndpointAddress(packed(other.endpoint[version]), port) if port else None
-        probe = Probe(kind, packed(other.address[version]), next(self._serials), endpoint)
+        probe = Probe(
+            kind,
+            packed(other.address[version]),
+            next(self._serials),
+            endpoint,
+            source=packed(source) if source else b"",
+        )
         with self.entered():
             prober.send(probe._replace(service=packed(VIP[version])) if kind is Kind.PROOF else probe)
         while readable([prober], QUIET_S):
@@ -279,7 +287,7 @@ class Network:
                 node.proxy(node)
         for host in (self.router, self.client, *self.nodes, *(node.pod for node in self.nodes)):
             # Neighbour discovery loses its first packet until the link has a link-local address.
-            wait("links", lambda host=host: _links_ready(host))
+            wait("links", lambda host=host: links_ready(host))
         self.move(self.nodes[0])
 
     def group(self, *members: Node, large: bool = False) -> None:
@@ -342,7 +350,7 @@ def set_ttl(sender: socket.socket, ttl: int) -> None:
         sender.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_UNICAST_HOPS, ttl)
 
 
-def _links_ready(host: Host) -> bool:
+def links_ready(host: Host) -> bool:
     with host.entered():
         rows = [line.split() for line in Path("/proc/self/net/if_inet6").read_text().splitlines()]
     tentative = 0x40

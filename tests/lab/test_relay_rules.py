@@ -7,7 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab import relay_cases, relay_host_cases, relay_process_cases, search_cases, spread_cases
+from tests.lab import (
+    relay_cases,
+    relay_host_cases,
+    relay_process_cases,
+    search_cases,
+    second_network_cases,
+    spread_cases,
+)
 
 SLOW = {
     "flush_and_restore": 11,
@@ -40,6 +47,11 @@ def test_case(name: str) -> None:
 @pytest.mark.parametrize("name", marked(search_cases.CASES))
 def test_search(name: str) -> None:
     run_case(search_cases, name)
+
+
+@pytest.mark.parametrize("name", marked(second_network_cases.CASES))
+def test_second_network(name: str) -> None:
+    run_case(second_network_cases, name)
 
 
 @pytest.mark.parametrize("name", marked(relay_process_cases.CASES))
