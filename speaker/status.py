@@ -287,6 +287,8 @@ class RelayAddressStatus(msgspec.Struct, frozen=True):
     avoided: dict[str, str] = {}
     shares: dict[str, dict[str, float]] = {}
     not_spread: str = ""
+    by_way_of: dict[str, str] = {}
+    """For each second network in `groups`, the interface that carries its relayed packets."""
 
 
 class RelayStatus(msgspec.Struct, frozen=True):
@@ -311,17 +313,19 @@ class Gap(StrEnum):
     """Why a relay that runs cannot keep an address's connections."""
 
     NO_GROUP = "noGroup"
-    """No Node lists an address on the segment of the interface that announces it."""
+    """The interface that announces it is no known segment of clients, or no Node lists an address on any segment."""
     NO_NEIGHBOUR = "noNeighbour"
-    """Only this Node does."""
+    """No other Node lists an address on the segment that would carry its packets."""
     PROOFS_FAIL = "proofsFail"
     """No neighbour there is proven, or the next owner is not, although they answer pings."""
+    PATH_FILTERED = "pathFiltered"
+    """The interface is a second network, and some nodes drop its clients' packets on the nodes' own segment."""
 
 
 class UnprotectedStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     """Addresses that this node announces on `interface`, and that have the same `Gap`. `nodes` fail its proofs.
 
-    Without `addresses` and `interface`, it stands for all addresses of the IP version that this node announces by BGP.
+    Without `addresses`, it stands for all addresses of the IP version that this node announces by BGP.
     """
 
     reason: str
@@ -329,6 +333,8 @@ class UnprotectedStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     interface: str = ""
     nodes: tuple[str, ...] = ()
     addresses: tuple[str, ...] = ()
+    by_way_of: str = ""
+    """For PATH_FILTERED, the interface of the nodes' own segment."""
 
 
 class SpreadStatus(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -1,15 +1,27 @@
-"""Lists this node's interfaces that can have relay neighbours. Needs no capability."""
+"""Lists this node's interfaces that can have relay neighbours or clients. Needs no capability."""
 
 import socket
+from collections.abc import Mapping
 from ipaddress import IPv4Interface, IPv6Interface
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from announcer.host.watch import Subject
 from announcer.layer2.process import netlink
-from announcer.layer2.segment.interfaces import IFF_BROADCAST, IFF_LOOPBACK, IFF_NOARP, IFF_UP, Link
+from announcer.layer2.segment.interfaces import (
+    DEFAULT_EXCLUDE,
+    IFF_BROADCAST,
+    IFF_LOOPBACK,
+    IFF_NOARP,
+    IFF_UP,
+    Link,
+    carries_announcements,
+    compile_exclude,
+)
 
 _TIMEOUT_S: Final = 1.0
 _RECEIVE_BYTES: Final = 65_536
+_OF_PODS: Final = compile_exclude(DEFAULT_EXCLUDE)
 
 
 class LocalSegment(NamedTuple):
@@ -25,13 +37,19 @@ class Listing(NamedTuple):
 
     segments: list[LocalSegment]
     addresses: frozenset[netlink.AddressSet]
+    interfaces: Mapping[int, str] = MappingProxyType({})
+    """The name of each interface on which clients may arrive, with or without an address."""
 
     def is_outdated_by(self, datagram: bytes) -> bool:
         """Whether the kernel's notices may change the segments. Those about a Pod's interface do not."""
         for notice in netlink.parse(datagram):
             match notice:
+                case netlink.LinkSet(link) if carries_announcements(link, _OF_PODS):
+                    matters = True
                 case netlink.LinkSet(Link(index)) | netlink.LinkGone(index):
-                    matters = any(each.interface == index for each in self.addresses)
+                    matters = index in self.interfaces or any(
+                        each.interface == index for each in self.addresses
+                    )
                 case netlink.AddressSet():
                     matters = _has_prefix(notice) and notice not in self.addresses
                 case netlink.AddressGone(index, address):
@@ -55,18 +73,20 @@ def listing() -> Listing:
     """The `local_segments`, and what they depend on. Raises OSError."""
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as route:
         route.settimeout(_TIMEOUT_S)
-        names = {
-            notice.link.index: notice.link.name
+        links = [
+            notice.link
             for notice in _dump(route, netlink.dump_request("links", sequence=1))
-            if isinstance(notice, netlink.LinkSet) and _has_neighbours(notice.link)
-        }
+            if isinstance(notice, netlink.LinkSet)
+        ]
         addresses = [
             notice
             for notice in _dump(route, netlink.dump_request("addresses", sequence=2))
             if isinstance(notice, netlink.AddressSet) and _has_prefix(notice)
         ]
+    names = {link.index: link.name for link in links if _has_neighbours(link)}
     segments = [LocalSegment(index, names[index], address) for index, address in addresses if index in names]
-    return Listing(segments, frozenset(addresses))
+    interfaces = {link.index: link.name for link in links if carries_announcements(link, _OF_PODS)}
+    return Listing(segments, frozenset(addresses), interfaces)
 
 
 SEGMENTS: Final = Subject(listing, lambda last, datagram: last is None or last.is_outdated_by(datagram))

@@ -15,6 +15,7 @@ from typing_extensions import override
 
 from announcer.child.handle import Child, running
 from announcer.host import watch
+from announcer.host.rpfilter import strict_interfaces
 from announcer.relay import messages
 from announcer.relay.messages import Command, Event, Reason
 from announcer.relay.probes import Probe, version_of
@@ -76,6 +77,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         self._draining = Draining(record)
         self._runs = child is not None and mode != "off"
         self._sockets: dict[int, ProbeSocket] = {}
+        self._segment_names: Collection[str] = ()
         self._counters = messages.Counters()
         self._counters_at = 0.0
         self._unanswered = 0
@@ -140,6 +142,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             self._counters_at = now + COUNTERS_S
             self._unanswered += 1
             self._child.send(messages.ReadCounters())
+            self._read_filters()
             if self._unanswered > MAX_UNANSWERED:
                 self._loop.emit([Failed("the relay process does not answer")])
 
@@ -241,7 +244,12 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             self._child.stop()
 
     def _segments_changed(self, found: Listing) -> None:
-        self._input(partial(self._core.set_segments, found.segments))
+        self._segment_names = {each.name for each in found.segments}
+        self._read_filters()
+        self._input(partial(self._core.set_segments, found.segments, interfaces=found.interfaces))
+
+    def _read_filters(self) -> None:
+        self._input(partial(self._core.set_strict, strict_interfaces(self._segment_names)))
 
     async def _run_timer(self, child: Child[Command, Event]) -> None:
         while True:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Final, TypeAlias
+from types import MappingProxyType
+from typing import Final, NamedTuple, TypeAlias
 
 from announcer.relay.messages import Command, Commit, OwnNumber
 from announcer.relay.probes import EndpointAddress, Probe
@@ -26,6 +27,16 @@ Output: TypeAlias = Probe | Command | NeighbourChanged
 _VERSIONS: Final = frozenset({4, 6})
 
 
+class SecondNetwork(NamedTuple):
+    """An interface whose packets are relayed `by_way_of` another, unless some nodes are `filtering` them."""
+
+    interface: str
+    version: int
+    by_way_of: str
+    filtering: tuple[str, ...]
+    has_router: bool
+
+
 class RelayCore:
     """Says which probes to send, and which commands to give to the relay's process. Times are monotonic seconds.
 
@@ -35,7 +46,7 @@ class RelayCore:
 
     def __init__(self, view: DecisionView) -> None:
         self._view = view
-        self._neighbours = Neighbours(view.node, self._endpoints_on, self._service_on)
+        self._neighbours = Neighbours(view.node, self._endpoints_on, self._service_on, self._client_of)
         self._planner = Planner(view)
         self.kube_proxy: Final = KubeProxyWait(view.in_use)
         self._held = False
@@ -43,6 +54,10 @@ class RelayCore:
         self._segments: list[LocalSegment] | None = None
         self._services: dict[Link, bytes | None] = {}
         """The results of `_service_on`."""
+        self._clients: dict[Link, bytes] = {}
+        """The results of `_client_of`."""
+        self._interfaces: Mapping[int, str] = {}
+        self._strict: frozenset[str] = frozenset()
         self._available: dict[int, bool] = {}
         self._decided = False
         self._work_due: float | None = None
@@ -62,13 +77,25 @@ class RelayCore:
         self._decided = True
         self._schedule(now)
 
-    def set_segments(self, segments: Iterable[LocalSegment], now: float) -> None:
-        """Replace the list of this node's segments. The same list again costs nothing."""
+    def set_segments(
+        self,
+        segments: Iterable[LocalSegment],
+        now: float,
+        interfaces: Mapping[int, str] = MappingProxyType({}),
+    ) -> None:
+        """Replace the list of this node's segments, and the interfaces on which clients may arrive. The same again costs nothing."""
         found = list(segments)
-        if found != self._segments:
-            self._segments, self._services = found, {}
+        if (found, interfaces) != (self._segments, self._interfaces):
+            self._segments, self._interfaces, self._services = found, interfaces, {}
             self._neighbours.set_segments(found, now)
-            self._plan_segments()
+            self._plan_segments(now)
+            self._schedule(now)
+
+    def set_strict(self, interfaces: frozenset[str], now: float) -> None:
+        """Set the interfaces with a strict `rp_filter`. A search that returns by one would be dropped there."""
+        if interfaces != self._strict:
+            self._strict = interfaces
+            self._prove_paths(now)
             self._schedule(now)
 
     def set_available(
@@ -125,6 +152,7 @@ class RelayCore:
             first = not self.complete
             self._planner.set_verdicts(self._neighbours.verdicts())
             self._commands += self._planner.step(may_commit=self._may_commit())
+            self._prove_paths(now)
             if first and self.complete:
                 self.kube_proxy.end()
                 self._neighbours.retry_proofs(now)
@@ -161,6 +189,20 @@ class RelayCore:
     def interfaces(self, address: Address) -> list[str] | None:
         """The interfaces on which the address has a group. None if it is not relayed, or not planned yet."""
         return self._planner.interfaces(address)
+
+    def second_networks(self) -> list[SecondNetwork]:
+        """Those that some address uses."""
+        networks, filtering = self._planner.networks, self._planner.verdicts.filtering
+        return [
+            SecondNetwork(
+                networks.names[link.interface],
+                link.version,
+                networks.names[carrier.interface],
+                (self._view.node,) if self._is_strict(carrier) else tuple(sorted(filtering.get(link, ()))),
+                networks.has_router(link),
+            )
+            for link, carrier in networks.paths.items()
+        ]
 
     def interfaces_containing(self, address: Address) -> list[str]:
         """The interfaces whose subnet contains the address."""
@@ -207,6 +249,20 @@ class RelayCore:
             self._services[link] = next(inside, found[0]).packed if found else None
         return self._services[link]
 
+    def _client_of(self, link: Link) -> bytes:
+        if link not in self._clients:
+            self._clients[link] = self._planner.networks.client_of(link)
+        return self._clients[link]
+
+    def _is_strict(self, link: Link) -> bool:
+        return link.version == 4 and self._planner.networks.names[link.interface] in self._strict
+
+    def _prove_paths(self, now: float) -> None:
+        paths, self._clients = self._planner.networks.paths.items(), {}
+        self._neighbours.set_paths(
+            {link: carrier for link, carrier in paths if not self._is_strict(carrier)}, now
+        )
+
     def _read_nodes(self, now: float) -> None:
         views = self._view.node_views()
         self._planner.set_uncounted(frozenset(each.name for each in views if each.excluded))
@@ -217,7 +273,7 @@ class RelayCore:
             self._nodes = nodes
             self._planner.set_names(nodes)
             self._neighbours.set_nodes(nodes, now)
-            self._plan_segments()
+            self._plan_segments(now)
 
     def _addresses(self, view: NodeView) -> NodeAddresses:
         host_ip = self._view.node_object(view.name).host_ip
@@ -225,9 +281,10 @@ class RelayCore:
             view.addresses, next((each for each in view.addresses if str(each) == host_ip), None)
         )
 
-    def _plan_segments(self) -> None:
+    def _plan_segments(self, now: float) -> None:
         segments = self._segments or []
-        self._planner.set_segments(segments, node_segments(segments, self._nodes.values()))
+        self._planner.set_segments(segments, node_segments(segments, self._nodes.values()), self._interfaces)
+        self._prove_paths(now)
 
     def _may_commit(self) -> bool:
         return self.complete or (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 
 from cluster.address import Address
-from speaker.relay.core import RelayCore
+from speaker.relay.core import RelayCore, SecondNetwork
 from speaker.relay.neighbours import Neighbour, State
 from speaker.status import Gap, UnprotectedStatus
 
@@ -20,6 +20,7 @@ class Gaps:
         for each in core.neighbours():
             if each.interface:
                 self._on.setdefault((each.interface, each.address.version), []).append(each)
+        self._second = {(each.interface, each.version): each for each in core.second_networks()}
         self._known: dict[tuple[str, int, str | None], UnprotectedStatus | None] = {}
 
     def of_owned(
@@ -39,7 +40,9 @@ class Gaps:
                 yield UnprotectedStatus(Gap.NO_GROUP, address.version, name)
                 continue
             if alike not in self._known:
-                self._known[alike] = _gap(self._on.get((name, address.version), []), *alike)
+                second = self._second.get((name, address.version))
+                neighbours = self._on.get((second.by_way_of if second else name, address.version), [])
+                self._known[alike] = _gap(neighbours, *alike) or _filtered(second)
             if (gap := self._known[alike]) is not None:
                 yield gap
 
@@ -47,8 +50,18 @@ class Gaps:
         """The gap of all BGP addresses of each IP version. Their packets may arrive anywhere, so any neighbour will do."""
         for version in versions:
             neighbours = [each for (_, of), found in self._on.items() if of == version for each in found]
-            if version in self._versions and (gap := _gap(neighbours, "", version, None)) is not None:
+            routed = (each for each in self._second.values() if each.version == version and each.has_router)
+            gap = _gap(neighbours, "", version, None) or next(filter(None, map(_filtered, routed)), None)
+            if version in self._versions and gap is not None:
                 yield gap
+
+
+def _filtered(second: SecondNetwork | None) -> UnprotectedStatus | None:
+    if second is None or not second.filtering:
+        return None
+    return UnprotectedStatus(
+        Gap.PATH_FILTERED, second.version, second.interface, second.filtering, by_way_of=second.by_way_of
+    )
 
 
 def _gap(

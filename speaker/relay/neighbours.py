@@ -16,6 +16,7 @@ from announcer.relay.probes import EndpointAddress, Kind, Probe
 from announcer.relay.segments import LocalSegment
 from cluster.address import Address
 from gossip.member import MemberState
+from speaker.relay.pathproofs import PathProofs
 from speaker.relay.topology import Link, NodeAddresses, Place, places
 
 RETRY_S: Final = 0.02
@@ -96,13 +97,15 @@ class Verdicts:
     """The result of all probes so far."""
 
     proven: Mapping[Link, Mapping[str, bytes]] = field(default_factory=dict)
-    """The packed address of each proven neighbour."""
+    """The packed address of each proven neighbour. A second network has those of its carrier, or none."""
     avoided: frozenset[str] = frozenset()
     """The nodes that the ring has given up, and whose kernel does not answer or has only just returned."""
     dead: frozenset[str] = frozenset()
     """The avoided nodes that have answered before, and are silent now, as are their endpoints. Empty if most nodes are avoided."""
     in_grace: frozenset[str] = frozenset()
     """The nodes that became silent less than GRACE_S ago. One that is proven again stays for RETURN_S at most."""
+    filtering: Mapping[Link, frozenset[str]] = field(default_factory=dict)
+    """The proven neighbours that fail the path proof of a second network. One is enough: a search may end there."""
 
 
 @dataclass(slots=True)
@@ -134,12 +137,14 @@ class _Target:
     endpoint_misses: int = 0
     turn: int = 0
     """Selects the endpoint. It moves on after a miss."""
+    paths: PathProofs = field(default_factory=PathProofs)
 
 
 class Neighbours:
     """Probes the other Nodes. Until `set_members` is called the ring counts as off, and no node is avoided.
 
     `endpoints_on` returns a few endpoints of a node, and `service_on` the address of any Service of a link.
+    `client_of` gives the source address for a second network's path proof.
     """
 
     def __init__(
@@ -147,7 +152,10 @@ class Neighbours:
         node: str,
         endpoints_on: Callable[[str], Sequence[EndpointAddress]],
         service_on: Callable[[Link], bytes | None] = lambda _: None,
+        client_of: Callable[[Link], bytes] = lambda _: b"",
     ) -> None:
+        self._client_of = client_of
+        self._paths: Mapping[Link, Link] = {}
         self._node = node
         self._service_on = service_on
         self._endpoints_on = endpoints_on
@@ -183,6 +191,14 @@ class Neighbours:
         """Replace the list of this node's segments."""
         self._segments = segments
         self._place(now)
+
+    def set_paths(self, paths: Mapping[Link, Link], now: float) -> None:
+        """Set the second networks, each with the link that would carry its packets."""
+        if paths != self._paths:
+            self._paths = paths
+            self._place(now)
+            for target in self._targets.values():
+                target.due = min(target.due, max(now, self._proof_due(target)))
 
     def set_versions(self, versions: Iterable[int], now: float) -> None:
         """Set the IP versions whose rules are in the kernel. Only their addresses are probed."""
@@ -261,6 +277,10 @@ class Neighbours:
             watched = self._ring and target.place.node not in self._present
             target.proof_due = now + self._steady_s() * (NO_RING_SHARE if watched else 1)
             self._set_state(target, State.PROVEN)
+        elif reply.kind is Kind.PATH:
+            links = [link for link in target.paths.works if self._client_of(link) == reply.source]
+            if target.paths.answered(links):
+                self._verdicts = None
         target.due = self._next_probe(target)
 
     def handle_timer(self, now: float) -> None:
@@ -298,8 +318,12 @@ class Neighbours:
 
     @property
     def settled(self) -> bool:
-        """Whether every neighbour on a segment has a verdict."""
-        return all(each.state is not State.PROBING for each in self._targets.values() if each.place.link)
+        """Whether every neighbour on a segment has its verdicts."""
+        return not any(
+            each.state is State.PROBING or (each.state is State.PROVEN and None in each.paths.works.values())
+            for each in self._targets.values()
+            if each.place.link
+        )
 
     @property
     def verdict_is_near(self) -> bool:
@@ -311,10 +335,18 @@ class Neighbours:
         """The current verdicts. It is the same object while nothing has changed."""
         if self._verdicts is None:
             proven: dict[Link, dict[str, bytes]] = {}
+            filtering: dict[Link, frozenset[str]] = {}
+            passing: set[Link] = set()
             for address, target in self._targets.items():
                 node, _, link = target.place
                 if target.state is State.PROVEN and link is not None and node in self._nodes:
                     proven.setdefault(link, {})[node] = address
+                    for second, works in target.paths.works.items():
+                        if works:
+                            passing.add(second)
+                        elif works is not None:
+                            filtering[second] = filtering.get(second, frozenset()) | {node}
+            proven.update({second: proven[self._paths[second]] for second in passing - filtering.keys()})
             avoided = {
                 name: targets
                 for name, targets in self._by_node.items()
@@ -331,7 +363,11 @@ class Neighbours:
             in_majority = 2 * len(avoided) <= len(self._by_node) + 1
             in_grace = (each.place.node for each in self._targets.values() if each.grace_until is not None)
             self._verdicts = Verdicts(
-                proven, frozenset(avoided), frozenset(dead if in_majority else ()), frozenset(in_grace)
+                proven,
+                frozenset(avoided),
+                frozenset(dead if in_majority else ()),
+                frozenset(in_grace),
+                filtering,
             )
         return self._verdicts
 
@@ -366,6 +402,9 @@ class Neighbours:
                 target = known.get(place.address.packed)
                 if target is None or target.place != place:
                     target = _Target(place, due=now, failing_since=now)
+                target.paths.set_links(
+                    [link for link, carrier in self._paths.items() if carrier == place.link]
+                )
                 self._targets[place.address.packed] = target
                 self._by_node.setdefault(place.node, []).append(target)
 
@@ -390,6 +429,8 @@ class Neighbours:
             target.proof_misses += 1
             if target.proof_misses >= PROOF_MISSES:
                 self._set_state(target, State.ALIVE)
+        elif target.state is State.PROVEN and target.paths.count_misses():
+            self._verdicts = None
         if target.booting_until is not None and target.booting_until <= now:
             target.booting_until = self._verdicts = None
         # By the time of the last probe, and not the clock: the node may have returned during a stall of this process.
@@ -406,6 +447,8 @@ class Neighbours:
     def _send(self, target: _Target, now: float) -> None:
         address = target.place.address.packed
         target.sequence = (target.sequence + 1) & 0xFFFF
+        silent, link = target.state is State.SILENT, target.place.link
+        target.proof_pending = link is not None and not silent and self._proof_due(target) <= now
         target.sent, target.echo_pending, target.excused = now, True, False
         self._outputs.append(Probe(Kind.ECHO, address, target.sequence))
         endpoints = self._endpoints_on(target.place.node) if target.pings_fail else ()
@@ -413,17 +456,21 @@ class Neighbours:
         if endpoints:
             endpoint = endpoints[target.turn % len(endpoints)]
             self._outputs.append(Probe(Kind.ECHO, address, target.sequence, endpoint))
-        silent = target.state is State.SILENT
-        link = target.place.link
-        target.proof_pending = link is not None and not silent and target.proof_due <= now
         if link is not None and target.proof_pending:
             self._outputs.append(Probe(Kind.PROOF, address, target.sequence, service=self._service_on(link)))
+            sources = sorted(set(map(self._client_of, target.paths.works)))
+            self._outputs += (Probe(Kind.PATH, address, target.sequence, source=each) for each in sources)
+            target.paths.sent()
             failing = target.state is State.ALIVE
             target.proof_due = now + (self._backoff(target, PROOF_RETRY_S) if failing else PROOF_RETRY_S)
         if silent:
             target.due = now + (self._backoff(target, SILENT_S) if target.grace_until is None else SILENT_S)
         else:
             target.due = now + (RETRY_S if target.misses < QUICK_MISSES else WATCH_S)
+
+    def _proof_due(self, target: _Target) -> float:
+        hurry = target.state is State.PROVEN and target.paths.undecided
+        return min(target.proof_due, target.sent + PROOF_RETRY_S) if hurry else target.proof_due
 
     def _backoff(self, target: _Target, least_s: float) -> float:
         return min(max(least_s, (target.sent - target.failing_since) * BACKOFF), self._steady_s())
@@ -444,4 +491,4 @@ class Neighbours:
         if target.grace_until is not None:
             interval = min(interval, SILENT_S)
         due = target.sent + (max(interval, SILENT_S) if target.pings_fail else interval)
-        return due if target.place.link is None else min(due, target.proof_due)
+        return due if target.place.link is None else min(due, self._proof_due(target))

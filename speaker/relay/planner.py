@@ -29,9 +29,10 @@ from election.spread import Spread
 from speaker.decide.readonly import DecisionView
 from speaker.relay.avoidance import Avoidance, AvoidedEndpoint, avoided_endpoints
 from speaker.relay.neighbours import Verdicts
+from speaker.relay.networks import Networks
 from speaker.relay.origins import Origins
 from speaker.relay.spreading import SpreadPlanner
-from speaker.relay.topology import Link, link_of
+from speaker.relay.topology import Link
 
 WORK_A_SLICE: Final = 10_000
 """In units of one hash, which takes about a microsecond."""
@@ -51,6 +52,8 @@ class Group(NamedTuple):
     interface: str
     members: tuple[str, ...]
     next_hop: str | None
+    by_way_of: str = ""
+    """The interface that carries the packets, if this one is a second network."""
 
 
 @dataclass(slots=True)
@@ -95,7 +98,7 @@ class Planner:
         self.verdicts = Verdicts()
         self.maps_wait = False
         """Whether to compute no map for now, except for the first Commit."""
-        self._segments: Collection[LocalSegment] = ()
+        self.networks: Final = Networks(view)
         self._written_segments: set[Segment] = set()
         self._links: dict[Link, _Members] = {}
         self._uncounted: frozenset[str] = frozenset()
@@ -147,18 +150,16 @@ class Planner:
                 frozenset(view.eligible_nodes()), view.maintenance_nodes(), view.cordoned_nodes()
             )
 
-    def set_segments(self, segments: Collection[LocalSegment], used: Collection[LocalSegment]) -> None:
-        """Set all segments of this node, and those on which packets may be relayed."""
-        wanted = {Segment(each.interface, each.address.ip.packed) for each in used}
-        if (segments, wanted) == (self._segments, self._written_segments):
-            return
-        self._commands += [each._replace(present=False) for each in sorted(self._written_segments - wanted)]
-        self._commands += sorted(wanted - self._written_segments)
-        self._segments, self._written_segments = segments, wanted
-        alone = frozenset({self._view.node})
-        self._links = {link: self._links.get(link) or _Members(alone) for link in sorted(map(link_of, used))}
-        self._settle_members()
-        self.touch(self._view.in_use())
+    def set_segments(
+        self,
+        segments: Collection[LocalSegment],
+        used: Collection[LocalSegment],
+        interfaces: Mapping[int, str],
+    ) -> None:
+        """See `Networks.set_segments`."""
+        if self.networks.set_segments(segments, used, interfaces):
+            self._settle_links()
+            self.touch(self._view.in_use())
 
     def set_verdicts(self, verdicts: Verdicts) -> None:
         """Use the latest verdicts."""
@@ -201,7 +202,7 @@ class Planner:
         Commit. Its avoided endpoints follow with a Commit for each slice, so that the kernel works while this plans.
         The maps of spreading have a slice of their own, and a Commit follows each one. Only the first Commit waits for them.
         """
-        work = 0
+        work, paths = 0, self.networks.paths
         while self._to_regroup and work < WORK_A_SLICE:
             work += self._regroup(self._to_regroup.pop())
         while self._to_avoid and work < WORK_A_SLICE:
@@ -209,6 +210,8 @@ class Planner:
         urgent = self.committed and work > 0 and not self._to_regroup
         while self._to_read and work < WORK_A_SLICE and not urgent:
             work += self._read(self._to_read.popitem()[0])
+        # The first Commit waits for the proofs of second networks too.
+        may_commit &= self.committed or paths == self.networks.paths
         if self.committed:
             urgent |= not self.maps_wait and self._spreading.step(WORK_A_SLICE) and not self._to_regroup
         elif may_commit and not (self._to_regroup or self._to_avoid or self._to_read):
@@ -233,10 +236,16 @@ class Planner:
 
     def groups(self, address: Address) -> list[Group]:
         """The address's group on each of its links."""
-        names = {segment.interface: segment.name for segment in self._segments}
+        names = self.networks.names
+        carriers = {link: names[carrier.interface] for link, carrier in self.networks.paths.items()}
         hops = self._planned[address].hops if address in self._planned else ()
         return [
-            Group(names[hop.link.interface], members, hop.shortlist.next_hop(members, self._view.node))
+            Group(
+                names[hop.link.interface],
+                members,
+                hop.shortlist.next_hop(members, self._view.node),
+                carriers.get(hop.link, ""),
+            )
             for hop in hops
             if hop.link in self._links
             for members in [hop.shortlist.group()]
@@ -246,12 +255,11 @@ class Planner:
         """The interfaces on which the address has a group. None if it is not relayed, or not planned yet."""
         if address not in self._planned or address in self._to_read:
             return None
-        links = {hop.link.interface for hop in self._planned[address].hops}
-        return [segment.name for segment in self._segments if segment.interface in links]
+        return [self.networks.names[hop.link.interface] for hop in self._planned[address].hops]
 
     def shares(self, address: Address) -> dict[str, dict[str, float]]:
         """Each node's fraction of the address's new connections, on each interface where it is spread."""
-        names = {segment.interface: segment.name for segment in self._segments}
+        names = self.networks.names
         found = self._spreading.shares(address)
         return {names[link.interface]: shares for link, shares in found.items() if link in self._links}
 
@@ -279,6 +287,15 @@ class Planner:
         work = self._to_read or self._to_regroup or self._to_avoid or self._commands
         return bool(work) or (maps and self._spreading.pending)
 
+    def _settle_links(self) -> None:
+        wanted = self.networks.entries
+        self._commands += [each._replace(present=False) for each in sorted(self._written_segments - wanted)]
+        self._commands += sorted(wanted - self._written_segments)
+        self._written_segments = wanted
+        alone = frozenset({self._view.node})
+        self._links = {link: self._links.get(link) or _Members(alone) for link in self.networks.links}
+        self._settle_members()
+
     def _settle_members(self) -> None:
         for link, members in self._links.items():
             proven = self.verdicts.proven.get(link, {})
@@ -286,16 +303,20 @@ class Planner:
                 self._links[link] = _Members(frozenset({self._view.node, *proven}), proven)
                 self._to_regroup = list(self._planned.values())
 
-    def _links_of(self, address: Address, *, everywhere: bool) -> list[Link]:
-        """The links of the segments that contain the address. With `everywhere`, or if there is none, all of its IP version."""
-        inside = {link_of(each) for each in self._segments if address in each.address.network}
-        links = [link for link in self._links if link.version == address.version]
-        return links if everywhere or not inside else [link for link in links if link in inside]
+    def _links_of(self, address: Address, rule: GroupRule | None, spread: Spread | None) -> list[Link]:
+        links = []
+        if rule is None:
+            self.networks.forget(address)
+        else:
+            links = self.networks.assign(address, routed=rule.size == LARGE, spread=spread is not None)
+        if self._links.keys() ^ self.networks.links:
+            self._settle_links()
+        return links
 
     def _read(self, address: Address) -> int:
         """Bring an address up to date with the decisions. Returns the work done."""
         rule = self._view.group_rule(address)
-        if any(address == each.address.ip for each in self._segments):
+        if any(address == each.address.ip for each in self.networks.segments):
             rule = None
         planned = self._planned.get(address)
         if planned is None:
@@ -304,10 +325,7 @@ class Planner:
             planned = self._planned[address] = _Planned(address, address.packed)
             self._commands.append(ServiceAddress(planned.packed))
         spread = self._view.spread(address) if rule is not None else None
-        links = []
-        if rule is not None:
-            # A protected next hop may bring a spread address's packets to any link of a node without an endpoint.
-            links = self._links_of(address, everywhere=spread is not None and rule.size == LARGE)
+        links = self._links_of(address, rule, spread)
         self._spread(address, links, spread)
         hops = {hop.link: hop for hop in planned.hops}
         for link in hops.keys() - links:

@@ -28,13 +28,11 @@ def of_address(
 ) -> RelayAddressStatus:
     """The relay groups, avoided endpoints and shares of one address. `only_on` limits the groups to these interfaces."""
     shares, not_spread = of_shares(core, address, cannot_spread)
+    groups = [each for each in core.groups(address) if not only_on or each.interface in only_on]
     return RelayAddressStatus(
         address=str(address),
-        groups={
-            group.interface: tuple(group.members)
-            for group in core.groups(address)
-            if not only_on or group.interface in only_on
-        },
+        groups={each.interface: each.members for each in groups},
+        by_way_of={each.interface: each.by_way_of for each in groups if each.by_way_of},
         avoided={str(each.address): each.node for each in core.avoided(address)},
         shares=shares,
         not_spread=not_spread,

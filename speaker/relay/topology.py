@@ -38,12 +38,18 @@ def link_of(segment: LocalSegment) -> Link:
 
 
 def node_segments(segments: Iterable[LocalSegment], nodes: Collection[NodeAddresses]) -> list[LocalSegment]:
-    """The segments on which some Node has an address, this one included. That leaves out the bridges of Pods."""
-    return [
+    """The segments on which some Node has an address, this one included. That leaves out the bridges of Pods.
+
+    Those with the most such addresses come first.
+    """
+    listed = Counter(
         segment
         for segment in segments
-        if any(address in segment.address.network for node in nodes for address in node.addresses)
-    ]
+        for node in nodes
+        for address in node.addresses
+        if address in segment.address.network
+    )
+    return [segment for segment, _ in listed.most_common()]
 
 
 def places(

@@ -14,16 +14,21 @@ from vipring.health.snapshot import Snapshot
 from vipring.health.speakers import FIRST_S, has_just_started
 from vipring.health.words import grouped, named
 
-_LIST_IT: Final = "have each Node list an address on the clients' segment in status.addresses"
+_LIST_IT: Final = "have the Nodes list addresses of one segment in status.addresses, for each IP family"
 _TEXTS: Final[dict[str, tuple[str, str]]] = {
     Gap.NO_GROUP: (
-        "no Node lists an address on the segment of {interfaces}, where the address is announced",
-        f"{_LIST_IT}, or announce only on the Nodes' segment with the L2Advertisement's `interfaces`",
+        "it has no relay group on {interfaces}, where the address is announced",
+        f"name the clients' interface in the L2Advertisement's `interfaces`, and {_LIST_IT}",
     ),
     Gap.NO_NEIGHBOUR: ("no other Node lists an address on the same segment as {nodes}", _LIST_IT),
     Gap.PROOFS_FAIL: (
         "relayed probes from {nodes} get no answer from {others}",
         "let the nodes send packets with a client's source address: check the switch's source filter and their firewalls",
+    ),
+    Gap.PATH_FILTERED: (
+        "packets of clients on {interfaces} are dropped when they reach {others} by way of {carriers}",
+        "loosen the reverse path filter of {carriers} there: sysctl net.ipv4.conf.all.rp_filter=2, and for IPv6 "
+        "firewalld's IPv6_rpfilter. Speakers before 0.3.0 drop them too",
     ),
 }
 """The cause and the remedy."""
@@ -48,12 +53,15 @@ def check_protection(snapshot: Snapshot) -> Iterator[Finding]:
             continue
         others = sorted({other for _, gap in gaps for other in gap.nodes} & relaying)
         interfaces = sorted({gap.interface for _, gap in gaps})
-        why = cause.format(nodes=few(nodes), others=few(others), interfaces=few(interfaces))
+        carriers = few(sorted({gap.by_way_of for _, gap in gaps}))
+        why = cause.format(
+            nodes=few(nodes), others=few(others), interfaces=few(interfaces), carriers=carriers
+        )
         yield finding(
             "AddressUnprotected",
             named("address", [*addresses]),
             f"the relay cannot keep open connections through a move, because {why}",
-            remedy,
+            remedy.format(carriers=carriers),
             nodes=(*nodes, *others),
             services=(key for keys in addresses.values() for key in keys),
         )

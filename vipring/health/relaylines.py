@@ -36,9 +36,10 @@ def _view(node: str, relay: RelayStatus) -> Iterator[str]:
         yield f"relay on {node}: {relay.state}{f': {relay.reason}' if relay.reason else ''}"
     for each in relay.addresses:
         for interface, members in each.groups.items():
-            yield f"{each.address}  relay group on {node}'s {interface}: {', '.join(members)}"
+            detour = f", by way of {each.by_way_of[interface]}" if interface in each.by_way_of else ""
+            yield f"{each.address}  relay group on {node}'s {interface}{detour}: {', '.join(members)}"
         if not each.groups:
-            yield f"{each.address}  no relay group on {node}: no other Node has an address on the segment where it is announced"
+            yield f"{each.address}  no relay group on {node}: the interface that announces it is no known segment of Nodes or clients"
         for endpoint, where in each.avoided.items():
             yield f"{each.address}  avoids the endpoint {endpoint}: its node {where} is down"
     for neighbour in relay.neighbours:

@@ -22,7 +22,7 @@ def notice(text, **more):
 @pytest.mark.parametrize(
     "datagram",
     [
-        link(index=7),
+        link(index=7, name=b"cali1234\0"),
         link(index=7, kind=DELLINK),
         notice("fe80::1/64"),
         notice("fe80::1/64", kind=DELADDR),
@@ -41,4 +41,9 @@ def test_pods_and_renewed_addresses_change_nothing(datagram):
     ids=["link up", "link gone", "new address", "address gone", "truncated"],
 )
 def test_an_interface_with_a_prefix_is_followed_even_while_it_is_no_segment(datagram):
-    assert DOWN.is_outdated_by(link(index=7) + datagram)
+    assert DOWN.is_outdated_by(link(index=7, name=b"veth1\0") + datagram)
+
+
+def test_an_interface_without_an_address_is_followed():
+    assert DOWN.is_outdated_by(link(index=7, name=b"vlan9\0"))
+    assert DOWN._replace(interfaces={7: "vlan9"}).is_outdated_by(link(index=7, kind=DELLINK))

@@ -132,6 +132,7 @@ class Machine:
     def __init__(self, name):
         self.name = name
         self.segments = [LocalSegment(ETH0, "eth0", each) for each in addresses_of(name)]
+        self.interfaces = {}
         self.kernel = Kernel()
         self.powered = True
         self.foreign = False
@@ -225,7 +226,8 @@ class Cluster:
             for key, each in self.services.items():
                 decider.set_service(each)
                 decider.set_slice(self.slices[key])
-            core.set_segments(machine.segments, self.now)
+            # The earlier release of tests/lab/differential has no third argument.
+            core.set_segments(machine.segments, self.now, *filter(None, [machine.interfaces]))
             core.set_speakers(self.nodes, self.now)
             for version in (4, 6):
                 core.set_available(version, True, self.now)

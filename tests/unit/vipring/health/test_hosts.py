@@ -31,6 +31,11 @@ def responder(**fields):
         (replace(FAILING, reason=Gap.NO_GROUP, interface="vlan9", nodes=()), "vlan9", {OWNER}),
         (replace(FAILING, reason=Gap.NO_NEIGHBOUR, nodes=()), "no other Node", {OWNER}),
         (FAILING, f"no answer from {OTHER}", {OWNER, OTHER}),
+        (
+            replace(FAILING, reason=Gap.PATH_FILTERED, by_way_of="lan"),
+            f"{OTHER} by way of lan",
+            {OWNER, OTHER},
+        ),
     ],
 )
 def test_an_unprotected_address(gap, word, nodes):

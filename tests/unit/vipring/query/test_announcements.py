@@ -241,6 +241,14 @@ def test_the_help_tells_of_the_exit_status() -> None:
             {"addresses": [{"address": VIP, "groups": {"eth0": ["n1", "n2"]}}]},
             "relay group on n1's eth0: n1, n2",
         ),
+        (
+            {
+                "addresses": [
+                    {"address": VIP, "groups": {"vlan9": ["n1", "n2"]}, "by_way_of": {"vlan9": "eth0"}}
+                ]
+            },
+            "relay group on n1's vlan9, by way of eth0: n1, n2",
+        ),
         ({"addresses": [{"address": VIP}]}, "no relay group on n1"),
         (
             {"addresses": [{"address": VIP, "avoided": {"198.19.3.2": "n3"}}]},

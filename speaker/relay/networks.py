@@ -1,0 +1,132 @@
+"""The links on which each address is relayed. Pure.
+
+A *second network* is an interface on which clients arrive, but on which no Node lists an address. Its packets are
+relayed over the nodes' own segment: see docs/decisions/065-second-networks.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from announcer.relay.messages import Segment
+from announcer.relay.segments import LocalSegment
+from cluster.address import Address
+from speaker.decide.readonly import DecisionView
+from speaker.relay.topology import Link, link_of
+
+
+class Networks:
+    """This node's links, and the addresses that use each second network."""
+
+    def __init__(self, view: DecisionView) -> None:
+        self._view = view
+        self.segments: Collection[LocalSegment] = ()
+        self.names: Mapping[int, str] = {}
+        """Of the interfaces, by index."""
+        self._used: Collection[LocalSegment] = ()
+        self._node_links: list[Link] = []
+        self._carriers: dict[Link, LocalSegment] = {}
+        """The segment that would carry the packets of each possible second network."""
+        self._users: dict[Link, set[Address]] = {}
+
+    def set_segments(
+        self,
+        segments: Collection[LocalSegment],
+        used: Collection[LocalSegment],
+        interfaces: Mapping[int, str],
+    ) -> bool:
+        """Returns whether anything has changed. Then call `assign` for every address.
+
+        `used` are the segments of Nodes, the largest first. `interfaces` are those on which clients may arrive.
+        """
+        names = {each.interface: each.name for each in segments} | dict(interfaces)
+        node_links = sorted(set(map(link_of, used)))
+        largest = {each.address.version: each for each in reversed(list(used))}
+        carriers = {
+            link: carrier
+            for interface in sorted(interfaces)
+            for version, carrier in largest.items()
+            if (link := Link(interface, version)) not in node_links
+        }
+        if (segments, set(used), names, carriers) == (self.segments, self._used, self.names, self._carriers):
+            return False
+        self.segments, self._used, self.names, self._carriers = segments, set(used), names, carriers
+        self._node_links = node_links
+        self._users = {link: users for link, users in self._users.items() if link in carriers}
+        return True
+
+    def assign(self, address: Address, *, routed: bool, spread: bool) -> list[Link]:
+        """The address's links: the Nodes' segments that contain it, or else all of them, and its second networks."""
+        inside = {link_of(each) for each in self.segments if address in each.address.network}
+        second = self._second_networks(address, inside, routed=routed)
+        self._set_users(address, second)
+        own = [link for link in self._node_links if link.version == address.version]
+        # A protected next hop may bring a spread address's packets to any link of a node without an endpoint.
+        if not (routed and spread) and not inside.isdisjoint(own):
+            inside.update(link_of(self._carriers[link]) for link in second)
+            own = [link for link in own if link in inside]
+        return own + second
+
+    def forget(self, address: Address) -> None:
+        """The address is not relayed."""
+        self._set_users(address, ())
+
+    @property
+    def links(self) -> list[Link]:
+        """Those of the Nodes' segments, and the second networks in use."""
+        return [*self._node_links, *self._users]
+
+    @property
+    def paths(self) -> dict[Link, Link]:
+        """Each second network in use, with the link that carries its packets."""
+        return {link: link_of(self._carriers[link]) for link in self._users}
+
+    @property
+    def entries(self) -> set[Segment]:
+        """What the rules need to know of `links`."""
+        own = {Segment(each.interface, each.address.ip.packed) for each in self._used}
+        return own | {Segment(link.interface, self._carriers[link].address.ip.packed) for link in self._users}
+
+    def client_of(self, link: Link) -> bytes:
+        """An address that other nodes route like a client of this second network, and that is none of their own.
+
+        That rules out the Services' addresses, because kube-proxy's IPVS mode gives them to every node.
+        """
+        if own := self._addresses_on(link):
+            return own[0].address.ip.packed
+        address, in_use = min(self._users[link], key=int), self._view.in_use()
+        while address in in_use:
+            address = type(address)((int(address) + 1) % 2**address.max_prefixlen)
+        return address.packed
+
+    def has_router(self, link: Link) -> bool:
+        """Whether a BGP peer is on this link's interface."""
+        name, config = self.names[link.interface], self._view.config
+        subnets = [each.address.network for each in self.segments if each.interface == link.interface]
+        return any(
+            name in {peer.interface, getattr(peer.peer_address, "scope_id", None)}
+            or (peer.peer_address is not None and any(peer.peer_address in each for each in subnets))
+            for peer in (config.peers if config is not None else ())
+        )
+
+    def _second_networks(self, address: Address, inside: set[Link], *, routed: bool) -> list[Link]:
+        """Another subnet may be a bridge of containers, whose packets must stay here. So it needs a sign of clients."""
+        possible = [link for link in self._carriers if link.version == address.version]
+        found = {link for link in possible if routed and self.has_router(link)}
+        if possible and self._view.is_elected(address):
+            if named := self._view.interfaces(address):
+                found.update(link for link in possible if self.names[link.interface] in named)
+            else:
+                found.update(inside or (link for link in possible if not self._addresses_on(link)))
+        return [link for link in possible if link in found]
+
+    def _addresses_on(self, link: Link) -> list[LocalSegment]:
+        return [each for each in self.segments if link_of(each) == link]
+
+    def _set_users(self, address: Address, links: Collection[Link]) -> None:
+        for link in self._users.keys() - links:
+            self._users[link].discard(address)
+            if not self._users[link]:
+                del self._users[link]
+        for link in links:
+            self._users.setdefault(link, set()).add(address)
