@@ -23,6 +23,7 @@ PAIRWISE: Final = (
     Variant(announce="next-hops"),
     Variant(announce="next-hops", family=Family.IPV6, proxy_mode="iptables"),
 )
+SECOND_NETWORKS: Final = (Variant(second_network="unlisted"), Variant(second_network="unaddressed"))
 RUNS: Final = 3
 DEATHS: Final = ("owner-dies", "other-dies", "owner-dies-no-api", "other-dies-no-api")
 RELEASES: Final = ("downgrade", "upgrade")
@@ -34,6 +35,8 @@ _BASELINE: Final = (
     "maintenance", "maintenance-ends", "restart", "rolling-update", "other-dies", "owner-dies", "node-returns",
     "new-node", "ping-cut", "ack-flood", "filtered-maintenance", *RELEASES,
 )  # fmt: skip
+
+_SECOND_NETWORK: Final = ("maintenance", "rolling-update", "other-dies", "owner-dies", "node-returns") * RUNS
 
 MEDIAN_S: Final = 0.7
 SINGLE_RUN_S: Final = 3.0
@@ -51,6 +54,7 @@ class Series(NamedTuple):
 SERIES: Final[Mapping[str, Series]] = {
     **{f"{MAIN}-{run}": Series(MAIN, tuple(CASES)) for run in range(1, RUNS + 1)},
     **{str(variant): Series(variant, tuple(CASES)) for variant in PAIRWISE},
+    **{str(variant): Series(variant, _SECOND_NETWORK) for variant in SECOND_NETWORKS},
     str(OFF): Series(OFF, _BASELINE),
 }
 SHORT: Final[Mapping[str, Series]] = {
@@ -174,9 +178,10 @@ def broken(variant: Variant, result: Result) -> list[str]:
 
 def _broken_across_runs(found: Mapping[str, Facts]) -> list[str]:
     lines = [
-        f"{case}: the last request failed after {median:.2f} s at the median"
+        f"{variant}, {case}: the last request failed after {median:.2f} s at the median"
+        for variant in (MAIN, *SECOND_NETWORKS)
         for case in DEATHS
-        if (times := last_failures(found, MAIN, case)) and (median := statistics.median(times)) > MEDIAN_S
+        if (times := last_failures(found, variant, case)) and (median := statistics.median(times)) > MEDIAN_S
     ]
     for case in RELEASES:
         on = [one.failed for one in figures(found, [MAIN], case, "connections")]

@@ -1,7 +1,7 @@
 """What a Service's clients notice, through Kubernetes' own kube-proxy: every case of chaos/relay, in every variant.
 
-`python -m bench.services [--short] [--again] [SERIES ...]` plays three runs on layer 2, one run in each of five other variants, and
-a baseline with `--relay=off`. Each series has a lab of its own, and takes about seven minutes. The facts go to
+`python -m bench.services [--short] [--again] [SERIES ...]` plays three runs on layer 2, one run in each of five other variants, the main
+cases on a second network, and a baseline with `--relay=off`. Each series has a lab of its own, and takes about seven minutes. The facts go to
 bench/results/services/, and from there to docs/figures/relay.md and the README. Exits with 1 if a promise was broken.
 """
 
@@ -31,6 +31,7 @@ def command(variant: Variant, cases: Iterable[str]) -> list[str]:
         f"--nodes={variant.nodes}",
         *["--spread"] * variant.spread,
         *([f"--helm={variant.helm}"] if variant.helm else []),
+        *([f"--second-network={variant.second_network}"] if variant.second_network else []),
     ]
     return ["-m", "chaos.relay", *options, *cases]
 

@@ -7,7 +7,7 @@ from typing import Final
 from bench import series
 from bench.facts import ROOT
 from bench.pages.marks import filled, short, table
-from bench.series import MAIN, OFF, PAIRWISE, Facts
+from bench.series import MAIN, OFF, PAIRWISE, SECOND_NETWORKS, Facts
 from chaos.relay.cases import CASES
 from chaos.relay.play import Figures
 from chaos.relay.site import CLOSED, Variant
@@ -110,6 +110,19 @@ def moves(found: Found) -> list[str]:
     return _counts(found, _NEW, _OPEN, power_lost=False)
 
 
+def second_networks(found: Found) -> list[str]:
+    """The main cases with clients on a network where no Node lists an address."""
+
+    def cell(variant: Variant, case: str) -> str:
+        if case in _DEATHS:
+            return _seconds(series.last_failures(found, variant, case))
+        return _total(found, [variant], case, _NEW, _OPEN)
+
+    cases = dict.fromkeys(series.SERIES[str(SECOND_NETWORKS[0])].cases)
+    rows = [[CASES[case].summary, *(cell(each, case) for each in SECOND_NETWORKS)] for case in cases]
+    return table(["case", "the nodes have other addresses there", "they have none"], rows)
+
+
 def _commits(some: Iterable[Facts]) -> str:
     return ", ".join(sorted({short(commit) for facts in some for commit in facts.commit.split()}))
 
@@ -168,6 +181,10 @@ def measured(found: Found) -> list[str]:
         "**No node is lost.** Failed requests; broken connections. Each is the sum over all runs and both traffic policies.",
         "",
         *moves(found),
+        "",
+        "**The pool is on a [second network](../relay.md#a-second-network).** The same figures, with layer 2, IPv4 and nftables.",
+        "",
+        *second_networks(found),
         "",
         "In every run, `loadBalancerSourceRanges` and a FORWARD drop must refuse all their clients.",
         "",

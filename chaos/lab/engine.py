@@ -57,9 +57,7 @@ def _say(text: str) -> None:
 
 
 async def _run(settings: EngineSettings) -> None:
-    plan = LabPlan.of(
-        settings.lab.nodes, settings.lab.internal_network, settings.lab.routers, ipv6=settings.lab.ipv6
-    )
+    plan = settings.lab.plan()
     await _make_switch(plan, settings.lab.pod_network)
     run_dir = Path(settings.run_dir)
     outside = socket.socket(fileno=settings.listener)

@@ -43,7 +43,6 @@ from chaos.lab.plan import (
     OBSERVER,
     ROUTERS,
     STRANGER,
-    LabPlan,
     RouterKind,
 )
 from chaos.lab.pods.imagefile import unpack
@@ -92,9 +91,7 @@ class Lab:
     ) -> None:
         wanted = settings or LabSettings()
         self.settings = msgspec.structs.replace(wanted, nodes=nodes, ipv6=wanted.ipv6 and has_ipv6())
-        self.plan = LabPlan.of(
-            nodes, self.settings.internal_network, self.settings.routers, ipv6=self.settings.ipv6
-        )
+        self.plan = self.settings.plan()
         self.nodes: tuple[str, ...] = self.plan.names
         self.routers: dict[RouterKind, Router] = {}
         """The BGP routers that the settings ask for, running. Their hosts are called like them."""

@@ -192,6 +192,8 @@ class LabPlan:
     nodes: tuple[NodePlan, ...]
     routers: tuple[RouterPlan, ...] = ()
     ipv6: bool = True
+    data_addresses: bool = True
+    """Without them, the nodes send everything by the management network."""
 
     @classmethod
     def of(
@@ -201,12 +203,13 @@ class LabPlan:
         routers: Iterable[RouterKind] = (),
         *,
         ipv6: bool = True,
+        data_addresses: bool = True,
     ) -> LabPlan:
         """A plan of `count` nodes n1, n2 … Raises LabError."""
         if not 1 <= count <= MAX_NODES:
             raise LabError(f"nodes: must be between 1 and {MAX_NODES}, is {count}")
         nodes = tuple(node_plan(i, internal) for i in range(1, count + 1))
-        return cls(nodes, tuple(ROUTERS[kind] for kind in routers), ipv6)
+        return cls(nodes, tuple(ROUTERS[kind] for kind in routers), ipv6, data_addresses)
 
     def node(self, name: str) -> NodePlan:
         """The node with this name. Raises LabError naming those there are."""

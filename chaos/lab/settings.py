@@ -6,7 +6,7 @@ from typing import Literal
 
 import msgspec
 
-from chaos.lab.plan import Network, PodNetwork, RouterKind
+from chaos.lab.plan import LabPlan, Network, PodNetwork, RouterKind
 
 
 class Program(msgspec.Struct, frozen=True):
@@ -27,6 +27,8 @@ class LabSettings(msgspec.Struct, frozen=True):
     nodes: int = 3
     internal_network: Network = "data"
     """Where the nodes' InternalIP is: with "mgmt" the ring runs there too, apart from the addresses that are announced."""
+    data_addresses: bool = True
+    """False leaves the nodes without an address on the data network. It needs "mgmt" above, routed Pods and no routers."""
     pod_network: PodNetwork = "routed"
     ipv6: bool = True
     """Nodes, Pods and Services have IPv6 addresses beside their IPv4 ones. Never so where the kernel has no IPv6."""
@@ -60,6 +62,16 @@ class LabSettings(msgspec.Struct, frozen=True):
     kubelet: bool = False
     """Real kubelets run the Pods with containerd, and kube-proxy is a DaemonSet. It needs `kubernetes="real"`, root and no IPv6.
     Only the images of the lab's `archives` exist then. The kubelet's timers have their defaults, and no Pod may be privileged."""
+
+    def plan(self) -> LabPlan:
+        """The names and addresses of this lab. Raises LabError."""
+        return LabPlan.of(
+            self.nodes,
+            self.internal_network,
+            self.routers,
+            ipv6=self.ipv6,
+            data_addresses=self.data_addresses,
+        )
 
 
 class AgentSettings(msgspec.Struct, frozen=True):

@@ -28,6 +28,7 @@ async def _run(args: argparse.Namespace) -> None:
         family=args.family,
         proxy_mode=args.proxy_mode,
         nodes=args.nodes,
+        second_network=args.second_network,
         spread=args.spread,
         helm=args.helm,
     )
@@ -67,6 +68,11 @@ def main() -> int:
     parser.add_argument("--family", type=Family, choices=[Family.IPV4, Family.IPV6], default=Family.IPV4)
     parser.add_argument("--proxy-mode", choices=["nftables", "iptables"], default="nftables")
     parser.add_argument("--nodes", type=int, choices=range(3, 10), default=4, metavar="N")
+    parser.add_argument(
+        "--second-network",
+        choices=["unlisted", "unaddressed"],
+        help="the Nodes list only a management network; on the clients' they have another address, or none",
+    )
     parser.add_argument("--spread", action="store_true", help=f"give the Services the annotation {SPREAD}")
     parser.add_argument(
         "--helm",
@@ -82,6 +88,8 @@ def main() -> int:
         parser.error(f"{needy[0]} needs real kubelets; add --helm=helm4")
     if args.helm and args.family is not Family.IPV4:
         parser.error("--helm works with IPv4 only")
+    if args.second_network == "unaddressed" and args.announce != "layer2":
+        parser.error("BGP needs the nodes' addresses; use --second-network=unlisted")
     try:
         anyio.run(_run, args)
     except (ChaosError, LabError, ClusterError) as error:

@@ -59,6 +59,8 @@ class Variant:
     family: Family = Family.IPV4
     proxy_mode: Literal["nftables", "iptables"] = "nftables"
     nodes: int = 4
+    second_network: Literal["unlisted", "unaddressed"] | None = None
+    """The Nodes list only the management network. On that of the clients they have another address, or none."""
     spread: bool = False
     """The Services have the annotation, unless a case removes it."""
     helm: HelmVersion | None = None
@@ -67,7 +69,7 @@ class Variant:
     @override
     def __str__(self) -> str:
         more = f"-{self.nodes}-nodes" * (self.nodes != 4) + "-spread" * self.spread
-        more += f"-{self.helm}" if self.helm else ""
+        more += "".join(f"-{each}" for each in (self.helm, self.second_network) if each)
         return f"{self.announce}-{self.family}-{self.proxy_mode}-{self.relay}{more}"
 
     @property
@@ -133,7 +135,7 @@ class Site:
         masqueraded = (
             n.name
             for n in self.lab.plan.nodes
-            if source in (n.address, n.address6) or source in n.pod_network
+            if source in (n.address, n.address6, n.mgmt_address, n.mgmt_address6) or source in n.pod_network
         )
         return next(masqueraded, self.node_of(pod))
 
@@ -358,6 +360,8 @@ async def _lab(variant: Variant, *, api_in_client: bool) -> Lab:
     settings = LabSettings(
         kubernetes="real",
         proxy_mode=variant.proxy_mode,
+        internal_network="mgmt" if variant.second_network else "data",
+        data_addresses=variant.second_network != "unaddressed",
         routers=() if variant.announce == "layer2" else ("frr",),
         api_in_client=api_in_client,
         restart_s=1.0,

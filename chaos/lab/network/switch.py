@@ -58,7 +58,7 @@ def switch_script(plan: LabPlan) -> list[str]:
         lines += [f"netns add {host.name}", *_port(host.data_port, "br-data", host.name, "eth0", host.mac)]
     lines += _far_network(plan)
     for node in plan.nodes:
-        lines += [*_plug(node), *_way_to_pods(node, ipv6=plan.ipv6)]
+        lines += [*_plug(node), *_way_to_pods(node, plan)]
     return lines
 
 
@@ -94,8 +94,9 @@ def _way_to_far_network(router: RouterPlan, *, ipv6: bool) -> list[str]:
     return _route(FAR_NETWORK, FAR_NETWORK6, router.address, ipv6=ipv6)
 
 
-def _way_to_pods(node: NodePlan, *, ipv6: bool) -> list[str]:
-    return _route(node.pod_network, node.pod_network6, node.address, ipv6=ipv6)
+def _way_to_pods(node: NodePlan, plan: LabPlan) -> list[str]:
+    via = node.address if plan.data_addresses else node.mgmt_address
+    return _route(node.pod_network, node.pod_network6, via, ipv6=plan.ipv6)
 
 
 def _route(to: IPv4Network | str, to6: IPv6Network | str, via: IPv4Address, *, ipv6: bool) -> list[str]:
@@ -178,11 +179,12 @@ def _in_vxlan(node: NodePlan) -> str:
 
 def node_script(node: NodePlan, plan: LabPlan) -> list[str]:
     """ip commands inside a node: its addresses, and the way to the other nodes' pods."""
+    data = _interface("eth0", node.address, node.mac, ipv6=plan.ipv6)
     lines = [
         "link set lo up",
-        *_interface("eth0", node.address, node.mac, ipv6=plan.ipv6),
+        *(data if plan.data_addresses else ["link set eth0 up"]),
         *_interface("mgmt0", node.mgmt_address, node.mgmt_mac, ipv6=plan.ipv6),
-        *_route("default", "default", ROUTER, ipv6=plan.ipv6),
+        *_route("default", "default", ROUTER if plan.data_addresses else API_ADDRESS, ipv6=plan.ipv6),
         # As Calico does. A packet for a Pod that is not up yet would circle between this node and the router.
         # A bridge's own route wins over it.
         f"route add blackhole {node.pod_network} metric 1000",
@@ -190,7 +192,7 @@ def node_script(node: NodePlan, plan: LabPlan) -> list[str]:
     ]
     for other in plan.nodes:
         if other != node:
-            lines += _way_to_pods(other, ipv6=plan.ipv6)
+            lines += _way_to_pods(other, plan)
     for router in plan.routers[:1]:
         lines += _way_to_far_network(router, ipv6=plan.ipv6)
     return lines
