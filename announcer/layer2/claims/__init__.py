@@ -1,4 +1,4 @@
-"""Claims: whether this node may answer for an address. It asks the wire before it announces, and hands over before it lets go."""
+"""Claims decide whether this node may answer for an address: it probes first, and hands over before it stops."""
 
 from announcer.layer2.claims.states import ANSWERING, Reason, State
 

@@ -1,6 +1,6 @@
-"""Members that hold addresses which this node should own, asked until they let go or fall silent. Sans-IO.
+"""Polls the members that hold addresses which this node should own, until they release them or stop replying. Sans-IO.
 
-However many addresses a member holds, it is asked for a few of them at a time, in turn.
+Each poll covers only a few of a member's addresses, in rotation, however many it holds.
 """
 
 from collections.abc import Callable, Iterable
@@ -11,23 +11,24 @@ from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.wire.signed import NONCE_BYTES
 
 POLL_S: Final = 0.25
-"""Between two questions to the holder of addresses that we should own."""
+"""The interval between polls of one holder. A margin."""
 POLL_ADDRESSES: Final = 16
-"""Addresses asked for in one such poll, in turn."""
+"""The most addresses that one poll probes for."""
 POLLED_AT_ONCE: Final = 8
-"""Polls begun in each such time at most: a node that has lost a large ring wants what all the others hold."""
+"""The most polls that start within POLL_S. A margin.
+A node that is partitioned from a large ring wants the addresses of all other members."""
 EMPTY_POLLS: Final = 3
-"""Polls without any answer after which what the holder held is asked for anew."""
+"""After this many polls without any reply, the claims for the holder's addresses start probing again."""
 
 
 class _Holder:
-    """One of them. `addresses` is ordered: the next to ask for comes first."""
+    """One polled member. `addresses` is ordered, with the next one to probe for first."""
 
-    __slots__ = ("addresses", "answered", "asked", "due", "empty", "nonce", "polling")
+    __slots__ = ("addresses", "answered", "due", "empty", "nonce", "polling", "probed")
 
     def __init__(self, due: float) -> None:
         self.addresses: dict[bytes, None] = {}
-        self.asked: list[bytes] = []
+        self.probed: list[bytes] = []
         self.answered: set[bytes] = set()
         self.nonce = b""
         self.polling = False
@@ -36,23 +37,24 @@ class _Holder:
 
 
 class Holders:
-    """Who holds what. Times are monotonic seconds, addresses packed, names hashed."""
+    """The holders and their addresses. Times are monotonic seconds, addresses are packed, and names are hashed."""
 
     def __init__(self, neighbours: Neighbours, entropy: Callable[[int], bytes]) -> None:
         self._neighbours = neighbours
         self._entropy = entropy
         self._holders: dict[bytes, _Holder] = {}
-        """Who was asked longest ago comes first."""
-        self._begun = 0
-        self._began = float("-inf")
-        """How many polls have begun since then, less than POLL_S ago."""
+        """Ordered by the last poll, oldest first."""
+        self._period_polls = 0
+        """How many polls have started in the current period of POLL_S."""
+        self._period_start = float("-inf")
+        """When that period started."""
 
     def hold(self, name: bytes, address: bytes, now: float) -> None:
         """The member holds the address."""
         self._holders.setdefault(name, _Holder(now + POLL_S)).addresses[address] = None
 
     def release(self, name: bytes, address: bytes) -> None:
-        """The member is not to be asked for the address any more."""
+        """Stop polling the member for the address."""
         holder = self._holders.get(name)
         if holder is not None:
             holder.addresses.pop(address, None)
@@ -60,22 +62,22 @@ class Holders:
                 del self._holders[name]
 
     def holds(self, name: bytes, address: bytes) -> bool:
-        """Whether the member is asked for the address."""
+        """Whether the member is polled for the address."""
         holder = self._holders.get(name)
         return holder is not None and address in holder.addresses
 
     def clear(self) -> None:
-        """Ask for nothing any more."""
+        """Stop all polls."""
         self._holders.clear()
 
     def nonces(self, address: bytes, name: bytes) -> Iterable[bytes]:
-        """The nonce that an answer of the member for the address may cover, if it is being asked."""
+        """The nonce that the member's reply for the address may sign, if a poll is open."""
         holder = self._holders.get(name)
-        if holder is not None and holder.polling and address in holder.asked:
+        if holder is not None and holder.polling and address in holder.probed:
             yield holder.nonce
 
     def answered(self, address: bytes, name: bytes) -> None:
-        """The member answered for the address, verified."""
+        """Record the member's verified reply for the address."""
         holder = self._holders.get(name)
         if holder is not None:
             holder.answered.add(address)
@@ -85,44 +87,44 @@ class Holders:
         return min((holder.due for holder in self._holders.values()), default=None)
 
     def handle_timer(self, now: float) -> list[bytes]:
-        """Ask who is to be asked; returns the addresses that seem to be held no longer."""
+        """Start and end the polls that are due. Return the addresses that seem to have no holder any more."""
         missing: list[bytes] = []
         waiting: list[bytes] = []
         for name, holder in self._holders.items():
             if holder.due > now:
                 continue
             if holder.polling:
-                missing += self._judge(holder, now)
+                missing += self._end_poll(holder, now)
             else:
                 waiting.append(name)
-        if now >= self._began + POLL_S:
-            self._began, self._begun = now, 0
-        # Who did not answer last time goes first: it may be dead, and what it held has no owner.
+        if now >= self._period_start + POLL_S:
+            self._period_start, self._period_polls = now, 0
+        # A holder that missed its last poll goes first. It may be dead, and then its addresses have no owner.
         waiting.sort(key=lambda name: not self._holders[name].empty)
         for name in waiting:
-            if self._begun >= POLLED_AT_ONCE:
-                self._holders[name].due = self._began + POLL_S
+            if self._period_polls >= POLLED_AT_ONCE:
+                self._holders[name].due = self._period_start + POLL_S
                 continue
-            self._begun += 1
+            self._period_polls += 1
             holder = self._holders[name] = self._holders.pop(name)
-            self._ask(name, holder, now)
+            self._start_poll(name, holder, now)
         return missing
 
-    def _ask(self, name: bytes, holder: _Holder, now: float) -> None:
+    def _start_poll(self, name: bytes, holder: _Holder, now: float) -> None:
         holder.polling = True
         holder.nonce = self._entropy(NONCE_BYTES)
         holder.answered.clear()
-        holder.asked = list(holder.addresses)[:POLL_ADDRESSES]
-        for address in holder.asked:
+        holder.probed = list(holder.addresses)[:POLL_ADDRESSES]
+        for address in holder.probed:
             holder.addresses[address] = holder.addresses.pop(address)
         for index, neighbour in self._neighbours.find(name):
-            for address in holder.asked:
+            for address in holder.probed:
                 if index in self._neighbours.home(address):
                     self._neighbours.question(index, address, holder.nonce, to=neighbour.mac, probe=True)
         holder.due = now + QUESTIONS * APART_S
 
-    def _judge(self, holder: _Holder, now: float) -> list[bytes]:
-        """The poll is over: what is to be asked for anew."""
+    def _end_poll(self, holder: _Holder, now: float) -> list[bytes]:
+        """End the poll. Return the addresses whose claims must probe again."""
         holder.polling = False
         holder.due = now + POLL_S - QUESTIONS * APART_S
         holder.empty = 0 if holder.answered else holder.empty + 1
@@ -130,5 +132,7 @@ class Holders:
             return list(holder.addresses)
         if not holder.answered:
             return []
-        # One who answers for others has let this one go without a word, or the frame was lost: asking tells.
-        return [a for a in holder.asked if a in holder.addresses and a not in holder.answered]
+        # The holder replied for other addresses.
+        # It has dropped these silently, or a frame was lost.
+        # Probing shows which.
+        return [a for a in holder.probed if a in holder.addresses and a not in holder.answered]

@@ -3,9 +3,9 @@
 from typing import Final
 
 WINDOW_S: Final = 6.0
-"""Longer than an announcement's frames take. After that, the same announcement is reported again."""
+"""After this time, the same announcement is reported again. A margin over the 4.4 s that its frames take."""
 MAX_REPORTS: Final = 5_000
-"""Reports in one window at most: a host on the segment can replay frames."""
+"""The most reports in one window, because a host on the segment can replay frames."""
 
 
 class Sightings:

@@ -1,29 +1,31 @@
-"""Claims in words: the states of one, why it changes, and what follows from that.
+"""The states of a claim, the reasons for its transitions, and its outputs.
 
-One claim per address that this node should own, or owned and has to hand over. docs/internals/claims.md tells the protocol,
-docs/internals/failover-cases.md its cases with pictures; announcer/layer2/claims/book.py plays it.
+This node has one claim for each address that it should own or still has to hand over.
+announcer/layer2/claims/book.py implements the transitions. docs/internals/claims.md describes the protocol, and
+docs/internals/failover-cases.md illustrates its cases.
 """
 
 from enum import IntEnum
 from typing import Final, NamedTuple, TypeAlias
 
 ANYONE: Final = bytes(4)
-"""Successor of an address that whoever asks may have: this speaker leaves."""
+"""The successor while this speaker shuts down: any member that probes for the address may take it over."""
 
 
 class State(IntEnum):
-    """Where a claim stands. The values are part of the wire form of events."""
+    """The state of a claim. The values are part of the encoding of events."""
 
     IDLE = 0
-    """No claim: another owns the address, or nobody does."""
+    """No claim: another node owns the address, or none does."""
     ASKING = 1
+    """This node probes for the address and does not answer for it."""
     ANNOUNCING = 2
     HELD = 3
-    """We should own it, and a member that answers for it has not let go."""
+    """This node is elected, but a member that answers for the address has not released it."""
     HANDING_OVER = 4
-    """Another should own it; we answer until it does."""
+    """Another node is elected. This node answers until that node does."""
     CONFLICTED = 5
-    """A stranger answers for it."""
+    """A conflicting host answers for the address."""
 
 
 ANSWERING: Final = (State.ANNOUNCING, State.HANDING_OVER)
@@ -31,37 +33,40 @@ ANSWERING: Final = (State.ANNOUNCING, State.HANDING_OVER)
 
 
 class Reason(IntEnum):
-    """Why a claim changed its state. The values are part of the wire form of events."""
+    """Why a claim changed its state. The values are part of the encoding of events."""
 
     WANTED = 0
     SILENCE = 1
-    """Nobody answered, and somebody proved that our link works."""
+    """Nobody replied for the address, and a neighbour proved that the link works."""
     ALONE = 2
-    """Nobody answered, and there is nobody who could prove that our link works."""
+    """Nobody replied, and there is no neighbour that could prove the link."""
     TOLD_TO = 3
-    """The holder let go."""
+    """The holder released the address."""
     HOLDER_ANSWERS = 4
     OTHER_ASKS = 5
-    """Another asks as well and ranks before us."""
+    """A higher-ranked member probes for the address too."""
     OTHER_ANNOUNCES = 6
     STRANGER_ANSWERS = 7
     LINK_NOT_PROVEN = 8
-    """Nobody answers at all, not even those who must be there: our own link may be cut. Where an address belongs to several
-    interfaces and is announced, that is so on one of them."""
+    """None of the expected neighbours replies, so this node's link may have failed.
+    In state ANNOUNCING, this applies to one of the address's several interfaces."""
     NOT_OURS = 9
     TAKEN_OVER = 10
     NOT_TAKEN = 11
-    """The successor was told to take over and was not heard to do so."""
+    """The successor was told to take over, but no announcement was heard."""
     FENCED = 12
-    """This process, or the one that decides, stood still: what was true before may not be any more."""
+    """The responder or the speaker stalled, so the claim may be outdated."""
     HOLDER_SILENT = 13
     LINK_DOWN = 14
-    """The segment of the address is down here."""
+    """The interfaces for the address are down on this node."""
 
 
 class Changed(NamedTuple):
-    """A claim is in another state. `holder` is a hashed name, empty where nobody holds it; `mac` is that of the stranger
-    that answered, where the state is CONFLICTED."""
+    """A claim has changed its state.
+
+    `holder` is a hashed name, or empty if no member holds the address. `mac` is the conflicting host's in state
+    CONFLICTED.
+    """
 
     address: bytes
     state: State
@@ -77,31 +82,34 @@ class Announce(NamedTuple):
 
 
 class Silence(NamedTuple):
-    """Answer for the address no longer."""
+    """Stop answering for the address."""
 
     address: bytes
 
 
 class Reannounce(NamedTuple):
-    """Say once more that the address is ours: another may announce it too."""
+    """Announce the address again, because another member may announce it too."""
 
     address: bytes
 
 
 class TellMembers(NamedTuple):
-    """Go on for a while with what has just begun to be announced: a member that had it may hear nothing for a moment."""
+    """Repeat a new announcement for a while, because the previous owner's link may be down briefly."""
 
     address: bytes
 
 
 class Alarm(NamedTuple):
-    """Something that is no member's responder answers for an address or announces it: `mac`. Whether that is, or was, a
-    member's, finds out who tells of it: there are thousands to look through, and alarms as many as a stranger likes."""
+    """Something other than a member's responder answers for an address or announces it, from `mac`.
+
+    The code that reports the alarm looks up whether the MAC is or was a member's. That search covers thousands
+    of MACs, and a conflicting host can cause any number of alarms.
+    """
 
     address: bytes
     mac: bytes
     marked: bool = False
-    """It signs as a speaker does that has another ring secret."""
+    """The sender signs like a speaker with another ring secret."""
 
 
 ClaimOutput: TypeAlias = Changed | Announce | Silence | Reannounce | TellMembers | Alarm

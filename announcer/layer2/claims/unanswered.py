@@ -1,30 +1,34 @@
-"""Addresses asked for though nobody at all answers, and how long each waits before it is asked for again. Sans-IO."""
+"""The back-off for addresses that are probed for on links where no neighbour replies. Sans-IO."""
 
 from typing import Final
 
 RETRY_S: Final = 0.2
-"""Between two windows of questions for an address."""
+"""The minimum interval between two probe windows for one address. A margin."""
 AT_ONCE: Final = 16
-"""Addresses asked for in that time on the same interfaces. Where there are more each waits longer, or a node that hears nothing
-would flood the segment with its questions."""
+"""The most addresses that are probed for within RETRY_S on the same interfaces. A margin.
+With more addresses, each waits longer.
+Otherwise a node that receives nothing would flood the segment with probes."""
 
 
 class Unanswered:
-    """Addresses on the same interfaces wait together: once somebody is heard there, none of them has to wait any longer."""
+    """Groups the waiting addresses by their interfaces.
+
+    Once a neighbour is heard there, the whole group stops waiting.
+    """
 
     def __init__(self) -> None:
         self._homes: dict[bytes, tuple[int, ...]] = {}
         self._waiting: dict[tuple[int, ...], dict[bytes, None]] = {}
 
     def add(self, address: bytes, home: tuple[int, ...]) -> float:
-        """It was asked for in vain on these interfaces; returns the seconds to wait with the next window."""
+        """Record an unanswered window on these interfaces. Return the seconds until the next window."""
         self._homes[address] = home
         waiting = self._waiting.setdefault(home, {})
         waiting[address] = None
         return RETRY_S * max(1.0, len(waiting) / AT_ONCE)
 
     def discard(self, address: bytes) -> None:
-        """It is not asked for any more, or by another window."""
+        """Forget the address: its claim has stopped probing, or has opened another window."""
         home = self._homes.pop(address, None)
         if home is not None:
             waiting = self._waiting[home]
@@ -33,17 +37,17 @@ class Unanswered:
                 del self._waiting[home]
 
     def homes(self) -> list[tuple[int, ...]]:
-        """All interfaces on which something is asked for in vain."""
+        """The groups of interfaces that have waiting addresses."""
         return list(self._waiting)
 
     def take(self, home: tuple[int, ...]) -> list[bytes]:
-        """Somebody is heard on these interfaces: what is to be asked for at once."""
+        """A neighbour was heard on these interfaces. Remove and return the addresses to probe for at once."""
         addresses = list(self._waiting.pop(home, ()))
         for address in addresses:
             del self._homes[address]
         return addresses
 
     def clear(self) -> None:
-        """Ask for nothing any more."""
+        """Forget all addresses."""
         self._homes.clear()
         self._waiting.clear()
