@@ -1,1 +1,1 @@
-"""The segments of this node: its interfaces, who else is there, and whether the link to them works."""
+"""This node's segments: its interfaces, its neighbours, and whether the links to them work."""

@@ -1,4 +1,4 @@
-"""A default gateway as it was asked for and answered: where to ask it next, and whether it was silent. Sans-IO."""
+"""The probe state of a default gateway: which MAC to probe next, and whether the gateway was silent. Sans-IO."""
 
 from typing import Final
 
@@ -6,27 +6,33 @@ from announcer.layer2.segment.gateways import Gateway
 from announcer.layer2.wire.frame import BROADCAST
 
 GATEWAY_MISSES: Final = 4
-"""Questions without an answer after which a gateway is not expected to answer any more, until it does."""
+"""After this many unanswered probes, no reply is expected from the gateway until it replies again."""
 GATEWAY_MOVED: Final = 2, 0.3
-"""Questions without an answer, and seconds of that, after which a gateway may have another MAC: it is asked for by broadcast
-then, once in so many seconds. Both, because several are asked before an answer of a busy router can be there."""
+"""After this many unanswered probes and seconds, the gateway may have another MAC. Both are margins.
+It is then probed by broadcast, at most once in that many seconds.
+The count alone is not enough, because several probes are sent before a busy router can reply."""
 GATEWAY_SILENT: Final = 2, 1.0
-"""Questions without an answer, and seconds of that, after which a gateway's answer ends a silence. Several are asked within a
-few hundredths of a second, so that it takes time to tell a silence from a slow router, or from one that answers sparingly."""
+"""After more than this many unanswered probes, and this many seconds, the gateway counts as silent.
+Both are margins. Several probes are sent within tens of milliseconds.
+So only time distinguishes silence from a slow or rate-limited router."""
 GATEWAY_SOUGHT_S: Final = 600.0
-"""How long a gateway that answers no longer is asked every time, and not in its turn only."""
+"""How long a gateway that has stopped replying is probed at every link check, outside the rotation. A margin."""
 GATEWAY_SELDOM_S: Final = 60.0, 10.0
-"""After how long a silence it is asked less often than that, and how often: switches have forgotten its MAC by then, and flood."""
+"""After a silence of the first duration, those extra probes are the second duration apart. Both are margins.
+Switches have forgotten the gateway's MAC by then, and flood the probes."""
 _GATEWAY_CANDIDATES: Final = 4
-"""MACs that answered one such broadcast, asked themselves."""
+"""The most MACs that get a unicast probe after they replied to one broadcast."""
 
 
 class AskedGateway:
-    """A default gateway: `mac` is where it answered from when it was asked there, empty before it did, and `hint` where the
-    kernel holds it to be; `unanswered` counts questions since the last answer, the first of them asked at `silent`.
+    """The probe state of one default gateway.
 
-    `called` is when it was asked for by broadcast. Who answers that may be a cache, or a host that answers everything, so it
-    is asked at its own MAC: `asked`, where an answer counts.
+    `mac` is the MAC that last replied to a unicast probe, or empty before that. `hint` is the MAC in the
+    kernel's neighbour table. `unanswered` counts the probes since the last reply, and `silent` is the time of
+    the first of them.
+
+    `called` is the time of the last broadcast probe. An ARP cache or a proxy ARP host may reply to that, so
+    each sender gets a unicast probe. Only replies from those MACs, which `asked` lists, count.
     """
 
     __slots__ = ("address", "asked", "called", "calling", "hint", "mac", "silent", "sought", "unanswered")
@@ -43,8 +49,10 @@ class AskedGateway:
         self.asked: list[bytes] = []
 
     def ask(self, now: float) -> bytes | None:
-        """The MAC to ask it at now, BROADCAST where it may have any; None while nobody has answered the last broadcast, nor was
-        it asked again where it was."""
+        """The MAC to probe now, or BROADCAST if the gateway may have any MAC.
+
+        None while the last broadcast is unanswered and the former MAC was not probed again.
+        """
         misses, seconds = GATEWAY_MOVED
         if not self.unanswered:
             self.silent = now
@@ -60,7 +68,10 @@ class AskedGateway:
         return self.asked[0] if self.asked else None
 
     def ask_again(self, now: float) -> bytes | None:
-        """The MAC to ask it at out of its turn; None unless it owes an answer there, and has not for too long."""
+        """The MAC for an extra probe outside the rotation.
+
+        None unless a reply from that MAC is missing, and not for too long.
+        """
         long_s, seldom_s = GATEWAY_SELDOM_S
         silence = now - self.silent
         if not self.unanswered or not self.mac or silence > GATEWAY_SOUGHT_S:
@@ -74,12 +85,15 @@ class AskedGateway:
         return self.mac
 
     def is_silent(self, now: float) -> bool:
-        """Whether an answer that comes now ends a silence: one question before it may have been lost, more were not."""
+        """Whether a reply that arrives now ends a silence.
+
+        One earlier probe may have been lost by chance, but not several.
+        """
         misses, seconds = GATEWAY_SILENT
         return self.unanswered > misses and now - self.silent >= seconds
 
     def answered(self, mac: bytes) -> bool:
-        """It, or whoever else, answered; True where it was asked there."""
+        """Handle a reply for the gateway's address. True if this MAC was probed by unicast."""
         if mac not in self.asked:
             return False
         self.mac, self.unanswered = mac, 0
@@ -87,7 +101,10 @@ class AskedGateway:
         return True
 
     def answered_broadcast(self, mac: bytes) -> bool:
-        """Somebody answered the broadcast; True where that is to be asked itself. It then counts as asked there."""
+        """Handle a reply to the broadcast.
+
+        True if the sender should get a unicast probe, and it then counts as probed.
+        """
         if not self.calling or sum(one != self.mac for one in self.asked) >= _GATEWAY_CANDIDATES:
             return False
         self.asked.append(mac)

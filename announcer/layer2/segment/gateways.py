@@ -1,5 +1,7 @@
-"""The default gateway of each interface, from the kernel's tables as /proc shows them (proc(5), net/route and net/arp, and
-net/ipv6_route). Where neighbours are of IPv6 it does not show."""
+"""Reads each interface's default gateway from /proc: net/route, net/arp and net/ipv6_route (proc(5)).
+
+/proc does not show the IPv6 neighbour table.
+"""
 
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
@@ -19,7 +21,7 @@ _MAC_BYTES: Final = 6
 
 
 class Gateway(NamedTuple):
-    """Address of a gateway (packed), and the MAC that the kernel has for it, empty where it has none."""
+    """A gateway's packed address, and its MAC from the kernel's neighbour table, or empty if that has none."""
 
     address: bytes
     mac: bytes = b""
@@ -34,8 +36,9 @@ def parse_gateways(text: str) -> dict[str, bytes]:
             continue
         if int(fields[3], 16) & _RTF_UP_GATEWAY != _RTF_UP_GATEWAY:
             continue
-        # The kernel prints the four bytes as one number of the machine's own order, which is little-endian wherever
-        # this runs; a wrong guess is an address that never answers.
+        # The kernel prints the four bytes as one number in host byte order.
+        # That is little-endian on all supported machines.
+        # With another order, the result is an address that never replies.
         metric, gateway = int(fields[6]), bytes.fromhex(fields[2])[::-1]
         if fields[0] not in best or metric < best[fields[0]][0]:
             best[fields[0]] = metric, gateway
@@ -59,7 +62,7 @@ def parse_gateways_ipv6(text: str) -> dict[str, bytes]:
 def parse_neighbours(text: str, wanted: Mapping[str, bytes]) -> dict[str, bytes]:
     """Return the MAC that the kernel has for the wanted neighbour (4 bytes, network order) of each interface, by its name.
 
-    No other line is looked at: there may be thousands, and hardware without such addresses among them.
+    Other lines are not parsed. There may be thousands, and some may be for hardware without Ethernet addresses.
     """
     shown = {name: ".".join(map(str, address)) for name, address in wanted.items()}
     addresses = set(shown.values())
@@ -80,10 +83,13 @@ def parse_neighbours(text: str, wanted: Mapping[str, bytes]) -> dict[str, bytes]
 
 
 def read_gateways(interfaces: Iterable[InterfaceView], version: int = 4) -> dict[int, Gateway]:
-    """Return the gateway of each of these interfaces that has one, by index; none where the table cannot be read."""
+    """Return the gateway of each of these interfaces that has one, by index.
+
+    Empty if the routing table cannot be read.
+    """
     views = list(interfaces)
     try:
-        # Without pathlib: the responder process is to be small.
+        # pathlib is avoided to keep the responder process small.
         with open(_ROUTES if version == 4 else _ROUTES_IPV6) as routes:
             gateways = (parse_gateways if version == 4 else parse_gateways_ipv6)(routes.read())
     except (OSError, ValueError):

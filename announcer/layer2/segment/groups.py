@@ -1,7 +1,7 @@
-"""The multicast groups to which questions for IPv6 addresses go: switches are told that they are wanted here. Sans-IO.
+"""Sends MLD reports for the solicited-node multicast groups of IPv6 addresses, so that switches forward them. Sans-IO.
 
-The kernel could join them too, but looks through all it has for each one: a thousand take half a second.
-docs/decisions/029-own-reports-of-groups.md
+The kernel could join the groups, but it searches its whole list for each one: a thousand take half a second.
+See docs/decisions/029-own-reports-of-groups.md.
 """
 
 from collections.abc import Iterable
@@ -15,16 +15,20 @@ from announcer.layer2.wire.mld import Query, reports, v1_report
 from announcer.layer2.wire.ndp import solicited
 
 AGAIN_S: Final = 1.0
-"""A report may be lost: it is repeated after so long (RFC 3810 9.11)."""
+"""A report is repeated after this time, because it may be lost. Derived from RFC 3810 9.11."""
 ALL_S: Final = 60.0
-"""Between two reports of all groups. A switch forgets what it has not heard of for 260 s (RFC 3810 9.4)."""
+"""The interval between reports of all groups. A margin: a switch forgets a group after 260 s (RFC 3810 9.4)."""
 V1_AT_ONCE: Final = 64
+"""MLDv1 needs one frame for each group. One batch has this many."""
 V1_GAP_S: Final = 0.02
-"""MLDv1 needs a frame for each group. So many go out at once, so far apart: requests are answered in between."""
+"""The interval between those batches, in which requests are answered. A margin."""
 
 
 class Groups:
-    """Tells on every interface in use which groups are listened to, unasked and in answer to queries. Times are monotonic seconds, addresses packed."""
+    """Reports the joined groups on every interface in use, both unsolicited and in reply to queries.
+
+    Times are monotonic seconds, and addresses are packed.
+    """
 
     def __init__(self, neighbours: Neighbours) -> None:
         self._neighbours = neighbours
@@ -35,29 +39,32 @@ class Groups:
         self._all_at = 0.0
         self._queriers: dict[int, Querier] = {}
         self._v1_unsent: dict[int, dict[bytes, None]] = {}
-        """By interface, the addresses whose reports of MLDv1 wait for their turn."""
+        """By interface, the addresses whose MLDv1 reports are queued."""
         self._v1_at = -inf
 
     def join(self, address: bytes) -> None:
-        """Questions for the address are wanted from now on."""
+        """Start reporting the address's group."""
         if address not in self._wanted:
             self._wanted[address] = None
             self._new.append(address)
 
     def leave(self, address: bytes) -> None:
-        """Questions for the address are of no use any more. The switch is left to forget that: others may have the same group."""
+        """Stop reporting the address's group.
+
+        The switch's entry is left to expire, because other addresses may share it.
+        """
         self._wanted.pop(address, None)
 
     def clear(self) -> None:
-        """No address is of use any more."""
+        """Stop reporting all groups."""
         self._wanted.clear()
 
     def report_all(self) -> None:
-        """Somebody may not know any of them: an interface is in use that was not."""
+        """Report all groups again, because a switch behind a new interface may know none of them."""
         self._new = list(self._wanted)
 
     def hear(self, interface: int, query: Query, chance: float, now: float) -> bool:
-        """Take in a query; `chance` is random, from 0 to 1. Tells whether an answer is due earlier than before."""
+        """Handle a query. `chance` is random, from 0 to 1. True if a reply is now due earlier than before."""
         querier = self._queriers.setdefault(interface, Querier())
         before = querier.due_at
         querier.hear(query, chance, now)
@@ -77,7 +84,7 @@ class Groups:
         )
 
     def handle_timer(self, now: float) -> None:
-        """Report what is new, due or asked for."""
+        """Report the groups that are new, due or queried."""
         for index, querier in list(self._queriers.items()):
             if index not in self._neighbours.interfaces:
                 del self._queriers[index]
@@ -110,8 +117,10 @@ class Groups:
         if querier is not None and now < querier.v1_until:
             self._v1_unsent.setdefault(index, {}).update(dict.fromkeys(addresses))
         elif (sender := self._sender(index)) is not None:
-            said = reports(addresses, mac=self._neighbours.interfaces[index].mac, sender=sender, asked=asked)
-            self._neighbours.frames += [(index, frame) for frame in said]
+            frames = reports(
+                addresses, mac=self._neighbours.interfaces[index].mac, sender=sender, asked=asked
+            )
+            self._neighbours.frames += [(index, frame) for frame in frames]
 
     def _send_v1(self) -> None:
         for index, unsent in list(self._v1_unsent.items()):

@@ -1,6 +1,6 @@
-"""Which network interfaces carry layer 2 announcements: the links of the kernel and the selection among them.
+"""Tracks the kernel's links, and selects those that carry layer 2 announcements. Pure.
 
-Pure: fed with what announcer/layer2/process/netlink.py parsed.
+announcer/layer2/process/netlink.py parses the input.
 """
 
 import re
@@ -51,8 +51,8 @@ _REQUIRED = IFF_UP | IFF_BROADCAST | IFF_LOWER_UP
 _FORBIDDEN = IFF_LOOPBACK | IFF_NOARP
 
 MAX_INTERFACES = 256
-"""Interfaces that addresses are announced on at most: all of them with all their addresses fit in one message to the
-speaker."""
+"""The most interfaces that carry announcements.
+This many fit in one message to the speaker, with all their addresses."""
 _MAC_BYTES = 6
 
 Address: TypeAlias = IPv4Interface | IPv6Interface
@@ -69,20 +69,20 @@ class InterfaceView(NamedTuple):
 
 
 class Link(NamedTuple):
-    """What the kernel says of one link."""
+    """The kernel's state of one link."""
 
     index: int  # type: ignore[assignment]  # as above
     name: str
     flags: int
     mac: bytes
     enslaved: bool
-    """Port of a bridge, member of a bond or of a VRF: another interface speaks for it."""
+    """The link is a port of a bridge, bond or VRF, so its master answers for it."""
     master: int = 0
-    """The index of that one."""
+    """The master's index."""
 
 
 def compile_exclude(patterns: Sequence[str]) -> re.Pattern[str] | None:
-    """Join regular expressions into one, matched anywhere in a name; None where there are none.
+    """Join regular expressions into one, which matches anywhere in a name. None if there are none.
 
     Raises ResponderError that names the first one that does not compile.
     """
@@ -97,9 +97,10 @@ def compile_exclude(patterns: Sequence[str]) -> re.Pattern[str] | None:
 
 
 def carries_announcements(link: Link, exclude: re.Pattern[str] | None) -> bool:
-    """Tell whether ARP is answered on `link`: up, with carrier, broadcast, with a MAC, nobody's port, not excluded.
+    """Whether ARP is answered on `link`.
 
-    MetalLB internal/layer2/announcer.go; an IPv4 address on the interface is not required.
+    It must be up, have carrier, broadcast and a MAC, and be neither enslaved nor excluded. As in MetalLB's
+    internal/layer2/announcer.go, the interface needs no IPv4 address.
     """
     return (
         link.flags & (_REQUIRED | _FORBIDDEN) == _REQUIRED
@@ -111,16 +112,18 @@ def carries_announcements(link: Link, exclude: re.Pattern[str] | None) -> bool:
 
 
 def has_ipv6(view: InterfaceView) -> bool:
-    """Tell whether an interface takes part in IPv6: one that does has a link-local address at least (RFC 4291 2.1)."""
+    """Whether an interface takes part in IPv6. It then has at least a link-local address (RFC 4291 2.1)."""
     return any(address.version == 6 for address in view.addresses)
 
 
 class LinkTable:
-    """Links and addresses of this network namespace, kept by a dump and the notices that follow it.
+    """The links and addresses of this network namespace, from a netlink dump and the notifications after it.
 
-    A dump is bracketed by `begin_dump` and `end_dump`; what neither the dump nor a notice mentioned in between is
-    gone. Dumps of links and of addresses follow each other, so both are swept at the end. Addresses of excluded links are not
-    kept: with IPVS, kube-proxy puts those of all Services on one.
+    `begin_dump` and `end_dump` bracket a dump. An entry is removed if neither the dump nor a notification
+    mentioned it in between. The dumps of links and addresses follow each other, so both are swept at the end.
+
+    Addresses of excluded links are not stored, because kube-proxy in IPVS mode puts all Service addresses on
+    one link.
     """
 
     def __init__(self, exclude: re.Pattern[str] | None) -> None:
@@ -128,7 +131,7 @@ class LinkTable:
         self._links: dict[int, Link] = {}
         self._addresses: dict[int, set[Address]] = {}
         self._former: dict[str, int] = {}
-        """Names that links had before, and who had them last."""
+        """The former names of links, each with the index of the link that had it last."""
         self._seen_links: set[int] | None = None
         self._seen_addresses: dict[int, set[Address]] | None = None
 
@@ -151,7 +154,7 @@ class LinkTable:
         self._seen_addresses = None
 
     def set_link(self, link: Link) -> bool:
-        """Take a new state of a link. True where it is no longer excluded: only a dump tells its addresses."""
+        """Store a link's new state. True if it is no longer excluded, so that a dump must fetch its addresses."""
         before = self._links.get(link.index)
         self._links[link.index] = link
         self._former.pop(link.name, None)
@@ -165,12 +168,12 @@ class LinkTable:
         return self._exclude is not None and self._exclude.search(link.name) is not None
 
     def remove_link(self, index: int) -> None:
-        """Take note that the link and its addresses are gone."""
+        """Remove the link and its addresses."""
         self._links.pop(index, None)
         self._addresses.pop(index, None)
 
     def add_address(self, index: int, address: Address) -> None:
-        """Take a new address of the link `index`, which may be unknown yet."""
+        """Store a new address of the link `index`, which may still be unknown."""
         link = self._links.get(index)
         if link is not None and self._excludes(link):
             return
@@ -179,15 +182,17 @@ class LinkTable:
             self._seen_addresses.setdefault(index, set()).add(address)
 
     def remove_address(self, index: int, address: Address) -> None:
-        """Take note that an address is gone."""
+        """Remove an address of the link `index`."""
         addresses = self._addresses.get(index, set())
         addresses.discard(address)
         if not addresses:
             self._addresses.pop(index, None)
 
     def successors(self) -> dict[str, str]:
-        """Names under which an interface may be remembered, and that of the one which has taken its place: the same with another name, or
-        the bridge, bond or VRF that it belongs to."""
+        """Map each name under which an interface may be remembered to the name of its replacement.
+
+        The replacement is the renamed interface, or the bridge, bond or VRF that it belongs to.
+        """
         self._former = {name: index for name, index in self._former.items() if index in self._links}
         renamed = {name: self._links[index].name for name, index in self._former.items()}
         ports = {

@@ -1,8 +1,8 @@
-"""Whether this node's link to a segment still carries frames, as far as the ring cannot tell: an audit of oneself. Sans-IO.
+"""The data path check: whether this node's link to a segment still carries frames. Sans-IO.
 
-The ring may run over another network than the addresses do. A node whose data path is dead then stays alive in the ring and
-the owner of its addresses, and nobody answers. So every node asks one neighbour a second on each segment that it has
-addresses on; the cost does not depend on how many addresses or members there are.
+The ring may use another network than the addresses. A node with a dead data path then stays alive in the ring
+and keeps its addresses, which nobody answers for. So every node probes one neighbour per second on each segment
+where it has addresses. The cost does not depend on the number of addresses or members.
 """
 
 from collections.abc import Callable, Iterable
@@ -12,24 +12,28 @@ from announcer.layer2.segment.neighbours import SEVERAL, Neighbours
 from announcer.layer2.wire.signed import NONCE_BYTES
 
 CHECK_S: Final = 1.0
-"""Between two questions while they are answered."""
+"""The interval between probes while they are answered. A margin."""
 AGAIN_S: Final = 0.2
-"""Between two questions while they are not; then more are asked at a time."""
+"""The interval between probes after a miss. Several neighbours are then probed at a time. A margin."""
 MISSES: Final = 5
-"""Unanswered questions after which the link is lost: 1 s of silence, so that a switch may stumble."""
+"""After this many unanswered probes, the link is lost.
+With AGAIN_S that is 1 s of silence, a margin for a brief outage of a switch."""
 
 
 class LinkChanged(NamedTuple):
-    """The link behind an interface (index) is lost, or somebody was heard on it again."""
+    """The link of an interface (index) is lost, or a neighbour was heard on it again."""
 
     interface: int
     proven: bool
 
 
 class _Check:
-    """`enough`: so many were to be expected when it was asked that an answer was missed."""
+    """The check of one interface.
 
-    __slots__ = ("asked", "due", "enough", "lost", "misses")
+    `enough`: so many neighbours were expected at the last probe that silence is a miss.
+    """
+
+    __slots__ = ("due", "enough", "lost", "misses", "probed_at")
 
     def __init__(self, now: float) -> None:
         self.restart(now)
@@ -37,24 +41,25 @@ class _Check:
 
     def restart(self, now: float) -> None:
         self.due = now
-        self.asked: float | None = None
+        self.probed_at: float | None = None
         self.enough = False
         self.misses = 0
 
 
 class LinkProof:
-    """Asks a neighbour in turn on every watched interface. Times are monotonic seconds."""
+    """Probes the neighbours in rotation on every watched interface. Times are monotonic seconds."""
 
     def __init__(self, neighbours: Neighbours, entropy: Callable[[int], bytes]) -> None:
         self._neighbours = neighbours
         self._entropy = entropy
         self._checks: dict[int, _Check] = {}
         self._gateways: set[int] = set()
-        """Interfaces whose gateway answered when anybody was heard there last: it is expected until somebody else is."""
+        """The interfaces whose gateway was replying when a neighbour last replied there.
+        That gateway stays expected until another neighbour replies."""
         self._changes: list[LinkChanged] = []
 
     def watch(self, interfaces: Iterable[int], now: float) -> None:
-        """These interfaces matter. One that is lost is watched until it is found again, or gone."""
+        """Watch these interfaces. A lost one stays watched until it recovers or disappears."""
         wanted = set(interfaces)
         for index, check in list(self._checks.items()):
             gone = index not in self._neighbours.interfaces
@@ -65,12 +70,12 @@ class LinkProof:
         self._gateways &= self._neighbours.interfaces.keys()
 
     def is_lost(self, interface: int) -> bool:
-        """Whether nobody is heard on the interface although somebody must be there."""
+        """Whether no neighbour replies on the interface, although some must be there."""
         check = self._checks.get(interface)
         return check is not None and check.lost
 
     def restart(self, now: float) -> None:
-        """This process stood still: what it did not hear meanwhile means nothing."""
+        """Restart the checks after a stall of this process, because silence during a stall is no evidence."""
         for check in self._checks.values():
             check.restart(now)
 
@@ -79,18 +84,18 @@ class LinkProof:
         return min((check.due for check in self._checks.values()), default=None)
 
     def handle_timer(self, now: float) -> None:
-        """Judge the last question and ask the next."""
+        """Evaluate the last probe and send the next."""
         for index, check in self._checks.items():
             if check.due <= now:
-                self._judge(index, check, now)
+                self._run_check(index, check, now)
 
     def take_changes(self) -> list[LinkChanged]:
-        """Return what was found out since the last call."""
+        """Return the changes since the last call."""
         changes, self._changes = self._changes, []
         return changes
 
-    def _judge(self, index: int, check: _Check, now: float) -> None:
-        answered = check.asked is not None and self._neighbours.answered_since(index, check.asked)
+    def _run_check(self, index: int, check: _Check, now: float) -> None:
+        answered = check.probed_at is not None and self._neighbours.answered_since(index, check.probed_at)
         check.misses = check.misses + 1 if check.enough and not answered else 0
         if answered:
             answers = self._neighbours.gateway_answers(index)
@@ -103,7 +108,7 @@ class LinkProof:
         elif not check.lost and enough and check.misses >= MISSES:
             check.lost = True
             self._changes.append(LinkChanged(index, proven=False))
-        check.asked, check.enough = now, enough
+        check.probed_at, check.enough = now, enough
         if check.lost or (enough and check.misses):
             check.due = now + AGAIN_S
             self._neighbours.ask_witnesses(index, self._entropy(NONCE_BYTES), now)

@@ -1,6 +1,7 @@
-"""Members as the ring knows them, by name and address: who speaks from a MAC where nothing is signed. Sans-IO.
+"""Identifies the member behind an unsigned frame by its address in the ring. Sans-IO.
 
-A host that answers for everything never asks in another's name, so only the senders of requests count.
+Only the senders of requests count, because a proxy ARP host replies for other addresses but never sends
+requests from them. A *plain* member runs other software, such as MetalLB, and signs nothing.
 """
 
 from collections.abc import Iterable
@@ -10,16 +11,19 @@ from announcer.layer2.wire.signed import Kind, Trailer, name_hash, rank
 
 
 class Places:
-    """Addresses of members in the ring, packed, and the MACs of those that sign nothing. Names are hashed but in `locate`."""
+    """The members' packed ring addresses, and the MACs of plain members. Names are hashed, except in `locate`."""
 
     def __init__(self) -> None:
         self._names: dict[bytes, str] = {}
         self._at: dict[bytes, bytes] = {}
         self._plain: dict[bytes, bytes] = {}
-        """Plain members with their MACs, empty where that is not known."""
+        """The MAC of each plain member, or empty if it is unknown."""
 
     def locate(self, places: Iterable[tuple[str, bytes]], *, plain: bool) -> None:
-        """These members have these addresses, or one that the wire does not show; `plain`: they are no speakers of ours."""
+        """Record the members' ring addresses. Zeros mean an address that this protocol does not show.
+
+        `plain`: these members are not vipring speakers.
+        """
         for name, address in places:
             member = name_hash(name)
             if member in self._names:
@@ -33,14 +37,14 @@ class Places:
                 self._plain.pop(member, None)
 
     def lose(self, members: Iterable[bytes]) -> None:
-        """These plain members are in the ring no more. Their MACs go on being known: frames of theirs may be under way."""
+        """These plain members have left the ring. Known MACs are kept, because their frames may still be in flight."""
         for member in members:
             if self._plain.get(member) == b"":
                 del self._plain[member], self._names[member]
                 self._at = {at: known for at, known in self._at.items() if known != member}
 
     def hear(self, frame: Said) -> bytes | None:
-        """The speaker of ours that a request comes from. Of a plain member the MAC is remembered."""
+        """Return the vipring speaker that sent a request. For a plain member, record the MAC and return None."""
         member = self._at.get(frame.sender_ip) if frame.operation == REQUEST else None
         if member in self._plain:
             self._plain[member] = frame.sender_mac
@@ -48,7 +52,7 @@ class Places:
         return member
 
     def plain_with(self, mac: bytes) -> bytes | None:
-        """The plain member that has this MAC; empty for one that may have it, since its own is not known."""
+        """The plain member that has this MAC. Empty if it may belong to a plain member whose MAC is unknown."""
         found = None
         for member, known in self._plain.items():
             if known == mac:
@@ -58,6 +62,9 @@ class Places:
         return found
 
     def trailer(self, kind: Kind, member: bytes, address: bytes) -> Trailer | None:
-        """What a member would have signed with, for all but the proof; None where the ring does not know it."""
+        """The trailer that a member would have sent, without the signature.
+
+        None if the ring does not know the member.
+        """
         name = self._names.get(member)
         return Trailer(kind, 0, member, rank(name, address), b"") if name is not None else None

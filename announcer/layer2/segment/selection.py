@@ -7,17 +7,17 @@ from announcer.layer2.segment.interfaces import MAX_INTERFACES, Address, Interfa
 from announcer.layer2.wire.frame import Network, unpacked
 
 MAX_HOMES: Final = 65_536
-"""Addresses whose interfaces are kept worked out."""
+"""The most addresses whose interfaces are cached."""
 
 
 class InterfaceSelection:
-    """The interfaces in use, by index, and the prefixes that those have or had, of addresses of one `version`."""
+    """The interfaces in use, by index, and their current or former prefixes of one IP `version`."""
 
     def __init__(self, version: int = 4) -> None:
         self._version = version
         self.interfaces: dict[int, InterfaceView] = {}
         self.confined: dict[bytes, frozenset[str]] = {}
-        """The addresses that may be spoken for on the interfaces of these names alone."""
+        """The addresses that are restricted to certain interfaces, with the names of those."""
         self._prefixes: dict[str, tuple[Network, ...]] = {}
         self._homes: dict[bytes, tuple[int, ...]] = {}
         self._same_homes: dict[tuple[int, ...], tuple[int, ...]] = {}
@@ -37,46 +37,49 @@ class InterfaceSelection:
                 self._remember(view, returned=index not in before)
 
     def confine(self, address: bytes, names: frozenset[str]) -> None:
-        """Keep an address to the interfaces of these names; without a name, to none in particular."""
+        """Restrict an address to the named interfaces. An empty set removes the restriction."""
         self._homes.pop(address, None)
         self.confined.pop(address, None)
         if names:
             self.confined[address] = names
 
     def allows(self, interface: int, address: bytes) -> bool:
-        """Whether an address may be spoken for on an interface in use."""
+        """Whether an address may be announced on an interface in use."""
         names = self.confined.get(address)
         return names is None or self.interfaces[interface].name in names
 
     def home(self, address: bytes) -> tuple[int, ...]:
-        """The interfaces in use on whose segment an address belongs, none where its segment is down here.
+        """The interfaces in use on the address's segment. Empty if that segment is down on this node.
 
-        Those with a prefix that holds the address; all of them where no interface, up or down, has such a prefix. Of a confined
-        address only its own interfaces count.
+        These are the interfaces with a prefix that contains the address. If no interface, up or down, has such
+        a prefix, all are used. For a restricted address, only its allowed interfaces count.
         """
         home = self._homes.get(address)
         if home is None:
             if len(self._homes) >= MAX_HOMES:
                 self._homes.clear()
-            # Most addresses share their home: one tuple for all of them.
-            home = self._work_out_home(address)
+            # Most addresses have the same interfaces, so they share one tuple.
+            home = self._compute_home(address)
             home = self._homes[address] = self._same_homes.setdefault(home, home)
         return home
 
     def is_home(self, interface: int, address: bytes) -> bool:
-        """Whether an address that was heard of belongs on the interface. Not kept: others say many."""
-        return interface in (self._homes.get(address) or self._work_out_home(address))
+        """Whether an address from a received frame belongs on the interface.
 
-    def _work_out_home(self, address: bytes) -> tuple[int, ...]:
+        Not cached, because other hosts send many.
+        """
+        return interface in (self._homes.get(address) or self._compute_home(address))
+
+    def _compute_home(self, address: bytes) -> tuple[int, ...]:
         known = unpacked(address)
         names = {name for name, prefixes in self._prefixes.items() if any(known in p for p in prefixes)}
         if (allowed := self.confined.get(address)) is not None:
             names = names & allowed or set(allowed)
-        # Of a list: a tuple of a generator leaves one of another size behind, thousands of times.
+        # Built from a list: each tuple from a generator leaves one of another size behind, thousands of times.
         return tuple([i for i, view in self.interfaces.items() if view.name in names or not names])
 
     def succeed(self, successors: Mapping[str, str]) -> bool:
-        """What is remembered of an interface holds for the one that has taken its place; True where there was any."""
+        """Move the prefixes of replaced interfaces to their `successors`. True if there were any."""
         moved = [name for name in successors if name in self._prefixes]
         for name in moved:
             self._prefixes.setdefault(successors[name], self._prefixes.pop(name))
@@ -84,9 +87,13 @@ class InterfaceSelection:
         return bool(moved)
 
     def _remember(self, view: InterfaceView, *, returned: bool) -> None:
-        """Prefixes outlive a link that goes down: its addresses have not moved to another segment. One that has just `returned` may have
-        to wait for its own address."""
-        prefixes = tuple(address.network for address in view.addresses if self._tells(address))
+        """Store an interface's prefixes.
+
+        They outlive a link that goes down, because its addresses stay on that segment.
+
+        An interface that has just `returned` may still be waiting for its own address.
+        """
+        prefixes = tuple(address.network for address in view.addresses if self._identifies_segment(address))
         if returned and not prefixes:
             return
         self._prefixes.pop(view.name, None)
@@ -97,12 +104,12 @@ class InterfaceSelection:
         for name in gone[: max(0, len(self._prefixes) - MAX_INTERFACES)]:
             del self._prefixes[name]
 
-    def _tells(self, address: Address) -> bool:
-        """Whether an own address tells which others belong on its interface: every one has fe80::/64."""
+    def _identifies_segment(self, address: Address) -> bool:
+        """Whether this own address shows which addresses belong on its interface. Every interface has fe80::/64."""
         return address.version == self._version and not (self._version == 6 and address.is_link_local)
 
     def forget_prefixes(self, *, but: Container[str]) -> bool:
-        """Interfaces of all other names are gone for good; True where one of them had a prefix."""
+        """Forget all interfaces except those named in `but`. True if a forgotten one had a prefix."""
         forgotten = [name for name in self._prefixes if name not in but]
         for name in forgotten:
             del self._prefixes[name]
@@ -126,8 +133,10 @@ class InterfaceSelection:
         )
 
     def missing(self, name: str) -> tuple[Network, ...]:
-        """The prefixes of an interface, in use or not, but for those that others cover: one that is gone may have another name, or belong
-        to a bridge or a bond."""
+        """The prefixes of an interface, in use or not, that no other interface covers.
+
+        An interface that is gone may have been renamed, or may belong to a bridge or a bond now.
+        """
         others = [view.name for view in self.interfaces.values() if view.name != name]
         used = [prefix for other in others for prefix in self._prefixes.get(other, ())]
         known = self._prefixes.get(name, ())
