@@ -1,16 +1,16 @@
-"""The core of the responder process: which requests are answered, and when it must be silent. Sans-IO.
+"""The core of the responder process: which requests it answers, and when it must be silent. Sans-IO.
 
-Three fences keep it from speaking for an address that may be another's by now:
+Three fences keep it from answering for an address that another node may own by now:
 
-* The lease. Whoever decides renews it; LEASE_S without renewal, judged by the times at which the renewals were sent, and
-  the table is emptied. A lease that ran out is never renewed: later renewals and changes of that table are ignored, and
-  only a command of the epoch that began with the expiry fills the table again.
-* The gap. More than GAP_S between two moments at which this process ran: requests that queued up meanwhile and
-  gratuitous frames that became overdue are dropped.
-* The link. An interface that is gone, or whose MAC changed, is never answered for with what was true before.
+* The lease. The speaker renews it. After LEASE_S without a renewal, judged by when the renewals were sent, the
+  table is emptied. An expired lease is never renewed, and later commands for that table are ignored. Only a
+  command of the new epoch fills the table again.
+* Stall detection. If this process did not run for more than GAP_S, it drops the queued requests and the overdue
+  gratuitous frames.
+* The link. If an interface disappears or changes its MAC, its earlier state is never used for a reply.
 
-Once it was told which member it is, it asks the wire before it answers for an address (announcer/layer2/claims/book.py), and
-members' questions are answered with a signature.
+After `Introduce`, the responder probes before it answers for an address (announcer/layer2/claims/book.py). It
+also signs its replies to members' probes.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -68,22 +68,25 @@ from announcer.layer2.wire.frame import REPLY, DropReason, Said, Wire, unpacked
 from announcer.layer2.wire.signed import Kind, Signer
 
 LEASE_S = 1.5
+"""How long the responder keeps answering without a renewal.
+A margin: the speaker renews about five times in that time."""
 GAP_S = 0.25
+"""If this process does not run for longer than this, it has stalled (decision 010). A margin."""
 FRAMES_AT_ONCE = 64
-"""Gratuitous frames between two looks at the requests that wait."""
+"""Gratuitous frames that are sent before pending requests are read again."""
 SETTLE_S = 0.1
-"""Seconds that counting a request may wait."""
-_ASKER_IP = 28
-"""Where a request by ARP has the first byte of its sender's address."""
-_MAX_UNSETTLED = 256
-"""Requests that may wait for it."""
+"""How long counting an answered request may be deferred (decision 009). A margin."""
+_SENDER_IP = 28
+"""The offset of the sender's address in an ARP request."""
+_MAX_UNCOUNTED = 256
+"""With this many uncounted requests, counting is no longer deferred."""
 
 
 class ResponderCore:
     """Answers ARP or NDP for a table of addresses while its lease is valid. Times are monotonic seconds.
 
-    After every call: `take_outputs` for what to report, `take_frames` for what to send, `next_deadline` for when to call
-    `handle_timer`. Bytes from the wire never raise.
+    After every call, report `take_outputs`, send `take_frames`, and schedule `handle_timer` for
+    `next_deadline`. Received bytes never raise.
     """
 
     def __init__(
@@ -98,18 +101,18 @@ class ResponderCore:
         frames_at_once: int = FRAMES_AT_ONCE,
     ) -> None:
         self.stalled = False
-        """Frames that arrive are dropped until `resume`: they queued up while this process did not run."""
+        """Received frames are dropped until `resume`, because they queued up while this process did not run."""
         self.busy = False
-        """A frame had more to it than its reply, or many wait to be counted: `handle_timer` and what comes after it must not
-        wait for the deadline."""
+        """`handle_timer` and the calls after it must run before the deadline.
+        A frame needed more than a reply, or many requests wait to be counted."""
         self._wire = wire
         self._entropy = entropy
         self._mark, self._marked = wire.mark, wire.marked
         self._has_echoes = wire.version == 4
         self.pings = Pings(now=now)
         """Which echo requests are answered."""
-        self._unsettled: list[tuple[int, bytes, bool]] = []
-        self._unsettled_since = now
+        self._uncounted: list[tuple[int, bytes, bool]] = []
+        self._uncounted_since = now
         self._lease_s = lease_s
         self._gap_s = gap_s
         self._ran = now
@@ -118,7 +121,7 @@ class ResponderCore:
         self._table: dict[bytes, Tally] = {}
         self._counts = Counts(now)
         self._interfaces: dict[int, InterfaceView] = {}
-        self._told_interfaces = False
+        self._interfaces_reported = False
         self._schedule = GratuitousSchedule(
             frames_per_s=frames_per_s, burst=frames_at_once, now=now, forms=wire.announced_as
         )
@@ -126,9 +129,9 @@ class ResponderCore:
         self._renewed = float("-inf")
         self._neighbours = Neighbours(wire)
         self._groups = Groups(self._neighbours) if wire.version == 6 else None
-        self._turns = Priorities()
-        self._claims = ClaimBook(self._neighbours, self._turns, entropy, now=now)
-        self._questions = MemberQuestions(self._neighbours, entropy)
+        self._priorities = Priorities()
+        self._claims = ClaimBook(self._neighbours, self._priorities, entropy, now=now)
+        self._member_probes = MemberQuestions(self._neighbours, entropy)
         self._link = LinkProof(self._neighbours, entropy)
         self._watch_at = now
         self._lost = LostLinks(self._neighbours)
@@ -137,29 +140,29 @@ class ResponderCore:
             self._schedule,
             neighbours=self._neighbours,
             requesters=self._requesters,
-            settle=self._settle,
-            turns=self._turns,
+            settle=self._count_requests,
+            turns=self._priorities,
         )
-        self._reunion = HealProbes(self._neighbours, entropy)
+        self._heal_probes = HealProbes(self._neighbours, entropy)
         self._places = Places()
-        self._strangers = ConflictDetector(self._neighbours, self._places, entropy, now=now)
+        self._conflicts = ConflictDetector(self._neighbours, self._places, entropy, now=now)
         self._unsigned = UnsignedFrames(
-            neighbours=self._neighbours, places=self._places, claims=self._claims, strangers=self._strangers
+            neighbours=self._neighbours, places=self._places, claims=self._claims, strangers=self._conflicts
         )
         self._members = MemberFrames(
             neighbours=self._neighbours,
             claims=self._claims,
-            questions=self._questions,
-            reunion=self._reunion,
+            questions=self._member_probes,
+            reunion=self._heal_probes,
             requesters=self._requesters,
-            strangers=self._strangers,
+            strangers=self._conflicts,
             unsigned=self._unsigned,
         )
 
     def observe(self, now: float) -> bool:
-        """Take note that this process runs at `now`: to be called on every wake-up, before anything else.
+        """Record that this process runs at `now`. Call it first on every wake-up.
 
-        Tells whether it did not run for longer than the gap.
+        True if the process has stalled.
         """
         gap = now - self._ran
         self._ran = max(self._ran, now)
@@ -171,21 +174,22 @@ class ResponderCore:
         return True
 
     def resume(self, now: float) -> None:
-        """Take note that everything that queued up over a stall has been handed in; another stall since keeps it up.
+        """End a stall, once all input that queued up has been passed in. A further stall keeps it in effect.
 
-        Others may have taken over meanwhile: every address is asked for before it is answered for again.
+        Other nodes may have taken over meanwhile, so every address is probed for before it is answered for
+        again.
         """
         if not self.observe(now) and self.stalled:
             self.stalled = False
             self._link.restart(now)
-            self._questions.restart(now)
+            self._member_probes.restart(now)
             self._claims.fence(now)
-            self._follow(now)
-            # Without a ring nothing was fenced.
+            self._drain_outputs(now)
+            # Without a ring there are no claims, so nothing was fenced.
             self._announcing.resume(now)
 
     def receive_command(self, command: Command, *, now: float) -> None:
-        """Follow the speaker: change the table, renew the lease. Commands of an epoch that ended are ignored."""
+        """Apply a command of the speaker. Renewals and table changes from an earlier epoch are ignored."""
         match command:
             case Introduce(name=name, keys=keys):
                 self._neighbours.introduce(Signer(name, keys, self._wire), now)
@@ -193,7 +197,7 @@ class ResponderCore:
                 self._set_members(command, now)
             case Able(able=able, names=names, prefixes=prefixes):
                 self._neighbours.set_able(names, able=able, lost=prefixes)
-            # Our members need not be known by their addresses where their signatures always get through.
+            # The addresses of vipring speakers are needed only if signatures can be stripped.
             case Locate(plain=plain, places=places) if plain or self._wire.loses_trailers:
                 self._places.locate(places, plain=plain)
             case Lose(names=names):
@@ -204,13 +208,13 @@ class ResponderCore:
             case Pace() | Ping() | Confine():
                 self._set(command, now)
             case Ask(name=member, address=address):
-                self._questions.ask(member, address, now)
+                self._member_probes.ask(member, address, now)
             case Renew() | Add() | Remove() | HandOver() if command.epoch == self._epoch:
                 if self._renew(command, now):
                     self._change_table(command, now)
             case _:
                 pass
-        self._follow(now)
+        self._drain_outputs(now)
 
     def _set(self, command: Pace | Ping | Confine, now: float) -> None:
         match command:
@@ -231,16 +235,16 @@ class ResponderCore:
         if command.alive:
             self._neighbours.meet(command.names, now)
             self._lost.look()
-            self._tell_left()
-            if self._reunion.back(command.names, now):
+            self._report_vanished_links()
+            if self._heal_probes.back(command.names, now):
                 self._claims.cut_ended(now)
         else:
-            self._reunion.gone(command.names, now, left=command.left)
+            self._heal_probes.gone(command.names, now, left=command.left)
 
     def _change_table(self, command: Renew | Add | Remove | HandOver, now: float) -> None:
         match command:
             case Add(addresses=addresses, known=known, turn=turn):
-                self._turns.give(addresses, turn)
+                self._priorities.give(addresses, turn)
                 for address in addresses:
                     if self._neighbours.signer is not None:
                         self._claims.want(address, now, known=known)
@@ -256,7 +260,7 @@ class ResponderCore:
                 for address in addresses:
                     self._claims.drop(address)
                     self._remove(address)
-                    self._turns.forget(address)
+                    self._priorities.forget(address)
             case Renew():
                 pass
 
@@ -267,21 +271,21 @@ class ResponderCore:
         now: float,
         successors: Mapping[str, str] = MappingProxyType({}),
     ) -> None:
-        """Answer on these interfaces from now on. On one that came up or changed its MAC, every address is made known.
+        """Answer on these interfaces from now on. Announce every address on one that came up or changed its MAC.
 
-        `successors`: by name, which interface has taken the place of another one.
+        `successors` maps the name of a replaced interface to that of its replacement.
         """
         qualified = tuple(interfaces)
         wanted = {view.index: view for view in qualified[:MAX_INTERFACES]}
         succeeded = self._neighbours.replace(successors)
-        if wanted == self._interfaces and self._told_interfaces and not succeeded:
+        if wanted == self._interfaces and self._interfaces_reported and not succeeded:
             return
         for view in qualified[MAX_INTERFACES:]:
             self.interface_failed(view.name, f"more than {MAX_INTERFACES} interfaces qualify")
-        self._told_interfaces = True
-        self._settle(now)
+        self._interfaces_reported = True
+        self._count_requests(now)
         before, self._interfaces = self._interfaces, wanted
-        # First, since it tells on which interfaces an address is at home.
+        # This comes first, because it selects the interfaces for each address.
         self._neighbours.set_interfaces(wanted, now)
         self._lost.look()
         if self._groups is not None:
@@ -290,27 +294,30 @@ class ResponderCore:
             self._requesters.stop_interface(index)
         self._outputs += self._announcing.set_interfaces(wanted, self._table.keys(), now)
         self._outputs.append(InterfacesChanged(tuple(wanted.values())))
-        # Also where none came or went: an interface may have the name of another. What is lost first, so that in between this node
-        # does not seem able to announce.
+        # Report the links even if none came or went, because an interface may have taken another's name.
+        # Lost links come first, so that this node never seems eligible in between.
         for index, view in sorted(wanted.items(), key=lambda item: not self._link.is_lost(item[0])):
             self._outputs += self._lost.tell(view.name, proven=not self._link.is_lost(index))
         self._outputs += self._lost.tell_down()
         self._claims.interfaces_changed(now)
-        self._tell_left()
+        self._report_vanished_links()
         self._link.watch(self._claims.sole_homes(), now)
-        self._follow(now)
+        self._drain_outputs(now)
 
     def set_links(self, names: Iterable[str], *, now: float) -> None:
-        """Take note of all links that the kernel has, in use or not. One that was deleted keeps no address waiting for it, unless members
-        were heard on it: they can announce that."""
+        """Set the names of all the kernel's links, in use or not.
+
+        No address waits for a deleted link, unless members were heard on it. Those members can announce the
+        address.
+        """
         kept = {*names, *self._neighbours.left_behind(living=False)}
         self._outputs += self._lost.forget(but=kept)
         if self._neighbours.forget_prefixes(but=kept):
             self._claims.interfaces_changed(now)
-            self._follow(now)
+            self._drain_outputs(now)
 
     def set_gateways(self, gateways: Mapping[int, Gateway], *, now: float) -> None:
-        """Take note of the default gateway of each interface that has one."""
+        """Set the default gateway of each interface that has one."""
         self._neighbours.set_gateways(gateways, now)
 
     def interface_failed(self, interface: str, detail: str) -> None:
@@ -318,12 +325,15 @@ class ResponderCore:
         self._outputs.append(InterfaceFailed(interface, detail))
 
     def receive_frame(self, interface: int, frame: bytes, now: float) -> bytes | None:
-        """Decide on a frame; returns the reply to send on the same interface, if any. Report it to `reply_sent`.
+        """Handle a frame.
 
-        What the kernel holds for somebody else's is to be cut to `arp.FOREIGN_BYTES`.
+        Return the reply to send on the same interface, if any, and report the result to `reply_sent`.
+
+        The caller must truncate a frame to `arp.FOREIGN_BYTES` if the kernel classifies it as meant for another
+        host.
         """
-        # Whoever asks waits for each line up to the reply, since by the next request it has left the processor's caches.
-        # So what is done here for an ordinary request is no more than it needs.
+        # Every line before the reply adds latency, because the code leaves the CPU caches between requests.
+        # So an ordinary request gets only the work that it needs.
         if now > self._ran + self._gap_s:
             self.observe(now)
         self._ran = now
@@ -345,9 +355,9 @@ class ResponderCore:
             if (
                 isinstance(reply, DropReason)
                 or frame[self._mark] == self._marked
-                or (self._has_echoes and frame[_ASKER_IP] >= MULTICAST)
+                or (self._has_echoes and frame[_SENDER_IP] >= MULTICAST)
             ):
-                reply = self._look_closer(interface, frame, reply, now)
+                reply = self._slow_path(interface, frame, reply, now)
         if isinstance(reply, DropReason):
             if view is None or not self._hear_query(interface, frame, now):
                 self._counts.drop(reply, now)
@@ -355,7 +365,10 @@ class ResponderCore:
         return reply
 
     def _hear_query(self, interface: int, frame: bytes, now: float) -> bool:
-        """Take in the frame if it is a query of MLD, also after a stall: the switch still waits for the answer."""
+        """Handle the frame if it is an MLD query.
+
+        That includes one from a stall, because the switch still waits for the reply.
+        """
         if self._groups is None or (query := mld.parse_query(frame)) is None:
             return False
         self.busy |= self._groups.hear(interface, query, int.from_bytes(self._entropy(2)) / 2**16, now)
@@ -364,7 +377,10 @@ class ResponderCore:
     def receive_ping(
         self, interface: int, frame: bytes, now: float, kernel_has: Callable[[bytes], bool]
     ) -> bytes | None:
-        """Decide on an echo request; returns the reply to send on the same interface, if any. `kernel_has`: see `Pings.answer`."""
+        """Handle an echo request.
+
+        Return the reply to send on the same interface, if any. For `kernel_has`, see `Pings.answer`.
+        """
         self.observe(now)
         self._expire_if_due(now)
         view = self._interfaces.get(interface)
@@ -372,24 +388,29 @@ class ResponderCore:
 
     @property
     def waits(self) -> bool:
-        """Whether something came since the last `handle_timer` that its deadline of then does not know of. Dropped frames do not
-        count: they are told soon enough with what else happens."""
-        return self.busy or self.stalled or bool(self._unsettled)
+        """Whether input since the last `handle_timer` has made its deadline outdated.
+
+        Dropped frames do not count, because they are reported soon enough with other events.
+        """
+        return self.busy or self.stalled or bool(self._uncounted)
 
     def reply_sent(self, interface: int, request: bytes, *, success: bool) -> None:
-        """Take note of what became of the reply to a request. Counting waits for `handle_timer`: the next to ask does not."""
-        if not self._unsettled:
-            self._unsettled_since = self._ran
-        self._unsettled.append((interface, request, success))
-        if len(self._unsettled) >= _MAX_UNSETTLED:
+        """Record whether a reply was sent.
+
+        Counting is deferred to `handle_timer`, so that the next request does not wait.
+        """
+        if not self._uncounted:
+            self._uncounted_since = self._ran
+        self._uncounted.append((interface, request, success))
+        if len(self._uncounted) >= _MAX_UNCOUNTED:
             self.busy = True
 
-    def _settle(self, now: float) -> None:
-        """Count the requests that were answered, and take note of who asked."""
-        if not self._unsettled:
+    def _count_requests(self, now: float) -> None:
+        """Count the answered requests, and record their senders."""
+        if not self._uncounted:
             return
-        unsettled, self._unsettled = self._unsettled, []
-        for interface, request, success in unsettled:
+        uncounted, self._uncounted = self._uncounted, []
+        for interface, request, success in uncounted:
             address = self._wire.target_ip(request)
             tally = self._counts.of(address)
             if tally is not None:
@@ -401,13 +422,13 @@ class ResponderCore:
             heard = self._wire.parse(request)
             if not isinstance(heard, Said) or self._members.trailer(request) is not None:
                 continue
-            # Not `now`: this process may have stood still since.
-            self._neighbours.notice(interface, heard, self._unsettled_since)
+            # Not `now`: this process may have stalled since.
+            self._neighbours.notice(interface, heard, self._uncounted_since)
             self._requesters.hear(interface, heard, now)
             self._unsigned.hear(interface, heard, now)
 
     def read_failed(self, now: float) -> None:
-        """Take note that a frame could not be read."""
+        """Count a frame that could not be read."""
         self._counts.drop(DropReason.ERROR, now)
 
     def take_frames(self, now: float) -> list[tuple[Due, bytes]]:
@@ -418,16 +439,19 @@ class ResponderCore:
         return self._announcing.take(now)
 
     def take_questions(self) -> list[Outgoing]:
-        """Return the frames that claims, hellos and evidence need sent now; nobody asks what became of them."""
+        """Return the frames to send now for claims, hellos and member probes.
+
+        The caller does not report their results.
+        """
         frames, self._neighbours.frames = self._neighbours.frames, []
         return frames
 
     def making_known(self) -> bool:
-        """Whether more gratuitous frames are to come."""
+        """Whether more gratuitous frames are scheduled."""
         return self._schedule.next_deadline() is not None
 
     def frame_sent(self, due: Due, *, success: bool, now: float) -> None:
-        """Take note of what became of a gratuitous frame; the first one that was sent makes the address announced."""
+        """Record whether a gratuitous frame was sent. The address counts as announced with the first one that was."""
         tally = self._table.get(due.address)
         if tally is None or due.interface not in self._interfaces:
             return
@@ -450,33 +474,36 @@ class ResponderCore:
             report_at,
             self._schedule.next_deadline(),
             self._claims.next_deadline(),
-            self._reunion.next_deadline(),
-            self._questions.next_deadline(),
-            self._strangers.next_deadline(),
+            self._heal_probes.next_deadline(),
+            self._member_probes.next_deadline(),
+            self._conflicts.next_deadline(),
             self._link.next_deadline(),
             self._watch_at if len(self._claims) else None,
             self._neighbours.next_deadline(),
             self._groups.next_deadline() if self._groups is not None else None,
-            self._unsettled_since + SETTLE_S if self._unsettled else None,
+            self._uncounted_since + SETTLE_S if self._uncounted else None,
         )
         return min([deadline for deadline in deadlines if deadline is not None], default=None)
 
     def handle_timer(self, now: float) -> None:
-        """Do what is due: an overdue lease, questions, reports. After a stall: only once the commands were handed in."""
+        """Expire the lease, send probes and report counters, as due.
+
+        After a stall, pass in the queued commands first.
+        """
         self._expire_if_due(now)
-        self._settle(now)
+        self._count_requests(now)
         if not self.stalled:
-            # A silence over the stall means nothing, also where that was noticed only just now.
+            # Silence during a stall is no evidence, even if the stall was only just detected.
             self._claims.handle_timer(now)
-            self._questions.handle_timer(now)
-            self._strangers.handle_timer(self._table, now)
+            self._member_probes.handle_timer(now)
+            self._conflicts.handle_timer(self._table, now)
         self._watch_links(now)
         self._neighbours.handle_timer(now)
         if self._groups is not None:
             self._groups.handle_timer(now)
         if not self.stalled:
-            self._reunion.handle_timer(now)
-        self._follow(now)
+            self._heal_probes.handle_timer(now)
+        self._drain_outputs(now)
         self.busy = False
         # A report waits until the outputs before it were taken, so reports that nobody reads cannot pile up.
         report_at = self._counts.report_at
@@ -484,12 +511,12 @@ class ResponderCore:
             self._outputs.append(self._counts.take_report(now))
 
     def _watch_links(self, now: float) -> None:
-        """See whether the links that addresses depend on carry frames; an address behind a lost one is let go."""
+        """Check the links that addresses depend on. Withdraw the addresses behind a lost link."""
         if now >= self._watch_at:
             self._watch_at = now + CHECK_S
             self._link.watch(self._claims.sole_homes(), now)
             if not self.stalled:
-                self._strangers.ask(self._table, now)
+                self._conflicts.ask(self._table, now)
         if not self.stalled:
             self._link.handle_timer(now)
         for index, proven in self._link.take_changes():
@@ -499,8 +526,11 @@ class ResponderCore:
                 self._claims.link_lost(index, now)
             self._outputs += self._lost.tell(self._interfaces[index].name, proven=proven)
 
-    def _tell_left(self) -> None:
-        """An interface that is gone counts as lost if members were heard on it: they can announce what belongs behind it."""
+    def _report_vanished_links(self) -> None:
+        """Report a vanished interface as lost if members were heard on it.
+
+        They can announce its segment's addresses.
+        """
         self._outputs += self._lost.tell(*sorted(self._lost.left), proven=False)
 
     def take_outputs(self) -> list[ResponderEvent]:
@@ -508,10 +538,13 @@ class ResponderCore:
         outputs, self._outputs = self._outputs, []
         return outputs
 
-    def _look_closer(
+    def _slow_path(
         self, interface: int, frame: bytes, reply: bytes | DropReason, now: float
     ) -> bytes | DropReason:
-        """Take in what else a frame tells; the reply to it, or why there is none. `reply`: as if nothing were special."""
+        """The slow path: handle a frame that is not an ordinary request. Return its reply, or why there is none.
+
+        `reply` is the result of the fast path.
+        """
         heard = self._wire.parse(frame)
         if isinstance(heard, DropReason):
             return reply
@@ -532,7 +565,7 @@ class ResponderCore:
                 self._members.receive(interface, heard, trailer, now)
                 reply = DropReason.SIGNED
             if isinstance(reply, DropReason):
-                self._follow(now)
+                self._drain_outputs(now)
             return reply
         if isinstance(reply, bytes):
             return self._unsigned.answer(interface, heard, reply, now)
@@ -542,12 +575,12 @@ class ResponderCore:
                 self._claims.gateway_back(interface, now)
         if self._unsigned.hear(interface, heard, now) or heard.operation == REPLY:
             self.busy = True
-            self._follow(now)
+            self._drain_outputs(now)
         self._requesters.hear(interface, heard, now)
         return reply
 
-    def _follow(self, now: float) -> None:
-        """Do what the claims say, and pass on what was found out."""
+    def _drain_outputs(self, now: float) -> None:
+        """Apply the claims' outputs, and collect the events for the speaker."""
         for output in self._claims.take_outputs():
             match output:
                 case Announce(address):
@@ -560,7 +593,7 @@ class ResponderCore:
                     self._announcing.tell_members(address, now)
                 case Changed(address, state, reason, holder, mac):
                     if state is State.IDLE:
-                        self._turns.forget(address)
+                        self._priorities.forget(address)
                     elif state is State.HANDING_OVER:
                         # The successor may be the former owner, whose last frame crossed our first.
                         self._members.sightings.forget(address)
@@ -568,12 +601,13 @@ class ResponderCore:
                         (self._groups.leave if state is State.IDLE else self._groups.join)(address)
                     self._outputs.append(ClaimChanged(unpacked(address), state, reason, holder, mac))
                 case Alarm():
-                    self._strangers.alarm(output, now)
-        self._outputs += self._strangers.take_events()
-        for address in self._strangers.take_defended():
+                    self._conflicts.alarm(output, now)
+        self._outputs += self._conflicts.take_events()
+        for address in self._conflicts.take_defended():
             self._neighbours.announce(address)
         self._outputs += [
-            MemberEvidence(name, answer, proven) for name, answer, proven in self._questions.take_results()
+            MemberEvidence(name, answer, proven)
+            for name, answer, proven in self._member_probes.take_results()
         ]
         for address, name, at in self._members.sightings.take():
             self._outputs.append(Sighted(unpacked(address), name, at))
@@ -581,10 +615,13 @@ class ResponderCore:
             self._lease_ends = None
 
     def _renew(self, command: Renew | Add | Remove | HandOver, now: float) -> bool:
-        """Extend the lease to what the command's own time allows; False where it had run out by then."""
+        """Extend the lease, counting from the time when the command was sent.
+
+        False if the lease had expired by then.
+        """
         self._renewed = max(self._renewed, command.at)
         self._members.sightings.expire(now)
-        # An empty table needs no lease and a renewal fills none.
+        # An empty table needs no lease, and only `Add` fills it.
         if self._lease_ends is None:
             if not isinstance(command, Add):
                 return False
@@ -607,7 +644,7 @@ class ResponderCore:
         self.pings.silenced(*self._table)
         self._table.clear()
         self._claims.clear()
-        self._turns.clear()
+        self._priorities.clear()
         self._announcing.clear()
         if self._groups is not None:
             self._groups.clear()
@@ -631,5 +668,5 @@ class ResponderCore:
             self._groups.leave(address)
         self.pings.silenced(address)
         self._announcing.remove(address)
-        self._strangers.forget(address)
+        self._conflicts.forget(address)
         self._outputs.append(Withdrawn(unpacked(address)))
