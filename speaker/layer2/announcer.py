@@ -75,7 +75,8 @@ if TYPE_CHECKING:
 log = structlog.get_logger()
 
 REPEAT_S: Final = 30.0
-"""The interval of gratuitous announcements for a next hop. A router stops asking for one that had no owner for a while."""
+"""The interval of gratuitous announcements for a next hop. A margin.
+A router stops resolving a next hop that had no owner for a while."""
 
 
 class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, LinkMonitor, ProcessOwner):
@@ -166,12 +167,12 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
 
     def _warn_of_missing_interfaces(self) -> None:
         for address in self._restrictions.stranded(self.facts.interfaces):
-            said = (
+            message = (
                 f'the interfaces specified by LB IP "{address}" doesn\'t exist in assigned node "{self._decider.node}" '
                 'with protocol "layer2"'
             )
             for service in self._decider.users(address):
-                self._loop.record(service, "Warning", "announceFailed", said)
+                self._loop.record(service, "Warning", "announceFailed", message)
 
     def _is_needed(self) -> bool:
         """Whether the ring or a pool has addresses of this IP version.
@@ -295,7 +296,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
 
     @override
     def leave(self) -> None:
-        """Hand each address over to any member that asks for it."""
+        """Hand each address over to any member that probes for it."""
         self._leaving = True
         self.claims.leave()
 
@@ -339,8 +340,8 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
                 elif self.version == 4:
                     log.error("interfacesChanged", interfaces=(), msg="no interface to announce on")
                 else:
-                    said = "no interface with an IPv6 address: other nodes announce those of Services"
-                    log.warning("interfacesChanged", interfaces=(), msg=said)
+                    message = "no interface with an IPv6 address: other nodes announce those of Services"
+                    log.warning("interfacesChanged", interfaces=(), msg=message)
                 emit(announced.interfaces_changed(facts.interfaces))
                 self._loop.emit([LinksChanged()])
             case InterfaceFailed():

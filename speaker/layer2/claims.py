@@ -29,20 +29,20 @@ WIRE_ANSWERS: Final[Mapping[Answer, WireAnswer]] = {
     Answer.SILENT: WireAnswer.SILENT,
     Answer.NO_WIRE: WireAnswer.NO_WIRE,
 }
-"""The ring's words for what the responder found out of a member."""
+"""Maps the result of the responder's probe of a member to the ring's type."""
 
 
 MAX_NAMED: Final = 1_000
-"""Speakers with another ring secret that are remembered: anybody on the segment can make up more."""
+"""The most speakers with another ring secret that are remembered. Any host on the segment can forge more."""
 _ANNOUNCED_BY_ANOTHER: Final = (Reason.HOLDER_ANSWERS, Reason.OTHER_ANNOUNCES)
 
 
 @dataclass(frozen=True, slots=True)
 class ClaimView:
-    """Where the claim for one address stands; `holder` is the member that holds it, empty for none.
+    """The state of the claim for one address. `holder` is the member that holds it, or empty.
 
-    `since` is when it came into this state, in monotonic seconds; `answering` whether this node answers in it; `mac` who else
-    answers for it, where it is conflicted or another machine uses it, else empty.
+    `since` is when the state began, in monotonic seconds. `answering`: this node answers in that state. `mac`
+    is the conflicting host's if another host uses the address, and otherwise empty.
     """
 
     state: str
@@ -60,15 +60,15 @@ class _Location(NamedTuple):
     plain: bool
 
 
-_FOLLOWS: Final[Mapping[Contest, str]] = {
+_REACTIONS: Final[Mapping[Contest, str]] = {
     Contest.DEFENDED: "; this node, which owns it, announces it again, once in 10 s at most",
     Contest.GIVEN_UP: "; this node, which owns it, goes on answering, but has announced it in vain and does not any more",
 }
-"""What is done about it."""
+"""The end of the log message, which says how this node reacts to a conflict."""
 
 
 def _whose(who: Who, member: str) -> str:
-    """Whose MAC it is, in words."""
+    """Describe the MAC's owner for a log message."""
     match who:
         case Who.HOST | Who.MEMBER:
             return f"the MAC of node {member}" if member else "no speaker's MAC"
@@ -86,34 +86,39 @@ def word_of(value: State | Reason) -> str:
     return head + "".join(part.capitalize() for part in rest)
 
 
-def _unable(view: MemberView, version: int) -> frozenset[Network] | None:
-    """The prefixes of one family whose addresses a member may not own, none for all addresses; None where it may own every address."""
+def _ineligible(view: MemberView, version: int) -> frozenset[Network] | None:
+    """The prefixes of one IP version for which a member is ineligible.
+
+    Empty means all, and None means fully eligible.
+    """
     lost = seen(view)
     return frozenset() if lost is None else frozenset(one for one in lost if one.version == version) or None
 
 
 def _in_order(addresses: Iterable[Address]) -> list[Address]:
-    """Of a set: its own order differs from process to process, and a simulation has to replay from its seed."""
+    """Sort addresses. A set's order differs between processes, and a simulation must replay from its seed."""
     return sorted(addresses, key=int)
 
 
 STATES: Final = tuple(map(word_of, State))
-"""The states of a claim in the words of logs, status and metrics (docs/internals/claims.md)."""
+"""The states of a claim as logs, status and metrics spell them (docs/internals/claims.md)."""
 
 
 def turn_of(priority: int) -> int:
-    """When the addresses of a pool with this priority have their turn: the lowest one that is not 0 goes first."""
+    """The sort key for a pool's priority. The lowest priority goes first, except that 0 goes last."""
     return priority or LAST_TURN
 
 
-_NOWHERE: Final[Mapping[int, Address]] = {4: ip_address("0.0.0.0"), 6: ip_address("::")}  # noqa: S104 - no address to listen at
+_UNSPECIFIED: Final[Mapping[int, Address]] = {4: ip_address("0.0.0.0"), 6: ip_address("::")}  # noqa: S104 - no address to listen at
 
 
 class Claims:
     """This node's claims as the responder knows them. One task owns it.
 
-    Only members with our Meta take part: a plain member (MetalLB) neither asks nor hands over, so an address goes to it at
-    once, and comes from it whatever it answers. `foreign_answers` counts what was told of answers by something that is no speaker.
+    Only members with vipring's Meta take part. A plain member (MetalLB) neither probes nor hands over. So an
+    address is released to it at once, and is taken from it regardless of its replies.
+
+    `foreign_answers` counts the reported replies from hosts that are not speakers.
     """
 
     def __init__(self, node: str, responder: Responder | IdleResponder, version: int = 4) -> None:
@@ -124,42 +129,46 @@ class Claims:
         self._keys: Sequence[bytes] | None = None
         self._ours: set[str] = set()
         self._plain: set[str] = set()
-        self._unable: dict[str, frozenset[Network]] = {}
-        """Those of `_ours` that say that they may not own addresses, with the prefixes of these, none for all."""
+        self._ineligible: dict[str, frozenset[Network]] = {}
+        """The members in `_ours` that advertise being ineligible, with the affected prefixes.
+        An empty set means all."""
         self._owned: set[Address] = set()
         self._known: set[Address] = set()
-        self._turns: dict[Address, int] = {}
-        self._yielding: dict[Address, str] = {}
+        self._priorities: dict[Address, int] = {}
+        self._successors: dict[Address, str] = {}
         self._views: dict[Address, ClaimView] = {}
         self._located: dict[str, _Location] = {}
-        """What the responder was told of where members are in the ring, and which are plain."""
+        """The members' ring addresses as they were sent to the responder, and which members are plain."""
         self._nodes: dict[str, str] = {}
-        """Names of Kubernetes' nodes by their hashes in hexadecimal, for members that the ring has never met."""
+        """The names of Kubernetes nodes by their hashes in hexadecimal, for members that were never in this ring."""
         self._contested: dict[Address, str] = {}
-        """The MAC that another machine uses an address with that is announced here."""
-        self._named: set[bytes] = set()
-        """MACs of speakers with another ring secret that a line has named."""
+        """The conflicting host's MAC, for each address that this node announces despite a conflict."""
+        self._logged_macs: set[bytes] = set()
+        """The MACs of speakers with another ring secret that were already logged."""
         self._conflicts: dict[Address, str] = {}
-        """The MAC that was told of last where an address is not announced for its sake."""
+        """The last logged MAC, for each address that is not announced because of a conflict."""
 
-    # What Kubernetes and the ring say
+    # Input from Kubernetes and the ring
 
     def know(self, node: str) -> None:
-        """There is a node of this name."""
+        """Record a node's name, so that its hash can be resolved."""
         self._nodes[name_hash(node).hex()] = node
 
     def name_of(self, hashed: bytes) -> str:
         """The node with this hashed name."""
-        told = self._responder.name_of(hashed)
-        return self._nodes.get(told, told)
+        name = self._responder.name_of(hashed)
+        return self._nodes.get(name, name)
 
     def introduce(self, keys: Sequence[bytes]) -> None:
-        """The ring has these keys (the first one signs); from the first call on the wire is asked before announcing."""
+        """Set the ring's keys, of which the first signs.
+
+        After the first call, the responder probes before it announces.
+        """
         self._keys = keys
         self._responder.introduce(self._node, keys)
 
     def wake(self, responder: Responder) -> None:
-        """Tell a responder that was asleep what has been said since the start."""
+        """Send the keys and members to a responder that was idle until now."""
         self._responder = responder
         if self._keys is not None:
             responder.introduce(self._node, self._keys)
@@ -167,16 +176,16 @@ class Claims:
             if places := {name: place for name, (place, other) in self._located.items() if other is plain}:
                 responder.locate(places, plain=plain)
         responder.set_members(self._ours, alive=True)
-        unable, self._unable = self._unable, {}
-        self._set_unable(unable)
+        ineligible, self._ineligible = self._ineligible, {}
+        self._set_ineligible(ineligible)
 
     @property
     def ring_is_here(self) -> bool:
-        """Whether the ring has members at addresses of this family, which may be doubted and asked."""
+        """Whether the ring has members with addresses of this IP version, which may need to be probed."""
         return any(not plain for _, plain in self._located.values())
 
     def set_members(self, views: Iterable[MemberView]) -> None:
-        """These are all members of the ring."""
+        """Replace the list of the ring's members."""
         others = {view.name: view for view in views if self._is_other(view)}
         ours = {name for name, view in others.items() if self._takes_part(view)}
         gone, self._ours, self._plain = self._ours - ours, ours, others.keys() - ours
@@ -184,12 +193,16 @@ class Claims:
         self._lose(self._located.keys() - others.keys())
         self._responder.set_members(gone, alive=False)
         self._responder.set_members(ours, alive=True)
-        self._set_unable(
-            {name: unable for name in ours if (unable := _unable(others[name], self._version)) is not None}
+        self._set_ineligible(
+            {
+                name: ineligible
+                for name in ours
+                if (ineligible := _ineligible(others[name], self._version)) is not None
+            }
         )
 
     def member_changed(self, view: MemberView) -> None:
-        """A member came, went or changed."""
+        """A member has joined, left or changed."""
         is_other = self._is_other(view)
         takes_part = is_other and self._takes_part(view)
         if is_other:
@@ -201,12 +214,15 @@ class Claims:
             (self._ours.add if takes_part else self._ours.discard)(view.name)
             left = view.state is MemberState.LEFT
             self._responder.set_members([view.name], alive=takes_part, left=left)
-        unable = _unable(view, self._version) if takes_part else None
-        others = {name: lost for name, lost in self._unable.items() if name != view.name}
-        self._set_unable(others if unable is None else {**others, view.name: unable})
+        ineligible = _ineligible(view, self._version) if takes_part else None
+        others = {name: lost for name, lost in self._ineligible.items() if name != view.name}
+        self._set_ineligible(others if ineligible is None else {**others, view.name: ineligible})
 
     def _locate(self, views: Iterable[MemberView]) -> None:
-        """Where a network loses signatures, and with plain members, an address in the ring tells whose a MAC is."""
+        """Send the members' ring addresses.
+
+        They identify a MAC if the member is plain or the network strips signatures.
+        """
         moved: dict[bool, dict[str, Address]] = {}
         for view in views:
             place = _Location(ip_address(view.address), plain=not self._takes_part(view))
@@ -214,8 +230,8 @@ class Claims:
                 if not place.plain:
                     self._lose([view.name])
                     continue
-                # Any MAC may be that of a plain member whose address the wire does not show.
-                place = _Location(_NOWHERE[self._version], plain=True)
+                # This protocol does not show the plain member's address, so any MAC may belong to that member.
+                place = _Location(_UNSPECIFIED[self._version], plain=True)
             if self._located.get(view.name) != place:
                 self._located[view.name] = place
                 moved.setdefault(place.plain, {})[view.name] = place.address
@@ -223,32 +239,38 @@ class Claims:
             self._responder.locate(places, plain=plain)
 
     def _lose(self, names: Iterable[str]) -> None:
-        """Plain members are gone. One of ours may still answer on the wire when its ring is cut."""
+        """Forget the plain members among `names`.
+
+        A vipring speaker is kept, because it may still reply during a ring partition.
+        """
         lost = sorted(name for name in names if name in self._located and self._located[name].plain)
         for name in lost:
             del self._located[name]
         if lost:
             self._responder.lose(lost)
 
-    def _set_unable(self, unable: dict[str, frozenset[Network]]) -> None:
-        """These members, and no others, may not own addresses: their links may be dead."""
-        before, self._unable = self._unable, unable
-        if able := before.keys() - unable.keys():
-            self._responder.set_able(able, able=True)
+    def _set_ineligible(self, ineligible: dict[str, frozenset[Network]]) -> None:
+        """Replace the set of ineligible members, whose links may be dead."""
+        before, self._ineligible = self._ineligible, ineligible
+        if eligible := before.keys() - ineligible.keys():
+            self._responder.set_able(eligible, able=True)
         alike: dict[frozenset[Network], list[str]] = {}
-        for name, lost in unable.items():
+        for name, lost in ineligible.items():
             if before.get(name) != lost:
                 alike.setdefault(lost, []).append(name)
         for lost, names in alike.items():
             self._responder.set_able(names, able=False, lost=sorted(lost, key=str))
 
     def doubt(self, view: MemberView) -> None:
-        """The ring has not heard a member lately: ask it on the wire, if it is this one that the ring runs over."""
+        """The ring has not heard a member recently. Probe it on the segment, if the ring uses this IP version."""
         if (address := ip_address(view.address)).version == self._version:
             self._responder.ask(view.name, address)
 
     def _is_other(self, view: MemberView) -> bool:
-        """Whether a member may be heard on the wire: by NDP a speaker of the first release never is."""
+        """Whether this is another member that may be heard on the segment.
+
+        A speaker of the first release never uses NDP.
+        """
         meta = Meta.decode(view.meta)
         silent = self._version == 6 and meta is not None and meta.lost is None
         return view.name != self._node and view.state.present and not silent
@@ -257,7 +279,7 @@ class Claims:
     def _takes_part(view: MemberView) -> bool:
         return Meta.decode(view.meta) is not None
 
-    # What was decided
+    # Decisions
 
     def decided(
         self,
@@ -265,85 +287,89 @@ class Claims:
         table: Collection[Address],
         owner: Callable[[Address], str | None],
     ) -> None:
-        """`table` is what this node is to announce, `owner` who owns an address."""
+        """Pass decisions to the responder.
+
+        `table` has the addresses to announce, and `owner` returns an address's owner.
+        """
         for change in decisions.owner_changes:
             ip = change.ip
-            if ip in self._yielding and change.owner != self._node:
-                self._let_go([ip], owner)
-        turned = self._take_turns(decisions.offered)
+            if ip in self._successors and change.owner != self._node:
+                self._release([ip], owner)
+        reprioritised = self._update_priorities(decisions.offered)
         if decisions.table is None:
-            self._own(turned & self._owned)
+            self._own(reprioritised & self._owned)
             return
         owned_before = {change.ip for change in decisions.owner_changes if change.owned_before}
         wanted = set(table)
         gained, lost = wanted - self._owned, self._owned - wanted
         self._owned = wanted
         for address in gained:
-            self._yielding.pop(address, None)
+            self._successors.pop(address, None)
         for address in lost:
-            self._turns.pop(address, None)
-        # A plain member may own any of them until it knows of us.
+            self._priorities.pop(address, None)
+        # A plain member may own any of these addresses until it learns of this speaker.
         known = gained if self._plain else gained & owned_before
         self._known = (self._known - lost) | known
-        self._let_go(lost, owner)
-        self._own(gained | (turned & wanted))
+        self._release(lost, owner)
+        self._own(gained | (reprioritised & wanted))
 
     def own_again(self) -> None:
-        """The responder has lost its table: all of it is wanted anew, and what it was handing over, to go on with that."""
+        """The responder has lost its table. Claim all addresses again, including those whose handover must continue."""
         answered = {ip for ip, view in self._views.items() if view.answering}
-        self._yielding = {ip: heir for ip, heir in self._yielding.items() if ip in answered}
+        self._successors = {ip: successor for ip, successor in self._successors.items() if ip in answered}
         self._views.clear()
         self._own(self._owned)
-        if self._yielding:
-            self._responder.own(_in_order(self._yielding), known=True)
+        if self._successors:
+            self._responder.own(_in_order(self._successors), known=True)
 
     def _own(self, addresses: set[Address]) -> None:
-        """Want addresses, those that go first before others, or tell another turn of them; a stranger's answer counts only
-        for those that no other member can have owned before."""
+        """Claim addresses in order of priority, or update their priority.
+
+        A conflicting host's reply blocks only an address that no other member can have owned before.
+        """
         alike: dict[tuple[int, bool], list[Address]] = {}
         for address in _in_order(addresses):
-            key = self._turns.get(address, LAST_TURN), address not in self._known
+            key = self._priorities.get(address, LAST_TURN), address not in self._known
             alike.setdefault(key, []).append(address)
         for turn, fresh in sorted(alike):
             self._responder.own(alike[turn, fresh], known=not fresh, turn=turn)
 
-    def _take_turns(self, offers: Iterable[Offer]) -> set[Address]:
-        """The addresses that have another turn from now on."""
-        turned: set[Address] = set()
+    def _update_priorities(self, offers: Iterable[Offer]) -> set[Address]:
+        """Record the offers' priorities. Return the addresses whose priority has changed."""
+        reprioritised: set[Address] = set()
         for offer in offers:
             ip = offer.ip
             turn = turn_of(offer.priority)
-            if self._turns.get(ip, LAST_TURN) != turn:
-                turned.add(ip)
-                self._turns[ip] = turn
-        return turned
+            if self._priorities.get(ip, LAST_TURN) != turn:
+                reprioritised.add(ip)
+                self._priorities[ip] = turn
+        return reprioritised
 
     def leave(self) -> None:
-        """Whoever asks may have everything."""
+        """Hand every address over to any member that probes for it."""
         self._responder.hand_over(_in_order(self._owned), None)
 
-    def _let_go(self, addresses: Iterable[Address], owner: Callable[[Address], str | None]) -> None:
-        """Hand over to those that take part, drop the rest."""
+    def _release(self, addresses: Iterable[Address], owner: Callable[[Address], str | None]) -> None:
+        """Hand addresses over if their next owner is a vipring speaker, and drop the others."""
         to: dict[str, list[Address]] = {}
         dropped: list[Address] = []
         for address in _in_order(addresses):
-            heir = owner(address)
-            if heir is not None and heir in self._ours:
-                to.setdefault(heir, []).append(address)
-                self._yielding[address] = heir
+            successor = owner(address)
+            if successor is not None and successor in self._ours:
+                to.setdefault(successor, []).append(address)
+                self._successors[address] = successor
             else:
                 dropped.append(address)
-                self._yielding.pop(address, None)
-        for heir, given in to.items():
-            self._responder.hand_over(given, heir)
+                self._successors.pop(address, None)
+        for successor, given in to.items():
+            self._responder.hand_over(given, successor)
         if dropped:
             self._responder.drop(dropped)
 
-    # What the responder says
+    # The responder's reports
 
     def changed(self, event: ClaimChanged, now: float) -> Line | None:
-        """A claim is in another state, or in the same one for another reason; the line to write, for those that a reader of
-        logs wants to know."""
+        """Record a claim's new state or reason. Return a log line if the change matters to an operator."""
         holder = self.name_of(event.holder) if event.state is not State.ANNOUNCING else ""
         word, before = word_of(event.state), self._views.get(event.address)
         view = ClaimView(
@@ -360,37 +386,37 @@ class Claims:
             self._known.add(event.address)
         if event.state is State.IDLE:
             self._views.pop(event.address, None)
-            self._yielding.pop(event.address, None)
+            self._successors.pop(event.address, None)
         else:
             self._views[event.address] = view
-        if event.state in (State.ANNOUNCING, State.HELD) and event.address in self._yielding:
-            # Mostly this was said before; after an expired lease the responder did not hear it.
-            self._responder.hand_over([event.address], self._yielding[event.address])
+        if event.state in (State.ANNOUNCING, State.HELD) and event.address in self._successors:
+            # This usually repeats a command. After an expired lease, the responder has not received it.
+            self._responder.hand_over([event.address], self._successors[event.address])
         if event.state is State.CONFLICTED:
-            told = self._conflicts.get(event.address) != view.mac
+            should_log = self._conflicts.get(event.address) != view.mac
             self._conflicts[event.address] = view.mac
         else:
-            told = event.state in (State.HELD, State.HANDING_OVER)
-            if told or event.state in (State.ANNOUNCING, State.IDLE):
+            should_log = event.state in (State.HELD, State.HANDING_OVER)
+            if should_log or event.state in (State.ANNOUNCING, State.IDLE):
                 self._conflicts.pop(event.address, None)
         if event.state is not State.ANNOUNCING:
             self._contested.pop(event.address, None)
-        if not told and event.reason not in (Reason.LINK_NOT_PROVEN, Reason.NOT_TAKEN):
+        if not should_log and event.reason not in (Reason.LINK_NOT_PROVEN, Reason.NOT_TAKEN):
             return None
         return Line(
-            "info" if told and event.state is not State.CONFLICTED else "warning",
+            "info" if should_log and event.state is not State.CONFLICTED else "warning",
             "claimChanged",
             {"ip": str(event.address), "state": view.state, "reason": view.reason, "holder": holder or None},
         )
 
     def foreign(self, event: ForeignAnswer) -> Line:
-        """Something that is no speaker of our ring answers for an address of ours or announces it, or does so no more."""
+        """Record the start or end of a conflict with a host outside this ring. Return the log line."""
         mac, member = event.mac.hex(":"), self.name_of(event.member)
         wire = "ARP" if self._version == 4 else "NDP"
         if event.contest is Contest.OVER:
             self._contested.pop(event.address, None)
-            said = f"{mac} says no more by {wire} that it has {event.address}"
-            return Line("info", "foreignAnswerOver", {"ip": str(event.address), "mac": mac, "msg": said})
+            message = f"{mac} says no more by {wire} that it has {event.address}"
+            return Line("info", "foreignAnswerOver", {"ip": str(event.address), "mac": mac, "msg": message})
         if event.who in (Who.HOST, Who.OTHER_RING, Who.EVERYTHING) and event.address in self._owned:
             self._contested[event.address] = mac
         if event.who is not Who.PLAIN:
@@ -403,21 +429,21 @@ class Claims:
                 "mac": mac,
                 "member": member or None,
                 "msg": f"{mac}, {_whose(event.who, member)}, says by {wire} that it has {event.address}"
-                + _FOLLOWS.get(event.contest, ""),
+                + _REACTIONS.get(event.contest, ""),
             },
         )
 
     def repeats(self, event: ForeignAnswer) -> bool:
-        """Whether the line for this was written already: a speaker with another ring secret is named once, not for each address."""
+        """Whether this was logged already. A speaker with another ring secret is logged once, not for each address."""
         if event.who is not Who.OTHER_RING or event.contest is Contest.GIVEN_UP:
             return False
-        known = event.mac in self._named
-        if len(self._named) < MAX_NAMED:
-            self._named.add(event.mac)
+        known = event.mac in self._logged_macs
+        if len(self._logged_macs) < MAX_NAMED:
+            self._logged_macs.add(event.mac)
         return known
 
     def view(self, address: Address) -> ClaimView | None:
-        """Where the claim for an address stands here, None where this node has none."""
+        """The state of this node's claim for an address, or None if it has none."""
         view, mac = self._views.get(address), self._contested.get(address)
         return replace(view, mac=mac) if view is not None and mac is not None else view
 
@@ -426,13 +452,16 @@ class Claims:
         return _in_order(ip for ip in {*self._conflicts, *self._contested} if ip in self._owned)
 
     def silent(self, address: Address) -> bool:
-        """Whether there is a claim for an address here that does not allow to answer for it."""
+        """Whether this node has a claim for the address, in a state in which it does not answer."""
         view = self._views.get(address)
         return view is not None and not view.answering
 
     def by_state(self, addresses: int) -> Mapping[str, int]:
-        """How many of all the addresses that are elected, `addresses`, have their claim here in which state; none is idle."""
+        """Count the claims in each state.
+
+        `addresses` is the number of elected addresses, and those without a claim are idle.
+        """
         counted = Counter(view.state for view in self._views.values())
-        # What is no longer elected may still have a claim, until the responder says that it has let go.
+        # An address that is no longer elected keeps its claim until the responder reports the release.
         counted[word_of(State.IDLE)] = max(0, addresses - len(self._views))
         return {state: counted[state] for state in STATES}

@@ -11,9 +11,11 @@ from announcer.layer2.ratelimit import RateLimiter
 from cluster.address import Address
 
 FOREIGN_AGAIN_S: Final = 600.0
-"""Between two Events on a Service about the same address and MAC at least: what does not change is not written again and again."""
+"""The minimum interval between Events on a Service about the same address and MAC. A margin.
+It keeps an unchanged conflict from being posted again and again."""
 MAX_FOREIGN_TOLD: Final = 16_384
-"""Services with an address and a MAC in that time of which an Event tells. Whoever is on the segment can make up MACs."""
+"""The most combinations of Service, address and MAC that get an Event in that time.
+Any host on the segment can forge MACs."""
 
 
 class ConflictEvents:
@@ -21,7 +23,7 @@ class ConflictEvents:
 
     def __init__(self, record: Callable[[str, str, str, str], bool]) -> None:
         self._record = record
-        self._told: RateLimiter[tuple[str, Address, bytes, Contest]] = RateLimiter(
+        self._limiter: RateLimiter[tuple[str, Address, bytes, Contest]] = RateLimiter(
             again_s=FOREIGN_AGAIN_S, most=MAX_FOREIGN_TOLD
         )
 
@@ -36,7 +38,7 @@ class ConflictEvents:
         kind, reason = ("Normal", "foreignAnswerOver") if over else ("Warning", "foreignAnswer")
         for service in users:
             about = service, event.address, event.mac, event.contest
-            if self._told.tell(about, now) is None:
+            if self._limiter.tell(about, now) is None:
                 continue
             if not self._record(service, kind, reason, message):
-                self._told.forget(about)
+                self._limiter.forget(about)

@@ -37,7 +37,7 @@ def excluded_interfaces(path: str = FILE) -> list[str] | None:
 
 
 def _write(path: str, descriptor: int) -> int:
-    """Write the expressions with a zero after each, or what is wrong; the exit status."""
+    """Write the expressions, each followed by a NUL, or an error message. Return the exit status."""
     import re
 
     import msgspec

@@ -25,8 +25,9 @@ from speaker.layer2.claims import Claims, word_of
 Write = Callable[[Journal], None]
 
 _SILENT_S: Final = EMPTY_POLLS * POLL_S + QUESTIONS * APART_S
-"""How long ago a holder last answered when it counts as silent."""
+"""How long ago a holder last replied when it counts as silent. Derived: its missed polls, plus one probe window."""
 _AFTER_STALL_S: Final = 1.0
+"""An expired lease or a fenced claim within this time after a stall is dated to the stall's start. A margin."""
 
 
 class Journaling:
@@ -71,7 +72,7 @@ class Journaling:
             stalled_at = self._stalled_since(now) if event.reason is Reason.FENCED else None
             journal.withdrawn(event.address, reason, stalled_at or now)
             journal.claim_waits(event.address, reason)
-        # A member that only asks too has never had the address.
+        # A member that only probes too has never had the address.
         holder = self._claims.name_of(event.holder) if event.reason is not Reason.OTHER_ASKS else ""
         silent = now - _SILENT_S if event.reason is Reason.HOLDER_SILENT else None
         if holder or silent is not None or event.state in ANSWERING:

@@ -9,9 +9,10 @@ from contextlib import suppress
 from typing import Final
 
 STALLED_CHECKS: Final = 4
-"""The responder counts as stalled after this many checks without progress. Each lease renewal makes one check."""
+"""The responder counts as stalled after this many checks without progress. Each lease renewal makes one check.
+A margin, which amounts to 1.2 s."""
 STARTUP_CHECKS: Final = 60
-"""The limit before the responder's first event. Loading its code takes seconds on a busy node."""
+"""The limit before the responder's first event. A margin: loading its code takes seconds on a busy node."""
 
 
 def unread(descriptor: int) -> int:
