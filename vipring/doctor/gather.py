@@ -16,7 +16,7 @@ from vipring.health.bundle import Bundle
 from vipring.health.snapshot import Snapshot
 from vipring.history.journals import Journals
 from vipring.kube.censor import Censor, names_in, reduced, secrets_of
-from vipring.kube.client import if_there
+from vipring.kube.client import listed
 from vipring.kube.fanout import AT_ONCE
 from vipring.kube.objects import Ref, Tree, at
 from vipring.kube.pods import RunningPod
@@ -90,8 +90,7 @@ class _Reader:
         return {f"{ref.kind} objects": partial(self._list, ref, keep) for ref, keep in wanted.items()}
 
     async def _list(self, ref: Ref, keep: Callable[[Tree], bool]) -> None:
-        trees, _ = await if_there(self._client.list(ref.path, Tree)) or ([], "")
-        self.objects += [tree | {"kind": ref.kind} for tree in trees if keep(tree)]
+        self.objects += filter(keep, ref.typed(await listed(self._client, ref, Tree)))
 
     def log_reads(self, left_out: dict[str, str]) -> dict[str, Callable[[], Awaitable[None]]]:
         """The reads of the log of each Pod that runs vipring, and of the one before a restart. Other Pods go into `left_out`.

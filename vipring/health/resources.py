@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from cluster.config.resources.kinds import BGP_ADVERTISEMENT, L2_ADVERTISEMENT, PEER, POOL, Kind, Resource
+from cluster.config.resources.kinds import BGP_ADVERTISEMENT, L2_ADVERTISEMENT, PEER, POOL, Resource
 from cluster.errors import ApiError
 from cluster.nearmisses import near_misses
 from vipring.health.snapshot import ResourceFacts
-from vipring.kube.client import if_there
+from vipring.kube.client import visible
 from vipring.kube.objects import Ref
 from vipring.kube.pods import RunningPod, speakers
 
@@ -21,8 +21,10 @@ if TYPE_CHECKING:
 async def read_resources(client: ApiClient, speaker: RunningPod) -> tuple[ResourceFacts, ...]:
     """For this speaker's installation. A namespace with other speakers belongs to another one. Raises ClusterError."""
     namespace, config_map = speaker.config_map
-    kinds = (POOL, L2_ADVERTISEMENT, BGP_ADVERTISEMENT, PEER)
-    listed = [(kind.name, each) for kind in kinds for each in await _listed(client, kind, namespace)]
+    kinds = [kind.name for kind in (POOL, L2_ADVERTISEMENT, BGP_ADVERTISEMENT, PEER)]
+    listed = [
+        (kind, each) for kind in kinds for each in await visible(client, Ref(kind, namespace), Resource)
+    ]
     with suppress(ApiError):
         listed.append(("ConfigMap", await client.get(Ref("ConfigMap", namespace, config_map).path, Resource)))
     others = {each.metadata.namespace for _, each in listed} - {namespace, speaker.metadata.namespace}
@@ -37,17 +39,6 @@ def mistaken(listed: Sequence[tuple[str, Resource]], namespace: str) -> tuple[Re
     pools = {each.metadata.key for kind, each in listed if kind == POOL.name}
     found = (_facts(kind, each, namespace, pools) for kind, each in listed)
     return tuple(each for each in found if each.near_misses or each.unknown_pools or not each.is_read)
-
-
-async def _listed(client: ApiClient, kind: Kind, namespace: str) -> list[Resource]:
-    """Those of all namespaces, or of one if the user may not see more."""
-    try:
-        found = await if_there(client.list(kind.path(), Resource))
-    except ApiError as error:
-        if error.status != 403:
-            raise
-        found = await if_there(client.list(kind.path(namespace), Resource))
-    return found[0] if found else []
 
 
 def _facts(kind: str, resource: Resource, namespace: str, pools: set[str]) -> ResourceFacts:

@@ -6,19 +6,18 @@ import os
 import re
 from typing import Annotated, Final
 
-import anyio
 import typer
 import yaml
 
-from cluster.errors import ApiError, ClusterError
+from cluster.client import ApiClient
 from cluster.kubeconfig import kubeconfig_paths
 from cluster.text import quoted
 from cluster.yamlfiles import FileDumper
 from speaker.ring.compatibility import speaker_of
 from vipring.install.objects import RING_KEY_NAME, adapted, containers, create_only_secret
-from vipring.kube.client import SourceError, Where
+from vipring.kube.client import SourceError, Where, if_allowed, if_there
 from vipring.kube.installation import locate
-from vipring.kube.objects import REVISION, Tree
+from vipring.kube.objects import REVISION, Ref, Tree
 from vipring.kube.pods import RunningPod, speakers
 from vipring.kube.ringsecret import random_key
 from vipring.manifests import NAMESPACE, documents, path
@@ -118,8 +117,8 @@ def _look(where: Where, namespace: str | None) -> tuple[str, list[RunningPod], b
         return namespace or NAMESPACE, [], False
     try:
         where = locate(where, namespace, assume=tell)
-        pods, has_secret = anyio.run(_present, where)
-    except (SourceError, ClusterError) as error:
+        pods, has_secret = where.run(lambda client: _present(client, where.namespace))
+    except SourceError as error:
         fail(f"{error}; {blind}")
     if refusal := next(filter(None, map(_installed_otherwise, pods)), None):
         fail(where.advice(f"{refusal}; --offline prints the manifests all the same"))
@@ -127,25 +126,13 @@ def _look(where: Where, namespace: str | None) -> tuple[str, list[RunningPod], b
     return where.namespace, here, has_secret
 
 
-async def _present(where: Where) -> tuple[list[RunningPod], bool]:
+async def _present(client: ApiClient, namespace: str) -> tuple[list[RunningPod], bool]:
     """The speakers of all namespaces if the user may list them, and whether the ring's Secret can be read."""
-    async with where.client() as client:
-        try:
-            pods = await speakers(client, "")
-        except ApiError as error:
-            if error.status != 403:
-                raise
-            pods = await speakers(client, where.namespace)
-            tell(
-                f"you may not list Pods in all namespaces, so a MetalLB outside {where.namespace} goes unnoticed"
-            )
-        try:
-            await client.raw("GET", f"/api/v1/namespaces/{where.namespace}/secrets/{RING_KEY_NAME}")
-        except ApiError as error:
-            if error.status not in {403, 404}:
-                raise
-            return pods, False
-        return pods, True
+    if (pods := await if_allowed(speakers(client, ""))) is None:
+        pods = await speakers(client, namespace)
+        tell(f"you may not list Pods in all namespaces, so a MetalLB outside {namespace} goes unnoticed")
+    secret = client.raw("GET", Ref("Secret", namespace, RING_KEY_NAME).path)
+    return pods, await if_allowed(if_there(secret)) is not None
 
 
 def _installed_otherwise(speaker: RunningPod) -> str | None:

@@ -16,6 +16,7 @@ from cluster.errors import ApiError, ClusterError
 from cluster.wire import decode_status
 from speaker.status import SpeakerStatus
 from vipring.kube.fanout import AT_ONCE, Fanout, Silence
+from vipring.kube.objects import Ref
 from vipring.kube.pods import RunningPod, by_node, speakers
 from vipring.manifests import NAMESPACE
 from vipring.serve import NOT_SHOWN, STATUS
@@ -67,6 +68,18 @@ class Where:
             return ApiClient.from_env()
         return ApiClient.from_kubeconfig(self.kubeconfig, self.context, kept_idle=2 * AT_ONCE)
 
+    def run(self, work: Callable[[ApiClient], Awaitable[T]]) -> T:
+        """The result of `work` with a client for the cluster, in an event loop of its own. Raises SourceError."""
+
+        async def opened() -> T:
+            async with self.client() as client:
+                return await work(client)
+
+        try:
+            return anyio.run(opened)
+        except ClusterError as error:
+            raise SourceError(str(error)) from None
+
     @property
     def flags(self) -> list[str]:
         """What leads kubectl and vipring to the same cluster."""
@@ -93,7 +106,11 @@ def fetch_status(
     """
     if where.url:
         return _from_url(where, where.url, service, view)
-    return anyio.run(_from_api, where, service, tell, view)
+
+    async def first(client: ApiClient) -> SpeakerStatus:
+        return await ask(client, where, await speakers(client, where.namespace), service, tell, view)
+
+    return where.run(first)
 
 
 class Survey(NamedTuple):
@@ -119,11 +136,12 @@ def survey(
     if where.url:
         status = _from_url(where, where.url, service)
         return Survey({status.node: status}, {})
-    return anyio.run(_all_from_api, where, service, nodes or ([where.node] if where.node else None), tell)
+    wanted = nodes or ([where.node] if where.node else None)
+    return where.run(lambda client: _all_from_api(client, where, service, wanted, tell))
 
 
 async def _all_from_api(
-    where: Where, service: str, nodes: Collection[str] | None, tell: Callable[[str], None]
+    client: ApiClient, where: Where, service: str, nodes: Collection[str] | None, tell: Callable[[str], None]
 ) -> Survey:
     heard: dict[str, SpeakerStatus] = {}
     unanswered: dict[str, str] = {}
@@ -139,15 +157,11 @@ async def _all_from_api(
         else:
             heard[node] = answer
 
-    try:
-        async with where.client() as client:
-            fanout, pods = Fanout(client), await speakers(client, where.namespace)
-            async with anyio.create_task_group() as tasks:
-                for node, pod in by_node(pods).items():
-                    if nodes is None or node in nodes:
-                        tasks.start_soon(one, node, pod)
-    except ClusterError as error:
-        raise SourceError(str(error)) from None
+    fanout, pods = Fanout(client), await speakers(client, where.namespace)
+    async with anyio.create_task_group() as tasks:
+        for node, pod in by_node(pods).items():
+            if nodes is None or node in nodes:
+                tasks.start_soon(one, node, pod)
     if not heard:
         _candidates(where, pods)
         raise SourceError(f"no speaker answers{_why_silent(where, pods)}")
@@ -180,16 +194,6 @@ def _from_url(where: Where, url: str, service: str | None, view: str = "") -> Sp
         return msgspec.json.decode(answer.content, type=SpeakerStatus)
     except msgspec.DecodeError as error:
         raise SourceError(f"{named}: not the status of a vipring speaker: {error}") from None
-
-
-async def _from_api(
-    where: Where, service: str | None, tell: Callable[[str], None], view: str
-) -> SpeakerStatus:
-    try:
-        async with where.client() as client:
-            return await ask(client, where, await speakers(client, where.namespace), service, tell, view)
-    except ClusterError as error:
-        raise SourceError(str(error)) from None
 
 
 def proxied(where: Where, pod: str, port: int | None, path: str = STATUS) -> str:
@@ -269,9 +273,30 @@ def _why_silent(where: Where, pods: list[RunningPod]) -> str:
 
 async def if_there(answer: Awaitable[T]) -> T | None:
     """None where the object or its kind does not exist. Raises any other ClusterError."""
+    return await _unless(404, answer)
+
+
+async def if_allowed(answer: Awaitable[T]) -> T | None:
+    """None where the user lacks the right. Raises any other ClusterError."""
+    return await _unless(403, answer)
+
+
+async def _unless(status: int, answer: Awaitable[T]) -> T | None:
     try:
         return await answer
     except ClusterError as error:
-        if error.status == 404:
+        if error.status == status:
             return None
         raise
+
+
+async def listed(client: ApiClient, ref: Ref, model: type[T], *, limit: int = 250) -> list[T]:
+    """The objects of a collection, or none if its kind does not exist. `limit` is a page's size. Raises ClusterError."""
+    found = await if_there(client.list(ref.path, model, limit=limit))
+    return found[0] if found else []
+
+
+async def visible(client: ApiClient, ref: Ref, model: type[T], *, limit: int = 250) -> list[T]:
+    """The same for all namespaces, or only for that of `ref` if the user may not see more."""
+    found = await if_allowed(listed(client, Ref(ref.kind), model, limit=limit))
+    return await listed(client, ref, model, limit=limit) if found is None else found

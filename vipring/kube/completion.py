@@ -9,10 +9,11 @@ from typing import Any, Final
 
 import anyio
 
+from cluster.client import ApiClient
 from cluster.errors import ClusterError
 from cluster.kubeconfig import context_names, kubeconfig_paths
-from vipring.kube.client import Where
-from vipring.kube.objects import Tree, at
+from vipring.kube.client import SourceError, Where
+from vipring.kube.objects import Ref, Tree, at
 from vipring.manifests import NAMESPACE
 
 WAIT_S: Final = 2.0
@@ -30,12 +31,12 @@ def contexts(options: Options) -> list[str]:
 
 def namespaces(options: Options) -> list[str]:
     """Those of the cluster."""
-    return [each["metadata"]["name"] for each in _listed(options, "namespaces")]
+    return [each["metadata"]["name"] for each in _listed(options, "Namespace")]
 
 
 def nodes(options: Options) -> list[str]:
     """Those of the cluster."""
-    return [each["metadata"]["name"] for each in _listed(options, "nodes")]
+    return [each["metadata"]["name"] for each in _listed(options, "Node")]
 
 
 def services(options: Options) -> list[str]:
@@ -43,20 +44,19 @@ def services(options: Options) -> list[str]:
     given = options.get("namespace")
     near = given if given and given != NAMESPACE else "default"
     found = []
-    for each in _listed(options, "services"):
+    for each in _listed(options, "Service"):
         if at(each, "spec").get("type") == "LoadBalancer":
             namespace, name = each["metadata"]["namespace"], each["metadata"]["name"]
             found += [f"{namespace}/{name}", *((name, f"svc/{name}") if namespace == near else ())]
     return found
 
 
-def _listed(options: Options, plural: str) -> list[Tree]:
-    where = Where(kubeconfig=options.get("kubeconfig"), context=options.get("context"))
-
-    async def ask() -> list[Tree]:
-        with contextlib.suppress(ClusterError), anyio.move_on_after(WAIT_S):
-            async with where.client() as client:
-                return (await client.list(f"/api/v1/{plural}", Tree))[0]
+def _listed(options: Options, kind: str) -> list[Tree]:
+    async def ask(client: ApiClient) -> list[Tree]:
+        with anyio.move_on_after(WAIT_S):
+            return (await client.list(Ref(kind).path, Tree))[0]
         return []
 
-    return anyio.run(ask)
+    with contextlib.suppress(SourceError):
+        return Where(kubeconfig=options.get("kubeconfig"), context=options.get("context")).run(ask)
+    return []

@@ -6,11 +6,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-import anyio
-
-from cluster.errors import ApiError, ClusterError
 from cluster.text import few
-from vipring.kube.client import SourceError, Where, fetch_status
+from vipring.kube.client import SourceError, Where, fetch_status, if_allowed
 from vipring.kube.pods import speakers
 from vipring.manifests import NAMESPACE
 
@@ -36,14 +33,10 @@ def locate(where: Where, namespace: str | None, *, assume: Callable[[str], None]
     if namespace or where.url:
         return replace(where, namespace=namespace or NAMESPACE)
 
-    async def search() -> tuple[list[str], bool, str]:
-        async with where.client() as client:
-            return *await _namespaces(client), client.shown
+    async def search(client: ApiClient) -> tuple[list[str], bool, str]:
+        return *await _namespaces(client), client.shown
 
-    try:
-        found, complete, server = anyio.run(search)
-    except ClusterError as error:
-        raise SourceError(str(error)) from None
+    found, complete, server = where.run(search)
     if len(found) > 1:
         raise SourceError(f"speakers run in the namespaces {few(found)}: choose one with -n")
     if found:
@@ -80,17 +73,8 @@ def locate_beside(where: Where, namespace: str | None, text: str) -> tuple[Where
     """
     if not namespace or namespace == NAMESPACE or where.url:
         return locate(where, namespace), meanings(text, service_namespaces(namespace))
-
-    async def look() -> list[str] | None:
-        async with where.client() as client:
-            return await _with_speakers(client, namespace)
-
     there = meanings(text, (namespace,)).usual
-    try:
-        names_installation = not there.startswith(f"{namespace}/") or anyio.run(look)
-    except ClusterError as error:
-        raise SourceError(str(error)) from None
-    if names_installation:
+    if not there.startswith(f"{namespace}/") or where.run(lambda client: _with_speakers(client, namespace)):
         return locate(where, namespace), meanings(text, ("default", namespace))
     try:
         return locate(where, None), Meanings((there,), there)
@@ -126,9 +110,5 @@ async def _namespaces(client: ApiClient) -> tuple[list[str], bool]:
 
 async def _with_speakers(client: ApiClient, namespace: str) -> list[str] | None:
     """None where the user may not look."""
-    try:
-        return sorted({pod.metadata.namespace for pod in await speakers(client, namespace)})
-    except ApiError as error:
-        if error.status == 403:
-            return None
-        raise
+    pods = await if_allowed(speakers(client, namespace))
+    return None if pods is None else sorted({pod.metadata.namespace for pod in pods})

@@ -68,6 +68,10 @@ class Ref(NamedTuple):
         within = f"namespaces/{self.namespace}/" if self.namespace else ""
         return f"/{root}/{self.api_version}/{within}{self.resource.partition('.')[0]}/{self.name}".rstrip("/")
 
+    def typed(self, items: Iterable[Tree]) -> list[Tree]:
+        """The items of its list with the apiVersion and kind that the API server leaves out there."""
+        return [{"apiVersion": self.api_version, "kind": self.kind, **item} for item in items]
+
     @override
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"

@@ -198,7 +198,7 @@ def shipped() -> Store:
 
 
 class _Run(msgspec.Struct):
-    """One call of the command. Everything raises MigrateError."""
+    """One call of the command. Everything raises MigrateError or SourceError."""
 
     where: Where
     timeout_s: int
@@ -282,16 +282,8 @@ class _Run(msgspec.Struct):
         tell(f"done: {'MetalLB' if self.back else 'vipring'} runs.{then}")
 
     def _in_cluster(self, work: Callable[[Cluster], Awaitable[T]]) -> T:
-        import anyio
-
-        from cluster.errors import ClusterError
         from vipring.migrate.shell import Cluster
 
-        async def opened() -> T:
-            async with self.where.client() as client:
-                return await work(Cluster(client, self.where.namespace, self.timeout_s, tell))
-
-        try:
-            return anyio.run(opened)
-        except ClusterError as error:
-            raise MigrateError(str(error)) from None
+        return self.where.run(
+            lambda client: work(Cluster(client, self.where.namespace, self.timeout_s, tell))
+        )

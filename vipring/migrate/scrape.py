@@ -11,7 +11,7 @@ from cluster.client import ApiClient
 from cluster.errors import ApiError, ClusterError
 from cluster.objects import Service
 from speaker.decide.protocols import BGP, LAYER2
-from vipring.kube.client import ASK_S
+from vipring.kube.client import ASK_S, listed
 from vipring.kube.fanout import AT_ONCE
 from vipring.kube.objects import STATUS_KINDS, Ref, Tree, at
 from vipring.migrate.announcements import Report, StatusTerms, from_metrics, from_statuses
@@ -82,7 +82,9 @@ class Survey:
         addresses = await self.addresses()
         found: dict[str, dict[str, list[Tree]]] = {node: {each: [] for each in protocols} for node in pods}
         for protocol in protocols:
-            for tree in await self._listed(STATUS_KINDS[protocol]):
+            for tree in await listed(
+                self.client, Ref(STATUS_KINDS[protocol], self.namespace), Tree, limit=500
+            ):
                 node = at(tree, "status").get("node", "")
                 owners = [each["name"] for each in tree["metadata"].get("ownerReferences", ())]
                 # Those of the node's last speaker stay until Kubernetes has collected them.
@@ -92,11 +94,3 @@ class Survey:
             node: from_statuses(node, found[node], addresses, self.terms, ours=speaker_in(pod).ours)
             for node, pod in pods.items()
         }
-
-    async def _listed(self, kind: str) -> list[Tree]:
-        try:
-            return (await self.client.list(Ref(kind, self.namespace).path, Tree, limit=500))[0]
-        except ApiError as error:
-            if error.not_found:
-                return []
-            raise

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
 import anyio
 import msgspec
@@ -18,7 +17,7 @@ from cluster.text import few, shown
 from speaker.decide.protocols import LAYER2
 from speaker.status import SpeakerStatus, Unready
 from vipring.kube import codes
-from vipring.kube.client import NO_SERVICE, SourceError, Where, ask
+from vipring.kube.client import NO_SERVICE, SourceError, Where, ask, if_there, listed
 from vipring.kube.objects import (
     CRD,
     STATUS_KINDS,
@@ -63,6 +62,8 @@ from vipring.migrate.workloads import Workload, is_ready, node_of, speaker_in
 from vipring.plan.clusterobjects import cluster_document
 from vipring.plan.objectfiles import load
 from vipring.plan.planner import PlanResult, plan
+
+T = TypeVar("T")
 
 _POLL_S: Final = 0.25
 _STEADY_S: Final = 3.0
@@ -116,8 +117,8 @@ class Cluster:
         """The move, with all reasons against it. Changes nothing."""
         lists = [*(Ref(kind, self._namespace) for kind in _IN_NAMESPACE), *map(Ref, _EVERYWHERE)]
         statuses = [Ref(kind, self._namespace) for kind in STATUS_KINDS.values()]
-        listed = (*lists, *statuses, *map(Ref, _FOR_PLAN))
-        if lacking := await self._lacking([Right("get", Ref(CRD)), *(Right("list", ref) for ref in listed)]):
+        read = (*lists, *statuses, *map(Ref, _FOR_PLAN))
+        if lacking := await self._lacking([Right("get", Ref(CRD)), *(Right("list", ref) for ref in read)]):
             return Move(refusals=lacking)
         cluster = await self._read(lists) | await self._samples(statuses)
 
@@ -292,18 +293,15 @@ class Cluster:
         """One object of each kind, where a kind can have too many to read."""
         trees = []
         for ref in lists:
-            with _if_there():
-                page = await self._client.list_page(ref.path, Tree, limit=1)
-                trees += [{"kind": ref.kind, **item} for item in page.items]
+            if page := await if_there(self._client.list_page(ref.path, Tree, limit=1)):
+                trees += ref.typed(page.items)
         return stored(trees)
 
     async def _read(self, lists: Iterable[Ref]) -> Store:
         trees = [tree for ref in CRDS if (tree := await self._get(ref))]
         for ref in lists:
-            with _if_there():
-                # A record of Helm can have a megabyte.
-                items, _ = await self._client.list(ref.path, Tree, limit=40)
-                trees += [{"apiVersion": ref.api_version, "kind": ref.kind, **item} for item in items]
+            # A record of Helm can have a megabyte.
+            trees += ref.typed(await listed(self._client, ref, Tree, limit=40))
         return stored(trees)
 
     async def _lacking(self, needed: Iterable[Right]) -> list[str]:
@@ -374,24 +372,23 @@ class Cluster:
                     }
                     await self._client.patch(ref.path, {"metadata": metadata}, msgspec.Raw)
             case Gone(pods):
-                return few(f"Pod {pod.metadata.name} is still there" for pod in await self._pods(pods))
+                return few(
+                    f"Pod {pod.metadata.name} is still there" for pod in await self._pods(pods, RunningPod)
+                )
             case Patch(ref, body):
                 patched = await self._client.patch(ref.path, body, Tree)
                 # For a moment after a CRD has changed, the API server still drops the new fields.
                 return "" if has_patch(patched, body) else f"{ref} does not take the change"
             case Delete(ref, orphan, wait):
-                with _if_there():
-                    await self._client.delete(
-                        ref.path, propagationPolicy="Orphan" if orphan else "Background"
-                    )
+                policy = "Orphan" if orphan else "Background"
+                await if_there(self._client.delete(ref.path, propagationPolicy=policy))
                 return f"{ref} is still there" if wait and await self._get(ref) else ""
             case Clear(ref):
-                with _if_there():
-                    await self._client.delete(ref.path)
+                await if_there(self._client.delete(ref.path))
             case Observed(ref):
                 return checks.unobserved(Workload(await self._client.get(ref.path, Tree)), action)
             case End(pods):
-                for pod in await self._pods(pods):
+                for pod in await self._pods(pods, RunningPod):
                     await self._until(
                         partial(self._act, Delete(Ref("Pod", pods.namespace, pod.metadata.name)))
                     )
@@ -408,7 +405,7 @@ class Cluster:
             await self._client.create(ref.collection.path, put.tree, msgspec.Raw, **params)
 
     async def _ready(self, wanted: Ready) -> str:
-        pods = await self._pods(wanted.pods)
+        pods = await self._pods(wanted.pods, RunningPod)
         if not pods:
             return f"there is no new Pod: see `kubectl get events -n {self._namespace}`"
         pod = next((each for each in pods if each.ready), pods[0])
@@ -445,32 +442,14 @@ class Cluster:
 
     async def _get(self, ref: Ref) -> Tree:
         """Empty where there is no such object."""
-        try:
-            return await self._client.get(ref.path, Tree)
-        except ApiError as error:
-            if error.not_found:
-                return {}
-            raise
+        return await if_there(self._client.get(ref.path, Tree)) or {}
 
-    async def _pods(self, pods: Pods) -> list[RunningPod]:
+    async def _pods(self, pods: Pods, model: type[T]) -> list[T]:
         path = Ref("Pod", pods.namespace).path
         found, _ = await self._client.list(
-            path, RunningPod, label_selector=pods.labels, field_selector=pods.fields
+            path, model, label_selector=pods.labels, field_selector=pods.fields
         )
         return found
 
     async def _trees(self, pods: Pods | None) -> list[Tree]:
-        if pods is None:
-            return []
-        path = Ref("Pod", pods.namespace).path
-        found, _ = await self._client.list(path, Tree, label_selector=pods.labels, field_selector=pods.fields)
-        return [pod for pod in found if node_of(pod)]
-
-
-@contextmanager
-def _if_there() -> Iterator[None]:
-    try:
-        yield
-    except ApiError as error:
-        if not error.not_found:
-            raise
+        return [pod for pod in await self._pods(pods, Tree) if node_of(pod)] if pods else []

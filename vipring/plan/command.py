@@ -11,14 +11,13 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Annotated, Final, TypeVar
 
-import anyio
 import msgspec
 import typer
 import yaml
 
 from cluster.client import ApiClient
 from cluster.config.configmap import config_of
-from cluster.errors import ClusterError, ConfigError
+from cluster.errors import ConfigError
 from cluster.yamlfiles import FileDumper
 from election.order import Order
 from vipring.health.catalog import Finding
@@ -276,14 +275,9 @@ def _documents(files: list[str] | None, live: Where | None) -> list[tuple[str, s
 
 def _ask(question: Callable[[ApiClient, str], Awaitable[T]], where: Where) -> T:
     """The cluster's answer. Ends the command where there is none."""
-
-    async def fetch() -> T:
-        async with where.client() as client:
-            return await question(client, where.namespace)
-
     try:
-        return anyio.run(fetch)
-    except ClusterError as error:
+        return where.run(lambda client: question(client, where.namespace))
+    except SourceError as error:
         fail(str(error))
 
 

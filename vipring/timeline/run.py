@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from datetime import datetime
 from pathlib import Path
 
-import anyio
 import msgspec
 
+from cluster.client import ApiClient
 from cluster.errors import ClusterError
 from cluster.objects import Service
 from vipring.history.collect import Collector
@@ -43,11 +43,11 @@ def run(
                 _print(journals, window, name, keys, None, as_json=as_json)
         elif name is None:
             where = locate(source, namespace)
-            _print(anyio.run(_collect, where), window, None, (), where, as_json=as_json)
+            _print(_collect(where), window, None, (), where, as_json=as_json)
         else:
             where, meant = locate_beside(source, namespace, name)
-            _print(anyio.run(_collect, where), window, name, meant.keys, where, as_json=as_json)
-    except (SourceError, ClusterError) as error:
+            _print(_collect(where), window, name, meant.keys, where, as_json=as_json)
+    except SourceError as error:
         fail(str(error))
     except bundlefile.BundleError as error:
         fail(f"--from {error}", 2)
@@ -80,13 +80,15 @@ def _print(
         show(console, found, past=past)
 
 
-async def _collect(where: Where) -> Journals:
+def _collect(where: Where) -> Journals:
     collector = Collector(where)
-    async with where.client() as client:
-        pods = await speakers(client, where.namespace)
-        if not pods:
+
+    async def poll(client: ApiClient) -> None:
+        if not (pods := await speakers(client, where.namespace)):
             raise SourceError(f"no speaker in namespace {where.namespace}: without -n, all are searched")
         await collector.poll(client, pods)
+
+    where.run(poll)
     return collector.journals()
 
 
@@ -102,7 +104,7 @@ def _require_one(journals: Journals) -> None:
 
 def _by_services(whole: Timeline, name: str, meant: Sequence[str], where: Where | None) -> Timeline:
     """The part about a Service or address that no journal names, such as one that BGP advertises."""
-    services = anyio.run(_services, where) if where is not None else []
+    services = where.run(_services) if where is not None else []
     listed, address = {each.metadata.key for each in services}, as_address(name)
     key = next((each for each in meant if each in listed), None)
     for service in services:
@@ -119,10 +121,9 @@ def _by_services(whole: Timeline, name: str, meant: Sequence[str], where: Where 
     raise SourceError(f"no Service, address or node {name!r} is known; {hint}")
 
 
-async def _services(where: Where) -> list[Service]:
-    async with where.client() as client:
-        try:
-            return (await client.list("/api/v1/services", Service))[0]
-        except ClusterError:
-            # A user who may read only the speakers' namespace still gets the line about the name.
-            return []
+async def _services(client: ApiClient) -> list[Service]:
+    try:
+        return (await client.list("/api/v1/services", Service))[0]
+    except ClusterError:
+        # A user who may read only the speakers' namespace still gets the line about the name.
+        return []
