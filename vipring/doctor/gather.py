@@ -2,22 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-import anyio
 import msgspec
 
 from cluster.config.resources.kinds import CONFIGURING
 from vipring import __version__
-from vipring.doctor.inspector import failure_of
+from vipring.doctor.inspector import Reads, failures_of
 from vipring.health.bundle import Bundle
 from vipring.health.snapshot import Snapshot
 from vipring.history.journals import Journals
 from vipring.kube.censor import Censor, names_in, reduced, secrets_of
 from vipring.kube.client import listed
-from vipring.kube.fanout import AT_ONCE
 from vipring.kube.objects import Ref, Tree, at
 from vipring.kube.pods import RunningPod
 
@@ -35,22 +33,9 @@ async def gather(
     """The bundle of a snapshot, without secrets. What cannot be read goes into `left_out`, and nothing is raised."""
     reader = _Reader(client, snapshot)
     left_out: dict[str, str] = {}
-    turns = anyio.CapacityLimiter(AT_ONCE)
-
-    async def one(name: str, read: Callable[[], Awaitable[None]], wait_s: float) -> None:
-        async with turns:
-            progress(f"reading {name}")
-            if why := await failure_of(read, wait_s):
-                left_out[name] = why
-
-    async def run(reads: dict[str, Callable[[], Awaitable[None]]], wait_s: float) -> None:
-        async with anyio.create_task_group() as tasks:
-            for name, read in reads.items():
-                tasks.start_soon(one, name, read, wait_s)
-
     if not snapshot.failure:
-        await run(reader.object_reads(), 3 * LOG_WAIT_S)
-        await run(reader.log_reads(left_out), LOG_WAIT_S)
+        left_out |= await failures_of(reader.object_reads(), 3 * LOG_WAIT_S, progress)
+        left_out |= await failures_of(reader.log_reads(left_out), LOG_WAIT_S, progress)
     objects = sorted(map(reduced, reader.objects), key=lambda tree: (tree["kind"], tree["metadata"]["name"]))
     state = msgspec.to_builtins([snapshot, journals, left_out])
     without = Censor(
@@ -76,7 +61,7 @@ class _Reader:
         self.objects: list[Tree] = []
         self.logs: dict[str, str] = {}
 
-    def object_reads(self) -> dict[str, Callable[[], Awaitable[None]]]:
+    def object_reads(self) -> Reads:
         """The reads of the configuration, the Pods and the Services, by kind."""
         here = self._namespace
         wanted: dict[Ref, Callable[[Tree], bool]] = {
@@ -92,7 +77,7 @@ class _Reader:
     async def _list(self, ref: Ref, keep: Callable[[Tree], bool]) -> None:
         self.objects += filter(keep, ref.typed(await listed(self._client, ref, Tree)))
 
-    def log_reads(self, left_out: dict[str, str]) -> dict[str, Callable[[], Awaitable[None]]]:
+    def log_reads(self, left_out: dict[str, str]) -> Reads:
         """The reads of the log of each Pod that runs vipring, and of the one before a restart. Other Pods go into `left_out`.
 
         Nobody knows what another program logs. MetalLB logs the passwords of its Secrets, which the censor never sees.

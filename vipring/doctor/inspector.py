@@ -16,12 +16,14 @@ from vipring.health.environment import BALANCERS, STRICT_ARP, WEBHOOKS_CHECK
 from vipring.health.inspection import Balancer, Inspection, Webhook
 from vipring.health.snapshot import Snapshot
 from vipring.kube.client import if_there
+from vipring.kube.fanout import AT_ONCE, side_by_side
 from vipring.kube.objects import CRD, WEBHOOKS, Ref, Tree, of_kubernetes
 from vipring.kube.pods import RunningPod
 
 if TYPE_CHECKING:
     from cluster.client import ApiClient
 
+Reads = dict[str, Callable[[], Awaitable[None]]]
 
 WAIT_S: Final = 30.0
 """How long the API server may take over the data of one check."""
@@ -34,7 +36,7 @@ async def inspect(
 ) -> Inspection:
     """Read everything side by side. What cannot be read goes into `unchecked`, and nothing is raised."""
     reader = _Reader(client, Inspection(before_install=before_install))
-    reads: dict[str, Callable[[], Awaitable[None]]] = {
+    reads: Reads = {
         STRICT_ARP: reader.kube_proxy,
         BALANCERS: reader.balancers,
         WEBHOOKS_CHECK: reader.webhooks,
@@ -46,28 +48,27 @@ async def inspect(
         reads["Services on a single node"] = lambda: reader.endpoints(
             {each.key for each in snapshot.services}
         )
-    unchecked: dict[str, str] = {}
-
-    async def run(check: str) -> None:
-        if why := await failure_of(reads[check]):
-            unchecked[check] = why
-
-    async with anyio.create_task_group() as tasks:
-        for check in reads:
-            tasks.start_soon(run, check)
+    unchecked = await failures_of(reads)
     return replace(reader.seen, unchecked=dict(sorted(unchecked.items())))
 
 
-async def failure_of(read: Callable[[], Awaitable[None]], wait_s: float = WAIT_S) -> str:
-    """Read something from the API server. The result says why that failed, and is empty if it did not."""
-    try:
-        with anyio.fail_after(wait_s):
-            await read()
-    except ClusterError as error:
-        return str(error)
-    except TimeoutError:
-        return f"no answer within {wait_s:g} s"
-    return ""
+async def failures_of(
+    reads: Reads, wait_s: float = WAIT_S, progress: Callable[[str], None] = lambda _: None
+) -> dict[str, str]:
+    """Read from the API server side by side. The result says for each read that failed why."""
+
+    async def failure(name: str) -> str:
+        progress(f"reading {name}")
+        try:
+            with anyio.fail_after(wait_s):
+                await reads[name]()
+        except ClusterError as error:
+            return str(error)
+        except TimeoutError:
+            return f"no answer within {wait_s:g} s"
+        return ""
+
+    return {name: why for name, why in (await side_by_side(failure, reads, AT_ONCE)).items() if why}
 
 
 class _Reader:

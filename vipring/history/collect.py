@@ -6,12 +6,10 @@ import time
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
-import anyio
-
 from speaker.journal.entries import OFF, JournalPage
 from vipring.history.journals import Journals, Problem, Run, extended, first_run, wanted
 from vipring.kube.client import Where, proxied
-from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, Silence
+from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, Silence, side_by_side
 from vipring.kube.pods import RunningPod
 from vipring.kube.pods import by_node as pods_by_node
 from vipring.serve import JOURNAL
@@ -55,35 +53,29 @@ class Collector:
         by_node = pods_by_node(pods)
         for node in (self._runs.keys() | self._problems.keys()) - by_node.keys():
             self._report(node, Problem("notRunning", "it has no speaker Pod any more"))
-        fanout, turns = Fanout(client), anyio.Semaphore(AT_ONCE)
+        fanout = Fanout(client)
         known = {run.instance for runs in self._runs.values() for run in runs}
         asked = set(by_node) if len(by_node) <= WITNESSES else self._witnesses()
-        async with anyio.create_task_group() as tasks:
-            for node, pod in by_node.items():
-                tasks.start_soon(self._read, fanout, pod, node in asked)
-        async with anyio.create_task_group() as tasks:
-            for node in self._witnesses() - asked:
-                tasks.start_soon(self._read, fanout, by_node[node], True)
-        async with anyio.create_task_group() as tasks:
-            for node in by_node.keys() - self._problems.keys():
-                if self._runs[node][-1].instance not in known:
-                    tasks.start_soon(self._set_clock, client, by_node[node], turns)
+        await side_by_side(lambda node: self._read(fanout, by_node[node], node in asked), by_node)
+        await side_by_side(lambda node: self._read(fanout, by_node[node], True), self._witnesses() - asked)
+        answering = by_node.keys() - self._problems.keys()
+        new = (node for node in answering if self._runs[node][-1].instance not in known)
+        await side_by_side(lambda node: self._set_clock(client, by_node[node]), new, AT_ONCE)
 
     def _witnesses(self) -> set[str]:
         answering = self._runs.keys() - self._problems.keys()
         return set(sorted(answering, key=lambda node: self._runs[node][-1].started)[:WITNESSES])
 
-    async def _set_clock(self, client: ApiClient, pod: RunningPod, turns: anyio.Semaphore) -> None:
+    async def _set_clock(self, client: ApiClient, pod: RunningPod) -> None:
         """The first round trip includes a queue and new connections, so later ones are usually much shorter.
 
         They also bring what has happened during the wait for a silent speaker.
         """
         node, witnesses = pod.spec.node_name, self._witnesses()
-        async with turns:
-            for again in range(CLOCK_TRIES if len(self._runs) <= AT_ONCE else 1):
-                precise = self._runs[node][-1].uncertainty_s <= PRECISE_S
-                if node not in self._problems and not (again and precise):
-                    await self._read(Fanout(client), pod, witness=node in witnesses)
+        for again in range(CLOCK_TRIES if len(self._runs) <= AT_ONCE else 1):
+            precise = self._runs[node][-1].uncertainty_s <= PRECISE_S
+            if node not in self._problems and not (again and precise):
+                await self._read(Fanout(client), pod, witness=node in witnesses)
 
     async def _read(self, fanout: Fanout, pod: RunningPod, witness: bool) -> None:
         node = pod.spec.node_name

@@ -15,7 +15,7 @@ import msgspec
 from cluster.errors import ApiError, ClusterError
 from cluster.wire import decode_status
 from speaker.status import SpeakerStatus
-from vipring.kube.fanout import AT_ONCE, Fanout, Silence
+from vipring.kube.fanout import AT_ONCE, Fanout, Silence, side_by_side
 from vipring.kube.objects import Ref
 from vipring.kube.pods import RunningPod, by_node, speakers
 from vipring.manifests import NAMESPACE
@@ -146,7 +146,8 @@ async def _all_from_api(
     heard: dict[str, SpeakerStatus] = {}
     unanswered: dict[str, str] = {}
 
-    async def one(node: str, pod: RunningPod) -> None:
+    async def one(node: str) -> None:
+        pod = scheduled[node]
         path = proxied(where, pod.metadata.name, pod.http_port)
         answer: SpeakerStatus | Silence = Silence("its Pod does not run")
         if pod.status.phase == "Running":
@@ -158,10 +159,8 @@ async def _all_from_api(
             heard[node] = answer
 
     fanout, pods = Fanout(client), await speakers(client, where.namespace)
-    async with anyio.create_task_group() as tasks:
-        for node, pod in by_node(pods).items():
-            if nodes is None or node in nodes:
-                tasks.start_soon(one, node, pod)
+    scheduled = by_node(pods)
+    await side_by_side(one, (node for node in scheduled if nodes is None or node in nodes))
     if not heard:
         _candidates(where, pods)
         raise SourceError(f"no speaker answers{_why_silent(where, pods)}")

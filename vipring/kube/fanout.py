@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import math
 from collections import deque
+from collections.abc import Awaitable, Callable, Iterable
 from statistics import median
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
@@ -14,6 +16,7 @@ if TYPE_CHECKING:
     from cluster.client import ApiClient
 
 T = TypeVar("T")
+K = TypeVar("K")
 
 AT_ONCE: Final = 20
 """Pods asked side by side where all are."""
@@ -26,6 +29,22 @@ SLOW: Final = 3.0
 _STEP_S: Final = 0.1
 _USUAL_OF: Final = 9
 """A usual answer is the median of the last so many."""
+
+
+async def side_by_side(
+    work: Callable[[K], Awaitable[T]], keys: Iterable[K], at_once: float = math.inf
+) -> dict[K, T]:
+    """The result of `work` for each key, in their order. At most `at_once` are at work together."""
+    wanted, results, turns = dict.fromkeys(keys), dict[K, T](), anyio.CapacityLimiter(at_once)
+
+    async def one(key: K) -> None:
+        async with turns:
+            results[key] = await work(key)
+
+    async with anyio.create_task_group() as tasks:
+        for key in wanted:
+            tasks.start_soon(one, key)
+    return {key: results[key] for key in wanted}
 
 
 class Silence(NamedTuple):

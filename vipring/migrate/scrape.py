@@ -12,7 +12,7 @@ from cluster.errors import ApiError, ClusterError
 from cluster.objects import Service
 from speaker.decide.protocols import BGP, LAYER2
 from vipring.kube.client import ASK_S, listed
-from vipring.kube.fanout import AT_ONCE
+from vipring.kube.fanout import AT_ONCE, side_by_side
 from vipring.kube.objects import STATUS_KINDS, Ref, Tree, at
 from vipring.migrate.announcements import Report, StatusTerms, from_metrics, from_statuses
 from vipring.migrate.workloads import node_of, speaker_in
@@ -33,17 +33,8 @@ class Survey:
             for pod in pods
             if at(pod, "status").get("phase") == "Running" and not pod["metadata"].get("deletionTimestamp")
         }
-        found: dict[str, Report] = {}
-        turns = anyio.CapacityLimiter(AT_ONCE)
-
-        async def one(node: str, pod: Tree) -> None:
-            async with turns:
-                if report := await self._metrics(pod):
-                    found[node] = report
-
-        async with anyio.create_task_group() as tasks:
-            for node, pod in running.items():
-                tasks.start_soon(one, node, pod)
+        scraped = await side_by_side(lambda node: self._metrics(running[node]), running, AT_ONCE)
+        found = {node: report for node, report in scraped.items() if report}
         if silent := {node: pod for node, pod in running.items() if node not in found}:
             found |= await self._statuses(
                 silent, [LAYER2, *[BGP] * any(node in silent for node in routes_of)]

@@ -6,14 +6,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-import anyio
 from msgspec.structs import replace
 
 from speaker.status import SpeakerStatus
 from vipring.health.overview import AddressRow, Overview
 from vipring.health.snapshot import Snapshot
 from vipring.kube.client import Where, proxied
-from vipring.kube.fanout import Fanout, Silence
+from vipring.kube.fanout import Fanout, Silence, side_by_side
 from vipring.ui.details import NODE, Details, of_address, of_node
 
 if TYPE_CHECKING:
@@ -54,14 +53,10 @@ class Inspector:
     async def _ask(self, fanout: Fanout, key: str, nodes: Iterable[str | None]) -> dict[str, SpeakerStatus]:
         answering = self.snapshot.heard()
         pods = {each.node: each.pod for each in self.snapshot.speakers if each.pod and each.node in answering}
-        asked = [node for node in dict.fromkeys(nodes) if node is not None and node in pods]
-        answers: dict[str, SpeakerStatus | Silence] = {}
 
-        async def ask(node: str) -> None:
+        async def ask(node: str) -> SpeakerStatus | Silence:
             path = proxied(self.where, pods[node].name, pods[node].port)
-            answers[node] = await fanout.get(path, SpeakerStatus, service=key)
+            return await fanout.get(path, SpeakerStatus, service=key)
 
-        async with anyio.create_task_group() as tasks:
-            for node in asked:
-                tasks.start_soon(ask, node)
-        return {node: answer for node in asked if isinstance(answer := answers[node], SpeakerStatus)}
+        answers = await side_by_side(ask, (node for node in nodes if node is not None and node in pods))
+        return {node: answer for node, answer in answers.items() if isinstance(answer, SpeakerStatus)}
