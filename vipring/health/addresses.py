@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.text import few
 from speaker.decide.diagnosis import why_nobody
@@ -128,9 +129,16 @@ def _without_speakers(snapshot: Snapshot) -> list[AddressRow]:
     state, reason = (
         ("unknown", "no speaker answers") if hidden or snapshot.failure else ("unannounced", _NO_SPEAKER)
     )
+    return _unadvertised(
+        ((address, each.key) for each in services for address in each.addresses), state, reason
+    )
+
+
+def _unadvertised(pairs: Iterable[tuple[str, str]], state: str, reason: str) -> list[AddressRow]:
+    """A row for each address that no table has. The pairs are an address and a Service."""
     return [
         AddressRow(address=address, services=tuple(keys), protocol="", state=state, reason=reason)
-        for address, keys in grouped((address, each.key) for each in services for address in each.addresses)
+        for address, keys in grouped(pairs)
     ]
 
 
@@ -148,23 +156,12 @@ def address_rows(snapshot: Snapshot) -> list[AddressRow]:
         row = _by_layer2(each, words, table) if each.elected else _by_bgp(each, words, table)
         if problem := next((unserved[key] for key in each.services if key in unserved), None):
             reason = why_nobody(problem.problem, problem.endpoints).partition(";")[0]
-            row = msgspec.structs.replace(row, state="unannounced", reason=reason)
-        rows.append(
-            msgspec.structs.replace(row, shares=shares[row.address]) if row.address in shares else row
-        )
+            row = replace(row, state="unannounced", reason=reason)
+        rows.append(replace(row, shares=shares[row.address]) if row.address in shares else row)
     listed = {row.address for row in rows}
     unlisted = ((address, each.service) for each in table.unserved for address in each.addresses)
-    for address, keys in grouped(pair for pair in unlisted if pair[0] not in listed):
-        rows.append(
-            AddressRow(
-                address=address,
-                services=tuple(keys),
-                protocol="",
-                state="unannounced",
-                reason="nothing advertises it",
-            )
-        )
-    return rows
+    others = (pair for pair in unlisted if pair[0] not in listed)
+    return rows + _unadvertised(others, "unannounced", "nothing advertises it")
 
 
 def _by_layer2(row: AddressStatus, words: _Words, table: SpeakerStatus) -> AddressRow:
@@ -179,18 +176,11 @@ def _by_layer2(row: AddressStatus, words: _Words, table: SpeakerStatus) -> Addre
         state, reason = "conflict", _STRANGER
     else:
         state, reason = _state(owner, view, words, ring=table.ring.enabled)
-    return AddressRow(
-        address=row.address,
-        services=row.services,
-        pool=row.pool,
-        protocol="layer2+bgp" if row.routed else "layer2",
-        state=state,
-        reason=reason,
+    return replace(
+        _row(row, "layer2+bgp" if row.routed else "layer2", state, reason),
         owner=owner,
         successor=next((node for node in view.ranking if node != owner), None) if view is not None else None,
         since=view.since if view is not None else row.since,
-        nodes=row.nodes,
-        node_count=row.node_count,
     )
 
 
@@ -218,11 +208,15 @@ def _state(owner: str | None, view: VipStatus | None, words: _Words, *, ring: bo
 
 def _by_bgp(row: AddressStatus, words: _Words, table: SpeakerStatus) -> AddressRow:
     state, reason = words.routed(row, table) if row.routed else ("unannounced", _NO_OWNER)
+    return _row(row, "bgp" if row.routed else "", state, reason)
+
+
+def _row(row: AddressStatus, protocol: str, state: str, reason: str) -> AddressRow:
     return AddressRow(
         address=row.address,
         services=row.services,
         pool=row.pool,
-        protocol="bgp" if row.routed else "",
+        protocol=protocol,
         state=state,
         reason=reason,
         nodes=row.nodes,
@@ -298,7 +292,7 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
         alike.setdefault((problem, problem == "noReadyEndpoint" and not each.endpoints), []).append(each)
     for (problem, empty), services in alike.items():
         keys = [each.service for each in services]
-        what, first = named("Service", keys), msgspec.structs.replace(services[0], problem=problem)
+        what, first = named("Service", keys), replace(services[0], problem=problem)
         if not problem:
             cause = "it is new, and waits for its address or a ready Pod"
             yield finding("ServiceStarting", what, cause, WAIT, services=keys)

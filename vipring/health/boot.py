@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from cluster.text import few
 from speaker.status import BOOT_WAIT_S, KUBE_PROXY, POD_NETWORK
-from vipring.health.catalog import Finding, finding
+from vipring.health.catalog import Finding
 from vipring.health.snapshot import Snapshot
-from vipring.health.words import named
+from vipring.health.words import of_nodes
 
 
 def check_boot_waits(snapshot: Snapshot) -> Iterator[Finding]:
@@ -27,10 +27,9 @@ def check_boot_waits(snapshot: Snapshot) -> Iterator[Finding]:
             )
             silent = sorted({other for node in nodes for other in waits[node].nodes})
             detail = f": the Pods on {few(silent)} do not answer" if silent else ""
-            yield finding(
+            yield of_nodes(
                 "BootWait",
-                named("node", nodes),
+                nodes,
                 f"the speaker waits for {awaited}, {effect}{detail}",
                 f"the wait ends within {BOOT_WAIT_S} s; check {suspect} there",
-                nodes=nodes,
             )

@@ -18,7 +18,7 @@ from vipring.health.speakers import (
     lost_nodes,
     stands_still,
 )
-from vipring.health.words import WAIT, counted, grouped, named, pod_commands
+from vipring.health.words import WAIT, counted, grouped, named, of_services, pod_commands
 from vipring.kube import codes
 
 ALMOST_FULL: Final = 0.9
@@ -141,11 +141,11 @@ def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
     for why, keys in grouped((why, key) for key, why in leader.pending.items()):
         kind, remedy = _PENDING.get(codes.pending(leader, keys[0]), _OTHER)
         exhausted |= kind == "PoolExhausted"
-        yield finding(kind, named("Service", keys), f"no address: {why}", remedy, services=keys)
+        yield of_services(kind, keys, f"no address: {why}", remedy)
     for why, keys in grouped((why, key) for key, why in leader.lacking.items()):
         cause = f"no address of the second family: {why}"
         remedy = "unless one address is enough, give its pool free addresses of that family"
-        yield finding("ServicePending", named("Service", keys), cause, remedy, services=keys, severity="note")
+        yield of_services("ServicePending", keys, cause, remedy, severity="note")
     # A pool of a few addresses is usually meant to be full.
     full = [
         each for each in leader.pools if each.capacity >= 10 and each.addresses > ALMOST_FULL * each.capacity

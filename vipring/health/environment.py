@@ -10,7 +10,7 @@ from vipring.health.catalog import Finding, finding
 from vipring.health.inspection import Balancer, Inspection
 from vipring.health.snapshot import Snapshot
 from vipring.health.strictarp import check_strict_arp, needs_kube_proxy
-from vipring.health.words import grouped, named
+from vipring.health.words import grouped, of_nodes, of_services
 
 METALLB: Final = "MetalLB"
 VIPRING: Final = "vipring"
@@ -95,7 +95,7 @@ def _other_balancers(snapshot: Snapshot, seen: Inspection) -> Iterator[Finding]:
     if contested and not rivals:
         written = few(sorted({address for addresses in contested.values() for address in addresses}))
         cause = f"another load balancer {writes} with {written or 'nothing'}"
-        yield finding("OtherLoadBalancer", named("Service", [*contested]), cause, remedy, services=contested)
+        yield of_services("OtherLoadBalancer", [*contested], cause, remedy)
 
 
 def _webhooks(seen: Inspection) -> Iterator[Finding]:
@@ -126,12 +126,11 @@ def _webhooks(seen: Inspection) -> Iterator[Finding]:
 def _cpu_limits(seen: Inspection) -> Iterator[Finding]:
     if nodes := sorted(seen.cpu_limits):
         limits = few(sorted(set(seen.cpu_limits.values())))
-        yield finding(
+        yield of_nodes(
             "CpuLimit",
-            named("node", nodes),
+            nodes,
             f"the speaker has a CPU limit of {limits}: while throttled, it can be taken for dead",
             "remove resources.limits.cpu from the DaemonSet, or the default from the namespace's LimitRange",
-            nodes=nodes,
         )
 
 
@@ -151,13 +150,7 @@ def _versions(snapshot: Snapshot) -> Iterator[Finding]:
     if len(groups) > 1:
         cause = "; ".join(f"{version} on {few(nodes)}" for version, nodes in groups[:3])
         fewer = [node for _, nodes in groups[1:] for node in nodes]
-        yield finding(
-            "MixedVersions",
-            named("node", fewer),
-            f"the speakers' versions differ: {cause}",
-            remedy,
-            nodes=fewer,
-        )
+        yield of_nodes("MixedVersions", fewer, f"the speakers' versions differ: {cause}", remedy)
     elif ours and (others := {each.status.version for each in snapshot.controllers if each.status} - ours):
         cause = f"a controller runs {few(sorted(others))}, and the speakers {few(sorted(ours))}"
         yield finding("MixedVersions", "controller", cause, remedy)
@@ -167,10 +160,9 @@ def _relay_off(snapshot: Snapshot) -> Iterator[Finding]:
     if nodes := sorted(
         node for node, each in snapshot.heard().items() if each.relay and each.relay.state == "off"
     ):
-        yield finding(
+        yield of_nodes(
             "RelayOff",
-            named("node", nodes),
+            nodes,
             "the relay is off, so a move resets open connections",
             "remove --relay=off or VIPRING_RELAY from the speakers",
-            nodes=nodes,
         )

@@ -11,7 +11,7 @@ from vipring.health.catalog import Finding, finding
 from vipring.health.sentences import missing, refusal
 from vipring.health.snapshot import RESOURCES, Snapshot
 from vipring.health.speakers import NO_CONFIG, conditions
-from vipring.health.words import grouped, named
+from vipring.health.words import grouped, named, of_nodes, of_services
 from vipring.kube import codes
 
 TABLE_S: Final = 30.0
@@ -100,12 +100,11 @@ def check_api(snapshot: Snapshot) -> Iterator[Finding]:
             errors.setdefault(each.pod.node, f"{kind}: {error}")
             who.append(f"the controller {each.pod.name}")
     if errors:
-        yield finding(
+        yield of_nodes(
             "ApiServerUnreachable",
-            named("node", sorted(errors)),
+            sorted(errors),
             f"{' and '.join(who)} cannot read from the API server, so changes wait: {next(iter(errors.values()))}",
             "check the API server, the way to it and the roles; do not restart speakers meanwhile",
-            nodes=errors,
         )
 
 
@@ -118,12 +117,11 @@ def check_starts(snapshot: Snapshot) -> Iterator[Finding]:
         all_blind = len(blind) == len(heard) and not (
             snapshot.by_url and any(each.ring.alive > 1 for each in heard.values())
         )
-        yield finding(
+        yield of_nodes(
             "StartedWithoutApi",
-            named("node", [*errors]),
+            [*errors],
             f"the speaker has started without the API server, so it announces nothing: {next(iter(errors.values()))}",
             "restore the API server, or the way to it and the roles; do not restart other speakers meanwhile",
-            nodes=errors,
             severity="error" if all_blind else None,
         )
 
@@ -186,4 +184,4 @@ def check_annotations(snapshot: Snapshot) -> Iterator[Finding]:
         for line in leader.config.ignored:
             yield finding("AnnotationIgnored", "the configuration", line, remedy)
     for line, keys in grouped((line, each.key) for each in snapshot.services for line in each.ignored):
-        yield finding("AnnotationIgnored", named("Service", keys), line, remedy, services=keys)
+        yield of_services("AnnotationIgnored", keys, line, remedy)

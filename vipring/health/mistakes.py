@@ -12,7 +12,7 @@ from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import ResourceFacts, Snapshot
 from vipring.health.speakers import FIRST_S
 from vipring.health.subnets import subnets_of, without_layer2
-from vipring.health.words import grouped, named
+from vipring.health.words import grouped, of_nodes, of_services
 from vipring.kube import codes
 from vipring.kube.scheduling import OF_KUBERNETES
 
@@ -102,12 +102,11 @@ def check_external_ips(snapshot: Snapshot) -> Iterator[Finding]:
     for each in having:
         silent = [text for text in each.external_ips if parse(text) not in answered]
         if silent and each.key in ours:
-            yield finding(
+            yield of_services(
                 "ExternalIpNotAnnounced",
-                named("Service", [each.key]),
+                [each.key],
                 f"vipring does not announce {few(silent)}, because it ignores spec.externalIPs",
                 "unless something else brings that traffic to the nodes, use the annotation metallb.io/loadBalancerIPs instead",
-                services=[each.key],
             )
 
 
@@ -123,12 +122,11 @@ def check_classes(snapshot: Snapshot) -> Iterator[Finding]:
         (each.lb_class or "", each.key) for each in others if snapshot.age_s(each.created) >= FIRST_S
     ):
         has = f'its loadBalancerClass "{shown(name)}"' if name else "Services without a loadBalancerClass"
-        yield finding(
+        yield of_services(
             "ClassNotServed",
-            named("Service", keys),
+            keys,
             f"no address: nothing seems to serve {has}; vipring serves {f'the class {ours}' if ours else 'Services without a class'}",
             f"create the Service again {f'with the class {ours}' if ours else 'without the class'}, or check the load balancer that should serve it",
-            services=keys,
         )
 
 
@@ -153,15 +151,12 @@ def check_namespaces(snapshot: Snapshot) -> Iterator[Finding]:
 
 def _waiting_for(snapshot: Snapshot, resources: list[ResourceFacts]) -> list[str]:
     problems = {problem for each in resources for problem in _LACKING.get(each.kind, ())}
-    keys = (
-        [each.service for each in snapshot.table.unserved if each.problem in problems]
-        if snapshot.table
-        else []
-    )
+    unserved = snapshot.table.unserved if snapshot.table else ()
+    keys = [each.service for each in unserved if each.problem in problems]
     pools, leader = {each.name for each in resources if each.kind == "IPAddressPool"}, snapshot.leader()
-    for each in snapshot.services:
-        if leader and each.key in leader.pending and each.pool in pools:
-            keys += [each.key] * (codes.pending(leader, each.key) == "unknownPool")
+    if leader is not None:
+        unknown = {key for key in leader.pending if codes.pending(leader, key) == "unknownPool"}
+        keys += (each.key for each in snapshot.services if each.key in unknown and each.pool in pools)
     return keys
 
 
@@ -169,9 +164,9 @@ def check_near_misses(snapshot: Snapshot) -> Iterator[Finding]:
     """Annotations and labels that have no effect."""
     remedy = "correct it, or remove it"
     for line, keys in grouped((line, each.key) for each in snapshot.services for line in each.near_misses):
-        yield finding("MisspeltKey", named("Service", keys), line, remedy, services=keys)
+        yield of_services("MisspeltKey", keys, line, remedy)
     for line, nodes in grouped((line, each.name) for each in snapshot.nodes for line in each.near_misses):
-        yield finding("MisspeltKey", named("node", nodes), line, remedy, nodes=nodes)
+        yield of_nodes("MisspeltKey", nodes, line, remedy)
     for each in snapshot.resources:
         for line in each.near_misses:
             yield finding("MisspeltKey", f"{each.kind} {each.name}", line, remedy)
@@ -190,19 +185,17 @@ def check_taints(snapshot: Snapshot) -> Iterator[Finding]:
     remedy = "unless that is meant, add a toleration to the speakers (Helm: speaker.tolerations)"
     tainted = [each for each in snapshot.nodes if each.taint]
     for taint, nodes in grouped((each.taint, each.name) for each in tainted if each.name not in having):
-        yield finding(
+        yield of_nodes(
             "NodeWithoutSpeaker",
-            named("node", nodes),
+            nodes,
             f"it has no speaker because of its taint {taint}, so it neither announces nor relays",
             "start the node, or delete it" if taint.startswith(OF_KUBERNETES) else remedy,
-            nodes=nodes,
         )
     lasting = (each for each in tainted if each.name in having and not each.taint.startswith(OF_KUBERNETES))
     for taint, nodes in grouped((each.taint, each.name) for each in lasting):
-        yield finding(
+        yield of_nodes(
             "SpeakerNotTolerated",
-            named("node", nodes),
+            nodes,
             f"the speakers do not tolerate its taint {taint}, so their next update leaves it without one",
             remedy,
-            nodes=nodes,
         )

@@ -12,9 +12,9 @@ from typing import Final, NamedTuple
 from cluster.text import few
 from speaker.ring.unreachable import ANOTHER_SECRET, SURE_S
 from speaker.status import SpeakerStatus
-from vipring.health.catalog import Finding, finding
+from vipring.health.catalog import Finding
 from vipring.health.snapshot import Snapshot, seconds_between
-from vipring.health.words import named
+from vipring.health.words import of_nodes
 
 _BOTH: Final = "TCP and UDP"
 _USUAL_PORT: Final = 7946
@@ -103,7 +103,7 @@ def _of_secret(failures: Collection[_Failure], namespace: str) -> Finding:
     else:
         cause = f"the ring secrets differ between {_pairs(failures)}"
     remedy = f"delete the speaker Pods with the old secret: `kubectl get pods -n {namespace} -o wide` shows their age"
-    return finding("RingSecretMismatch", named("node", odd or involved), cause, remedy, nodes=odd or involved)
+    return of_nodes("RingSecretMismatch", odd or involved, cause, remedy)
 
 
 def _of_network(failures: Collection[_Failure], port: int) -> Finding:
@@ -118,7 +118,7 @@ def _of_network(failures: Collection[_Failure], port: int) -> Finding:
         )
         cause = f"the ring is partitioned, and no single node explains it: {apart}"
         remedy = f"check the switches and firewalls between these nodes for {_BOTH} port {port}"
-        return finding("RingPartitioned", named("node", nodes), cause, remedy, nodes=nodes)
+        return of_nodes("RingPartitioned", nodes, cause, remedy)
     if not culprits:
         cause = f"{closed} is closed between {_pairs(failures)}; the views do not tell on which side"
     elif kinds == {"TCP"} and all(each.target in culprits for each in failures):
@@ -129,4 +129,4 @@ def _of_network(failures: Collection[_Failure], port: int) -> Finding:
         # A ping needs both directions, so it cannot tell them apart.
         cause = f"{closed} is closed on {few(culprits)}, which is part of every failure (with {others})"
     remedy = f"open {_BOTH} port {port} in the firewall of {few(nodes)}, in both directions"
-    return finding("SpeakerUnreachable", named("node", nodes), cause, remedy, nodes=nodes)
+    return of_nodes("SpeakerUnreachable", nodes, cause, remedy)

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from cluster.text import few
+from vipring.health.addresses import routing_nodes
 from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Snapshot
 from vipring.health.words import named
@@ -58,8 +59,7 @@ def check_cordons(snapshot: Snapshot) -> Iterator[Finding]:
     nodes: set[str] = set()
     services: set[str] = set()
     for row in table.addresses:
-        routed = row.nodes if row.node_set is None else table.node_sets[row.node_set]
-        if found := unheeded.intersection((row.owner, *routed)):
+        if found := unheeded.intersection((row.owner, *routing_nodes(row, table))):
             nodes |= found
             services.update(row.services)
     if nodes:

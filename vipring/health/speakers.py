@@ -10,7 +10,7 @@ from speaker.status import SpeakerStatus, Unready
 from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.sentences import WITHOUT_RING, lost_everywhere, why_not_ready
 from vipring.health.snapshot import PodFacts, Snapshot, Speaker, seconds_between
-from vipring.health.words import WAIT, grouped, named, pod_commands
+from vipring.health.words import WAIT, grouped, of_nodes, pod_commands
 from vipring.kube import codes
 
 POD_START_S: Final = 120.0
@@ -160,52 +160,37 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
         return pod_commands(snapshot.namespace, speakers[among[0]].pod)
 
     if down := nodes("down"):
-        yield finding(
+        yield of_nodes(
             "NodeDown",
-            named("node", down),
+            down,
             f"the speaker does not answer, and {known[down[0]].reason}",
             f"check the machine and its network; if it runs, {look(down)}",
-            nodes=down,
         )
     for why, absent in grouped((known[node].reason, node) for node in nodes("absent")):
-        yield finding(
-            "SpeakerAbsent",
-            named("node", absent),
-            f"the speaker's Pod does not run: {why}",
-            look(absent),
-            nodes=absent,
-        )
+        yield of_nodes("SpeakerAbsent", absent, f"the speaker's Pod does not run: {why}", look(absent))
     if silent := [node for node in nodes("silent") if not speakers[node].refused]:
-        yield finding(
+        yield of_nodes(
             "SpeakerSilent",
-            named("node", silent),
+            silent,
             f"the speaker does not answer through the API server: {known[silent[0]].reason}",
             f"open its HTTP port (7472) to the API server, or {look(silent)}",
-            nodes=silent,
         )
     heard = snapshot.heard()
     untold = (node for node in nodes("notReady") if codes.unready(heard[node]) not in _TOLD_ELSEWHERE)
     for why, unready in grouped((known[node].reason, node) for node in untold):
-        yield finding(
-            "SpeakerNotReady",
-            named("node", unready),
-            f"the speaker is not ready: {why}",
-            look(unready),
-            nodes=unready,
-        )
+        yield of_nodes("SpeakerNotReady", unready, f"the speaker is not ready: {why}", look(unready))
     if starting := nodes("starting"):
         cause = f"the speaker is starting or being replaced: {known[starting[0]].reason}"
         # While no speaker is ready, nobody may be announcing.
         severity: Severity = "note" if nodes("ready") or nodes("maintenance") else "warning"
-        yield finding("PodStarting", named("node", starting), cause, WAIT, nodes=starting, severity=severity)
+        yield of_nodes("PodStarting", starting, cause, WAIT, severity=severity)
     ends = ((_UNCORDON if heard[node].cordoned else _UNLABEL, node) for node in nodes("maintenance"))
     for command, spared in grouped(ends):
-        yield finding(
+        yield of_nodes(
             "Maintenance",
-            named("node", spared),
+            spared,
             "it is in maintenance, and announces only what no other node can",
             f"afterwards, run `{command.format(spared[0])}`",
-            nodes=spared,
         )
 
 
@@ -218,12 +203,11 @@ def check_restarts(snapshot: Snapshot) -> Iterator[Finding]:
     ]
     if pods:
         worst, nodes = max(pods, key=lambda pod: pod.restarts), [pod.node for pod in pods]
-        yield finding(
+        yield of_nodes(
             "SpeakerRestarting",
-            named("node", nodes),
+            nodes,
             f"the speaker keeps restarting: {worst.restarts} times on {worst.node}, last within {RECOVERED_S / 60:g} minutes",
             f"see `kubectl logs --previous -n {snapshot.namespace} {worst.name}`",
-            nodes=nodes,
         )
 
 
@@ -287,12 +271,11 @@ def check_links(snapshot: Snapshot) -> Iterator[Finding]:
     everywhere = lost_everywhere(snapshot.table) if snapshot.table is not None else []
     remedy = "check the switch port, the VLAN, and filters for ARP or ICMPv6"
     for cause, nodes in grouped(causes):
-        yield finding(
+        yield of_nodes(
             "LinkCheckFailed",
-            named("node", nodes),
+            nodes,
             "; ".join((cause, *everywhere)),
             remedy,
-            nodes=nodes,
             severity="error" if everywhere else None,
         )
 
@@ -303,12 +286,11 @@ def check_ring(snapshot: Snapshot) -> Iterator[Finding]:
     if alone:
         rows = snapshot.table.addresses if snapshot.table is not None else ()
         only_bgp = bool(rows) and not any(row.elected for row in rows)
-        yield finding(
+        yield of_nodes(
             "RingOff",
-            named("node", alone),
+            alone,
             f"the speaker has no ring: {WITHOUT_RING}",
             "set METALLB_ML_BIND_ADDR and METALLB_ML_LABELS on the DaemonSet; the log line `ringOff` names what is missing",
-            nodes=alone,
             severity="note" if only_bgp or (len(snapshot.speakers) == 1 and not snapshot.by_url) else None,
         )
 
@@ -323,11 +305,10 @@ def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
     for why, nodes in grouped(
         (each.reason, node) for node, each in relays.items() if each.state == "unavailable"
     ):
-        yield finding(
+        yield of_nodes(
             "RelayUnavailable",
-            named("node", nodes),
+            nodes,
             f"open connections are reset when an address moves, because {why}",
             "meet the requirements in docs/relay.md, or set --relay=off",
-            nodes=nodes,
             severity="warning" if any(relays[node].mode == "on" for node in nodes) else None,
         )

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
-from typing import NamedTuple
+from collections.abc import Iterator, Mapping
 
 from speaker.status import RelayStatus, SpeakerStatus
 from vipring.health.announcements import metallb_nodes
@@ -34,36 +33,27 @@ def check_spreading(snapshot: Snapshot) -> Iterator[Finding]:
     if table is None:
         return
     services = {row.address: row.services for row in table.addresses}
-    announcers = {row.address: (*row.nodes, row.owner) if row.owner else row.nodes for row in table.addresses}
-    for each in obstacles(snapshot.heard(), table, announcers):
-        keys = sorted({key for address in each.addresses for key in services.get(address, ())})
+    for why, (nodes, addresses) in _obstacles(snapshot.heard(), table).items():
+        keys = sorted({key for address in addresses for key in services.get(address, ())})
         yield finding(
             "NotSpread",
-            named("node", each.nodes),
-            f"left out of spreading, because {each.why}",
-            f"see the requirements in docs/spread.md, and `vipring explain {(keys or each.addresses)[0]}`",
-            nodes=each.nodes,
+            named("node", sorted(nodes)),
+            f"left out of spreading, because {why}",
+            f"see the requirements in docs/spread.md, and `vipring explain {min(keys or addresses)}`",
+            nodes=nodes,
             services=keys,
         )
 
 
-class Obstacle(NamedTuple):
-    """One reason why some nodes take no part in the spreading of some addresses."""
+def _obstacles(
+    heard: Mapping[str, SpeakerStatus], table: SpeakerStatus
+) -> dict[str, tuple[set[str], set[str]]]:
+    """By reason, the nodes that take no part in spreading, and the addresses. One that others do not reach has its own reason.
 
-    why: str
-    nodes: list[str]
-    addresses: list[str]
-
-
-def obstacles(
-    heard: Mapping[str, SpeakerStatus], viewer: SpeakerStatus, announcers: Mapping[str, Iterable[str]]
-) -> list[Obstacle]:
-    """What hinders the nodes that announce spread addresses. A node that others do not reach is named with its own reason.
-
-    Speakers without a relay know nothing of spreading. For them, `viewer` has the spread addresses, and `announcers`
-    the nodes of each.
+    Speakers without a relay know nothing of spreading. For them, `table` has the spread addresses and their nodes.
     """
-    foreign = {*metallb_nodes(viewer), *(node for node, status in heard.items() if status.relay is None)}
+    announcers = {row.address: (*row.nodes, row.owner) if row.owner else row.nodes for row in table.addresses}
+    foreign = {*metallb_nodes(table), *(node for node, status in heard.items() if status.relay is None)}
     problems = {node: _relay_problem(status.relay) for node, status in heard.items()}
     problems |= dict.fromkeys(
         foreign, "the speaker there has no relay: it is MetalLB's or an earlier vipring"
@@ -81,10 +71,10 @@ def obstacles(
                 add(why, node, *each.addresses)
             for other in each.unreached:
                 add(problems.get(other) or "relayed probes get no answer from there", other, *each.addresses)
-    for address in (address for each in viewer.spread for address in each.addresses):
+    for address in (address for each in table.spread for address in each.addresses):
         for node in foreign.intersection(announcers.get(address, ())):
             add(problems[node], node, address)
-    return [Obstacle(why, sorted(nodes), sorted(addresses)) for why, (nodes, addresses) in found.items()]
+    return found
 
 
 def _relay_problem(relay: RelayStatus | None) -> str:

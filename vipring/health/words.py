@@ -1,4 +1,4 @@
-"""Phrases that several findings share. Pure."""
+"""Phrases and forms that several findings share. Pure."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from cluster.text import few
+from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.snapshot import PodFacts
 
 WAIT: Final = "wait with `vipring status --wait`"
@@ -47,3 +48,17 @@ def pod_commands(namespace: str, pod: PodFacts | None) -> str:
         if pod.waiting or pod.phase != "Running"
         else f"see `kubectl logs {where}`"
     )
+
+
+def of_nodes(
+    kind: str, nodes: Sequence[str], cause: str, remedy: str, severity: Severity | None = None
+) -> Finding:
+    """A finding about these nodes, which are at fault."""
+    return finding(kind, named("node", nodes), cause, remedy, nodes=nodes, severity=severity)
+
+
+def of_services(
+    kind: str, keys: Sequence[str], cause: str, remedy: str, severity: Severity | None = None
+) -> Finding:
+    """A finding about these Services, which are affected."""
+    return finding(kind, named("Service", keys), cause, remedy, services=keys, severity=severity)
