@@ -20,7 +20,7 @@ from vipring.health.snapshot import (
     PortFacts,
     ServiceFacts,
 )
-from vipring.kube.pods import DatedMeta, RunningPod
+from vipring.kube.pods import ContainerState, DatedMeta, RunningPod
 from vipring.kube.scheduling import PlacedNode, Placement
 
 
@@ -65,6 +65,9 @@ class DaemonSet(Object, frozen=True):
 def pod_facts(pod: RunningPod, *, speaker: bool) -> PodFacts:
     """A Pod of a speaker, or else of a controller."""
     container = speaker_of(pod) or next(iter(pod.spec.containers), None)
+    status = pod.status_of(container.name if container is not None else "")
+    state, before = status.state or ContainerState(), status.last_state or ContainerState()
+    why = (state.waiting or state.terminated or {}).get("reason") or "not running"
     created = pod.metadata.creation_timestamp or ""
     changes = (each.last_transition_time for each in pod.status.conditions or () if each.type == "Ready")
     return PodFacts(
@@ -78,8 +81,8 @@ def pod_facts(pod: RunningPod, *, speaker: bool) -> PodFacts:
         changed=next(changes, None) or created,
         deleted=pod.metadata.deletion_timestamp or "",
         restarts=pod.restarts,
-        started_before=_started_before(pod, container.name if container is not None else ""),
-        waiting=_waiting(pod, container.name if container is not None else ""),
+        started_before=str((before.terminated or {}).get("startedAt") or ""),
+        waiting=str(why) if pod.stands_still(status.name) else "",
         image=container.image if container is not None else "",
         metallb=speaker and pod.runs_metallb,
         port=pod.http_port,
@@ -93,20 +96,6 @@ def _meant_for(pod: RunningPod) -> str:
     required = pod.spec.affinity.node_affinity.required_during_scheduling_ignored_during_execution
     fields = (each for term in required.node_selector_terms for each in term.match_fields)
     return next((name for each in fields if each.operator == "In" for name in each.values), pod.metadata.name)
-
-
-def _waiting(pod: RunningPod, container: str) -> str:
-    for each in pod.status.container_statuses or ():
-        if each.name == container and each.state is not None and pod.stands_still(container):
-            return str((each.state.waiting or each.state.terminated or {}).get("reason") or "not running")
-    return ""
-
-
-def _started_before(pod: RunningPod, container: str) -> str:
-    for each in pod.status.container_statuses or ():
-        if each.name == container and each.last_state is not None:
-            return str((each.last_state.terminated or {}).get("startedAt") or "")
-    return ""
 
 
 def node_facts(node: PlacedNode, daemon_sets: Sequence[DaemonSet] = ()) -> NodeFacts:

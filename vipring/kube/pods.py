@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from cluster.objects import Container, Object, ObjectMeta, Pod, PodSpec, PodStatus
 from speaker.ring.compatibility import program_of, speaker_of
+from vipring.kube.objects import Ref
 from vipring.kube.scheduling import Affinity
 
 if TYPE_CHECKING:
@@ -62,6 +63,11 @@ class ContainerStatus(Object, frozen=True):
     restart_count: int = 0
     state: ContainerState | None = None
     last_state: ContainerState | None = None
+
+    @property
+    def waiting(self) -> dict[str, object]:
+        """The reason and message of a container that waits; else empty."""
+        return (self.state.waiting if self.state else None) or {}
 
 
 class RunningStatus(PodStatus, frozen=True):
@@ -132,21 +138,21 @@ class RunningPod(Pod, frozen=True):
         found = (each.status for each in self.status.conditions or () if each.type == kind)
         return next(found, "")
 
+    def status_of(self, container: str) -> ContainerStatus:
+        """What the kubelet says of this container; empty where it says nothing."""
+        found = (each for each in self.status.container_statuses or () if each.name == container)
+        return next(found, ContainerStatus())
+
     def stands_still(self, container: str) -> bool:
         """Whether this container does not run: it waits for its image or after a crash, or has ended."""
-        return any(
-            each.state is not None and (each.state.waiting is not None or each.state.terminated is not None)
-            for each in self.status.container_statuses or ()
-            if each.name == container
-        )
+        state = self.status_of(container).state
+        return state is not None and (state.waiting is not None or state.terminated is not None)
 
     def held_back(self, container: str) -> str:
         """What Kubernetes says where it lets this container wait after a crash; else empty."""
-        for each in self.status.container_statuses or ():
-            waiting = each.state.waiting if each.state is not None else None
-            if each.name == container and waiting and waiting.get("reason") == "CrashLoopBackOff":
-                return str(waiting.get("message") or waiting["reason"])
-        return ""
+        waiting = self.status_of(container).waiting
+        crashed = waiting.get("reason") == "CrashLoopBackOff"
+        return str(waiting.get("message") or waiting["reason"]) if crashed else ""
 
 
 def by_node(pods: Iterable[RunningPod]) -> dict[str, RunningPod]:
@@ -176,8 +182,7 @@ async def controllers(client: ApiClient, namespace: str, beside: Iterable[Runnin
 
 
 async def _listed(client: ApiClient, namespace: str, labels: str) -> list[RunningPod]:
-    path = f"/api/v1/namespaces/{namespace}/pods" if namespace else "/api/v1/pods"
-    pods, _ = await client.list(path, RunningPod, label_selector=labels)
+    pods, _ = await client.list(Ref("Pod", namespace).path, RunningPod, label_selector=labels)
     return pods
 
 

@@ -134,9 +134,8 @@ def without_pod(speaker: Workload, spared: int) -> str:
 def hopeless(pods: Iterable[RunningPod]) -> str:
     """Why it is no use to wait for these Pods; else empty."""
     for pod in pods:
-        for container in pod.status.container_statuses or ():
-            waiting = container.state.waiting if container.state else None
-            if waiting and waiting.get("reason") in _HOPELESS and not pod.metadata.deletion_timestamp:
+        for waiting in (container.waiting for container in pod.status.container_statuses or ()):
+            if waiting.get("reason") in _HOPELESS and not pod.metadata.deletion_timestamp:
                 return shown(
                     f"Pod {pod.metadata.name}: {waiting['reason']}: {waiting.get('message', '')}", 500
                 )
