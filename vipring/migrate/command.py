@@ -31,7 +31,7 @@ from vipring.terminal import (
 if TYPE_CHECKING:
     from vipring.kube.objects import Store
     from vipring.migrate.shell import Cluster
-    from vipring.migrate.steps import Move
+    from vipring.migrate.steps import Move, Skipped
 
 T = TypeVar("T")
 
@@ -135,21 +135,10 @@ def migrate(
         fail("--files needs --dry-run", 2)
     if not (yes or dry_run or sys.stdin.isatty()):
         fail("there is no terminal to ask at: --yes begins without a question, --dry-run only looks", 2)
-    prefixes = [prefix_of(each) for each in skipped_addresses or ()]
+    skips = skips_of(skipped, skipped_peers, skipped_addresses)
     end_as_interrupted()
-    run, status = (
-        _Run(
-            Where(kubeconfig=kubeconfig, context=context),
-            math.ceil(min(timeout_s, sys.maxsize)),
-            image,
-            back,
-            skipped or [],
-            skipped_peers or [],
-            prefixes,
-            keep_helm,
-        ),
-        1,
-    )
+    where, status = Where(kubeconfig=kubeconfig, context=context), 1
+    run = _Run(where, math.ceil(min(timeout_s, sys.maxsize)), image, back, skips, keep_helm)
     try:
         run.where = locate(run.where, namespace, assume=tell)
         move = run.look()
@@ -169,6 +158,13 @@ def migrate(
     if run.document.problem is not None:
         tell(run.document.problem)
         fail(run.way_out, status)
+
+
+def skips_of(nodes: list[str] | None, peers: list[str] | None, addresses: list[str] | None) -> Skipped:
+    """The values of the three --skip flags; ends the command where an address is none."""
+    from vipring.migrate.steps import Skipped
+
+    return Skipped(nodes or (), peers or (), [prefix_of(each) for each in addresses or ()])
 
 
 def prefix_of(text: str) -> str:
@@ -204,9 +200,7 @@ class _Run(msgspec.Struct):
     timeout_s: int
     image: str | None
     back: bool
-    skipped: list[str]
-    skipped_peers: list[str] = []
-    skipped_addresses: list[str] = []
+    skipped: Skipped
     keep_helm: bool = False
     document: MigrateDocument = msgspec.field(default_factory=MigrateDocument)
     way_out: str = "nothing was touched"
@@ -214,13 +208,7 @@ class _Run(msgspec.Struct):
     def look(self) -> Move:
         return self._in_cluster(
             lambda cluster: cluster.look(
-                shipped(),
-                self.image,
-                back=self.back,
-                skipped=self.skipped,
-                skipped_peers=self.skipped_peers,
-                skipped_addresses=self.skipped_addresses,
-                keep_helm=self.keep_helm,
+                shipped(), self.image, self.skipped, back=self.back, keep_helm=self.keep_helm
             )
         )
 

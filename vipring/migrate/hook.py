@@ -19,7 +19,7 @@ from vipring.kube.objects import CRD, WEBHOOKS, Ref, Store, Tree, at, covers, ha
 from vipring.kube.ringsecret import ring_secret
 from vipring.migrate import checks, release, routers
 from vipring.migrate.metallb import CRDS, OLD_POOLS, SAVED, MetalLB, frr_scripts, speakers, status_protocols
-from vipring.migrate.steps import Action, Create, Delete, Gone, HandOver, Move, Patch, Pods, Step
+from vipring.migrate.steps import Action, Create, Delete, Gone, HandOver, Move, Patch, Pods
 from vipring.migrate.workloads import Workload, is_ready, node_of
 
 _PEERS: Final = Ref(CRD, "", Ref(PEER.name).resource)
@@ -100,30 +100,26 @@ def prepare(cluster: Store, chart: Chart, key: str, skipped: Collection[str] = (
     if controller and not controller.ours:
         move.refusals += checks.of_controllers(cluster, controller)
 
-    def step(title: str, actions: list[Action]) -> None:
-        if actions:
-            move.steps.append(Step(title, actions))
-
     if chart.secret and chart.secret not in cluster:
         secret = ring_secret(key, name=chart.secret.name, namespace=chart.namespace)
-        step(f"Create the ring's {chart.secret}", [Create(secret)])
+        move.step(f"Create the ring's {chart.secret}", [Create(secret)])
     elif chart.secret and not at(cluster[chart.secret], "data").get(SECRET_FILE):
         move.refusals.append(f"{chart.secret} has no key {SECRET_FILE}: copy the ring's secret to that key")
     if not foreign:
         return move
     if controller and chart.secret in cluster:
         ring = {ref: tree for ref, tree in cluster.items() if ref == chart.secret}
-        step("Let the ring's secret outlive the controller", release.disowned(ring, controller))
-    step("Remove MetalLB's webhooks", [*map(Delete, webhooks(cluster, chart.namespace))])
+        move.step("Let the ring's secret outlive the controller", release.disowned(ring, controller))
+    move.step("Remove MetalLB's webhooks", [*map(Delete, webhooks(cluster, chart.namespace))])
     converter = at(cluster.get(_PEERS, {}), "spec", "conversion", "webhook", "clientConfig", "service")
     if converter.get("namespace", chart.namespace) == chart.namespace:
-        step("Turn off the conversion webhook of BGPPeers", _patched(cluster, _PEERS, _NO_CONVERSION))
+        move.step("Turn off the conversion webhook of BGPPeers", _patched(cluster, _PEERS, _NO_CONVERSION))
     if controller and not controller.ours:
         # Two programs that know nothing of each other must never give out addresses at once.
         gone = [Gone(Pods(chart.namespace, controller.selector))] if controller.pods(cluster) else []
-        step("Stop MetalLB's controller", [*_patched(cluster, controller.ref, _STOPPED), *gone])
+        move.step("Stop MetalLB's controller", [*_patched(cluster, controller.ref, _STOPPED), *gone])
     if left := [ref for ref in chart.leftovers if ref in cluster]:
-        step(f"Remove {', '.join(map(str, left))}", [*map(Delete, left)])
+        move.step(f"Remove {', '.join(map(str, left))}", [*map(Delete, left)])
     return move
 
 

@@ -9,7 +9,7 @@ import msgspec
 import typer
 
 from vipring.kube.ringsecret import random_key
-from vipring.migrate.command import SkippedAddresses, SkippedNodes, SkippedPeers, findings, prefix_of
+from vipring.migrate.command import SkippedAddresses, SkippedNodes, SkippedPeers, findings, skips_of
 from vipring.migrate.errors import MigrateError
 from vipring.terminal import fail, tell
 
@@ -32,13 +32,12 @@ def helm_hook(
     from cluster.errors import ClusterError
     from vipring.migrate.hook import Chart
     from vipring.migrate.shell import Cluster
-    from vipring.migrate.steps import Skipped
 
     try:
         chart = msgspec.json.decode(os.environ.get(_CHART, ""), type=Chart)
     except msgspec.DecodeError as error:
         fail(f"{_CHART}: {error}; allowed: what the chart of this version sets", 2)
-    skips = Skipped(skipped or (), skipped_peers or (), [prefix_of(each) for each in skipped_addresses or ()])
+    skips = skips_of(skipped, skipped_peers, skipped_addresses)
     way_out = "nothing was touched"
 
     async def run() -> None:

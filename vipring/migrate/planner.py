@@ -43,7 +43,6 @@ from vipring.migrate.steps import (
     Pods,
     Put,
     Ready,
-    Step,
 )
 from vipring.migrate.workloads import (
     RECREATE,
@@ -223,10 +222,7 @@ class _Draft:
         self.move = Move(f"{metallb.title}; {ours} of {len(pods)} speakers run vipring")
         self.move.speakers = Pods(metallb.namespace, metallb.speaker.selector)
         self.move.terms = routers.status_terms(cluster, metallb)
-
-    def step(self, title: str, actions: list[Action]) -> None:
-        if actions:
-            self.move.steps.append(Step(title, actions))
+        self.step = self.move.step
 
     def put(self, trees: Iterable[Tree]) -> list[Action]:
         actions: list[Action] = []

@@ -104,15 +104,7 @@ class Cluster:
         self._plan_changed = False
 
     async def look(
-        self,
-        shipped: Store,
-        image: str | None,
-        *,
-        back: bool,
-        skipped: Collection[str],
-        skipped_peers: Collection[str] = (),
-        skipped_addresses: Collection[str] = (),
-        keep_helm: bool = False,
+        self, shipped: Store, image: str | None, skipped: Skipped, *, back: bool, keep_helm: bool = False
     ) -> Move:
         """The move, with all reasons against it. Changes nothing."""
         lists = [*(Ref(kind, self._namespace) for kind in _IN_NAMESPACE), *map(Ref, _EVERYWHERE)]
@@ -124,14 +116,12 @@ class Cluster:
 
         def planned_with(troubled: Collection[str]) -> Move:
             if back:
-                return planner.back(cluster, self._namespace, shipped, skipped, troubled)
+                return planner.back(cluster, self._namespace, shipped, skipped.nodes, troubled)
             return planner.forward(
-                cluster, self._namespace, shipped, image, skipped, troubled, keep_helm=keep_helm
+                cluster, self._namespace, shipped, image, skipped.nodes, troubled, keep_helm=keep_helm
             )
 
-        move = await self._checked(
-            cluster, planned_with, Skipped(skipped, skipped_peers, skipped_addresses), back=back
-        )
+        move = await self._checked(cluster, planned_with, skipped, back=back)
         move.refusals += await self._lacking(right for action in move.actions for right in rights(action))
         if not move.refusals:
             move.refusals += await self._rehearse(move)

@@ -145,6 +145,11 @@ class Move:
         """Those of all steps."""
         return [action for step in self.steps for action in step.actions]
 
+    def step(self, title: str, actions: list[Action]) -> None:
+        """Add a step, unless it has nothing to do."""
+        if actions:
+            self.steps.append(Step(title, actions))
+
 
 class Skipped(NamedTuple):
     """What the user has said not to wait for."""
