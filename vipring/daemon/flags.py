@@ -108,7 +108,11 @@ class ProcessOptions:
     without_effect: tuple[str, ...] = ()
 
 
-def _common(parser: argparse.ArgumentParser) -> None:
+def _parser(program: str, description: str, example: str) -> argparse.ArgumentParser:
+    """A parser with the flags that both processes have."""
+    parser = argparse.ArgumentParser(
+        f"vipring {program}", description=description, epilog=example, exit_on_error=False, allow_abbrev=False
+    )
     parser.add_argument("--config", metavar="NAME", help="name of the ConfigMap (default: config)")
     parser.add_argument(
         "--port", metavar="PORT", help=f"HTTP port of metrics, health and status ({DEFAULT_HTTP_PORT})"
@@ -139,27 +143,28 @@ def _common(parser: argparse.ArgumentParser) -> None:
         help="a second port for /healthz and /readyz, of a speaker on 127.0.0.1 (default: none)",
     )
     _without_effect(parser, *_IDLE)
+    return parser
+
+
+def _switch(parser: argparse.ArgumentParser, flag: str, text: str, values: str = "BOOL") -> None:
+    """A flag that may stand alone, as Go's do."""
+    parser.add_argument(flag, metavar=values, nargs="?", const="true", help=text)
 
 
 def _without_effect(parser: argparse.ArgumentParser, *names: str) -> None:
     """MetalLB's arguments may be taken over as they are."""
     for name in names:
-        parser.add_argument(
-            f"--{name}", metavar="VALUE", nargs="?", const="true", help="MetalLB's; without effect"
-        )
+        _switch(parser, f"--{name}", "MetalLB's; without effect", "VALUE")
 
 
 def speaker_parser() -> argparse.ArgumentParser:
     """The parser of `vipring speaker`; --help prints it."""
-    parser = argparse.ArgumentParser(
-        exit_on_error=False,
-        allow_abbrev=False,
-        prog="vipring speaker",
-        description="The DaemonSet process: member of the ring, announces the addresses this node owns.",
-        epilog="example: vipring speaker --port=7472 --config=config   (with METALLB_NODE_NAME and the METALLB_ML_* "
+    parser = _parser(
+        "speaker",
+        "The DaemonSet process: member of the ring, announces the addresses this node owns.",
+        "example: vipring speaker --port=7472 --config=config   (with METALLB_NODE_NAME and the METALLB_ML_* "
         "variables of manifests/vipring.yaml)",
     )
-    _common(parser)
     parser.add_argument(
         "--node-name", metavar="NAME", help="Kubernetes node name (METALLB_NODE_NAME); mandatory"
     )
@@ -184,13 +189,7 @@ def speaker_parser() -> argparse.ArgumentParser:
         metavar="FILE",
         help=f"MetalLB's file of ring settings ({DEFAULT_RING_CONFIG}, where it exists)",
     )
-    parser.add_argument(
-        "--ml-wan-config",
-        metavar="BOOL",
-        nargs="?",
-        const="true",
-        help="without that file: memberlist's settings for a WAN, not a LAN",
-    )
+    _switch(parser, "--ml-wan-config", "without that file: memberlist's settings for a WAN, not a LAN")
     parser.add_argument(
         "--ring-key-size", metavar="BYTES", help="size of key to begin with, 32 or 16 (32); both always count"
     )
@@ -227,20 +226,17 @@ def speaker_parser() -> argparse.ArgumentParser:
         metavar="ORDER",
         help="who owns an address: current (MetalLB 0.11 on) or v0.9 (default: as the speakers there do)",
     )
-    parser.add_argument(
+    _switch(
+        parser,
         "--ignore-exclude-lb",
-        metavar="BOOL|always",
-        nargs="?",
-        const="true",
-        help="let nodes announce that carry the label node.kubernetes.io/exclude-from-external-load-balancers, "
+        "let nodes announce that carry the label node.kubernetes.io/exclude-from-external-load-balancers, "
         "as kubeadm's control-plane nodes do; where the ring comes from a MetalLB for which the label counts, only `always` does",
+        "BOOL|always",
     )
-    parser.add_argument(
+    _switch(
+        parser,
         f"--{CORDON_FLAG}",
-        metavar="BOOL",
-        nargs="?",
-        const="true",
-        help="move addresses off a cordoned node, as `kubectl drain` leaves it; applies once all speakers have it "
+        "move addresses off a cordoned node, as `kubectl drain` leaves it; applies once all speakers have it "
         f"({CORDON_VARIABLE}; false)",
     )
     parser.add_argument(
@@ -257,12 +253,10 @@ def speaker_parser() -> argparse.ArgumentParser:
         help="LOCAL_PREF that iBGP peers get where an advertisement has no localPref (0, as in MetalLB's native mode; "
         "its FRR modes send 100)",
     )
-    parser.add_argument(
+    _switch(
+        parser,
         "--ready-without-bgp",
-        metavar="BOOL",
-        nargs="?",
-        const="true",
-        help="become ready without any of the BGP sessions that other speakers have, so that a rolling update goes on",
+        "become ready without any of the BGP sessions that other speakers have, so that a rolling update goes on",
     )
     parser.add_argument(
         "--relay",
@@ -277,20 +271,15 @@ def speaker_parser() -> argparse.ArgumentParser:
 
 def controller_parser() -> argparse.ArgumentParser:
     """The parser of `vipring controller`; --help prints it."""
-    parser = argparse.ArgumentParser(
-        exit_on_error=False,
-        allow_abbrev=False,
-        prog="vipring controller",
-        description="The Deployment process: gives every LoadBalancer Service its address.",
-        epilog="example: vipring controller --port=7472 --config=config",
+    parser = _parser(
+        "controller",
+        "The Deployment process: gives every LoadBalancer Service its address.",
+        "example: vipring controller --port=7472 --config=config",
     )
-    _common(parser)
-    parser.add_argument(
+    _switch(
+        parser,
         "--require-lease",
-        metavar="BOOL",
-        nargs="?",
-        const="true",
-        help="never work without the Lease, even where the right to it is missing; needed with more than one replica",
+        "never work without the Lease, even where the right to it is missing; needed with more than one replica",
     )
     _without_effect(parser, *_IDLE_OF_CONTROLLER)
     return parser
