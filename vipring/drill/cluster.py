@@ -13,6 +13,7 @@ from speaker.drill import ANNOTATION
 from speaker.status import SpeakerStatus
 from vipring.drill.errors import DrillError
 from vipring.kube.client import SourceError, Where, ask
+from vipring.kube.objects import Ref
 from vipring.kube.pods import RunningPod, speakers
 
 LOG_LINES: Final = 20_000
@@ -24,13 +25,13 @@ class Cluster:
     def __init__(self, client: ApiClient, where: Where) -> None:
         self._client = client
         self._where = where
-        self._pods = f"/api/v1/namespaces/{where.namespace}/pods"
+        self._pods = Ref("Pod", where.namespace).path
 
     async def service(self, key: str) -> Service:
         """One Service."""
         namespace, name = key.split("/")
         with _told(f"get services in {namespace}"):
-            return await self._client.get(f"/api/v1/namespaces/{namespace}/services/{name}", Service)
+            return await self._client.get(Ref("Service", namespace, name).path, Service)
 
     async def speakers(self) -> dict[str, RunningPod]:
         """The speakers' pods by node."""

@@ -7,8 +7,7 @@ import socket
 import struct
 from collections import Counter
 from contextlib import ExitStack, suppress
-from types import TracebackType
-from typing import Final, NamedTuple, Self
+from typing import Final, NamedTuple
 
 from vipring.drill.target import Door
 
@@ -34,28 +33,20 @@ class Outcome(NamedTuple):
 NO_CONNECTIONS: Final = Outcome(0, 0)
 
 
-class OpenConnections:
+class OpenConnections(ExitStack):
     """Holds connections to a TCP port while it is entered. It holds none for UDP, or without Linux's TCP_INFO."""
 
     def __init__(self, address: str, way_in: Door) -> None:
+        super().__init__()
         self._target = (address, way_in.port)
         self._wanted = COUNT if way_in.protocol == "TCP" and hasattr(socket, "TCP_INFO") else 0
-        self._stack = ExitStack()
         self._sockets: list[socket.socket] = []
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self._stack.close()
 
     def open(self) -> None:
         """Connect. It blocks, and stops at the first failure."""
         with suppress(OSError):
             for _ in range(self._wanted):
-                held = self._stack.enter_context(socket.create_connection(self._target, _CONNECT_S))
+                held = self.enter_context(socket.create_connection(self._target, _CONNECT_S))
                 held.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_S)
                 held.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEPALIVE_S)
                 held.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

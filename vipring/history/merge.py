@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from ipaddress import ip_address
 from math import inf
 from typing import Final
 
 from msgspec.structs import replace
 
+from speaker.decide.diagnosis import parse
 from speaker.journal.causes import Cause, in_words
 from vipring.history.journals import Journals
 from vipring.history.members import departures, member_events, session_events
@@ -61,11 +61,8 @@ def merge(journals: Journals, since: float) -> Timeline:
 
 
 def _order(address: str) -> tuple[int, int]:
-    try:
-        parsed = ip_address(address)
-    except ValueError:
-        return 0, 0
-    return parsed.version, int(parsed)
+    parsed = parse(address)
+    return (parsed.version, int(parsed)) if parsed else (0, 0)
 
 
 def _grouped(moves: Iterable[Move]) -> tuple[Move, ...]:

@@ -5,11 +5,10 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Mapping, Sequence
-from typing import Final
+
+from vipring.kube.objects import LAST_APPLIED
 
 Tree = Mapping[str, object]
-
-_LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 def from_cluster(tree: Tree) -> bool:
@@ -30,7 +29,7 @@ def applied(present: Tree, manifest: Tree) -> Tree:
     before: object = None
     if isinstance(annotations, dict):
         with contextlib.suppress(ValueError, RecursionError):
-            before = json.loads(str(annotations.get(_LAST_APPLIED)))
+            before = json.loads(str(annotations.get(LAST_APPLIED)))
     wanted = {key: value for key, value in manifest.items() if key != "status"}
     named = wanted.get("metadata")
     if isinstance(named, dict):

@@ -12,7 +12,7 @@ from rich.text import Text
 from speaker.status import SpeakerStatus
 from vipring.health.explanation import clock as clock  # noqa: PLC0414 - released under this name
 from vipring.query.ringhistory import Phase, Sighting, Timeline
-from vipring.tables import FEW, add_row, age, footnote, more, print_table, say, table
+from vipring.tables import FEW, add_row, age, footnote, more, print_table, say, some, table
 from vipring.times import NEWS_S, moment
 
 _OUTSIDERS: Final = 10
@@ -155,8 +155,8 @@ def _disagree(phase: Phase) -> str:
     """The mark: how many held another state, and a few of them."""
     if not phase.disagreeing:
         return "-"
-    shown = [f"{who} {word}" for who, word in list(phase.disagreeing.items())[:FEW]]
-    return f"! {len(phase.disagreeing)}: {', '.join(shown)}{more(len(phase.disagreeing) - len(shown))}"
+    held = [f"{who} {word}" for who, word in phase.disagreeing.items()]
+    return f"! {len(held)}: {some(held, ', ')}"
 
 
 def _by_time(seen: Mapping[str, str]) -> list[tuple[str, str]]:

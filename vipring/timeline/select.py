@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from ipaddress import ip_address
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from speaker.decide.diagnosis import parse
 from vipring.history.model import Timeline
 
 DEFAULT_S: Final = 3600.0
@@ -71,10 +71,7 @@ def select(timeline: Timeline, name: str, keys: Sequence[str] = ()) -> Timeline 
 
 def as_address(text: str) -> str | None:
     """An IP address in its usual spelling, or None if the text is none."""
-    try:
-        return str(ip_address(text))
-    except ValueError:
-        return None
+    return str(address) if (address := parse(text)) else None
 
 
 def of_addresses(timeline: Timeline, addresses: Collection[str]) -> Timeline:
