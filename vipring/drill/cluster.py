@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Final
 
 from cluster.client import ApiClient
@@ -74,14 +74,3 @@ def _told(right: str) -> Iterator[None]:
         if isinstance(error, ApiError) and error.status == 403:
             raise DrillError(f"your kubeconfig lacks a right: {right} ({error.message})") from None
         raise DrillError(str(error)) from None
-
-
-@asynccontextmanager
-async def opened(where: Where) -> AsyncIterator[Cluster]:
-    """The cluster of a kubeconfig. Raises DrillError."""
-    try:
-        client = where.client()
-    except ClusterError as error:
-        raise DrillError(str(error)) from None
-    async with client:
-        yield Cluster(client, where)

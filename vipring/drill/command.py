@@ -91,32 +91,23 @@ def drill(
 
 
 def _drill(where: Where, key: str, how: How, *, yes: bool) -> tuple[Target, Played]:
-    import anyio
-
-    from vipring.drill.cluster import opened
+    from vipring.drill.cluster import Cluster
     from vipring.drill.errors import DrillError
     from vipring.drill.report import before
     from vipring.drill.run import play, prepare
 
-    async def look() -> Target:
-        async with opened(where) as cluster:
-            return await prepare(cluster, key, how)
-
-    async def act(aim: Target) -> Played:
-        async with opened(where) as cluster:
-            if not yes and await prepare(cluster, key, how) != aim:
-                raise DrillError(
-                    "addresses have moved since you were asked: nothing was touched, start again"
-                )
-            return await play(cluster, aim, how, lambda line: tell(where.advice(line)))
+    async def act(cluster: Cluster, aim: Target) -> Played:
+        if not yes and await prepare(cluster, key, how) != aim:
+            raise DrillError("addresses have moved since you were asked: nothing was touched, start again")
+        return await play(cluster, aim, how, lambda line: tell(where.advice(line)))
 
     try:
-        aim = anyio.run(look)
+        aim = where.run(lambda client: prepare(Cluster(client, where), key, how))
         for line in before(aim, by_hand=how.by_hand):
             typer.echo(line, err=True)
         if not yes and not typer.confirm("Begin?", err=True):
             fail("nothing was touched")
-        return aim, anyio.run(act, aim)
+        return aim, where.run(lambda client: act(Cluster(client, where), aim))
     except DrillError as error:
         fail(where.advice(str(error)))
 

@@ -36,16 +36,9 @@ from vipring.health.snapshot import (
     Speaker,
 )
 from vipring.kube import pods
-from vipring.kube.client import (
-    FORBIDDEN,
-    NO_SERVICE,
-    SourceError,
-    Survey,
-    Where,
-    fetch_status,
-    proxied,
-)
+from vipring.kube.client import FORBIDDEN, NO_SERVICE, SourceError, Where, fetch_status, proxied
 from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, Silence
+from vipring.kube.objects import Ref
 from vipring.kube.scheduling import PlacedNode
 
 if TYPE_CHECKING:
@@ -225,9 +218,7 @@ class Collector:
     async def _list_daemon_sets(self, speakers: list[pods.RunningPod]) -> list[objects.DaemonSet]:
         """Those of the speakers. A Pod's name is its DaemonSet's, with a suffix."""
         try:
-            found, _ = await self.client.list(
-                f"/apis/apps/v1/namespaces/{self._where.namespace}/daemonsets", objects.DaemonSet
-            )
+            found, _ = await self.client.list(Ref("DaemonSet", self._where.namespace).path, objects.DaemonSet)
         except ClusterError as error:
             self._unread["daemonsets"] = str(error)
             return []
@@ -433,8 +424,8 @@ def collect(where: Where, wait_s: float = WAIT_S) -> Snapshot:
     return anyio.run(once)
 
 
-def answers(snapshot: Snapshot, where: Where) -> Survey:
-    """The statuses of the speakers that `where` names, and why the others gave none. Raises SourceError if none did."""
+def answers(snapshot: Snapshot, where: Where) -> tuple[dict[str, SpeakerStatus], dict[str, str]]:
+    """By node, the statuses of the speakers that `where` names, and why the others gave none. Raises SourceError if none did."""
     named = [each for each in snapshot.speakers if where.url or where.node in (None, each.node)]
     heard = {each.node: each.status for each in named if each.status is not None}
     if not heard:
@@ -451,4 +442,4 @@ def answers(snapshot: Snapshot, where: Where) -> Survey:
             or f"no running speaker{on} in namespace {where.namespace}"
         )
     silent_ones = (each for each in named if each.status is None and each.pod and each.pod.scheduled)
-    return Survey(heard, {each.node: each.silence or "its Pod does not run" for each in silent_ones})
+    return heard, {each.node: each.silence or "its Pod does not run" for each in silent_ones}

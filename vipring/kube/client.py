@@ -6,7 +6,7 @@ import re
 import shlex
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 from urllib.parse import urlencode
 
 import anyio
@@ -113,58 +113,33 @@ def fetch_status(
     return where.run(first)
 
 
-class Survey(NamedTuple):
-    """The statuses of the speakers that answered, by node, and for each other node why there is none."""
-
-    heard: dict[str, SpeakerStatus]
-    unanswered: dict[str, str]
-
-
-def fetch_statuses(where: Where, *, tell: Callable[[str], None] = lambda _: None) -> list[SpeakerStatus]:
-    """The statuses of all speakers that answer, or of those that `where` names, by node and without addresses. Raises SourceError."""
-    return list(survey(where, tell=tell).heard.values())
-
-
 def survey(
-    where: Where,
-    *,
-    service: str = NO_SERVICE,
-    nodes: Collection[str] | None = None,
-    tell: Callable[[str], None] = lambda _: None,
-) -> Survey:
-    """Ask all speakers that `where` names, or those on `nodes`, side by side. Raises SourceError if none answers."""
-    if where.url:
-        status = _from_url(where, where.url, service)
-        return Survey({status.node: status}, {})
-    wanted = nodes or ([where.node] if where.node else None)
-    return where.run(lambda client: _all_from_api(client, where, service, wanted, tell))
+    where: Where, service: str, nodes: Collection[str], tell: Callable[[str], None]
+) -> dict[str, SpeakerStatus]:
+    """Ask the speakers on `nodes` side by side; the statuses of those that answer. Raises SourceError if none does."""
 
+    async def every(client: ApiClient) -> dict[str, SpeakerStatus]:
+        fanout, pods = Fanout(client), await speakers(client, where.namespace)
+        scheduled = by_node(pods)
 
-async def _all_from_api(
-    client: ApiClient, where: Where, service: str, nodes: Collection[str] | None, tell: Callable[[str], None]
-) -> Survey:
-    heard: dict[str, SpeakerStatus] = {}
-    unanswered: dict[str, str] = {}
+        async def one(node: str) -> SpeakerStatus | Silence:
+            pod = scheduled[node]
+            answer: SpeakerStatus | Silence = Silence("its Pod does not run")
+            if pod.status.phase == "Running":
+                path = proxied(where, pod.metadata.name, pod.http_port)
+                answer = await fanout.get(path, SpeakerStatus, where.ask_s, service=service)
+            if isinstance(answer, Silence):
+                tell(f"{node}: speaker {pod.metadata.name} does not answer: {answer.why}")
+            return answer
 
-    async def one(node: str) -> None:
-        pod = scheduled[node]
-        path = proxied(where, pod.metadata.name, pod.http_port)
-        answer: SpeakerStatus | Silence = Silence("its Pod does not run")
-        if pod.status.phase == "Running":
-            answer = await fanout.get(path, SpeakerStatus, where.ask_s, service=service)
-        if isinstance(answer, Silence):
-            unanswered[node] = f"speaker {pod.metadata.name} does not answer: {answer.why}"
-            tell(f"{node}: {unanswered[node]}")
-        else:
-            heard[node] = answer
+        answers = await side_by_side(one, (node for node in scheduled if node in nodes))
+        heard = {node: each for node, each in sorted(answers.items()) if isinstance(each, SpeakerStatus)}
+        if not heard:
+            _candidates(where, pods)
+            raise SourceError(f"no speaker answers{_why_silent(where, pods)}")
+        return heard
 
-    fanout, pods = Fanout(client), await speakers(client, where.namespace)
-    scheduled = by_node(pods)
-    await side_by_side(one, (node for node in scheduled if nodes is None or node in nodes))
-    if not heard:
-        _candidates(where, pods)
-        raise SourceError(f"no speaker answers{_why_silent(where, pods)}")
-    return Survey(dict(sorted(heard.items())), dict(sorted(unanswered.items())))
+    return where.run(every)
 
 
 def _params(service: str | None, view: str) -> dict[str, str]:

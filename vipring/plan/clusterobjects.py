@@ -11,20 +11,17 @@ from cluster.config.resources.kinds import BASIC_AUTH, CONFIGURING, PEER, POOL, 
 from cluster.config.resources.peers import secret_named
 from vipring.kube.client import if_there, visible
 from vipring.kube.objects import Ref, Tree
-from vipring.plan.objectfiles import Objects, load
 
 WHERE: Final = "cluster"
 """Stands in messages in place of the name of a file."""
 _PAGE: Final = 500
 
 
-async def read_cluster(client: ApiClient, namespace: str) -> Objects:
-    """The objects of a cluster whose load balancer runs in `namespace`. Raises ClusterError."""
-    return load([await cluster_document(client, namespace)])
-
-
 async def cluster_document(client: ApiClient, namespace: str) -> tuple[str, str]:
-    """The same as name and text of a file. Secrets are read only where a BGPPeer names one."""
+    """The objects of a cluster whose load balancer runs in `namespace`, as name and text of a file. Raises ClusterError.
+
+    Secrets are read only where a BGPPeer names one.
+    """
     items: list[Tree] = []
     everywhere = map(Ref, ("Node", "Namespace", "Service", "EndpointSlice"))
     for ref in (*everywhere, Ref("ConfigMap", namespace), Ref("Pod", namespace)):

@@ -209,7 +209,7 @@ def _announcers(
     nodes = {vip.owner for vip in vips if vip.owner} | {node for route in routes for node in route.nodes}
     if where.url is None and (others := nodes - {status.node, *metallb_nodes(status)}):
         try:
-            heard |= survey(replace(where, node=None), service=key, nodes=others, tell=tell).heard
+            heard |= survey(replace(where, node=None), key, others, tell)
         except SourceError as error:
             tell(f"{few(sorted(others))} cannot be asked: {error}")
     return heard
