@@ -11,11 +11,15 @@ from vipring.kube.objects import LAST_APPLIED
 Tree = Mapping[str, object]
 
 
+def part(tree: Tree, key: str) -> Tree:
+    """The mapping under a key; empty where a file has anything else there."""
+    return found if isinstance(found := tree.get(key), dict) else {}
+
+
 def from_cluster(tree: Tree) -> bool:
     """Whether an object was read from an API server: only that gives a uid. A status alone may have been cut out of such an object."""
-    metadata, status = tree.get("metadata"), tree.get("status")
-    known = isinstance(metadata, dict) and not {"uid", "resourceVersion"}.isdisjoint(metadata)
-    return known or (isinstance(status, dict) and any(status.values()))
+    known = not {"uid", "resourceVersion"}.isdisjoint(part(tree, "metadata"))
+    return known or any(part(tree, "status").values())
 
 
 def applied(present: Tree, manifest: Tree) -> Tree:
@@ -24,12 +28,9 @@ def applied(present: Tree, manifest: Tree) -> Tree:
     Fields that the manifest does not name stay, unless it named them when it was applied last, on the client's or the server's
     side. The status always stays.
     """
-    metadata = present.get("metadata")
-    annotations = metadata.get("annotations") if isinstance(metadata, dict) else None
     before: object = None
-    if isinstance(annotations, dict):
-        with contextlib.suppress(ValueError, RecursionError):
-            before = json.loads(str(annotations.get(LAST_APPLIED)))
+    with contextlib.suppress(ValueError, RecursionError):
+        before = json.loads(str(part(part(present, "metadata"), "annotations").get(LAST_APPLIED)))
     wanted = {key: value for key, value in manifest.items() if key != "status"}
     named = wanted.get("metadata")
     if isinstance(named, dict):
@@ -43,8 +44,7 @@ def _released(present: Tree, manifest: Tree) -> Tree:
 
     That manager is taken to be the one that owns most fields of the manifest.
     """
-    metadata = present.get("metadata")
-    entries = metadata.get("managedFields") if isinstance(metadata, dict) else None
+    entries = part(present, "metadata").get("managedFields")
     managers = [
         (fields, each.get("operation") == "Apply")
         for each in (entries if isinstance(entries, list) else ())

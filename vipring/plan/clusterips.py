@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Final
 
-Tree = Mapping[str, object]
+from vipring.plan.apply import Tree, part
 
 _IPS: Final = {"IPv4": "0.0.0.1", "IPv6": "::1"}
 """They stand for the addresses that it would get."""
@@ -14,8 +14,8 @@ _SINGLE: Final = "SingleStack"
 
 def lacks_cluster_ip(tree: Tree) -> bool:
     """Whether an object is a Service of type LoadBalancer as only a manifest has it."""
-    spec = tree.get("spec")
-    return isinstance(spec, dict) and spec.get("type") == "LoadBalancer" and not spec.get("clusterIP")
+    spec = part(tree, "spec")
+    return spec.get("type") == "LoadBalancer" and not spec.get("clusterIP")
 
 
 def with_cluster_ips(tree: Tree, shown: Sequence[str]) -> Tree:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from typing import Any
 
 import msgspec
 
@@ -17,8 +16,7 @@ from cluster.config.resources.whole import read_resources
 from cluster.config.values import community_text
 from cluster.errors import ConfigError
 from cluster.text import few, quoted
-
-Tree = dict[str, Any]
+from vipring.kube.objects import Tree
 
 
 def converted(config: Config, namespace: str) -> tuple[list[Tree], list[str]]:

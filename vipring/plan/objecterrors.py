@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Mapping
 from typing import Final
 
 from cluster.config.schema import FIELDS
 from cluster.text import quoted, shown
+from vipring.plan.apply import Tree, part
 from vipring.plan.resourcefiles import in_group, misnamed
-
-Tree = Mapping[str, object]
 
 _GROUPS: Final = {
     "Service": "v1",
@@ -57,8 +55,7 @@ def mistake(kind: str, tree: Tree) -> str | None:
         return stray
     if (field := _no_text(tree)) is not None:
         return field
-    spec = tree.get("spec")
-    if kind == "Service" and isinstance(spec, dict):
+    if kind == "Service" and (spec := part(tree, "spec")):
         for name, allowed in _CHOICES.items():
             if spec.get(name) and spec[name] not in allowed:
                 return f"spec.{name} must be {' or '.join(allowed)}, is {quoted(str(spec[name]))}"
@@ -90,14 +87,13 @@ def _beside_data(tree: Tree) -> str | None:
 
 def _no_text(tree: Tree) -> str | None:
     """Which label, annotation or text of a ConfigMap is something else; YAML makes it so without a word."""
-    metadata = tree.get("metadata")
-    meta = metadata if isinstance(metadata, dict) else {}
+    meta = part(tree, "metadata")
     for path, texts in (
-        ("metadata.labels", meta.get("labels")),
-        ("metadata.annotations", meta.get("annotations")),
-        ("data", tree.get("data")),
+        ("metadata.labels", part(meta, "labels")),
+        ("metadata.annotations", part(meta, "annotations")),
+        ("data", part(tree, "data")),
     ):
-        for key, value in texts.items() if isinstance(texts, dict) else ():
+        for key, value in texts.items():
             if isinstance(value, dict | list):
                 return f"{path}: {quoted(str(key))} must be text: does it lack the | after its colon?"
             if value is not None and not isinstance(value, str):
@@ -112,6 +108,5 @@ def _letters(kind: str) -> str:
 
 def title(kind: str, tree: Tree) -> str:
     """Kind, namespace and name of an object, as far as it has them."""
-    metadata = tree.get("metadata")
-    names = [metadata.get(part) for part in ("namespace", "name")] if isinstance(metadata, dict) else []
+    names = map(part(tree, "metadata").get, ("namespace", "name"))
     return f"{shown(kind) or 'object'} {'/'.join(shown(str(name)) for name in names if name)}".rstrip()

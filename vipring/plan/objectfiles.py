@@ -6,7 +6,7 @@ import codecs
 import contextlib
 import json
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple, TypeVar
 
@@ -29,13 +29,12 @@ from cluster.yamlbounds import MAX_DEPTH
 from cluster.yamlfiles import FileLoader
 from vipring.kube.pods import RunningPod
 from vipring.kube.scheduling import PlacedNode
-from vipring.plan.apply import applied, from_cluster
+from vipring.plan.apply import Tree, applied, from_cluster, part
 from vipring.plan.clusterips import after_change, lacks_cluster_ip, with_cluster_ips
 from vipring.plan.objecterrors import is_read, mistake, title
 from vipring.plan.resourcefiles import ResourceFiles, belongs, in_group, refused_change
 
 T = TypeVar("T", bound=Object)
-Tree = Mapping[str, object]
 
 SERVICE_NAME_LABEL: Final = "kubernetes.io/service-name"
 
@@ -110,8 +109,7 @@ class Objects:
 
     def _applied(self, kind: str, tree: Tree) -> Tree:
         """The object as the cluster would have it after this document."""
-        metadata = tree.get("metadata")
-        meta = metadata if isinstance(metadata, dict) else {}
+        meta = part(tree, "metadata")
         key = kind, str(meta.get("namespace") or _NAMESPACES.get(kind, "")), str(meta.get("name"))
         present = self._trees.get(key)
         if present is not None and from_cluster(present) and not from_cluster(tree):
@@ -137,8 +135,7 @@ class Objects:
                 _put(self.nodes, tree, PlacedNode, "")
             case "ConfigMap":
                 key = _put(self.config_maps, tree, ConfigMap, "")
-                data = tree.get("data")
-                text = data.get("config") if isinstance(data, dict) else None
+                text = part(tree, "data").get("config")
                 self.places[key] = Place(where, text.line if isinstance(text, _Block) else None)
             case "Pod":
                 _put(self.pods, tree, RunningPod, _NAMESPACES[kind])
@@ -313,8 +310,8 @@ def _items(tree: object) -> Iterator[tuple[str, Tree]]:
 
 def _put(store: dict[str, T], tree: Tree, model: type[T], namespace: str) -> str:
     """Decode one object into a store; its key there. Raises msgspec.ValidationError that names the field."""
-    metadata = tree.get("metadata")
-    if not isinstance(metadata, dict) or not metadata.get("name"):
+    metadata = part(tree, "metadata")
+    if not metadata.get("name"):
         raise msgspec.ValidationError("metadata.name is missing")
     whole = {**tree, "metadata": {"namespace": namespace, **metadata}}
     decoded = msgspec.convert(_as_stored(whole), model)

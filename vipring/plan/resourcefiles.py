@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
@@ -16,8 +15,7 @@ from cluster.config.values import is_label_name, is_label_value, is_subdomain
 from cluster.errors import ConfigError
 from cluster.objects import Namespace
 from cluster.text import quoted
-
-Tree = Mapping[str, object]
+from vipring.plan.apply import Tree, part
 
 _OPERATORS: Final = "MetalLB"
 _METADATA: Final = frozenset(
@@ -123,8 +121,7 @@ def misnamed(kind: str, tree: Tree) -> str | None:
         str(key) for key in tree if key not in ("apiVersion", "kind", "metadata", "spec", "status")
     ]:
         return f"{unknown_field(strays[0], KINDS[kind].spec)}: settings must be indented below spec"
-    metadata = tree.get("metadata")
-    meta = metadata if isinstance(metadata, dict) else {}
+    meta = part(tree, "metadata")
     if strays := [str(key) for key in meta if key not in _METADATA]:
         return f"metadata: {unknown_field(strays[0], KINDS[kind].spec)}: spec must begin in the same column as metadata"
     name = meta.get("name")
