@@ -6,12 +6,13 @@ from typing import Final
 
 from bench.facts import RESULTS
 from bench.series import MEDIAN_S, SINGLE_RUN_S, Facts, Series, Suite
-from chaos.relay.nodes import CASES, CORDON_CASES
+from chaos.relay.nodes import CASES, CORDON_CASES, HEALTHY
 from chaos.relay.play import Result, broken_promises
 from chaos.relay.site import CLUSTER, Variant
 
 _CORDONS: Final = tuple(case.name for case in CORDON_CASES)
-_OTHERS: Final = tuple(name for name in CASES if name not in _CORDONS)
+_OTHERS: Final = tuple(name for name in CASES if name not in (*_CORDONS, HEALTHY.name))
+"""The healthy case gives no figure, so only MAIN plays it."""
 # Each run has a lab of its own, because the ring is more patient with a node that has come back.
 SERIES: Final[Mapping[str, Series]] = {
     "first": Series(Variant(nodes=3, helm="helm4", proxy_mode="iptables"), _OTHERS),

@@ -5,6 +5,8 @@ from __future__ import annotations
 import contextlib
 import itertools
 import signal
+import subprocess
+import sys
 import time
 from collections.abc import AsyncIterator, Sequence
 from functools import partial
@@ -20,19 +22,34 @@ from chaos.lab.network.switch import SWITCH
 from chaos.relay import cases, drain
 from chaos.relay.cases import Case
 from chaos.relay.site import CLUSTER, LOCAL, WITHIN_S, Site
-from chaos.relay.surveys import Wait
+from chaos.relay.surveys import Diagnosis, Wait
 from chaos.scenarios.acts.pods import roll, speakers_rolled
 from chaos.stage import until
 from cluster.objects import Node, Pod
 
 ROUTES_AFTER_S: Final = 25.0
 ADDRESS_WITHIN_S: Final = 30.0
+SETTLED_WITHIN_S: Final = 30.0
 _KUBE_PROXY: Final = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy"
 _NAMESPACE: Final = f"namespaces/{install.NAMESPACE}"
 _POOLS: Final = f"/apis/metallb.io/v1beta1/{_NAMESPACE}/ipaddresspools"
 _SERVICES: Final = "/api/v1/namespaces/default/services"
 
 _numbers: Final = itertools.count()
+
+
+# -- nothing is wrong ---------------------------------------------------------------------------------------
+
+
+async def _diagnosis(site: Site) -> Diagnosis:
+    """It is asked again for a while, because a new installation has notes that pass."""
+    command = [sys.executable, "-P", "-m", "vipring", "doctor", f"--kubeconfig={site.lab.kubeconfig}"]
+    end = time.monotonic() + SETTLED_WITHIN_S
+    while True:
+        done = await anyio.run_process(command, stderr=subprocess.STDOUT, check=False)
+        said = Diagnosis(done.returncode, tuple(done.stdout.decode().splitlines()))
+        if said.kept or time.monotonic() > end:
+            return said
 
 
 # -- a node boots -------------------------------------------------------------------------------------------
@@ -238,6 +255,13 @@ def _drain(name: str, whose: str, place: int, *, spread: bool = False) -> Case:
     )
 
 
+HEALTHY: Final = Case(
+    name="healthy",
+    summary="`vipring doctor` examines a new installation",
+    act=_nothing,
+    clients=(),
+    surveys=[_diagnosis],
+)
 CORDON_CASES: Final = (
     Case(
         name="cordon-flag",
@@ -264,6 +288,7 @@ CORDON_CASES: Final = (
     ),
 )
 _ALL: Final = (
+    HEALTHY,
     *(cases.CASES[name] for name in ("maintenance", "maintenance-ends", "restart", "rolling-update")),
     *(
         Case(

@@ -156,7 +156,23 @@ class Wait(msgspec.Struct, frozen=True, tag="wait"):
         return f"{self.what} took {self.seconds:.1f} s"
 
 
-Survey = Shares | Affinity | Throughput | PacketCost | Wait
+class Diagnosis(msgspec.Struct, frozen=True, tag="diagnosis"):
+    """What `vipring doctor` printed for a healthy cluster, on both streams."""
+
+    status: int
+    lines: tuple[str, ...]
+
+    @property
+    def kept(self) -> bool:
+        """Whether it said in one line that all is well."""
+        return self.status == 0 and len(self.lines) == 1 and self.lines[0].startswith("All is well:")
+
+    @override
+    def __str__(self) -> str:
+        return f"doctor exits with {self.status}: {' | '.join(self.lines)}"
+
+
+Survey = Shares | Affinity | Throughput | PacketCost | Wait | Diagnosis
 Measure = Callable[[Site], Awaitable[Survey]]
 
 
