@@ -43,12 +43,14 @@ async def wrong_interface(lab):
         assert ("names ens18" in said, "linkDown" in said) == (True, False), said
 
 
-@fault("AddressUnprotected", slow=10)
-async def announced_where_no_node_lists_an_address(lab):
-    async with only_on(lab, "mgmt0"):
-        yield WEB, "mgmt0"
+@fault("AddressUnprotected", slow=20)
+async def second_network_behind_a_strict_reverse_path_filter(lab):
+    async with only_on(lab, "mgmt0"), AsyncExitStack() as stack:
+        await run(lab, "n2", ["sysctl", "net.ipv4.conf.eth0.rp_filter=1"])
+        stack.push_async_callback(run, lab, "n2", ["sysctl", "net.ipv4.conf.eth0.rp_filter=0"])
+        yield WEB, "mgmt0", "n2", "rp_filter=2"
         said = await explain(lab)
-        assert ("announcing on mgmt0" in said, "no relay group" in said) == (True, True), said
+        assert ("announcing on mgmt0" in said, "mgmt0, by way of eth0" in said) == (True, True), said
 
 
 @fault("AddressUnprotected", slow=30)
