@@ -82,16 +82,28 @@ def _request(address: bytes, fields: tuple[int, int, bytes, bytes]) -> bytes:
     return _MESSAGE.pack(ECHO_REQUEST[version], 0, checksum, *fields) + address
 
 
+def proof(probe: Probe, own: bytes, request: bytes) -> bytes:
+    """The IP packet of a proof from this node's address `own`. `request` is the last of its `requests`.
+
+    The route of such a packet stays with the neighbour when the rules change its destination. So they need no `dup` for it.
+    """
+    return _icmp_packet(own, probe.address, request[:2] + bytes(2) + request[4:])
+
+
 def path_proof(probe: Probe, own: bytes, identifier: int, token: bytes) -> bytes:
     """The IP packet of a path proof, to this node's address `own`. Send it by way of the neighbour, just after a proof."""
     version = version_of(own)
     fields = identifier, probe.sequence & 0xFFFF, Kind.PATH.value, token
-    payload = probe.address + probe.source
-    length = _MESSAGE.size + len(payload)
-    pseudo_header = b"" if version == 4 else probe.source + own + struct.pack("!HH", length, _ICMP[6])
-    checksum = -int.from_bytes(pseudo_header + _MESSAGE.pack(ECHO_REQUEST[version], 0, 0, *fields) + payload)
-    message = _MESSAGE.pack(ECHO_REQUEST[version], 0, checksum % 0xFFFF, *fields) + payload
-    return _ip_packet(probe.source, own, _ICMP[version], 255, message)
+    message = _MESSAGE.pack(ECHO_REQUEST[version], 0, 0, *fields) + probe.address + probe.source
+    return _icmp_packet(probe.source, own, message)
+
+
+def _icmp_packet(source: bytes, destination: bytes, message: bytes) -> bytes:
+    """Fills in the checksum of `message`, which must be 0."""
+    version = version_of(source)
+    pseudo_header = b"" if version == 4 else source + destination + struct.pack("!HH", len(message), _ICMP[6])
+    checksum = (-int.from_bytes(pseudo_header + message) % 0xFFFF).to_bytes(2)
+    return _ip_packet(source, destination, _ICMP[version], 255, message[:2] + checksum + message[4:])
 
 
 def firewall_test(address: bytes) -> bytes:

@@ -64,6 +64,9 @@ class ProbeSocket:
             return
         sends = [(self._socket, request) for request in probes.requests(probe, self._identifier, self._token)]
         if probe.kind is Kind.PROOF:
+            _, request = sends.pop()
+            with contextlib.suppress(OSError):
+                sends.append((self._packets, probes.proof(probe, self._address_towards(target), request)))
             sends.insert(0, (self._packets, probes.firewall_test(probe.service or probe.address)))
         for sender, data in sends:
             # A packet that the rules drop or replace gives EPERM.
