@@ -59,6 +59,7 @@ class Relay(msgspec.Struct, frozen=True):
     state: str = "off"
     reason: str = ""
     neighbours: tuple[Neighbour, ...] = ()
+    tee_versions: tuple[int, ...] = ()
 
     @property
     def decided(self) -> bool:

@@ -307,6 +307,8 @@ class RelayStatus(msgspec.Struct, frozen=True):
     connections: int | None = None
     reason_code: str = ""
     """The `Reason` (announcer/relay/messages.py) of `reason`."""
+    tee_versions: tuple[int, ...] = ()
+    """The IP versions that are relayed with the xtables target TEE, because the kernel lacks nft_dup."""
 
 
 class Gap(StrEnum):

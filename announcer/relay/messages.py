@@ -242,6 +242,8 @@ class Available(NamedTuple):
     """Which rules of kube-proxy were found: nftables, iptables-nft or iptables-legacy."""
     cannot_spread: str = ""
     """The error, if the rules of spreading could not be loaded. Sent again when this changes."""
+    tee: bool = False
+    """The kernel lacks `dup`, so the rules use the xtables target TEE."""
 
 
 class Unavailable(NamedTuple):

@@ -203,6 +203,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     def _status(self) -> RelayStatus:
         return RelayStatus(
             mode=self._availability.mode,
+            tee_versions=self._availability.tee_versions,
             state=self._availability.state,
             reason=self._availability.reason,
             pid=self._child.pid if self._child is not None and not self._child.ended else 0,

@@ -47,6 +47,12 @@ class Availability:
         }
 
     @property
+    def tee_versions(self) -> tuple[int, ...]:
+        """The IP versions that are relayed with TEE instead of `dup`."""
+        reports = self._reports.values()
+        return tuple(sorted(each.version for each in reports if isinstance(each, Available) and each.tee))
+
+    @property
     def state(self) -> str:
         """`off`, `starting`, `unavailable` or `active`."""
         if self.mode == "off":
@@ -86,7 +92,9 @@ class Availability:
             return Line("warning", "relayUnavailable", {"reason": self.reason})
         if self.state == "off":
             return Line("info", "relayOff", {})
-        return Line("info", "relayActive", {"kubeProxy": ", ".join(sorted(set(self.working.values())))})
+        modes = ", ".join(sorted(set(self.working.values())))
+        tee = {"tee": ", ".join(f"IPv{each}" for each in self.tee_versions)} if self.tee_versions else {}
+        return Line("info", "relayActive", {"kubeProxy": modes, **tee})
 
     def _missing(self) -> list[Unavailable]:
         versions = self.needed or self.working or VERSIONS

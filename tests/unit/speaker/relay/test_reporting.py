@@ -26,6 +26,13 @@ def test_an_ip_version_counts_only_if_a_service_has_such_an_address():
     assert (found.state, found.reason) == ("unavailable", f"{NO_RULES} for IPv6")
 
 
+def test_the_log_names_the_ip_versions_that_use_tee():
+    found = Availability("auto")
+    found.report(Available(4, "nftables"))
+    found.report(Available(6, "nftables", tee=True))
+    assert (found.tee_versions, found.take_line().fields["tee"]) == ((6,), "IPv6")
+
+
 @pytest.mark.parametrize("reason", Reason)
 def test_each_reason_is_logged_once_until_it_changes(reason):
     found = Availability("auto")
