@@ -30,8 +30,8 @@ _DELETE_ELEMENTS: Final = 0xA0E
 _GET_OBJECT: Final = 0xA13
 _COUNTER_OBJECT: Final = 1
 _OWN_TABLE: Final = name(1, TABLE)
-_ELEMENTS_A_MESSAGE: Final = 800
-"""Their attribute has a length of 16 bits, and an element has up to 72 bytes."""
+_ELEMENTS_A_MESSAGE: Final = 600
+"""Their attribute has a length of 16 bits, and an element has up to 108 bytes."""
 _PACKET_HOST: Final = b"\0"
 _JUMP: Final = (-3).to_bytes(4, signed=True)
 _NO_LIBRARY: Final = 2
@@ -87,18 +87,22 @@ def _call_library(script: str) -> int:
         return int(library.nft_run_cmd_from_filename(context, b"/proc/self/fd/%d" % file.fileno()) != 0)
 
 
-def write(kernel: Netfilter, version: int, changes: Iterable[Change], timeouts: Mapping[str, float]) -> None:
+def write(
+    kernel: Netfilter, version: int, changes: Iterable[Change | Request], timeouts: Mapping[str, float]
+) -> None:
     """Change elements in one transaction. Renew the one element of each set in `timeouts`, for so many seconds."""
     requests: list[Request] = []
     for change in changes:
+        if isinstance(change, Request):
+            requests.append(change)
+            continue
         if change.flush:
             requests.append(Request(_DELETE_ELEMENTS, version, _OWN_TABLE + name(2, change.name)))
         requests += _about(
             _DELETE_ELEMENTS, version, change.name, _encoded([(key, b"") for key in change.delete])
         )
-        requests += _about(
-            _ADD_ELEMENTS, version, change.name, _encoded(change.add, jumps=change.name.endswith(JUMPS))
-        )
+        jumps = change.jumps or change.name.endswith(JUMPS)
+        requests += _about(_ADD_ELEMENTS, version, change.name, _encoded(change.add, jumps=jumps))
     for set_name, seconds in timeouts.items():
         # Older kernels do not renew the timeout of an element that is added again.
         requests.append(Request(_DELETE_ELEMENTS, version, _OWN_TABLE + name(2, set_name)))

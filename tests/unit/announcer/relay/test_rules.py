@@ -7,6 +7,7 @@ import pytest
 
 from announcer.relay import rules
 from announcer.relay.refusals import explain
+from announcer.relay.tee import Tee
 from announcer.relay.unknown import Timeouts
 
 STANDARD_PRIORITIES = {-450, -400, -300, -225, -200, -150, -100, 0, 50, 100, 225, 300}
@@ -25,13 +26,26 @@ REVIEWED_NAMES = """
 """nft 0.9.8 accepts these. It has far more keywords than later versions, such as `tag`."""
 
 
-@pytest.fixture(params=itertools.product((4, 6), (False, True)), ids=str)
-def script(request) -> str:
-    version, spreading = request.param
+def text_of(version: int, spreading: bool, tee: bool) -> str:
     text = rules.script(
         version, timeouts=Timeouts(120, (10, 60)), tag=0x8123, keep_elements=True, spreading=spreading
     )
-    return re.sub(r"#.*", "", text)
+    return re.sub(r"#.*", "", Tee(version, []).script(text) if tee else text)
+
+
+@pytest.fixture(params=itertools.product((4, 6), (False, True), (False, True)), ids=str)
+def script(request) -> str:
+    return text_of(*request.param)
+
+
+@pytest.mark.parametrize("version", [4, 6])
+@pytest.mark.parametrize("spreading", [False, True])
+def test_with_tee_no_dup_is_left_and_no_counter_is_lost(version, spreading):
+    """A new form of `dup` needs its counterpart in announcer/relay/tee.py."""
+    with_dup, with_tee = (text_of(version, spreading, tee) for tee in (False, True))
+    assert not re.findall(r"\bdup\b|flush table", with_tee)
+    assert re.findall(r"counter name \w+", with_tee) == re.findall(r"counter name \w+", with_dup)
+    assert set(re.findall(r"@(?!th,)(\w+)", with_tee)) <= set(re.findall(r"(?:set|map) (\w+) \{", with_tee))
 
 
 def test_no_map_is_used_as_a_set(script):
