@@ -17,6 +17,7 @@ from types import ModuleType
 
 from chaos.lab.pods.images import compile_packages
 from tests.kernels.packages import run, tool, unpacked
+from tests.lab.relay_hosts import TEE
 
 ROOT = Path(__file__).parents[2]
 
@@ -48,9 +49,11 @@ _QEMU = (
     # The guest's clock counts instructions, so that timeouts hold however slow and busy this machine is.
     *("-icount", "shift=0"),
     *("-virtfs", "local,path=/,mount_tag=machine,security_model=none,readonly=on,multidevs=remap"),
-    # With norandmaps, QEMU translates a program once, and not for each process.
-    *("-append", "console=ttyS0 quiet panic=-1 norandmaps mitigations=off init_on_alloc=0 cryptomgr.notests"),
 )
+_OPTIONS = "console=ttyS0 quiet panic=-1 norandmaps mitigations=off init_on_alloc=0 cryptomgr.notests"
+"""With norandmaps, QEMU translates a program once, and not for each process."""
+WITHOUT_DUP = "-nodup"
+"""After a kernel's version, it names a guest whose nft_dup cannot load."""
 
 
 class Guest:
@@ -76,7 +79,10 @@ class Guest:
 
 
 @contextlib.contextmanager
-def booted(version: str) -> Iterator[Guest]:
+def booted(kind: str) -> Iterator[Guest]:
+    version = kind.removesuffix(WITHOUT_DUP)
+    # The kernel passes an option that it does not know to process 1, as a variable.
+    more = f" module_blacklist=nft_dup_ipv4,nft_dup_ipv6 {TEE}=kernel" if kind != version else ""
     assert platform.machine() == "x86_64", "the guests run this machine's programs, so it must be an amd64"
     program, kernel = tool("qemu-system-x86_64"), unpacked(version)
     # A guest would compile the source far more slowly, and at each boot.
@@ -88,6 +94,7 @@ def booted(version: str) -> Iterator[Guest]:
         command = [
             *("setpriv", "--pdeathsig", "KILL", program, *_QEMU),
             *("-kernel", kernel / "vmlinuz", "-initrd", _initramfs(kernel, Path(name))),
+            *("-append", _OPTIONS + more),
             *("-chardev", f"file,id=console,path={console},append=on", "-serial", "chardev:console"),
             *("-serial", "stdio"),
         ]

@@ -1,6 +1,9 @@
 """The rules load with the manifest's capabilities. These cases run first, so the kernel must load each module on demand."""
 
+import contextlib
+import os
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 from announcer.child import privileges
@@ -10,7 +13,7 @@ from announcer.relay.netlink import Netfilter
 from announcer.relay.rules import TABLE
 from announcer.relay.table import Table
 from tests.lab.relay_cases import Cases
-from tests.lab.relay_hosts import IP, VERSIONS, VIP, packed
+from tests.lab.relay_hosts import IP, TEE, VERSIONS, VIP, packed
 
 CASES = Cases()
 case = CASES.add
@@ -37,17 +40,34 @@ def load(version: int, *, spreading: bool) -> Available | Unavailable:
     return event
 
 
+@contextlib.contextmanager
+def without(*modules: str) -> Iterator[None]:
+    with tempfile.NamedTemporaryFile("w", dir="/etc/modprobe.d", suffix=".conf") as settings:
+        print(*(f"blacklist {each}" for each in modules), sep="\n", file=settings, flush=True)
+        yield
+
+
 @case
 def missing_modules():
     begin()
-    with tempfile.NamedTemporaryFile("w", dir="/etc/modprobe.d", suffix=".conf") as settings:
-        print("blacklist nft_dup_ipv4", "blacklist nft_hash", sep="\n", file=settings, flush=True)
-        refused, partly = load(4, spreading=False), load(6, spreading=True)
+    with without("nft_dup_ipv4", "xt_TEE"):
+        refused = load(4, spreading=False)
+    with without("nft_hash"):
+        partly = load(6, spreading=True)
     assert isinstance(refused, Unavailable), refused
     assert "nft_dup_ipv4" in refused.detail, refused
+    assert "xt_TEE" in refused.detail, refused
     # Only spreading needs nft_hash.
     assert isinstance(partly, Available), partly
     assert "nft_hash" in partly.cannot_spread, partly
+
+
+@case
+def tee_only_where_dup_is_missing():
+    begin()
+    with without("nft_dup_ipv4"):
+        assert load(4, spreading=True) == Available(4, "nftables", tee=True)
+        assert load(6, spreading=True) == Available(6, "nftables", tee=TEE in os.environ)
 
 
 @case
@@ -56,5 +76,5 @@ def four_rule_sets():
     for version in VERSIONS:
         for spreading in (False, True):
             event = load(version, spreading=spreading)
-            assert event == Available(version, "nftables"), f"{spreading=}: {event}"
+            assert event == Available(version, "nftables", tee=TEE in os.environ), f"{spreading=}: {event}"
             assert bool(nftables.rules_of(Netfilter(), version, TABLE, spreadrules.CHAIN)) == spreading

@@ -1,5 +1,6 @@
 """A whole lab in the guest: an API server, a controller, and two nodes with their speakers."""
 
+import os
 import socket
 
 import anyio
@@ -13,6 +14,7 @@ from chaos.scenarios.maintenance import label
 from chaos.stage import Stage
 from cluster.errors import ClusterError
 from tests.lab.relay_cases import Cases
+from tests.lab.relay_hosts import TEE
 
 CASES = Cases()
 CONNECTIONS = 100
@@ -42,6 +44,8 @@ async def install_with_service(stage: Stage) -> str:
         return states == [{"proven"}] * len(stage.nodes)
 
     await until("ready speakers that prove each other", proven)
+    for view in (await stage.statuses(stage.nodes)).values():
+        assert (4 in view.relay.tee_versions) == (TEE in os.environ), view.relay
     return (await stage.external_ips(["echo"], WITHIN_S))["echo"]
 
 

@@ -6,8 +6,8 @@ from functools import lru_cache
 
 import pytest
 
-from tests.kernels import link_cases, loading_cases, speaker_cases
-from tests.kernels.guest import Guest, booted
+from tests.kernels import differential_cases, link_cases, loading_cases, speaker_cases
+from tests.kernels.guest import WITHOUT_DUP, Guest, booted
 from tests.kernels.packages import SUITES
 from tests.lab import (
     relay_cases,
@@ -16,6 +16,7 @@ from tests.lab import (
     search_cases,
     second_network_cases,
     spread_cases,
+    tee_cases,
 )
 
 # Cases have their limits by the guest's clock. This one only ends a guest that hangs.
@@ -32,13 +33,39 @@ MODULES = (
     spread_cases,
     speaker_cases,
 )
+
+
+def param(guest: str, module, name: str):
+    return pytest.param(guest, module, name, id=f"{guest}-{module.__name__.rpartition('.')[2]}-{name}")
+
+
 CASES = [
-    pytest.param(version, module, name, id=f"{version}-{module.__name__.rpartition('.')[2]}-{name}")
+    param(version, module, name)
     for version in SUITES
     for module in MODULES
     for name in module.CASES
     # A whole speaker takes minutes.
     if module is not speaker_cases or version == "6.1"
+]
+# 6.12 is nearest to the kernel of Talos. A group with TEE and dup needs a kernel that has both.
+CASES += [param("6.12", tee_cases, name) for name in tee_cases.MIXED]
+CASES += [
+    param(f"6.12{WITHOUT_DUP}", module, name)
+    for module in (
+        loading_cases,
+        tee_cases,
+        link_cases,
+        relay_cases,
+        search_cases,
+        second_network_cases,
+        relay_process_cases,
+        relay_host_cases,
+        spread_cases,
+        differential_cases,
+        speaker_cases,
+    )
+    for name in module.CASES
+    if name not in tee_cases.MIXED
 ]
 
 

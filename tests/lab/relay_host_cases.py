@@ -52,7 +52,7 @@ def released_table(node: Node, successor: Node, *, spreading: bool) -> None:
 
 def loads_at_boot(node: Node) -> bool:
     """Whether the saved ruleset loads where the node's interfaces do not exist."""
-    saved = node.nft("list ruleset")
+    saved = node.saved_ruleset()
     return '"eth0" . ' in node.run("unshare", "--net", "sh", "-c", "nft -f - && nft list ruleset", text=saved)
 
 

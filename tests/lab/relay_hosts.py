@@ -8,6 +8,7 @@ import contextlib
 import fcntl
 import itertools
 import os
+import re
 import select
 import socket
 import subprocess
@@ -19,9 +20,11 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import NamedTuple
 
+from announcer.child import start
 from announcer.relay import handle, launch
 from announcer.relay.messages import (
     Applied,
+    Available,
     Commit,
     Counters,
     NextHop,
@@ -42,6 +45,11 @@ ROUTER = 99
 PATIENCE_S = 10
 QUIET_S = 0.15
 """How long a packet that must not come is waited for. Kernels forward over veth before the sender's call returns."""
+TEE = "VIPRING_TEST_TEE"
+"""The variable that says which nodes relay with TEE. With `all` or `odd`, those nodes' processes find no `dup`.
+
+With `kernel`, the kernel has none. Each node must report what the variable says.
+"""
 _ports = itertools.count(20_000)
 
 
@@ -134,6 +142,8 @@ class Node(Host):
         self.events: list = []
         self._serials = itertools.count()
         self._probes = {}
+        self._hides_dup = os.environ.get(TEE) == "all" or (os.environ.get(TEE) == "odd" and number % 2 == 1)
+        self.tee = self._hides_dup or os.environ.get(TEE) == "kernel"
         router.ip(
             f"link add to{number} up master br0 type veth peer name eth0 netns {self.path}",
         )
@@ -180,7 +190,13 @@ class Node(Host):
 
     def start(self) -> None:
         with self.entered():
-            self.child = handle.attach(*launch.launch())
+            started = start.spawn("tests.lab.relay_without_dup") if self._hides_dup else launch.launch()
+            self.child = handle.attach(*started)
+
+    def saved_ruleset(self) -> str:
+        """nft prints TEE as `dup`. A kernel without that cannot load those lines, so they are left out there."""
+        saved = self.nft("list ruleset")
+        return re.sub(r"dup to [\da-f.:]+ drop", "", saved) if os.environ.get(TEE) == "kernel" else saved
 
     def event(self, kind: type, **fields: object):
         """Take the oldest event of this kind with these fields."""
@@ -192,7 +208,14 @@ class Node(Host):
                     return event
             assert time.monotonic() < deadline, f"no {kind.__name__} {fields} among {self.events}"
             readable([self.child], 0.1 if self.child.flush() else 0.001)
-            self.events += self.child.receive()
+            self.events += map(self._as_with_dup, self.child.receive())
+
+    def _as_with_dup(self, event):
+        """So that a case expects the same events with TEE."""
+        if not (isinstance(event, Available) and TEE in os.environ):
+            return event
+        assert event.tee == self.tee, event
+        return event._replace(tee=False)
 
     def commit(self, *entries, replace: bool = False) -> Applied:
         serial = next(self._serials)

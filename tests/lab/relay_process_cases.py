@@ -68,7 +68,7 @@ def flush_and_restore():
     net = Network(2)
     a, b = net.nodes
     net.group()
-    saved = b.nft("list ruleset")
+    saved = b.saved_ruleset()
     assert survive(net, a, b) == BOTH
     for damage in ("delete table {} vipring_relay", "flush table {} vipring_relay"):
         relayed = b.counters().relayed

@@ -14,6 +14,7 @@ from tests.lab import (
     search_cases,
     second_network_cases,
     spread_cases,
+    tee_cases,
 )
 
 SLOW = {
@@ -24,6 +25,8 @@ SLOW = {
     "a_closed_entry_catches_nothing_while_it_counts_down": 5,
     "many_next_hops": 2,
     "more_nodes_than_a_buckets_group": 10,
+    "a_thousand_neighbours": 4,
+    "mixed_planned_changes_break_nothing": 10,
 }
 """Seconds. These wait for the process's checks or for a retransmission, or are large."""
 NEEDS = (
@@ -67,6 +70,11 @@ def test_spreading(name: str) -> None:
 @pytest.mark.parametrize("name", marked(relay_host_cases.CASES | relay_host_cases.UPGRADES))
 def test_host(name: str) -> None:
     run_case(relay_host_cases, name)
+
+
+@pytest.mark.parametrize("name", marked(tee_cases.CASES))
+def test_tee(name: str) -> None:
+    run_case(tee_cases, name)
 
 
 def run_case(module, name: str) -> None:
