@@ -107,6 +107,11 @@ class RelayCore:
         self._neighbours.set_versions((each for each, works in self._available.items() if works), now)
         self._schedule(now)
 
+    def set_second_chance_only(self, versions: frozenset[int], now: float) -> None:
+        """Set the IP versions for which no endpoint is avoided and nothing is spread."""
+        self._planner.set_second_chance_only(versions)
+        self._schedule(now)
+
     def set_wait(self, now: float, *, held: bool, expired: bool) -> None:
         """`held` delays the first Commit. This node then answers no proofs, so no neighbour hands it a connection."""
         self._held = held

@@ -102,6 +102,7 @@ class Planner:
         self._written_segments: set[Segment] = set()
         self._links: dict[Link, _Members] = {}
         self._uncounted: frozenset[str] = frozenset()
+        self._second_chance_only: frozenset[int] = frozenset()
         self._planned: dict[Address, _Planned] = {}
         self._avoidance = Avoidance()
         self._origins = Origins(view.node)
@@ -135,6 +136,12 @@ class Planner:
         if nodes != self._uncounted:
             self._uncounted = nodes
             self._to_regroup = list(self._planned.values())
+
+    def set_second_chance_only(self, versions: frozenset[int]) -> None:
+        """Set the IP versions for which no endpoint is avoided and nothing is spread."""
+        if versions != self._second_chance_only:
+            self._second_chance_only = versions
+            self.touch(self._planned)
 
     def set_time(self, now: float) -> None:
         """Call it before `step`, and every few seconds."""
@@ -324,9 +331,10 @@ class Planner:
                 return _READ_WORK
             planned = self._planned[address] = _Planned(address, address.packed)
             self._commands.append(ServiceAddress(planned.packed))
-        spread = self._view.spread(address) if rule is not None else None
+        all_parts = rule is not None and address.version not in self._second_chance_only
+        spread = self._view.spread(address) if all_parts else None
         links = self._links_of(address, rule, spread)
-        self._spread(address, links, spread)
+        self._spread(address, links if all_parts else [], spread)
         hops = {hop.link: hop for hop in planned.hops}
         for link in hops.keys() - links:
             self._write(planned, hops.pop(link), None, large=False)
@@ -342,7 +350,7 @@ class Planner:
                 if link not in hops:
                     hops[link] = _Hop(link, Shortlist(planned.rule))
         planned.hops = tuple(hops.values())
-        views = self._view.cluster_views(address) if rule is not None else []
+        views = self._view.cluster_views(address) if all_parts else []
         hosts = {each.node for view in views for each in view.endpoints if each.node is not None}
         planned.keys, planned.hosts = tuple(view.key for view in views), _bits(hosts)
         work = _READ_WORK + len(hosts) + self._regroup(planned)
