@@ -28,7 +28,12 @@ REVIEWED_NAMES = """
 
 def text_of(version: int, spreading: bool, tee: bool) -> str:
     text = rules.script(
-        version, timeouts=Timeouts(120, (10, 60)), tag=0x8123, keep_elements=True, spreading=spreading
+        version,
+        timeouts=Timeouts(120, (10, 60)),
+        tag=0x8123,
+        keep_elements=True,
+        spreading=spreading,
+        ipvs=not spreading,
     )
     return re.sub(r"#.*", "", Tee(version, []).script(text) if tee else text)
 
