@@ -8,7 +8,7 @@ from contextlib import closing, suppress
 from typing import Final, NamedTuple
 
 from announcer.netlink import attribute, attributes
-from announcer.relay import nftables
+from announcer.relay import kubeproxy, nftables
 from announcer.relay.messages import Connections, FlowsDeleted
 from announcer.relay.netlink import NESTED, Netfilter, Request
 from announcer.relay.probes import version_of
@@ -39,9 +39,11 @@ def count_connections(
 ) -> Generator[None, None, Connections]:
     """Count the established TCP connections to these addresses, which are given by IP version."""
     count = 0
+    # IPVS writes its backend into an entry's reply tuple, but sets no bit for that.
+    status = _ASSURED if kubeproxy.uses_ipvs() else _DNAT | _ASSURED
     try:
         for version, known in addresses.items():
-            for flow in _flows(version, known, _DNAT | _ASSURED):
+            for flow in _flows(version, known, status):
                 if flow is None:
                     yield
                 elif flow.protocol == _TCP:

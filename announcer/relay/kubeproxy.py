@@ -1,4 +1,4 @@
-"""Finds out whether kube-proxy forwards with netfilter's DNAT on this node. It only reads, and is cheap to repeat."""
+"""Finds out whether kube-proxy forwards on this node, and how. It only reads, and is cheap to repeat."""
 
 import _socket as socket
 import ctypes
@@ -7,10 +7,11 @@ from contextlib import closing, suppress
 from functools import lru_cache
 from typing import Final
 
+from announcer.relay.messages import IPVS_MODE
 from announcer.relay.netlink import FAMILY, Netfilter
 from announcer.relay.nftables import has_chain, rules_of
 
-IPVS: Final = "ipvs"
+IPVS: Final = IPVS_MODE
 
 _LEGACY_TABLES: Final = {4: "/proc/net/ip_tables_names", 6: "/proc/net/ip6_tables_names"}
 _LEVEL: Final = {4: socket.IPPROTO_IP, 6: socket.IPPROTO_IPV6}
@@ -28,8 +29,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 def proxy_mode(kernel: Netfilter, version: int) -> str | None:
     """nftables, iptables-nft, iptables-legacy, IPVS, or None if kube-proxy has no rules. Raises OSError."""
     # kube-proxy leaves its iptables rules behind when it changes to IPVS mode, so this question comes first.
-    with suppress(OSError):
-        socket.if_nametoindex("kube-ipvs0")
+    if uses_ipvs():
         return IPVS
     if rules_of(kernel, version, "kube-proxy", "services"):
         return "nftables"
@@ -39,6 +39,13 @@ def proxy_mode(kernel: Netfilter, version: int) -> str | None:
         return "iptables-nft"
     legacy = legacy_table_has(version, "filter", _ONLY_IN_IPTABLES_MODE, beside="nat")
     return "iptables-legacy" if legacy else None
+
+
+def uses_ipvs() -> bool:
+    """Whether kube-proxy runs in IPVS mode, or has done so since the node booted."""
+    with suppress(OSError):
+        return bool(socket.if_nametoindex("kube-ipvs0"))
+    return False
 
 
 def legacy_table_has(version: int, table: str, text: bytes, *, beside: str = "") -> bool:

@@ -216,7 +216,7 @@ Command: TypeAlias = (
 
 
 class Reason(StrEnum):
-    """Why the relay does not work on this node."""
+    """Why the relay, or a part of it, does not work on this node."""
 
     NO_NET_ADMIN = "NoNetAdmin"
     NO_LIBRARY = "NoLibnftables"
@@ -225,6 +225,7 @@ class Reason(StrEnum):
     """The kernel lacks a module, or refused the rules for another reason."""
     NO_KUBE_PROXY = "NoKubeProxyRules"
     IPVS = "KubeProxyIPVS"
+    """It turns off only parts. Earlier releases give it for the whole relay."""
     CILIUM = "CiliumReplacement"
     ANTREA = "AntreaProxyAll"
     CALICO = "CalicoEBPF"
@@ -232,6 +233,8 @@ class Reason(StrEnum):
 
 OTHER_PROXIES: Final = frozenset({Reason.CILIUM, Reason.ANTREA, Reason.CALICO})
 """kube-proxy has rules, but another proxy takes the packets before them."""
+IPVS_MODE: Final = "ipvs"
+"""IPVS picks a backend after the rules have seen the packet. So only the second chance works in this `proxy_mode`."""
 
 
 class Available(NamedTuple):
@@ -239,7 +242,7 @@ class Available(NamedTuple):
 
     version: Version
     proxy_mode: str
-    """Which rules of kube-proxy were found: nftables, iptables-nft or iptables-legacy."""
+    """Which rules of kube-proxy were found: nftables, iptables-nft, iptables-legacy or ipvs."""
     cannot_spread: str = ""
     """The error, if the rules of spreading could not be loaded. Sent again when this changes."""
     tee: bool = False
