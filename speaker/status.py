@@ -291,6 +291,22 @@ class RelayAddressStatus(msgspec.Struct, frozen=True):
     """For each second network in `groups`, the interface that carries its relayed packets."""
 
 
+class RelayPart(StrEnum):
+    """What the relay does. docs/relay.md describes the parts."""
+
+    SECOND_CHANCE = "secondChance"
+    SECOND_CHOICE = "secondChoice"
+    SPREADING = "spreading"
+
+
+class RelayPartStatus(msgspec.Struct, frozen=True):
+    """Whether a `RelayPart` works. If not, `reason` says why, and `reason_code` is its `Reason`."""
+
+    on: bool
+    reason: str = ""
+    reason_code: str = ""
+
+
 class RelayStatus(msgspec.Struct, frozen=True):
     """The relay. `mode` is the value of --relay; `state` is active, starting, off, or unavailable with a `reason`.
 
@@ -309,6 +325,8 @@ class RelayStatus(msgspec.Struct, frozen=True):
     """The `Reason` (announcer/relay/messages.py) of `reason`."""
     tee_versions: tuple[int, ...] = ()
     """The IP versions that are relayed with the xtables target TEE, because the kernel lacks nft_dup."""
+    parts: dict[str, RelayPartStatus] = {}
+    """By `RelayPart`. Empty unless the state is `active`, and from earlier releases."""
 
 
 class Gap(StrEnum):

@@ -63,7 +63,7 @@ class NextHops:
                 continue
             holder = self._election.owner(hop)
             if not relays(self._reports, node, version):
-                return "the relay there is off, unavailable, or has no proven neighbour"
+                return "the relay there is off, cannot spread, or has no proven neighbour"
             if holder is None:
                 return f"no node holds {hop}"
             report = self._reports.get(holder)

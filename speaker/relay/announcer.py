@@ -174,16 +174,14 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         asked = document.service if self._availability.working else None
         addresses = self._decider.announced_for(asked.service) if asked is not None else ()
         described = tuple(
-            status.of_address(
-                self._core, each, self._availability.cannot_spread(each.version), self._only_on(each)
-            )
+            status.of_address(self._core, each, self._cannot_spread(each), self._only_on(each))
             for each in addresses
         )
         return replace(document, relay=replace(self._status(), addresses=described))
 
     @override
     def shares(self, address: Address) -> tuple[dict[str, dict[str, float]], str]:
-        return status.of_shares(self._core, address, self._availability.cannot_spread(address.version))
+        return status.of_shares(self._core, address, self._cannot_spread(address))
 
     @override
     def gaps(self) -> Gaps:
@@ -195,6 +193,11 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         from speaker.relay.metrics import relay_metrics
 
         yield from relay_metrics(self._status(), self._counters)
+
+    def _cannot_spread(self, address: Address) -> str:
+        """Empty unless the address asks for spreading."""
+        why = self._availability.cannot_spread(address.version)
+        return why if why and self._decider.spread(address) is not None else ""
 
     def _only_on(self, address: Address) -> frozenset[str]:
         """The only interfaces on which the address's packets can arrive. Empty for any."""
@@ -210,6 +213,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             neighbours=status.of_neighbours(self._core),
             connections=self._draining.connections,
             reason_code=self._availability.reason_code,
+            parts=self._availability.parts,
         )
 
     # Tasks
@@ -349,6 +353,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         self._availability.report(event)
         works = isinstance(event, messages.Available)
         missing = isinstance(event, messages.Unavailable) and event.reason is Reason.NO_KUBE_PROXY
+        self._input(partial(self._core.set_second_chance_only, self._availability.second_chance_only))
         self._input(partial(self._core.set_available, event.version, works, no_kube_proxy=missing))
         self._loop.emit([KubeProxyFound(frozenset(self._availability.working))])
         if self._rules_written:

@@ -1,12 +1,13 @@
-"""Whether the relay works on this node, and why not. The log, /status and /readyz all say it from here. Pure."""
+"""Whether the relay and its parts work on this node, and why not. The log, /status and /readyz all say it from here. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 from typing import Final
 
-from announcer.relay.messages import Available, Reason, Unavailable
+from announcer.relay.messages import IPVS_MODE, Available, Reason, Unavailable
 from speaker.logevents import Line
+from speaker.status import RelayPart, RelayPartStatus
 
 VERSIONS: Final = (4, 6)
 _WHY: Final = {
@@ -20,6 +21,7 @@ _WHY: Final = {
     Reason.ANTREA: "Antrea's proxyAll takes the Services' packets before kube-proxy",
     Reason.CALICO: "Calico's eBPF mode takes the Services' packets before kube-proxy",
 }
+_ON: Final = RelayPartStatus(on=True)
 
 
 class Availability:
@@ -33,7 +35,7 @@ class Availability:
         self.needed: Collection[int] = ()
         """The IP versions of the Services' addresses."""
         self._reports: dict[int, Available | Unavailable] = {}
-        self._logged = ("starting", "")
+        self._logged: Line | None = None
 
     def report(self, event: Available | Unavailable) -> None:
         """Store a report."""
@@ -75,28 +77,54 @@ class Availability:
         """The `Reason` of `reason`."""
         return self._missing()[0].reason if self.state == "unavailable" else ""
 
+    @property
+    def second_chance_only(self) -> frozenset[int]:
+        """The IP versions that are relayed, but for which no endpoint is avoided and nothing is spread."""
+        return frozenset(version for version, mode in self.working.items() if mode == IPVS_MODE)
+
+    @property
+    def parts(self) -> dict[str, RelayPartStatus]:
+        """Each `RelayPart`, while the state is `active`. It is on only if it works for all IP versions that count."""
+        if self.state != "active":
+            return {}
+        found = {part: [self._part(part, version) for version in self._versions()] for part in RelayPart}
+        return {part.value: next((one for one in each if not one.on), _ON) for part, each in found.items()}
+
     def cannot_spread(self, version: int) -> str:
-        """Why the kernel does not spread addresses of an IP version. Empty if it does, or has not been asked to."""
-        report = self._reports.get(version)
-        if isinstance(report, Unavailable):
-            return _WHY[report.reason]
-        detail = report.cannot_spread if report is not None else ""
-        return detail and f"the nftables rules for spreading cannot be loaded ({detail})"
+        """Why addresses of an IP version are not spread. Empty if they are, or the kernel has not been asked to."""
+        return self._part(RelayPart.SPREADING, version).reason
 
     def take_line(self) -> Line | None:
         """The log line of the current state, once for each change."""
-        before, self._logged = self._logged, (self.state, self.reason)
-        if before == self._logged:
+        before, self._logged = self._logged, self._line()
+        return self._logged if self._logged != before else None
+
+    def _line(self) -> Line | None:
+        if self.state == "starting":
             return None
         if self.state == "unavailable":
             return Line("warning", "relayUnavailable", {"reason": self.reason})
         if self.state == "off":
             return Line("info", "relayOff", {})
         modes = ", ".join(sorted(set(self.working.values())))
+        parts = {name: "on" if each.on else f"off: {each.reason}" for name, each in self.parts.items()}
         tee = {"tee": ", ".join(f"IPv{each}" for each in self.tee_versions)} if self.tee_versions else {}
-        return Line("info", "relayActive", {"kubeProxy": modes, **tee})
+        return Line("info", "relayActive", {"kubeProxy": modes, **parts, **tee})
+
+    def _part(self, part: RelayPart, version: int) -> RelayPartStatus:
+        report = self._reports.get(version)
+        if isinstance(report, Unavailable):
+            return RelayPartStatus(False, _WHY[report.reason], report.reason)
+        if part is not RelayPart.SECOND_CHANCE and version in self.second_chance_only:
+            return RelayPartStatus(False, _WHY[Reason.IPVS], Reason.IPVS)
+        if part is RelayPart.SPREADING and report is not None and report.cannot_spread:
+            why = f"the nftables rules for spreading cannot be loaded ({report.cannot_spread})"
+            return RelayPartStatus(False, why, Reason.KERNEL)
+        return _ON
+
+    def _versions(self) -> list[int]:
+        return sorted(self.needed or self.working or VERSIONS)
 
     def _missing(self) -> list[Unavailable]:
-        versions = self.needed or self.working or VERSIONS
-        reports = (self._reports[version] for version in sorted(versions))
+        reports = (self._reports[version] for version in self._versions())
         return [each for each in reports if isinstance(each, Unavailable)]

@@ -13,10 +13,10 @@ from speaker.status import RelayAddressStatus, RelayNeighbourStatus
 def of_shares(
     core: RelayCore, address: Address, cannot_spread: str
 ) -> tuple[dict[str, dict[str, float]], str]:
-    """An address's shares on each interface, and why it is not spread. `cannot_spread` is the kernel's reason."""
-    shares = core.shares(address)
-    if shares and cannot_spread:
+    """An address's shares on each interface, and why it is not spread. `cannot_spread` is the node's reason."""
+    if cannot_spread:
         return {}, cannot_spread
+    shares = core.shares(address)
     if core.lacks_map(address):
         why = f"the relay already has {MAX_MAPS} maps for other sets of nodes and weights"
         return shares, f"{why}, so the earlier shares stay" if shares else why

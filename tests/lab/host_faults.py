@@ -69,6 +69,13 @@ async def calico_in_ebpf_mode(lab):
         yield "node n2:", "Calico"
 
 
+@fault("SecondChoiceOff", slow=10)
+async def ipvs_interface(lab):
+    """Only the interface."""
+    async with link(lab, "n2", "kube-ipvs0", "vethipvs"):
+        yield "node n2:", "IPVS"
+
+
 @fault("StrictArpOff")
 async def ipvs_interface_without_strict_arp(lab):
     """Only the interface, with a ClusterIP."""

@@ -105,6 +105,22 @@ def connections_follow_the_weights():
 
 
 @case
+def a_node_with_the_interface_of_ipvs_spreads_nothing_but_keeps_connections():
+    net = Spreading(2)
+    a, b = net.nodes
+    net.spread(local({a: 1, b: 1}))
+    opened = net.open(20)
+    assert nodes_of(opened) == {a, b}
+    a.ip("link add kube-ipvs0 type bridge")
+    a.commit()
+    assert nodes_of(net.open(20)) == {a}
+    assert all_work(opened)
+    a.ip("link del kube-ipvs0")
+    a.commit()
+    assert nodes_of(net.open(20)) == {a, b}
+
+
+@case
 def planned_changes_break_nothing():
     net = Spreading(6)
     a, b, c, d, e, f = net.nodes

@@ -52,6 +52,7 @@ _CONFIG: Final = Subject.CONFIG
 _ALLOCATION: Final = Subject.ALLOCATION
 _ALL: Final = _SPEAKER | _CONFIG | _ALLOCATION
 NO_RELAY: Final = "without the relay a move resets connections and a failover takes longer"
+NO_SECOND_CHOICE: Final = "after a node's death some new connections fail for 40 to 50 s"
 _OF_NO_API: Final = ("SpeakerNotReady", "ControllerNotReady", "NoLeader")
 _OF_A_CUT: Final = ("TwoOwners", "AddressNotAnnounced", "AddressConflict")
 
@@ -114,6 +115,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "OtherProxy": Kind("note", ("RelayUnavailable",), subject=_RING, caveat=NO_RELAY),
     "RelayUnavailable": Kind("note", subject=_RING, caveat=NO_RELAY),
     "RelayOff": Kind("note", subject=_RING, caveat=NO_RELAY),
+    "SecondChoiceOff": Kind("note", subject=_RING, caveat=NO_SECOND_CHOICE),
     "AddressUnprotected": Kind("note", caveat=NO_RELAY),
     "SpeakerNotTolerated": Kind("note", subject=_RING),
     "ConfigUnused": Kind("note", subject=_CONFIG),

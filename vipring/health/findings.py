@@ -51,6 +51,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     speakers.check_links,
     speakers.check_ring,
     speakers.check_relay,
+    speakers.check_second_choice,
     protection.check_other_proxies,
     protection.check_protection,
     interfaces.check_interfaces,

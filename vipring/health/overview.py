@@ -10,7 +10,7 @@ import msgspec
 from speaker.status import ESTABLISHED, BfdFault, MemberStatus, Unready
 from vipring.health.addresses import AddressRow as AddressRow  # noqa: PLC0414 - a part of this document
 from vipring.health.addresses import address_rows
-from vipring.health.catalog import CATALOG, NO_RELAY, Finding
+from vipring.health.catalog import CATALOG, NO_RELAY, NO_SECOND_CHOICE, Finding
 from vipring.health.controllers import controller_conditions
 from vipring.health.findings import findings
 from vipring.health.snapshot import Snapshot
@@ -164,7 +164,7 @@ def _summary(
     if unknown := sum(each.state == "unknown" for each in addresses):
         figures += f", {counted(unknown, 'address')} not confirmed"
     # A single node has no moves.
-    beside = ("", NO_RELAY) if len(speakers) < 2 else ("",)
+    beside = ("", NO_RELAY, NO_SECOND_CHOICE) if len(speakers) < 2 else ("",)
     caveats = dict.fromkeys(text for each in found if (text := CATALOG[each.id].caveat) not in beside)
     if judged == "well" and caveats:
         return f"No fault is certain, but {', and '.join(caveats)}: {figures}."

@@ -4,10 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
+from typing import Final
 
 from cluster.text import few
-from speaker.status import RelayStatus, SpreadStatus
+from speaker.status import RelayPart, RelayStatus, SpreadStatus
 from vipring.tables import shares_line
+
+_PARTS: Final[dict[str, str]] = {
+    RelayPart.SECOND_CHANCE: "second chance",
+    RelayPart.SECOND_CHOICE: "second choice",
+}
 
 
 def spread_lines(spread: Mapping[str, Sequence[SpreadStatus]]) -> Iterator[str]:
@@ -31,9 +37,20 @@ def relay_lines(relays: Mapping[str, RelayStatus], viewer: str) -> Iterator[str]
             yield f"{node} is in maintenance; open TCP connections that it still carries: {relay.connections}"
 
 
+def state_line(relay: RelayStatus) -> str:
+    """The state with its reason. If a part is off, the state of each part instead."""
+    if all(each.on for each in relay.parts.values()):
+        return ": ".join(filter(None, (relay.state, relay.reason)))
+    alike: dict[str, list[str]] = {}
+    for part, each in relay.parts.items():
+        state = "on" if each.on else f"off, because {each.reason}"
+        alike.setdefault(state, []).append(_PARTS.get(part, part))
+    return "; ".join(f"{' and '.join(names)} {state}" for state, names in alike.items())
+
+
 def _view(node: str, relay: RelayStatus) -> Iterator[str]:
-    if relay.state != "active":
-        yield f"relay on {node}: {relay.state}{f': {relay.reason}' if relay.reason else ''}"
+    if relay.state != "active" or not all(each.on for each in relay.parts.values()):
+        yield f"relay on {node}: {state_line(relay)}"
     for each in relay.addresses:
         for interface, members in each.groups.items():
             detour = f", by way of {each.by_way_of[interface]}" if interface in each.by_way_of else ""

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from cluster.text import few
-from speaker.status import SpeakerStatus, Unready
+from speaker.status import RelayPart, SpeakerStatus, Unready
 from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.sentences import WITHOUT_RING, lost_everywhere, why_not_ready
 from vipring.health.snapshot import PodFacts, Snapshot, Speaker, seconds_between
@@ -311,4 +311,21 @@ def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
             f"open connections are reset when an address moves, because {why}",
             "meet the requirements in docs/relay.md, or set --relay=off",
             severity="warning" if any(relays[node].mode == "on" for node in nodes) else None,
+        )
+
+
+def check_second_choice(snapshot: Snapshot) -> Iterator[Finding]:
+    """Relays that keep open connections, but cannot avoid a dead node's Pods."""
+    parts = {
+        node: each.relay.parts.get(RelayPart.SECOND_CHOICE)
+        for node, each in snapshot.heard().items()
+        if each.relay is not None
+    }
+    for why, nodes in grouped((each.reason, node) for node, each in parts.items() if each and not each.on):
+        yield finding(
+            "SecondChoiceOff",
+            named("node", nodes),
+            f"the relay keeps open connections, but cannot avoid a dead node's Pods, because {why}",
+            "run kube-proxy in nftables or iptables mode",
+            nodes=nodes,
         )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from announcer.relay.messages import Reason
 from speaker.status import SpeakerStatus
 from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.inspection import Inspection
@@ -55,5 +56,7 @@ def _by_arp(snapshot: Snapshot) -> list[tuple[str, ...]]:
 
 def _knows(status: SpeakerStatus) -> bool:
     """An older speaker does not say it, but its relay works only beside kube-proxy's other modes."""
-    relays = status.relay is not None and status.relay.state == "active"
-    return status.responder.kernel_answers is not None or relays
+    relay = status.relay
+    relays = relay is not None and relay.state == "active"
+    ipvs = relay is not None and any(each.reason_code == Reason.IPVS for each in relay.parts.values())
+    return status.responder.kernel_answers is not None or (relays and not ipvs)

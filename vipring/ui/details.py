@@ -12,7 +12,7 @@ from vipring.health.announcements import announcement, metallb_nodes, routing
 from vipring.health.catalog import Finding
 from vipring.health.explanation import owner_lines, ranking, why, without_route
 from vipring.health.overview import AddressRow, Overview, SpeakerRow
-from vipring.health.relaylines import relay_lines, spread_lines
+from vipring.health.relaylines import relay_lines, spread_lines, state_line
 from vipring.health.snapshot import Snapshot
 from vipring.health.subjects import about_services
 
@@ -140,7 +140,7 @@ def of_node(row: SpeakerRow, snapshot: Snapshot, overview: Overview) -> Details:
         "In the ring": row.ring,
         "Monitored by": ", ".join(row.watchers),
         "Interfaces": ", ".join(status.responder.interfaces) if status is not None else "",
-        "Relay": ": ".join(filter(None, (relay.state, relay.reason))) if relay is not None else "",
+        "Relay": state_line(relay) if relay is not None else "",
     }
     owned = (
         (each.address, ", ".join(each.services), each.state)

@@ -10,6 +10,7 @@ from speaker.main import Speaker
 from speaker.options import SpeakerOptions
 from speaker.relay.availability import Availability
 from speaker.relay.draining import COUNT_S, Draining
+from speaker.status import RelayPart
 from tests.unit.speaker.builders import elect
 from tests.unit.speaker.test_said import Process
 
@@ -44,7 +45,29 @@ def test_each_reason_is_logged_once_until_it_changes(reason):
     assert found.reason.endswith(" (detail)")
     assert found.take_line() is None
     found.report(Available(4, "iptables-nft"))
-    assert found.take_line().fields == {"kubeProxy": "iptables-nft"}
+    assert found.take_line().fields == {"kubeProxy": "iptables-nft", **dict.fromkeys(RelayPart, "on")}
+
+
+@pytest.mark.parametrize(
+    ("report", "codes"),
+    [
+        (Available(4, "ipvs"), ["", Reason.IPVS, Reason.IPVS]),
+        (Available(4, "ipvs", "an error from before the change of mode"), ["", Reason.IPVS, Reason.IPVS]),
+        (Available(4, "nftables", "the module nft_hash is missing"), ["", "", Reason.KERNEL]),
+    ],
+)
+def test_each_part_is_reported_and_a_change_of_one_is_logged(report, codes):
+    found = Availability("auto")
+    found.report(Available(4, "nftables"))
+    assert found.parts == {}
+    found.report(Unavailable(6, Reason.NO_KUBE_PROXY))
+    assert [each.on for each in found.parts.values()] == [True] * 3
+    found.take_line()
+    found.report(report)
+    assert (found.state, found.reason_code) == ("active", "")
+    assert [(each.on, each.reason_code) for each in found.parts.values()] == [(not one, one) for one in codes]
+    assert found.take_line().fields["spreading"] == f"off: {found.cannot_spread(4)}"
+    assert found.take_line() is None
 
 
 @pytest.mark.parametrize(

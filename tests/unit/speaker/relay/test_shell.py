@@ -12,11 +12,13 @@ from announcer.relay.messages import Applied, Available, Commit, Connections, Co
 from announcer.relay.protocol import COMMANDS, EVENTS
 from election.order import Order
 from gossip.meta import Meta
-from speaker.announcer import Failed, KubeProxyFound, Loop
+from speaker.announcer import Failed, KubeProxyFound, Loop, NeighboursProven
 from speaker.decide.decider import Decider
 from speaker.readiness import sentence
 from speaker.relay import announcer
 from speaker.relay.announcer import COUNTERS_S, MAX_UNANSWERED, Relay
+from speaker.relay.core import RelayCore
+from speaker.relay.topology import Link
 from tests.unit.speaker.builders import elect, view
 from tests.unit.speaker.test_state import state
 
@@ -88,11 +90,26 @@ async def test_the_relay_is_prepared_only_when_its_whole_state_is_in_the_kernel(
 
 async def test_an_unavailable_relay_delays_nothing(monkeypatch):
     async with started(monkeypatch) as bench:
-        await bench.send(Unavailable(4, Reason.IPVS), Unavailable(6, Reason.IPVS))
+        await bench.send(Unavailable(4, Reason.LIBRARY_CRASHED), Unavailable(6, Reason.LIBRARY_CRASHED))
         assert bench.relay.is_prepared()
-        assert (
-            sentence(bench.relay.why_not_ready()) == "the relay is unavailable: kube-proxy runs in IPVS mode"
-        )
+        assert sentence(bench.relay.why_not_ready()) == "the relay is unavailable: libnftables crashed"
+
+
+async def test_in_ipvs_mode_the_speaker_is_ready_but_tells_the_ring_of_no_neighbour_to_spread_to(monkeypatch):
+    neighbour = bytes([198, 18, 0, 2])
+    monkeypatch.setattr(RelayCore, "proven", {Link(2, 4): {"n2": neighbour}})
+    async with started(monkeypatch) as bench:
+
+        def told():
+            return [each for each in bench.outputs if isinstance(each, NeighboursProven)]
+
+        await bench.send(Available(4, "ipvs"), Available(6, "ipvs"))
+        await bench.send(Applied((await bench.commit()).serial, 0.0))
+        assert (bench.relay.why_not_ready(), told()) == (None, [])
+        assert bench.relay._core._planner._second_chance_only == {4, 6}
+        await bench.send(Available(4, "nftables"))
+        await bench.send(Available(4, "ipvs"))
+        assert told() == [NeighboursProven(frozenset({neighbour})), NeighboursProven(frozenset())]
 
 
 async def test_behind_another_proxy_no_event_says_that_connections_have_ended(monkeypatch):

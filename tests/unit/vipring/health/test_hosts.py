@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from announcer.relay.messages import OTHER_PROXIES
-from speaker.status import ClaimStatus, Gap, RelayStatus, UnprotectedStatus
+from announcer.relay.messages import OTHER_PROXIES, Reason
+from speaker.status import ClaimStatus, Gap, RelayPartStatus, RelayStatus, UnprotectedStatus
 from tests.clusters import Cluster
 from tests.unit.vipring.health.test_findings import each_of, says, told
 from vipring.health.announcements import announcement
@@ -97,6 +97,18 @@ def test_strict_arp_is_checked_if_the_speakers_know(unchecked, answers, expected
     assert [
         each.id for each in findings(replace(known, inspection=Inspection(unchecked=unchecked)))
     ] == expected
+
+
+def test_an_active_relay_says_nothing_about_strict_arp_in_ipvs_mode():
+    relay = RelayStatus("auto", "active", parts={"secondChoice": RelayPartStatus(False, "why", Reason.IPVS)})
+    known = says(HEALTHY, *CLUSTER.nodes, relay=relay, responder=responder(kernel_answers=None))
+    found = findings(replace(known, inspection=Inspection()))
+    assert [each.id for each in found] == ["SecondChoiceOff", "NotChecked"]
+
+
+def test_an_earlier_speaker_in_ipvs_mode_has_no_relay():
+    relay = RelayStatus("auto", "unavailable", "why", reason_code=Reason.IPVS)
+    assert told(says(HEALTHY, OTHER, relay=relay)) == [("note", "RelayUnavailable", OTHER)]
 
 
 def test_a_missing_interface_explains_the_silent_owner():
