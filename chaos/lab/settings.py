@@ -53,8 +53,8 @@ class LabSettings(msgspec.Struct, frozen=True):
     kubernetes: Literal["embedded", "real"] = "embedded"
     """With "real", Kubernetes' own API server, controller manager and kube-proxy run. The lab still schedules and runs the Pods.
     `kubectl logs` and the embedded server's faults do not work then."""
-    proxy_mode: Literal["nftables", "iptables"] = "nftables"
-    """The mode of Kubernetes' own kube-proxy."""
+    proxy_mode: Literal["nftables", "iptables", "ipvs"] = "nftables"
+    """The mode of Kubernetes' own kube-proxy. The stand-in has no IPVS, so "ipvs" runs kube-proxy with either API server."""
     relay: bool = False
     """The embedded lab's stand-in for kube-proxy gives its table kube-proxy's name, so the speakers run their relay."""
     api_in_client: bool = True

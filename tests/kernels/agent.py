@@ -58,11 +58,13 @@ def main() -> None:
     assert os.getpid() == 1, "this runs only in a guest"
     start.spawn = forking.spawn
     gc.disable()
+    path = os.environ["PATH"]
     with open("/dev/ttyS1") as requests, open("/dev/ttyS1", "w") as answers:
         tty.setraw(requests)
         print(json.dumps(os.uname().release), file=answers, flush=True)
         for line in requests:
-            module, name = json.loads(line)
+            module, name, folders = json.loads(line)
+            os.environ["PATH"] = os.pathsep.join([*folders, path])
             print(json.dumps(run(importlib.import_module(module).CASES[name])), file=answers, flush=True)
 
 

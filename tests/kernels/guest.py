@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from types import ModuleType
 
+from chaos.lab.kubernetes.programs import program
 from chaos.lab.pods.images import compile_packages
 from tests.kernels.packages import run, tool, unpacked
 from tests.lab.relay_hosts import TEE
@@ -65,7 +66,9 @@ class Guest:
     def run(self, module: ModuleType, name: str) -> None:
         """Run one of the module's CASES in namespaces of its own, and fail with its output."""
         assert not self._waiting, "the guest is still busy with an earlier case"
-        print(json.dumps([module.__name__, name]), file=self._qemu.stdin, flush=True)
+        # The guest has neither this environment nor a network, so the module's PROGRAMS are found or built here.
+        folders = [str(program(each).parent) for each in getattr(module, "PROGRAMS", ())]
+        print(json.dumps([module.__name__, name, folders]), file=self._qemu.stdin, flush=True)
         status, output = self._answer()
         print(output)
         assert status == 0, f"{name} failed on Linux {self.release}:\n{output}"
@@ -84,7 +87,7 @@ def booted(kind: str) -> Iterator[Guest]:
     # The kernel passes an option that it does not know to process 1, as a variable.
     more = f" module_blacklist=nft_dup_ipv4,nft_dup_ipv6 {TEE}=kernel" if kind != version else ""
     assert platform.machine() == "x86_64", "the guests run this machine's programs, so it must be an amd64"
-    program, kernel = tool("qemu-system-x86_64"), unpacked(version)
+    emulator, kernel = tool("qemu-system-x86_64"), unpacked(version)
     # A guest would compile the source far more slowly, and at each boot.
     compile_packages()
     for folder in ("lab", "kernels"):
@@ -92,7 +95,7 @@ def booted(kind: str) -> Iterator[Guest]:
     with tempfile.TemporaryDirectory(prefix="vipring-guest-") as name:
         console = Path(name, "console")
         command = [
-            *("setpriv", "--pdeathsig", "KILL", program, *_QEMU),
+            *("setpriv", "--pdeathsig", "KILL", emulator, *_QEMU),
             *("-kernel", kernel / "vmlinuz", "-initrd", _initramfs(kernel, Path(name))),
             *("-append", _OPTIONS + more),
             *("-chardev", f"file,id=console,path={console},append=on", "-serial", "chardev:console"),

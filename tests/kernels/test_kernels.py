@@ -6,7 +6,7 @@ from functools import lru_cache
 
 import pytest
 
-from tests.kernels import differential_cases, link_cases, loading_cases, speaker_cases
+from tests.kernels import differential_cases, ipvs_cases, link_cases, loading_cases, speaker_cases
 from tests.kernels.guest import WITHOUT_DUP, Guest, booted
 from tests.kernels.packages import SUITES
 from tests.lab import (
@@ -32,6 +32,7 @@ MODULES = (
     relay_host_cases,
     spread_cases,
     speaker_cases,
+    ipvs_cases,
 )
 
 
@@ -45,7 +46,7 @@ CASES = [
     for module in MODULES
     for name in module.CASES
     # A whole speaker takes minutes.
-    if module is not speaker_cases or version == "6.1"
+    if module not in (speaker_cases, ipvs_cases) or version == "6.1"
 ]
 # 6.12 is nearest to the kernel of Talos. A group with TEE and dup needs a kernel that has both.
 CASES += [param("6.12", tee_cases, name) for name in tee_cases.MIXED]

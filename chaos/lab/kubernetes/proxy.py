@@ -48,6 +48,7 @@ def proxy_flags(mode: str) -> list[str]:
     """The flags of kube-proxy on any node of the lab."""
     return [
         f"--proxy-mode={mode}",
+        *(["--ipvs-strict-arp"] if mode == "ipvs" else []),
         "--detect-local-mode=NodeCIDR",
         # Zero leaves the kernel's settings alone. Some of them hold for the whole machine.
         "--conntrack-max-per-core=0",
@@ -75,6 +76,7 @@ async def _start(node: NodePlan, settings: AgentSettings, log: Path) -> subproce
         f"--kubeconfig={kubeconfig}",
         f"--hostname-override={node.name}",
         *proxy_flags(settings.lab.proxy_mode),
+        *(["--kube-api-content-type=application/json"] if settings.lab.kubernetes == "embedded" else []),
     ]
     with log.open("ab") as out:
         return subprocess.Popen(  # noqa: ASYNC220 - starting is short

@@ -79,7 +79,8 @@ class Agent:
         # A node that was off would give its Events the names of those before.
         self._rng = random.Random()
         self._workers: dict[str, PodWorker] = {}
-        self._proxy = KubeProxy() if settings.lab.kubernetes == "real" else None
+        real_proxy = settings.lab.kubernetes == "real" or settings.lab.proxy_mode == "ipvs"
+        self._proxy = KubeProxy() if real_proxy else None
         self._saying = False
         work = Path(f"/run/lab/{self._plan.name}")
         # A machine that was off has lost what was in its memory.
