@@ -322,10 +322,9 @@ def check_second_choice(snapshot: Snapshot) -> Iterator[Finding]:
         if each.relay is not None
     }
     for why, nodes in grouped((each.reason, node) for node, each in parts.items() if each and not each.on):
-        yield finding(
+        yield of_nodes(
             "SecondChoiceOff",
-            named("node", nodes),
+            nodes,
             f"the relay keeps open connections, but cannot avoid a dead node's Pods, because {why}",
             "run kube-proxy in nftables or iptables mode",
-            nodes=nodes,
         )
