@@ -150,7 +150,8 @@ class Speaker:
             announcers.append(
                 Layer2(node, ndp, decider, loop, version=6, frames_per_s=options.gratuitous_per_s)
             )
-        announcers += (self._bgp, Relay(options.relay, relay, decider, loop, self._events.record_on_node))
+        record, excluded = self._events.record_on_node, options.excluded_interfaces
+        announcers += (self._bgp, Relay(options.relay, relay, decider, loop, record, excluded=excluded))
         self._gate = StartGate()
         pods = SpeakerPods(own_address=ring.bind_address if ring is not None else "")
         reach = Reachability(ring.port if ring is not None else DEFAULT_RING_PORT)

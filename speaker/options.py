@@ -94,3 +94,5 @@ class SpeakerOptions:
     ready_without_bgp: bool = False
     relay: str = "auto"
     cordon_is_maintenance: bool = False
+    excluded_interfaces: tuple[str, ...] = ()
+    """The regular expressions of the ConfigMap `metallb-excludel2`. The relay expects no clients on those interfaces."""

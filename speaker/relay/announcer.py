@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final, assert_never
 
@@ -16,6 +16,7 @@ from typing_extensions import override
 from announcer.child.handle import Child, running
 from announcer.host import watch
 from announcer.host.rpfilter import strict_interfaces
+from announcer.layer2.segment.interfaces import compile_exclude
 from announcer.relay import messages
 from announcer.relay.messages import Command, Event, Reason
 from announcer.relay.probes import Probe, version_of
@@ -59,7 +60,10 @@ _POLL_S: Final = 0.005
 
 
 class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spreader):
-    """`mode` is the value of --relay. `child` is None without NET_ADMIN. `record` posts an Event on the Node."""
+    """`mode` is the value of --relay. `child` is None without NET_ADMIN. `record` posts an Event on the Node.
+
+    `excluded` are regular expressions for interfaces that are no second networks.
+    """
 
     def __init__(
         self,
@@ -68,7 +72,10 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         decider: DecisionView,
         loop: Loop,
         record: Callable[[str, str, str], bool],
+        *,
+        excluded: Sequence[str] = (),
     ) -> None:
+        self._excluded = compile_exclude(excluded)
         self._child = child
         self._decider = decider
         self._loop = loop
@@ -251,7 +258,9 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     def _segments_changed(self, found: Listing) -> None:
         self._segment_names = {each.name for each in found.segments}
         self._read_filters()
-        self._input(partial(self._core.set_segments, found.segments, interfaces=found.interfaces))
+        excluded, listed = self._excluded, found.interfaces.items()
+        interfaces = {index: name for index, name in listed if excluded is None or not excluded.search(name)}
+        self._input(partial(self._core.set_segments, found.segments, interfaces=interfaces))
 
     def _read_filters(self) -> None:
         self._input(partial(self._core.set_strict, strict_interfaces(self._segment_names)))

@@ -5,7 +5,7 @@ Each case needs namespaces of its own: `python -m tests.lab.second_network_cases
 
 import socket
 
-from announcer.relay.messages import NextHop, Segment
+from announcer.relay.messages import Applied, NextHop, Remove, Segment
 from announcer.relay.probes import Kind
 from tests.lab.relay_cases import BOTH, NEITHER, Cases, avoided, proofs
 from tests.lab.relay_hosts import (
@@ -119,6 +119,21 @@ def a_path_proof_sends_nothing_to_its_source():
     assert path_proofs(a, b) == BOTH
     assert b.nft("list chain inet watch made").count("packets 1 ") == 1
     assert b.nft("list chain inet watch sent").count("packets 0 ") == 2
+
+
+@case
+def a_path_proof_that_was_only_forwarded_gets_no_reply():
+    a, b = second_network(2).nodes
+    b.child.send(Remove(99))
+    b.event(Applied, serial=99)
+    replies = "icmp type echo-reply counter; icmpv6 type echo-reply counter;"
+    a.nft(f"""table inet watch {{
+        chain made {{ type filter hook output priority -300; {replies} }}
+        chain sent {{ type filter hook postrouting priority 0; {replies} }}
+    }}""")
+    assert path_proofs(a, b) == NEITHER
+    assert a.nft("list chain inet watch made").count("packets 1 ") == 2
+    assert a.nft("list chain inet watch sent").count("packets 0 ") == 2
 
 
 if __name__ == "__main__":

@@ -65,16 +65,19 @@ def speaker(argv: Sequence[str]) -> int:
     try:
         # Printing the help must not cost a program that calls this function its capability.
         launched = None if {"-h", "--help"} & set(argv) else _launch_relay()
-        responder, ndp = launch_both(excluded_interfaces())
+        excluded = excluded_interfaces()
+        responder, ndp = launch_both(excluded)
     except AnnouncerError as error:
         return fail("speaker", str(error), EXIT_FAILED)
+
+    from dataclasses import replace
 
     from announcer.relay.handle import attach
     from vipring.daemon.flags import FlagError, parse_process, parse_speaker, speaker_parser
 
     relay = attach(*launched) if launched is not None else None
     try:
-        options = parse_speaker(argv, os.environ)
+        options = replace(parse_speaker(argv, os.environ), excluded_interfaces=tuple(excluded or ()))
         process = parse_process(speaker_parser(), argv, os.environ)
         require_raw_sockets()
         responder.pace(options.gratuitous_per_s)

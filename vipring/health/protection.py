@@ -27,8 +27,8 @@ _TEXTS: Final[dict[str, tuple[str, str]]] = {
     ),
     Gap.PATH_FILTERED: (
         "packets of clients on {interfaces} are dropped when they reach {others} by way of {carriers}",
-        "loosen the reverse path filter of {carriers} there: sysctl net.ipv4.conf.all.rp_filter=2, and for IPv6 "
-        "firewalld's IPv6_rpfilter. Speakers before 0.3.0 drop them too",
+        "set rp_filter=2 on {carriers} there, and for IPv6 loosen firewalld's IPv6_rpfilter. "
+        "Speakers before 0.3.0 fail this probe too",
     ),
 }
 """The cause and the remedy."""

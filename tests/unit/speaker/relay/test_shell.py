@@ -10,6 +10,7 @@ from announcer.child.channel import Channel
 from announcer.relay.handle import attach
 from announcer.relay.messages import Applied, Available, Commit, Connections, Counters, Reason, Unavailable
 from announcer.relay.protocol import COMMANDS, EVENTS
+from announcer.relay.segments import Listing
 from election.order import Order
 from gossip.meta import Meta
 from speaker.announcer import Failed, KubeProxyFound, Loop, NeighboursProven
@@ -42,7 +43,7 @@ class Bench:
     def __init__(self, ours, theirs):
         self.outputs, self.decider = [], Decider(node="n1", order=Order.CURRENT)
         loop = Loop(put=lambda call: call(), emit=self.outputs.extend, record=lambda *_: True)
-        self.relay = Relay("on", attach(ours, 0), self.decider, loop, lambda *_: True)
+        self.relay = Relay("on", attach(ours, 0), self.decider, loop, lambda *_: True, excluded=["^vnet"])
         self.process = Channel(theirs, EVENTS, COMMANDS)
         elect(self.decider)
         self.relay.decided(self.decider.take(1.0))
@@ -86,6 +87,12 @@ async def test_the_relay_is_prepared_only_when_its_whole_state_is_in_the_kernel(
         assert not bench.relay.is_prepared()
         await bench.send(Applied(commit.serial, 0.0))
         assert (bench.relay.is_prepared(), bench.relay.why_not_ready()) == (True, None)
+
+
+async def test_an_excluded_interface_is_no_second_network(monkeypatch):
+    async with started(monkeypatch) as bench:
+        bench.relay._segments_changed(Listing([], frozenset(), {7: "vlan9", 8: "vnet0"}))
+        assert bench.relay._core._interfaces == {7: "vlan9"}
 
 
 async def test_an_unavailable_relay_delays_nothing(monkeypatch):
