@@ -1,4 +1,4 @@
-"""Settings of the fast lane, which finds a dead member in about `misses` times `pace_s`, whatever the ring's size."""
+"""The settings of the heartbeat failure detector. It finds a dead member in about `misses` times `pace_s`."""
 
 from dataclasses import dataclass
 from typing import Final
@@ -8,23 +8,21 @@ from gossip.errors import ConfigError
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FastLaneConfig:
-    """How fast and how sure. Members may differ in these; durations are seconds.
-
-    Raises:
-        ConfigError: a value out of its range, with the field and what is allowed.
-    """
+    """Members may differ in these. Durations are seconds. Raises ConfigError, naming the field and its range."""
 
     pace_s: float = 0.1
-    """Time between two questions to each watched member. It must exceed the round trip."""
+    """The time between two heartbeats to each watched member. It must exceed the round trip."""
     misses: int = 4
-    """Unanswered questions in a row before a member is accused, where the wire was asked too and was silent."""
+    """The consecutive misses before a member is accused, if an ARP or NDP probe got no reply either.
+
+    The default is measured: docs/figures/ring.md has the false deaths.
+    """
     misses_without_wire: int = 10
-    """The same where the application has no wire to ask."""
+    """The same if the member cannot be probed by ARP or NDP."""
     agreement: int = 2
-    """Members that must have tried the silent one themselves before it is declared dead; a lone survivor decides
-    alone."""
+    """How many members must have missed it themselves before it is declared dead. A lone survivor decides alone."""
     reclaim_s: float = 5.0
-    """Time after which a dead member of ours may come back at another address."""
+    """A margin: the time after which a dead vipring member may return at another address."""
 
     def __post_init__(self) -> None:
         for name, low, high in _RANGES:
@@ -38,7 +36,7 @@ class FastLaneConfig:
 
 
 MISSES_MAX: Final = 20
-"""Most misses that a member is ever granted; from there on ordinary probing is hardly slower."""
+"""The most misses that a member is granted. Beyond that, memberlist's own probes are hardly slower."""
 
 PACE_ALLOWED_S: Final = (0.02, 1.0)
 MISSES_ALLOWED: Final = (2, MISSES_MAX)

@@ -1,4 +1,4 @@
-"""Members in the order of the hashes of their names: who watches whom, known to all without a word."""
+"""Members in the order of their names' hashes. All members derive from it who watches whom."""
 
 import bisect
 import hashlib
@@ -16,7 +16,7 @@ def _place(name: str) -> _Place:
 
 
 def is_later(name: str, other: str) -> bool:
-    """Whether a name comes after another one in the order from the first to the last, not round the circle."""
+    """Whether a name comes after another, counted from the first hash and not round the circle."""
     return _place(name) > _place(other)
 
 
@@ -38,14 +38,14 @@ class Circle:
         return (name for _, name in self._order)
 
     def add(self, name: str) -> None:
-        """Take a name in, if it is not there."""
+        """Add a name, unless it is there."""
         if name not in self._names:
             self._names.add(name)
             self._neighbours.clear()
             bisect.insort(self._order, _place(name))
 
     def remove(self, name: str) -> None:
-        """Take a name out, if it is there."""
+        """Remove a name, if it is there."""
         if name in self._names:
             self._names.remove(name)
             self._neighbours.clear()
@@ -56,7 +56,7 @@ class Circle:
         return self._walk(bisect.bisect_right(self._order, _place(name)), 1, name)
 
     def next_after(self, name: str, count: int) -> frozenset[str]:
-        """The next so many names after this one; remembered until the circle changes, as it is asked at every ping."""
+        """The next `count` names. Every ping needs them, so they are cached until the circle changes."""
         known = self._neighbours.get((name, count))
         if known is None:
             known = self._neighbours[name, count] = frozenset(islice(self.after(name), count))

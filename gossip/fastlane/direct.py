@@ -1,4 +1,4 @@
-"""Messages that go straight to many members, without waiting for gossip to carry them."""
+"""Messages that go directly to many members, without waiting for gossip."""
 
 import heapq
 from collections.abc import Sequence
@@ -10,23 +10,17 @@ from gossip.timers import TimerKind
 from gossip.transmit import Transmitter
 
 _BATCH: Final = 64
-"""Datagrams composed at once; whatever else the node has to do comes between two batches."""
+"""The datagrams that are composed at once. The node's other work comes between two batches."""
 
 _PAUSE_S: Final = 0.005
-"""Between two batches."""
+"""A margin: the pause between two batches."""
 
 _AGAIN: Final = (0, 1, 4, 10)
-"""Paces after which a message is sent: no gossip brings it to those who lost it, and a burst of loss takes all of a moment."""
+"""A margin: the paces after which a message is sent. Gossip does not repeat it, and a loss burst may take several."""
 
 
 class Direct:
-    """Sends each message at once, and for those who lost it three times more within a second.
-
-    Args:
-        context: of the node.
-        transmitter: composes the datagrams.
-        pace_s: of the fast lane, seconds.
-    """
+    """Sends each message at once, and three more times within ten paces of `pace_s` seconds."""
 
     def __init__(self, context: Context, transmitter: Transmitter, pace_s: float) -> None:
         self._context = context
@@ -45,7 +39,7 @@ class Direct:
         self.due(now)
 
     def due(self, now: float) -> None:
-        """Send what is due, a batch of each message."""
+        """Send one batch of each message that is due."""
         jobs = self._jobs
         while jobs and jobs[0][0] <= now:
             _, _, message, members = heapq.heappop(jobs)

@@ -1,4 +1,4 @@
-"""Asking after the dead: whoever answers gets the whole table at once, and so a parted ring is one again."""
+"""Pings dead members. One that answers gets a state exchange at once, which merges the halves of a partitioned ring."""
 
 from collections import OrderedDict
 from typing import Final
@@ -16,15 +16,16 @@ from gossip.wire.messages import Ping, encode
 
 _OFTEN_S: Final = 0.25
 _OFTEN_FOR_S: Final = 600.0
+"""Margins: a dead member is pinged at the first interval for this long, and then at the second."""
 _SELDOM_S: Final = 2.0
 _SELDOM_FOR_S: Final = 86_400.0
-"""After a day a member that came back comes by joining."""
+"""A margin. A member that returns after a day must join by itself."""
 
 _MAX: Final = 256
-"""Dead members asked at once; the oldest are dropped first."""
+"""The most dead members that are pinged. The oldest are dropped first."""
 
 _SYNC_PAUSE_S: Final = 1.0
-"""Between two exchanges of state with the same member."""
+"""A margin: the least time between two state exchanges with one member."""
 
 
 class _Dead:
@@ -41,8 +42,7 @@ class _Dead:
 
 
 class Healing:
-    """Pings members that died (not those that left) every 250 ms for 10 minutes, then every 2 s for a day, or until it is
-    said not to come back."""
+    """Pings members that died, but not those that left, until they return or are given up."""
 
     def __init__(
         self,
@@ -56,7 +56,7 @@ class Healing:
         self._transmitter = transmitter
         self._membership = membership
         self._exchanges = exchanges
-        self._questions = questions
+        self._probes = questions
         self._dead: OrderedDict[str, _Dead] = OrderedDict()
 
     def __contains__(self, name: object) -> bool:
@@ -66,7 +66,7 @@ class Healing:
         return len(self._dead)
 
     def add(self, member: Member, now: float) -> None:
-        """Begin to ask after a member that has just died."""
+        """Begin to ping a member that has just died."""
         self._dead[member.name] = _Dead(member.endpoint, member.meta, now)
         self._dead.move_to_end(member.name)
         if len(self._dead) > _MAX:
@@ -74,23 +74,23 @@ class Healing:
         self.begin(now)
 
     def begin(self, now: float) -> None:
-        """Ask when the first one's turn is, if there is somebody to ask after."""
+        """Set the deadline of the next ping, if any member is dead."""
         if self._dead:
             soonest = min(dead.due for dead in self._dead.values())
             self._context.timers.set((TimerKind.HEAL, 0), max(now, soonest))
 
     def remove(self, name: str) -> tuple[float, bytes] | None:
-        """The member is back, or will not come: when it died and the meta it had, None if nobody asked after it."""
+        """Stop pinging a member. Returns when it died and its meta then, or None if it was not pinged."""
         dead = self._dead.pop(name, None)
         return None if dead is None else (dead.at, dead.meta)
 
     def taken(self, endpoint: Endpoint, by: str) -> None:
-        """A living member has this address, and would wonder for whom the pings are: nobody else is asked there."""
+        """A live member has this address now. Stop sending it the pings for other names."""
         for name in [name for name, dead in self._dead.items() if dead.endpoint == endpoint and name != by]:
             del self._dead[name]
 
     def due(self, now: float) -> None:
-        """Ping those whose turn it is."""
+        """Send the pings that are due."""
         for name in [name for name, dead in self._dead.items() if now - dead.at > _SELDOM_FOR_S]:
             del self._dead[name]
         me = self._membership.me
@@ -98,13 +98,13 @@ class Healing:
             if dead.due > now:
                 continue
             dead.due = now + (_OFTEN_S if now - dead.at < _OFTEN_FOR_S else _SELDOM_S)
-            sequence = self._questions.ask(name, Way.HEAL, now)
+            sequence = self._probes.ask(name, Way.HEAL, now)
             ping = Ping(sequence, name, me.addr, me.port, me.name)
             self._transmitter.send_alone(dead.endpoint, encode(ping))
         self.begin(now)
 
     def acked(self, name: str, now: float) -> None:
-        """The member lives: exchange state, so that each hears what the other holds of it and refutes."""
+        """The member is alive. Exchange state, so that each side learns of its own death and refutes it."""
         dead = self._dead.get(name)
         if dead is None or now - dead.synced_at < _SYNC_PAUSE_S:
             return

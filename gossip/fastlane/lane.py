@@ -1,10 +1,9 @@
-"""The fast lane: a dead member is found in about half a second, in a ring of three or of a thousand.
+"""The heartbeat failure detector. It finds a dead member in about half a second, at any size of ring.
 
-Each member is asked by the next three of ours in the order of the hashes of their names, ten times a second. What
-speaks against a silence being a death is looked for before anybody is accused: a relay, the wire, TCP, our own link,
-our own lateness, the member's past silences. Two that tried it themselves decide, and tell all others directly.
-Ordinary probing goes on underneath, so the lane can only be faster. Members without our Meta are not watched; they hear
-ordinary suspicions and decide by their own timers.
+Each member is watched by the next three vipring members, in the order of their names' hashes. Before a watcher accuses
+a member, it looks for other causes of the silence. When two watchers agree, they notify all members directly.
+
+memberlist's probes go on underneath. Members without vipring's meta are not watched, and decide by their own timers.
 """
 
 from itertools import islice
@@ -33,26 +32,25 @@ _WATCHERS: Final = 3
 _RELAYS: Final = 2
 
 _BEYOND: Final = 2
-"""Further members asked at each of a member's first two misses: when half a rack dies, nobody waits in line."""
+"""Further members to watch at each of a member's first two misses. So half a rack that dies is found at once."""
 
-_ASKED_AFTER: Final = 5 * MISSES_MAX
-"""Misses up to which the wire, relays and the application are asked: more than are ever needed, since without their answers our own
-link remains unproven."""
+_PROBED_MISSES: Final = 5 * MISSES_MAX
+"""Derived: the misses up to which relays and the wire are asked. It exceeds the most that a verdict can need."""
 
 _EXTRA_MAX: Final = 32
-"""Members asked at once beyond those this node watches."""
+"""The most members that are watched at once, beside this node's own three."""
 
-_FRESH: Final = 3
-"""Paces for which a sign of life counts: for being asked to agree, and as proof of our own link."""
+_FRESH_PACES: Final = 3
+"""A margin, in paces. A sign of life counts this long: to be asked for agreement, and to prove this node's link."""
 
-_WORD: Final = 5
-"""Paces for which an accusation by another member counts; it repeats it every pace."""
+_ACCUSATION_PACES: Final = 5
+"""A margin, in paces. Another watcher's accusation counts this long. That watcher repeats it every pace."""
 
-_PASTS_MAX: Final = 256
+_SILENCES_MAX: Final = 256
 
 
 class FastLane:
-    """Watching, accusing and declaring dead, for one node."""
+    """One node's part: it watches members, accuses them, and declares them dead."""
 
     def __init__(
         self,
@@ -68,7 +66,7 @@ class FastLane:
         self._membership = membership
         self._exchanges = exchanges
         self._me = membership.me
-        self._questions = PendingProbes(context)
+        self._probes = PendingProbes(context)
         self._circle = Circle()
         self._circle.add(self._me.name)
         self._plain = Circle()
@@ -76,34 +74,34 @@ class FastLane:
         self._targets: frozenset[str] = frozenset()
         self._chosen = True
         self._watches: dict[str, Watch] = {}
-        self._pasts: dict[str, Silences] = {}
+        self._silences: dict[str, Silences] = {}
         self._heard: dict[str, float] = {}
         self._last_ack: tuple[str, float] = ("", float("-inf"))
         self._other_ack: tuple[str, float] = ("", float("-inf"))
         self._wire_proof = float("-inf")
         self._has_wire = False
-        """Whether the application has ever said what came of a question on the wire."""
+        """Whether the application has ever reported the result of an ARP or NDP probe."""
         self._renewed_at = float("-inf")
         self._rhythm = Rhythm(config.pace_s, context.rng)
         self._lateness = Lateness(config.pace_s)
         self._direct = Direct(context, transmitter, config.pace_s)
-        self._healing = Healing(context, transmitter, membership, exchanges, self._questions)
+        self._healing = Healing(context, transmitter, membership, exchanges, self._probes)
 
     def sizes(self) -> dict[str, int]:
-        """What is held of the lane, by what it counts."""
+        """The size of each collection, for the simulator's leak check."""
         return {
             "watches": len(self._watches),
-            "open questions": len(self._questions),
-            "silences": len(self._pasts),
+            "open questions": len(self._probes),
+            "silences": len(self._silences),
             "members heard": len(self._heard),
             "members asked after": len(self._healing),
             "direct messages": len(self._direct),
         }
 
-    # What the node tells
+    # Input from the node
 
     def changed(self, member: Member, now: float) -> None:
-        """A member came, went, or has another state, meta or address."""
+        """A member joined, left, or has another state, meta or address."""
         name = member.name
         if member is self._me:
             return
@@ -129,7 +127,7 @@ class FastLane:
             watched = self._watches.pop(name, None) is not None
         if member.state is not MemberState.DEAD:
             self._healing.remove(name)
-        elif watched or self._asks_after(name):
+        elif watched or self._pings_dead(name):
             self._healing.add(member, now)
 
     def _begin(self, now: float) -> None:
@@ -142,14 +140,14 @@ class FastLane:
         return self._rhythm.nearest(at, within_s)
 
     def come_back(self, now: float) -> None:
-        """This node is a member again: watch and heal from now on. Questions from before the goodbye prove nothing."""
+        """This node is a member again after a leave. Probes from before that prove nothing."""
         self._watches.clear()
         self._chosen = False
         self._begin(now)
         self._healing.begin(now)
 
     def fire(self, kind: TimerKind, due: float, now: float) -> None:
-        """A deadline of the lane has come."""
+        """One of the detector's deadlines has come."""
         if kind is TimerKind.FAST_TICK:
             self._tick(due, now)
         elif kind is TimerKind.DIRECT:
@@ -158,7 +156,7 @@ class FastLane:
             self._healing.due(now)
 
     def _tick(self, due: float, now: float) -> None:
-        """A pace is over: see who did not answer, and ask again."""
+        """A pace is over. Count the misses, and send the next heartbeats."""
         if self._membership.leaving:
             return
         pace = self._config.pace_s
@@ -172,16 +170,16 @@ class FastLane:
             self._ask(watch, now)
             if watch.misses:
                 self._judge(watch, now)
-        # A verdict of this very tick may have ended the last watch; others are chosen at the next.
+        # A verdict in this tick may have ended the last watch. The next tick chooses others.
         if self._watches or not self._chosen:
             self._context.timers.set((TimerKind.FAST_TICK, 0), self._rhythm.ticked(now))
 
     def acked(self, sequence: int, now: float) -> bool:
-        """An ack came; False if it answers no question of the lane."""
-        question = self._questions.answer(sequence)
-        if question is None:
+        """An ack has arrived. False if it answers no probe of the detector."""
+        probe = self._probes.answer(sequence)
+        if probe is None:
             return False
-        name, way = question
+        name, way = probe
         if way is Way.HEAL:
             self._healing.acked(name, now)
             return True
@@ -193,26 +191,27 @@ class FastLane:
         return True
 
     def tcp_answered(self, sequence: int) -> bool:
-        """A ping was answered by TCP; False if it is no question of the lane."""
-        question = self._questions.answer(sequence)
-        if question is None:
+        """A ping was answered over TCP. False if it is no probe of the detector."""
+        probe = self._probes.answer(sequence)
+        if probe is None:
             return False
-        watch = self._watches.get(question[0])
+        watch = self._watches.get(probe[0])
         if watch is not None:
             self._vouch(watch)
         return True
 
     def probed(self, name: str, now: float, *, direct: bool) -> None:
-        """An ordinary probe of a member was answered: by itself, which is as good as an answer to a question of the lane,
-        or perhaps by a relay, which vouches for it. The latter says nothing of the way between the two, so it is not heard
-        by that, nor is our own link proven: it is no more than what the lane's own relays say."""
+        """One of memberlist's probes was answered.
+
+        A direct answer counts like that to a heartbeat. A relayed one only resets the misses, and proves no link.
+        """
         if direct:
             self._answered(name, now)
         elif (watch := self._watches.get(name)) is not None:
             self._vouch(watch)
 
     def _answered(self, name: str, now: float) -> None:
-        """A member answered a question of ours itself, so it lives, and our own link works both ways."""
+        """A member has answered this node directly. So it is alive, and this node's link works both ways."""
         if self._last_ack[0] != name:
             self._other_ack = self._last_ack
         self._last_ack = name, now
@@ -222,29 +221,28 @@ class FastLane:
             return
         silence = watch.answered(now)
         if silence is not None:
-            self._past(name, now).ended(max(1, int(silence / self._config.pace_s)), now)
+            self._silences_of(name, now).ended(max(1, int(silence / self._config.pace_s)), now)
         if name not in self._targets:
             del self._watches[name]
 
     def asked(self, name: str, now: float) -> None:
-        """A member that watches this one has asked it."""
+        """A watcher of this node has sent a heartbeat."""
         self.heard(name, now)
-        # Only those later in the order are followed, and so nobody follows himself by way of others: members that chase
-        # each other round the circle may never meet.
+        # Only later members are followed. Members that followed each other in a circle might never tick together.
         due = self._rhythm.met(now) if is_later(name, self._me.name) else None
         if due is None or (TimerKind.FAST_TICK, 0) not in self._context.timers:
             return
-        # A question has its whole pace to be answered; the answer may wait in the socket behind this ping.
+        # A heartbeat has its whole pace to be answered. The answer may wait in the socket, behind this ping.
         if not any(watch.unanswered for watch in self._watches.values()):
             self._tick(due, now)
 
     def heard(self, name: str, now: float) -> None:
-        """A member answered, or asked us something."""
+        """A member has answered or pinged this node."""
         if name in self._circle:
             self._heard[name] = now
 
     def watchers(self, name: str) -> tuple[str, ...]:
-        """Who watches a member of ours, the next one after it first; empty for any other."""
+        """The watchers of a vipring member, the nearest first. Empty for any other member."""
         if name not in self._circle:
             return ()
         return tuple(islice(self._circle.after(name), _WATCHERS))
@@ -254,12 +252,12 @@ class FastLane:
         return {name: each.doubted_at for name, each in self._watches.items() if each.doubted_at is not None}
 
     def watched_by(self, name: str) -> bool:
-        """Whether this member's pings come at the lane's pace."""
+        """Whether this member is a watcher of this node."""
         return name in self._circle.next_after(self._me.name, _WATCHERS)
 
     def accused(self, message: Suspect, source: Endpoint, now: float) -> None:
-        """Somebody asks us to agree. Counts only from an accuser of ours itself."""
-        accuser = self._of_ours(message.accuser, source)
+        """Another watcher asks for agreement. That counts only if it comes directly from a vipring member."""
+        accuser = self._sender(message.accuser, source)
         if accuser is None or message.node == self._me.name:
             return
         gone = self._membership.gone(message.node, message.incarnation)
@@ -273,14 +271,16 @@ class FastLane:
         watch = self._watch(member.name, now)
         if watch is not None:
             watch.accusers[accuser.name] = now
-            # Our own accusation may be old by now, and our link gone since. The next tick looks again.
+            # This node's accusation may be old, and its link may have failed since. The next tick checks again.
             if watch.accused and self._link_proven(watch, now):
                 self._conclude(watch, self._jury(watch.name, now), now)
 
     def trusts(self, verdict: Dead, now: float) -> bool:
-        """Whether a death is more than hearsay. Who was cut off found everybody silent, and goes on saying so when it is back: a
-        verdict of the lane counts only from one that lives here, an ordinary one about a member of ours only where that was
-        suspected before and is silent here too."""
+        """Whether to accept a death, and not take it as a mere suspicion.
+
+        A node that was isolated found everyone silent, and still reports that when it is back. So a fast verdict counts only
+        from a live member. memberlist's verdict on a vipring member counts only if that is suspected and silent here too.
+        """
         if verdict.node in (self._me.name, verdict.accuser):
             return True
         if verdict.fast:
@@ -291,10 +291,11 @@ class FastLane:
         return suspected and not self._is_fresh(verdict.node, now)
 
     def renewed(self, now: float) -> bool:
-        """This node is new in the ring, was accused, or has another meta, and so a higher incarnation. If the ring has others of ours,
-        every member is told at once, plain ones too: gossip may miss one, which would hear of it at an exchange of state only, half a
-        minute later; a plain member may have given us up by then. False where that has to wait: nobody is there, this node has said
-        goodbye, or it did so within the last pace (an accuser cannot make us shout)."""
+        """This node has a higher incarnation: it has joined, refuted an accusation, or changed its meta.
+
+        If the ring has other vipring members, all members are notified directly. Gossip may miss one, which would learn it only
+        half a minute later. Returns False if that must wait. It happens at most once a pace, so accusations cannot cause a flood.
+        """
         early = now - self._renewed_at < self._config.pace_s
         if len(self._circle) == 1 or self._membership.leaving or early:
             return False
@@ -305,7 +306,7 @@ class FastLane:
         return True
 
     def wire_evidence(self, name: str, answer: WireAnswer, *, own_link_proven: bool, now: float) -> None:
-        """The application asked on the wire."""
+        """The application has probed a member by ARP or NDP."""
         self._has_wire = True
         if own_link_proven:
             self._wire_proof = now
@@ -317,19 +318,19 @@ class FastLane:
             self._vouch(watch)
 
     def give_up(self, name: str) -> None:
-        """A member that died will not come back."""
+        """A dead member will not come back."""
         self._healing.remove(name)
 
     # Watching
 
     def _choose(self) -> None:
-        """Watch the three before us; whoever is beyond them and has answered need not be asked any more."""
+        """Watch the three members before this node. Stop watching any other that has answered."""
         if self._chosen:
             return
         self._chosen = True
         before = list(islice(self._circle.before(self._me.name), _WATCHERS))
         self._targets = frozenset(before)
-        # In their own order: that of a set differs from run to run, and a simulation has to replay from its seed.
+        # Not in the set's order, which differs from run to run. A simulation must replay from its seed.
         for name in before:
             self._watches.setdefault(name, Watch(name))
         for name in [name for name, watch in self._watches.items() if not watch.unanswered]:
@@ -337,7 +338,7 @@ class FastLane:
                 del self._watches[name]
 
     def _watch(self, name: str, now: float) -> Watch | None:
-        """The watch of a member, begun at once if there is none and not too many are."""
+        """The watch of a member. A new one begins at once, unless there are too many."""
         watch = self._watches.get(name)
         if watch is None and len(self._watches) < _WATCHERS + _EXTRA_MAX:
             watch = self._watches[name] = Watch(name)
@@ -351,7 +352,7 @@ class FastLane:
         watch.asked_at = now
         ping = self._ping(member, Way.DIRECT, now)
         if watch.accused:
-            # The accused learns of it with the question, and so refutes as soon as it can.
+            # The accusation goes with the ping, so that the member can refute it at once.
             accusation = Suspect(member.incarnation, member.name, self._me.name)
             self._transmitter.send_together(member, [encode(ping), encode(accusation)])
         else:
@@ -359,13 +360,13 @@ class FastLane:
 
     def _ping(self, member: Member, way: Way, now: float) -> Ping:
         me = self._me
-        return Ping(self._questions.ask(member.name, way, now), member.name, me.addr, me.port, me.name)
+        return Ping(self._probes.ask(member.name, way, now), member.name, me.addr, me.port, me.name)
 
     def _miss(self, watch: Watch, now: float) -> None:
         if not watch.doubtful:
             self._context.counters.doubts += 1
         watch.missed(now, proven=self._proven_since(watch, watch.asked_at))
-        if watch.misses > _ASKED_AFTER:
+        if watch.misses > _PROBED_MISSES:
             return
         member = self._membership.members[watch.name]
         if watch.misses <= 2:
@@ -379,7 +380,7 @@ class FastLane:
         self._context.emit(MemberDoubtful(member.view(), watch.misses, heard_at, self._delays(watch, now)))
 
     def _reach_beyond(self, now: float) -> None:
-        """Begin with the next members beyond those already asked."""
+        """Begin to watch the next members before those that are watched already."""
         begun = 0
         for name in self._circle.before(self._me.name):
             if name not in self._watches:
@@ -399,13 +400,13 @@ class FastLane:
             ),
         )
         for relay in relays:
-            sequence = self._questions.ask(member.name, Way.BY_RELAY, now)
+            sequence = self._probes.ask(member.name, Way.BY_RELAY, now)
             request = IndirectPing(
                 sequence, member.addr, member.port, member.name, False, me.addr, me.port, me.name
             )
             self._transmitter.send_alone(relay.endpoint, encode(request))
             if relay.name not in self._watches:
-                # Where all that are watched are silent, only this answer can prove our own link in time.
+                # If all watched members are silent, only this answer can prove this node's link in time.
                 self._transmitter.send_alone(relay.endpoint, encode(self._ping(relay, Way.DIRECT, now)))
 
     def _vouch(self, watch: Watch) -> None:
@@ -418,7 +419,7 @@ class FastLane:
     # Judging
 
     def _judge(self, watch: Watch, now: float) -> None:
-        """Accuse a member that was silent for long enough, and declare it dead where others agree."""
+        """Accuse a member that has been silent for long enough, and declare it dead if others agree."""
         needed = self._needed(watch, now)
         if watch.misses < needed:
             return
@@ -433,16 +434,16 @@ class FastLane:
             watch.accused = True
             self._membership.suspect(accusation, now)
         jury = self._jury(watch.name, now)
-        question = encode(Suspect(member.incarnation, member.name, self._me.name, fast=True))
+        request = encode(Suspect(member.incarnation, member.name, self._me.name, fast=True))
         for other in jury:
-            self._transmitter.send_together(other, [question])
+            self._transmitter.send_together(other, [request])
         self._conclude(watch, jury, now)
 
     def _needed(self, watch: Watch, now: float) -> int:
-        """Misses in a row after which the member is accused."""
+        """The consecutive misses after which the member is accused."""
         config = self._config
         base = config.misses if watch.wire is WireAnswer.SILENT else config.misses_without_wire
-        past = self._pasts.get(watch.name)
+        past = self._silences.get(watch.name)
         longest = past.longest(now) if past is not None else 0
         return min(MISSES_MAX, max(base, 2 * longest)) * self._lateness.stretch
 
@@ -450,7 +451,7 @@ class FastLane:
         """What keeps `_judge` from accusing a member that has missed the usual number of answers."""
         if watch.misses < self._config.misses or watch.accused:
             return ()
-        past = self._pasts.get(watch.name)
+        past = self._silences.get(watch.name)
         delays = {
             "recentSilence": past is not None and 2 * past.longest(now) > self._config.misses,
             "lateWatcher": self._lateness.stretch > 1,
@@ -460,28 +461,29 @@ class FastLane:
         return tuple(code for code, applies in delays.items() if applies)
 
     def _link_proven(self, watch: Watch, now: float) -> bool:
-        """Whether our link is proven since the doubt began, and just lately."""
+        """Whether this node's link was proven recently, and after the doubt began."""
         assert watch.doubted_at is not None
-        return self._proven_since(watch, max(watch.doubted_at, now - _FRESH * self._config.pace_s))
+        return self._proven_since(watch, max(watch.doubted_at, now - _FRESH_PACES * self._config.pace_s))
 
     def _proven_since(self, watch: Watch, since: float) -> bool:
-        """Whether somebody else than the watched member answered us since then; or nobody else is there who could, by any way, and
-        to wait for a proof would be to wait for ever."""
+        """Whether someone other than the watched member has answered since then. True too if nobody exists who could."""
         if not self._has_wire and not self._has_third(watch.name):
             return True
         ack = self._other_ack if self._last_ack[0] == watch.name else self._last_ack
         return ack[1] >= since or self._wire_proof >= since
 
     def _has_third(self, name: str) -> bool:
-        """Whether the ring has a member, of ours or not, beside this node and that one; or had one that died, since who finds
-        one after the other silent has more reason to doubt its own link."""
+        """Whether the ring has a member beside this node and that one.
+
+        A dead one counts too: a node that finds one member after another silent has reason to doubt its own link.
+        """
         return len(self._healing) > 0 or any(
             member.state.present and member.name != name and member is not self._me
             for member in self._membership.members.values()
         )
 
     def _jury(self, name: str, now: float) -> list[Member]:
-        """The next members after this one that were heard just lately; silent ones have no say."""
+        """The members to ask for agreement: the next ones after this member that were heard recently."""
         jury: list[Member] = []
         for other in self._circle.after(name):
             if other != self._me.name and self._is_fresh(other, now):
@@ -491,19 +493,19 @@ class FastLane:
         return jury
 
     def _is_fresh(self, name: str, now: float) -> bool:
-        """Whether a member was heard just lately."""
-        return now - self._heard.get(name, float("-inf")) <= _FRESH * self._config.pace_s
+        """Whether a member was heard recently."""
+        return now - self._heard.get(name, float("-inf")) <= _FRESH_PACES * self._config.pace_s
 
     def _conclude(self, watch: Watch, jury: list[Member], now: float) -> None:
-        horizon = now - _WORD * self._config.pace_s
+        horizon = now - _ACCUSATION_PACES * self._config.pace_s
         agreeing = 1 + sum(at >= horizon for at in watch.accusers.values())
         if agreeing < min(self._config.agreement, 1 + len(jury)):
             return
         member = self._membership.members[watch.name]
         self._context.counters.verdicts += 1
         verdict = Dead(member.incarnation, member.name, self._me.name, fast=True)
-        # The dead is told as well: if it lives after all, it refutes. Its watchers, who come to this together, begin at
-        # different places of the circle.
+        # The dead member is notified too, so that it can refute a wrong verdict.
+        # Its watchers decide at the same moment, so each begins at another place in the circle.
         recipients = self._others()
         watchers = self.watchers(watch.name)
         if self._me.name in watchers:
@@ -518,32 +520,34 @@ class FastLane:
         members = self._membership.members
         return [members[name] for name in self._circle if name != self._me.name]
 
-    def _of_ours(self, name: str, source: Endpoint) -> Member | None:
-        """A member of ours, if the packet came from its own address."""
+    def _sender(self, name: str, source: Endpoint) -> Member | None:
+        """The vipring member of this name, if the packet came from its address."""
         member = self._membership.members.get(name)
         if member is None or name not in self._circle or member.endpoint.host != source.host:
             return None
         return member
 
-    def _asks_after(self, name: str) -> bool:
-        """Whether this node is one of those that ask after a member that died, of ours or not: the next three of ours, or
-        where nobody else is known for ours, of all. So few ask the same one, however large the ring is."""
+    def _pings_dead(self, name: str) -> bool:
+        """Whether this node is one of the three that keep pinging this dead member.
+
+        They are the next vipring members. A node that knows no other vipring member counts all members.
+        """
         circle = self._circle if len(self._circle) > 1 else self._plain
         return self._me.name in islice(circle.after(name), _WATCHERS)
 
-    def _past(self, name: str, now: float) -> Silences:
-        if name not in self._pasts and len(self._pasts) >= _PASTS_MAX:
-            self._pasts = {name: past for name, past in self._pasts.items() if past.longest(now)}
-        return self._pasts.setdefault(name, Silences())
+    def _silences_of(self, name: str, now: float) -> Silences:
+        if name not in self._silences and len(self._silences) >= _SILENCES_MAX:
+            self._silences = {name: past for name, past in self._silences.items() if past.longest(now)}
+        return self._silences.setdefault(name, Silences())
 
     def _returned(self, member: Member, now: float) -> None:
-        """A member that we asked after lives. Where it did not start anew, the verdict was wrong."""
+        """A member that was declared dead is alive. Unless it has restarted, the verdict was wrong."""
         dead = self._healing.remove(member.name)
         if dead is None:
             return
         before, after = Meta.decode(dead[1]), Meta.decode(member.meta)
-        # One that was not ours when it died is another program now.
+        # If it was no vipring member when it died, it is another program now.
         restarted = before is None or (after is not None and before.instance != after.instance)
         if not restarted:
             self._context.counters.false_deaths += 1
-            self._past(member.name, now).refuted(now)
+            self._silences_of(member.name, now).refuted(now)

@@ -8,47 +8,47 @@ import msgspec
 from gossip.context import Context
 
 _LIFETIME_S: Final = 3.0
-"""How long an answer is still taken."""
+"""A margin: how long an answer is accepted. It exceeds the 2 s that a silence may last."""
 
 
 class Way(Enum):
-    """By which way a member was asked."""
+    """How a member was pinged."""
 
     DIRECT = auto()
     BY_RELAY = auto()
     BY_TCP = auto()
     HEAL = auto()
-    """The member is held dead."""
+    """The member is considered dead."""
 
 
-class _Question(msgspec.Struct, frozen=True, gc=False):
+class _Probe(msgspec.Struct, frozen=True, gc=False):
     name: str
     way: Way
     at: float
 
 
 class PendingProbes:
-    """Sequence numbers of unanswered pings, each with the member that it asks."""
+    """The sequence numbers of unanswered pings, each with its member."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._open: dict[int, _Question] = {}
+        self._open: dict[int, _Probe] = {}
 
     def __len__(self) -> int:
         return len(self._open)
 
     def ask(self, name: str, way: Way, now: float) -> int:
-        """The number for a ping to a member."""
+        """The sequence number for a ping to a member."""
         while self._open:
             oldest = next(iter(self._open))
             if now - self._open[oldest].at < _LIFETIME_S:
                 break
             del self._open[oldest]
         sequence = self._context.next_sequence()
-        self._open[sequence] = _Question(name, way, now)
+        self._open[sequence] = _Probe(name, way, now)
         return sequence
 
     def answer(self, sequence: int) -> tuple[str, Way] | None:
-        """Who was asked with this number and how, None if it is no open question; an answer counts once."""
-        question = self._open.pop(sequence, None)
-        return None if question is None else (question.name, question.way)
+        """The member that was pinged with this number, and how. None if no such ping is pending. An answer counts once."""
+        probe = self._open.pop(sequence, None)
+        return None if probe is None else (probe.name, probe.way)

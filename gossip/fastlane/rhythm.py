@@ -1,8 +1,7 @@
-"""When a member's ticks come: at the lane's pace, and together with those of the members that watch it.
+"""When a member's ticks come: once a pace, and together with those of its watchers.
 
-To be woken costs a process more than what it does then. Where members tick when they like, nearly each of three pings and
-three acks in a pace is a wake of its own; where those that talk to each other tick together, all of it comes in a few
-(docs/decisions/007-woken-together.md).
+Waking a process costs more than handling a heartbeat. Members that tick together get all pings and acks of a pace in
+a few wake-ups (docs/decisions/007-woken-together.md).
 """
 
 import math
@@ -10,26 +9,20 @@ import random
 from typing import Final
 
 _PULL: Final = 0.2
-"""Part of the time between a followed member's ping and the nearest own tick by which the next tick moves towards it."""
+"""A margin. The next tick moves by this share of the distance to a followed member's ping."""
 
-_CHANCE: Final = 0.005
-"""Part of a pace by which a tick is moved by chance at most: what else comes ten times a second must not always meet it."""
+_JITTER: Final = 0.005
+"""A margin: the most jitter, as a share of a pace. It keeps a tick from always meeting another periodic event."""
 
-_SWAY: Final = 0.1
-"""Part of a pace by which pings move the next deadline at most, whatever they say: nobody can make a member hurry or fall
-asleep."""
+_MOST_SHIFT: Final = 0.1
+"""A margin: the most that pings move a deadline, as a share of a pace. So no peer can hurry or delay this node."""
 
 _EARLY: Final = 0.05
-"""Part of a pace by which a tick may come before its deadline, where the process is awake anyway."""
+"""A margin: how early a tick may come if the process is awake anyway, as a share of a pace."""
 
 
 class Rhythm:
-    """Deadlines of one member's ticks; times are monotonic seconds.
-
-    Args:
-        pace_s: time between two ticks.
-        rng: for the first one, and for chance.
-    """
+    """The deadlines of one member's ticks, in monotonic seconds. `rng` gives the first deadline and the jitter."""
 
     __slots__ = ("_due", "_pace_s", "_rng", "_shift_s", "_ticked_at")
 
@@ -45,24 +38,23 @@ class Rhythm:
         return self._due
 
     def ticked(self, now: float) -> float:
-        """A tick was done; the deadline of the next one. A late one does not delay those that follow it."""
-        pace, most = self._pace_s, _SWAY * self._pace_s
-        shift = self._shift_s + pace * _CHANCE * (2 * self._rng.random() - 1)
+        """A tick is done. Returns the next deadline. A late tick does not delay the following ones."""
+        pace, most = self._pace_s, _MOST_SHIFT * self._pace_s
+        shift = self._shift_s + pace * _JITTER * (2 * self._rng.random() - 1)
         self._shift_s = 0.0
         self._ticked_at = now
         self._due = max(self._due + pace + min(most, max(-most, shift)), now + pace / 2)
         return self._due
 
     def nearest(self, at: float, within_s: float) -> float:
-        """The moment next to this one at which a tick is to be expected; the same one where that is farther away."""
+        """The expected tick nearest to `at`, or `at` itself if none is within `within_s`."""
         if math.isinf(self._due):
             return at
         tick = self._due + round((at - self._due) / self._pace_s) * self._pace_s
         return tick if abs(tick - at) <= within_s else at
 
     def met(self, now: float) -> float | None:
-        """The ping of a followed member came, so it has just ticked. The deadline, if it is so near that the tick may be
-        done now; else None."""
+        """A followed member's ping has arrived. Returns the deadline if that is near enough to tick now."""
         since, until = now - self._ticked_at, self._due - now
         if until <= 0.0:
             return None

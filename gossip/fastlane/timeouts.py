@@ -4,17 +4,18 @@ from collections import deque
 from typing import Final
 
 _MEMORY_S: Final = 600.0
-"""How long a silence that ended alive is remembered."""
+"""A margin: how long a silence from which a member recovered is remembered."""
 
 _LONGEST: Final = 10
-"""Paces that one silence counts at most, so that one long stall does not disarm the lane."""
+"""The most paces that one silence counts. Derived: twice this is the most misses that a member is granted."""
 
 _SCORE_MAX: Final = 3
-_CALM_TICKS: Final = 10
+_PUNCTUAL_TICKS: Final = 10
+"""A margin: so many punctual ticks lower the score by one."""
 
 
 class Silences:
-    """The silences of one member that ended alive: bursts of loss and stalls come again, and must not look like death."""
+    """The silences from which one member recovered. Loss bursts and stalls recur, and must not look like a death."""
 
     __slots__ = ("_ended",)
 
@@ -23,46 +24,46 @@ class Silences:
         self._ended: deque[tuple[float, int]] = deque()
 
     def ended(self, paces: int, now: float) -> None:
-        """A silence of so many paces ended with a sign of life."""
+        """A silence of so many paces has ended with a sign of life."""
         paces = min(paces, _LONGEST)
         while self._ended and self._ended[-1][1] <= paces:
             self._ended.pop()
         self._ended.append((now, paces))
 
     def refuted(self, now: float) -> None:
-        """The member was declared dead and lived: the longest silence that counts."""
+        """The member was wrongly declared dead. That counts as the longest silence."""
         self.ended(_LONGEST, now)
 
     def longest(self, now: float) -> int:
-        """Paces of the longest one of the last 10 minutes, 0 if there was none."""
+        """The paces of the longest silence in the last 10 minutes, or 0."""
         while self._ended and now - self._ended[0][0] > _MEMORY_S:
             self._ended.popleft()
         return self._ended[0][1] if self._ended else 0
 
 
 class Lateness:
-    """How late this node's own ticks are. Who is late himself must not accuse others (Lifeguard, local health)."""
+    """How late this node's ticks are. A node that is late itself must not accuse others (Lifeguard's local health)."""
 
-    __slots__ = ("_calm", "_limit_s", "_score")
+    __slots__ = ("_limit_s", "_punctual", "_score")
 
     def __init__(self, pace_s: float) -> None:
         self._limit_s = pace_s / 3
         self._score = 0
-        self._calm = 0
+        self._punctual = 0
 
     def tick(self, lag_s: float) -> bool:
-        """Note by how much a tick came late; True if too late for its misses to count."""
+        """Record a tick's delay. True if it is too late for its misses to count. The limit is a margin."""
         if lag_s >= self._limit_s:
             self._score = min(_SCORE_MAX, self._score + 1)
-            self._calm = 0
+            self._punctual = 0
             return True
-        self._calm += 1
-        if self._calm >= _CALM_TICKS:
+        self._punctual += 1
+        if self._punctual >= _PUNCTUAL_TICKS:
             self._score = max(0, self._score - 1)
-            self._calm = 0
+            self._punctual = 0
         return False
 
     @property
     def stretch(self) -> int:
-        """Factor for the misses needed: 1 while the ticks are on time, up to 4; a second on time takes one back."""
+        """The factor for the misses that a verdict needs: 1 while ticks are punctual, and up to 4."""
         return 1 + self._score

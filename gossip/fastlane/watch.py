@@ -1,4 +1,4 @@
-"""What is known of one watched member since its last sign of life."""
+"""What a watcher knows of one member since its last sign of life."""
 
 from enum import StrEnum
 
@@ -6,18 +6,18 @@ _NEVER = float("-inf")
 
 
 class WireAnswer(StrEnum):
-    """What a question on the wire (ARP, NDP) said of a member."""
+    """The result of an ARP or NDP probe of a member."""
 
     ANSWERED = "answered"
-    """A signed answer came: the member's machine lives, whatever its ring does."""
+    """A signed reply came. The member's responder runs, even if its ring does not answer."""
     SILENT = "silent"
-    """It was asked and nothing came."""
+    """No reply came."""
     NO_WIRE = "no-wire"
-    """It could not be asked: no common segment, or nobody there signs."""
+    """It cannot be probed: the nodes share no segment, or no signed reply ever came from there."""
 
 
 class Watch:
-    """One watched member; times are monotonic seconds."""
+    """One watched member. Times are monotonic seconds."""
 
     __slots__ = (
         "accused",
@@ -36,30 +36,29 @@ class Watch:
     def __init__(self, name: str) -> None:
         self.name = name
         self.asked_at = _NEVER
-        """When the latest question went out."""
+        """When the latest heartbeat went out."""
         self.heard_at = _NEVER
-        """When the latest answer to a question of ours came."""
+        """When the latest answer came."""
         self.accusers: dict[str, float] = {}
-        """Others that tried the member themselves and accuse it, each with the time of its word."""
+        """The other watchers that accuse the member, each with the time of its latest accusation."""
         self.misses = 0
-        """Answers missed in a row, counted anew when somebody else vouches for the member."""
+        """Consecutive missed answers. The count begins again when someone else has reached the member."""
         self.counted = 0
-        """Those of them that speak against the member: the first, and each in whose time somebody else answered us. The others
-        may be our own link's."""
+        """The first miss, and each during which someone else answered. The others may be this node's fault."""
         self.doubted_at: float | None = None
         """When the first answer since the last sign of life was missed."""
         self.silent_since = _NEVER
-        """When the first question without an answer went out."""
+        """When the first unanswered heartbeat went out."""
         self.wire = WireAnswer.NO_WIRE
-        """What the wire said since the doubt began."""
+        """The latest result of an ARP or NDP probe since the doubt began."""
         self.accused = False
         """Whether this node accuses the member."""
         self.unproven = False
-        """Whether an accusation was held back because our own link is not proven."""
+        """Whether an accusation was held back because this node's link is not proven."""
 
     @property
     def unanswered(self) -> bool:
-        """Whether the latest question has no answer yet."""
+        """Whether the latest heartbeat has no answer yet."""
         return self.heard_at < self.asked_at
 
     @property
@@ -68,7 +67,7 @@ class Watch:
         return self.doubted_at is not None
 
     def answered(self, now: float) -> float | None:
-        """The member answered us; seconds of the silence that ended, None if there was none."""
+        """The member has answered. Returns the seconds of the silence that this ends, or None."""
         self.heard_at = now
         self.accusers.clear()
         silence = None if self.doubted_at is None else now - self.silent_since
@@ -79,7 +78,7 @@ class Watch:
         return silence
 
     def missed(self, now: float, *, proven: bool) -> None:
-        """The latest question got no answer in time; `proven`: somebody else answered us meanwhile."""
+        """The latest heartbeat got no answer in time. `proven`: someone else answered meanwhile."""
         if self.doubted_at is None:
             self.doubted_at = now
             self.silent_since = self.asked_at
@@ -87,6 +86,6 @@ class Watch:
         self.counted += proven or self.misses == 1
 
     def vouched(self) -> None:
-        """Somebody else had a sign of life: the count begins anew, the silence towards us goes on."""
+        """Someone else has reached the member. The count begins again, but the doubt stays."""
         self.misses = self.counted = 0
         self.accused = False

@@ -73,7 +73,7 @@ class Witness:
             self._proved = now
             return
         assert node._lane is not None
-        question, probe = node._lane._questions._open.get(ping.seq), node._prober._current
+        question, probe = node._lane._probes._open.get(ping.seq), node._prober._current
         probed = probe is not None and probe.direct and probe.seq == ping.seq
         if probed or (question is not None and question.way is Way.DIRECT):
             self._lives(ping.node)
@@ -250,5 +250,5 @@ class FastMember(LivingNode):
         assert len(lane._watches) <= _WATCHES_MAX
         assert lane._heard.keys() <= present
         assert len(lane._healing) <= _DEAD_MAX
-        assert len(lane._pasts) <= _DEAD_MAX
-        assert len(lane._questions) <= _QUESTIONS_MAX
+        assert len(lane._silences) <= _DEAD_MAX
+        assert len(lane._probes) <= _QUESTIONS_MAX

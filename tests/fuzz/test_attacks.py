@@ -152,7 +152,7 @@ def timed(ring: Ring, name: str, process: int) -> Timed:
     assert ring._node is not None
     lane = ring._node._lane
     assert lane is not None
-    lane._questions = lane._healing._questions = made = Timed(ring._node._context, name, process)
+    lane._probes = lane._healing._probes = made = Timed(ring._node._context, name, process)
     return made
 
 
@@ -228,7 +228,7 @@ def test_a_million_invented_members_fill_no_memory() -> None:
     assert node._lane is not None
     bench.wait(1.0)
     assert len(node._lane._watches) <= 3 + 32
-    assert len(node._lane._questions) < 10_000
+    assert len(node._lane._probes) < 10_000
     answers = bench.messages(bench.hear(Ping(1, "me")))
     assert Ack(1) in [message for _, message in answers]
 

@@ -1,4 +1,4 @@
-"""Whether a member still answers on the wire: the questions behind the fast lane's wire evidence. Sans-IO."""
+"""Probes a member by ARP or NDP, for the ring's failure detector. Sans-IO."""
 
 from collections.abc import Callable
 from enum import IntEnum
@@ -9,29 +9,29 @@ from announcer.layer2.wire.signed import NONCE_BYTES
 
 QUESTIONS: Final = 2
 APART_S: Final = 0.03
-"""Seconds between the questions of a window, and from the last one to its end."""
+"""A margin, in seconds: between the probes of a window, and from the last one to its end."""
 MAX_OPEN: Final = 256
-"""Members asked at a time; further ones are told to be unreachable by wire, which costs time, never a verdict."""
+"""The most members that are probed at once. Further ones get NO_WIRE, which only delays a verdict."""
 
 
 class Answer(IntEnum):
-    """What the wire said of a member. The values are part of the wire form of events."""
+    """The result of the probes. The values are part of the events' encoding."""
 
     NO_WIRE = 0
-    """It was never heard on an interface of this node, or its signatures do not get through there."""
+    """The member was never heard on an interface of this node, or its signatures get lost there."""
     SILENT = 1
     ANSWERED = 2
 
 
 class Evidence(NamedTuple):
-    """The outcome of a window. `proven`: somebody else answered in it, so our own link works."""
+    """The result of a window. `proven`: someone else answered in it, so this node's link works."""
 
     name: bytes
     answer: Answer
     proven: bool
 
 
-class _Open:
+class _Window:
     __slots__ = ("address", "asked", "due", "nonce", "started")
 
     def __init__(self, started: float, address: bytes, nonce: bytes) -> None:
@@ -43,36 +43,36 @@ class _Open:
 
 
 class MemberQuestions:
-    """Asks single members where they were heard; a signed answer in time proves that their responder lives."""
+    """Probes members on the interfaces where they were heard. A signed reply proves that their responder runs."""
 
     def __init__(self, neighbours: Neighbours, entropy: Callable[[int], bytes]) -> None:
         self._neighbours = neighbours
         self._entropy = entropy
-        self._open: dict[bytes, _Open] = {}
+        self._open: dict[bytes, _Window] = {}
         self._results: list[Evidence] = []
 
     def ask(self, name: bytes, address: bytes, now: float) -> None:
-        """Ask a member (hashed name) that has this address in the ring, unless it is being asked."""
+        """Probe the member with this hashed name and ring address, unless that is under way."""
         if name in self._open:
             return
         if not self._neighbours.find_signing(name, address) or len(self._open) >= MAX_OPEN:
             self._results.append(Evidence(name, Answer.NO_WIRE, proven=False))
             return
-        self._open[name] = _Open(now, address, self._entropy(NONCE_BYTES))
+        self._open[name] = _Window(now, address, self._entropy(NONCE_BYTES))
         self.handle_timer(now)
 
     def nonce(self, name: bytes) -> bytes | None:
-        """The nonce that an answer of the member must cover, None where it was not asked."""
+        """The nonce that the member's reply must sign. None if it is not being probed."""
         window = self._open.get(name)
         return window.nonce if window is not None else None
 
     def answered(self, name: bytes) -> None:
-        """A member answered; the caller has verified it."""
+        """A member has replied. The caller has verified the signature."""
         if self._open.pop(name, None) is not None:
             self._results.append(Evidence(name, Answer.ANSWERED, proven=True))
 
     def restart(self, now: float) -> None:
-        """This process stood still: what it did not hear meanwhile means nothing, so the windows begin anew."""
+        """This process has stalled and may have missed replies, so all windows begin again."""
         for window in self._open.values():
             window.started = window.due = now
             window.asked = 0
@@ -82,7 +82,7 @@ class MemberQuestions:
         return min((window.due for window in self._open.values()), default=None)
 
     def handle_timer(self, now: float) -> None:
-        """Ask again, and end the windows whose time is over."""
+        """Send the next probes, and end the windows whose time is over."""
         for name, window in list(self._open.items()):
             if now < window.due:
                 continue
