@@ -130,6 +130,7 @@ def simulated(members: int, lane: str, seconds: float, seed: int) -> Cost:
         config=SwimConfig(fast_lane=LANES[lane]),
         network=Network(latency=Latency(least_s=0.0003, spread_s=0.0004)),
         keyring=Keyring([_KEY], incoming=[_KEY[:16]]),
+        echoes=False,
     )
     simulation.form([f"n{number}" for number in range(members)])
     simulation.run(_SETTLE_S)

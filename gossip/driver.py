@@ -18,10 +18,11 @@ class Driver:
     Args:
         readable: a socket; while it holds something, there is a turn in every round of the loop.
         turn: what to call.
+        more: further descriptors with the same effect.
     """
 
-    def __init__(self, readable: socket.socket, turn: Turn) -> None:
-        self._readable = readable
+    def __init__(self, readable: socket.socket, turn: Turn, *more: int) -> None:
+        self._readable = [readable.fileno(), *more]
         self._turn = turn
         self._loop: asyncio.AbstractEventLoop | None = None
         self._over: asyncio.Future[None]
@@ -33,12 +34,14 @@ class Driver:
         """Take turns until cancelled. Raises what a turn raises."""
         loop = self._loop = asyncio.get_running_loop()
         self._over = loop.create_future()
-        loop.add_reader(self._readable, self._take)
+        for each in self._readable:
+            loop.add_reader(each, self._take)
         try:
             self.ask()
             await self._over
         finally:
-            loop.remove_reader(self._readable)
+            for each in self._readable:
+                loop.remove_reader(each)
             self._loop = None
             if self._alarm is not None:
                 self._alarm.cancel()

@@ -23,6 +23,8 @@ class FastLaneConfig:
     """How many members must have missed it themselves before it is declared dead. A lone survivor decides alone."""
     reclaim_s: float = 5.0
     """A margin: the time after which a dead vipring member may return at another address."""
+    quick: bool = False
+    """Whether a missed echo is repeated every QUICK_RETRY_S. A silent machine is then dead after `misses` of those."""
 
     def __post_init__(self) -> None:
         for name, low, high in _RANGES:
@@ -34,9 +36,16 @@ class FastLaneConfig:
                 f"misses_without_wire: is {self.misses_without_wire}; misses ({self.misses}) to {MISSES_MAX} is allowed"
             )
 
+    def paces(self, seconds: float) -> int:
+        """How many whole paces fit into a duration."""
+        return int(round(seconds / self.pace_s, 6))
+
 
 MISSES_MAX: Final = 20
 """The most misses that a member is granted. Beyond that, memberlist's own probes are hardly slower."""
+
+QUICK_RETRY_S: Final = 0.02
+"""A margin over the round trip of a wired network."""
 
 PACE_ALLOWED_S: Final = (0.02, 1.0)
 MISSES_ALLOWED: Final = (2, MISSES_MAX)

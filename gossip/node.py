@@ -69,6 +69,7 @@ class SwimNode:
         rng: for choice and jitter.
         entropy: gives unpredictable bytes for nonces.
         now: monotonic seconds.
+        echoes: whether the shell performs `SendEcho`, so that most heartbeats can be ICMP echoes.
 
     Raises:
         UsageError: a name, address or meta that cannot be announced.
@@ -85,6 +86,7 @@ class SwimNode:
         rng: random.Random,
         entropy: Callable[[int], bytes],
         now: float,
+        echoes: bool = False,
     ) -> None:
         if not 0 < len(name.encode()) <= NAME_MAX_SIZE:
             raise UsageError(f"name: has {len(name.encode())} bytes; 1 to {NAME_MAX_SIZE} are allowed")
@@ -120,7 +122,12 @@ class SwimNode:
         self._lane: FastLane | None = None
         if config.fast_lane is not None:
             self._lane = FastLane(
-                config.fast_lane, context, self._transmitter, self._membership, self._exchanges
+                config.fast_lane,
+                context,
+                self._transmitter,
+                self._membership,
+                self._exchanges,
+                entropy if echoes else None,
             )
             self._membership.on_change = self._lane.changed
             self._prober.tick_near = self.tick_near
@@ -168,6 +175,10 @@ class SwimNode:
     def doubts(self) -> dict[str, float]:
         """The members that miss this node's heartbeats now, and since when."""
         return self._lane.doubts() if self._lane is not None else {}
+
+    def without_echoes(self) -> list[str]:
+        """The watched members that get only signed heartbeats, because echoes are lost or cannot be sent."""
+        return self._lane.without_echoes() if self._lane is not None else []
 
     def health_score(self) -> int:
         """0 for a healthy node, up to one less than `awareness_max_multiplier`."""
@@ -330,6 +341,14 @@ class SwimNode:
             self._receive(message, source, now)
         self._settle(now)
 
+    def receive_echo(self, host: str, nonce: bytes | None) -> None:
+        """An ICMP echo reply came from this address. Without a nonce it is "port unreachable" for a datagram of the ring.
+
+        A reply need not wake the process, unless the setting `quick` is on. But pass it in before `handle_timer`.
+        """
+        if self._lane is not None:
+            self._lane.echoed(host, nonce)
+
     def accept_stream(self, *, source: Endpoint, now: float) -> int | None:
         """A peer connected by TCP; the number of the stream, or None if it must be closed at once."""
         return self._exchanges.accept(source, now)
@@ -410,6 +429,8 @@ class SwimNode:
                 self._lane.accused(message, source, now)
         elif isinstance(message, IndirectPing):
             self._relay.ask(message, source, now)
+            if self._lane is not None:
+                self._lane.alerted(message.node, now)
         elif isinstance(message, Nack):
             self._prober.nacked(message.seq)
         elif message.payload:
@@ -483,7 +504,7 @@ class SwimNode:
                 self._exchanges.expand(now)
             case TimerKind.META:
                 self._membership.meta_due(now)
-            case TimerKind.FAST_TICK | TimerKind.DIRECT | TimerKind.HEAL:
+            case TimerKind.FAST_TICK | TimerKind.QUICK_RETRY | TimerKind.DIRECT | TimerKind.HEAL:
                 assert self._lane is not None
                 self._lane.fire(kind, at, now)
 

@@ -148,6 +148,14 @@ class MemberUpdated:
 
 
 @dataclass(frozen=True, slots=True)
+class SendEcho:
+    """Send an ICMP echo with this payload, and pass its reply to `SwimNode.receive_echo`. Only for a node with `echoes`."""
+
+    host: str
+    nonce: bytes
+
+
+@dataclass(frozen=True, slots=True)
 class MemberDoubtful:
     """The member did not answer so many questions of the fast lane in a row. Who has a wire to ask it on (ARP, NDP)
     does so, and tells `SwimNode.wire_evidence`."""
@@ -157,7 +165,7 @@ class MemberDoubtful:
     heard_at: float | None = field(default=None, compare=False)
     """When the member last answered or asked this node, in monotonic seconds."""
     delays: tuple[str, ...] = field(default=(), compare=False)
-    """Why the usual number of misses is not enough: recentSilence, lateWatcher, noWire or watcherCutOff."""
+    """Why the usual number of misses is not enough: kernelAnswers, recentSilence, lateWatcher, noWire or watcherCutOff."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -237,6 +245,7 @@ UserEvent: TypeAlias = UserMessage | RemoteState | PingPayload
 
 Output: TypeAlias = (
     SendDatagram
+    | SendEcho
     | OpenStream
     | WriteStream
     | CloseStream

@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from types import TracebackType
-from typing import Final, Generic, Self, TypeVar
+from typing import Final, Generic, Protocol, Self, TypeVar
 
 import anyio
 from anyio.abc import TaskGroup
@@ -39,6 +39,7 @@ from gossip.outputs import (
     PingPayload,
     RemoteState,
     SendDatagram,
+    SendEcho,
     StreamPurpose,
     UserEvent,
     UserMessage,
@@ -72,6 +73,22 @@ class _Request(Generic[T]):
     refusal: UsageError | None = None
 
 
+class EchoTransport(Protocol):
+    """A non-blocking ICMP socket, such as `announcer.echo.EchoSocket`. No method raises."""
+
+    def fileno(self) -> int:
+        """The descriptor that is readable while replies wait."""
+
+    def send(self, host: str, nonce: bytes) -> None:
+        """Perform a `SendEcho`."""
+
+    def receive(self) -> Sequence[tuple[str, bytes | None]]:
+        """The arguments of `SwimNode.receive_echo` for some waiting replies."""
+
+    def close(self) -> None:
+        """Close the socket."""
+
+
 class Ring:
     """A member of a ring; use it as an async context manager, which opens and closes the sockets.
 
@@ -85,6 +102,7 @@ class Ring:
         rng: for choice and jitter; given by tests.
         messages: how many messages and states of other members' applications wait for this one to read them; further
             ones are counted as lost. 0: they are ignored, as by an application that has nothing to say.
+        echoes: for heartbeats that kernels answer. The caller closes it. Without it, all heartbeats are signed pings.
 
     Raises:
         ConfigError: `bind` is a wildcard or no address and `advertise` is not given.
@@ -101,6 +119,7 @@ class Ring:
         meta: bytes,
         rng: random.Random | None = None,
         messages: int = 0,
+        echoes: EchoTransport | None = None,
     ) -> None:
         for host, what in ((bind[0], "bind"), ((advertise or bind)[0], "advertise")):
             try:
@@ -115,6 +134,7 @@ class Ring:
         self._keyring = keyring
         self._config = config
         self._meta = meta
+        self._echoes = echoes
         self._rng = rng or random.Random()  # noqa: S311 - chance, not secrets
         self._node: SwimNode | None = None
         self._udp: socket.socket
@@ -162,9 +182,16 @@ class Ring:
                 rng=self._rng,
                 entropy=os.urandom,
                 now=time.monotonic(),
+                echoes=self._echoes is not None,
             )
+            waking = []
+            if self._echoes is not None:
+                self._waiting.register(self._echoes, select.POLLIN)
+                # Without the setting `quick`, a reply can wait for the next tick. That saves a wake-up.
+                if self._config.fast_lane is not None and self._config.fast_lane.quick:
+                    waking.append(self._echoes.fileno())
             self._tasks = await stack.enter_async_context(anyio.create_task_group())
-            self._turns = Driver(self._udp, self._turn)
+            self._turns = Driver(self._udp, self._turn, *waking)
             self._tasks.start_soon(self._turns.run)
             self._connections = Connections(self._tasks, self._ask, self._config.tcp_timeout_s)
             for listener in listeners:
@@ -222,6 +249,10 @@ class Ring:
     def doubts(self) -> dict[str, float]:
         """The members that miss this node's heartbeats now, and since when."""
         return self._running().doubts()
+
+    def without_echoes(self) -> list[str]:
+        """As `SwimNode.without_echoes`."""
+        return self._running().without_echoes()
 
     def tick_near(self, at: float, within_s: float) -> float:
         """When the ring wakes the process, next to a moment (see `SwimNode.tick_near`)."""
@@ -445,8 +476,13 @@ class Ring:
         """Take a batch of datagrams; True if the socket is empty."""
         for _ in range(_BATCH):
             # To ask costs half as much as to be refused.
-            if not self._waiting.poll(0):
+            if not (ready := self._waiting.poll(0)):
                 return True
+            if self._echoes is not None and (len(ready) > 1 or ready[0][0] != self._udp.fileno()):
+                for host, nonce in self._echoes.receive():
+                    node.receive_echo(host, nonce)
+                if len(ready) == 1:
+                    continue
             try:
                 data, source = self._udp.recvfrom(_DATAGRAM)
             except OSError:
@@ -475,6 +511,9 @@ class Ring:
             match output:
                 case SendDatagram(to, data):
                     self._send(to, data)
+                case SendEcho(host, nonce):
+                    assert self._echoes is not None
+                    self._echoes.send(host, nonce)
                 case OpenStream():
                     self._connections.open(output)
                 case WriteStream(stream, data):

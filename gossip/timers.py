@@ -22,6 +22,7 @@ class TimerKind(IntEnum):
     FAST_TICK = 10
     DIRECT = 11
     HEAL = 12
+    QUICK_RETRY = 15
 
 
 TimerKey: TypeAlias = tuple[TimerKind, str | int]

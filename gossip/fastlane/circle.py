@@ -5,7 +5,9 @@ import hashlib
 from collections.abc import Iterator
 from functools import lru_cache
 from itertools import islice
-from typing import TypeAlias
+from typing import Final, TypeAlias
+
+WATCHERS: Final = 3
 
 _Place: TypeAlias = tuple[bytes, str]
 
@@ -54,6 +56,10 @@ class Circle:
     def after(self, name: str) -> Iterator[str]:
         """Every other name once, the next one first; `name` itself need not be in the circle."""
         return self._walk(bisect.bisect_right(self._order, _place(name)), 1, name)
+
+    def watchers(self, name: str) -> tuple[str, ...]:
+        """The watchers of a name, the nearest first. Empty if it is not in the circle."""
+        return tuple(islice(self.after(name), WATCHERS)) if name in self else ()
 
     def next_after(self, name: str, count: int) -> frozenset[str]:
         """The next `count` names. Every ping needs them, so they are cached until the circle changes."""

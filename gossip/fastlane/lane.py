@@ -3,32 +3,35 @@
 Each member is watched by the next three vipring members, in the order of their names' hashes. Before a watcher accuses
 a member, it looks for other causes of the silence. When two watchers agree, they notify all members directly.
 
+While all is well, most heartbeats are ICMP echoes (docs/decisions/067-echoes.md).
 memberlist's probes go on underneath. Members without vipring's meta are not watched, and decide by their own timers.
 """
 
+from collections.abc import Callable
 from itertools import islice
 from typing import Final
 
 from gossip.context import Context
 from gossip.exchange import Exchanges
-from gossip.fastconfig import MISSES_MAX, FastLaneConfig
-from gossip.fastlane.circle import Circle, is_later
+from gossip.fastconfig import MISSES_MAX, QUICK_RETRY_S, FastLaneConfig
+from gossip.fastlane.circle import WATCHERS, Circle, is_later
 from gossip.fastlane.direct import Direct
+from gossip.fastlane.echoes import NONCE_BYTES
 from gossip.fastlane.healing import Healing
 from gossip.fastlane.probes import PendingProbes, Way
 from gossip.fastlane.rhythm import Rhythm
-from gossip.fastlane.timeouts import Lateness, Silences
+from gossip.fastlane.timeouts import Timeouts
+from gossip.fastlane.verdicts import Verdicts
 from gossip.fastlane.watch import Watch, WireAnswer
 from gossip.member import Member, MemberState
 from gossip.meta import Meta, is_ours
-from gossip.outputs import MemberDoubtful, StreamPurpose
+from gossip.outputs import MemberDoubtful, SendEcho, StreamPurpose
 from gossip.state import Membership
 from gossip.timers import TimerKind
 from gossip.transmit import Transmitter
 from gossip.wire.address import Endpoint
 from gossip.wire.messages import Dead, IndirectPing, Ping, Suspect, encode
 
-_WATCHERS: Final = 3
 _RELAYS: Final = 2
 
 _BEYOND: Final = 2
@@ -40,17 +43,18 @@ _PROBED_MISSES: Final = 5 * MISSES_MAX
 _EXTRA_MAX: Final = 32
 """The most members that are watched at once, beside this node's own three."""
 
-_FRESH_PACES: Final = 3
-"""A margin, in paces. A sign of life counts this long: to be asked for agreement, and to prove this node's link."""
+_SIGNED_S: Final = 0.3
+"""How often the nearest watcher adds a signed ping to its echoes. Derived: a hung member must be replaced within a second."""
 
-_ACCUSATION_PACES: Final = 5
-"""A margin, in paces. Another watcher's accusation counts this long. That watcher repeats it every pace."""
-
-_SILENCES_MAX: Final = 256
+_QUICK_RETRIES: Final = 10
+"""A margin: the most quick retries in one silence. The usual heartbeats go on after them."""
 
 
 class FastLane:
-    """One node's part: it watches members, accuses them, and declares them dead."""
+    """One node's part: it watches members, accuses them, and declares them dead.
+
+    `entropy` gives the echoes' nonces. Without it, all heartbeats are signed pings.
+    """
 
     def __init__(
         self,
@@ -59,6 +63,7 @@ class FastLane:
         transmitter: Transmitter,
         membership: Membership,
         exchanges: Exchanges,
+        entropy: Callable[[int], bytes] | None = None,
     ) -> None:
         self._config = config
         self._context = context
@@ -72,28 +77,36 @@ class FastLane:
         self._plain = Circle()
         self._plain.add(self._me.name)
         self._targets: frozenset[str] = frozenset()
+        self._nearest = ""
         self._chosen = True
         self._watches: dict[str, Watch] = {}
-        self._silences: dict[str, Silences] = {}
-        self._heard: dict[str, float] = {}
-        self._last_ack: tuple[str, float] = ("", float("-inf"))
-        self._other_ack: tuple[str, float] = ("", float("-inf"))
-        self._wire_proof = float("-inf")
-        self._has_wire = False
-        """Whether the application has ever reported the result of an ARP or NDP probe."""
+        self._timeouts = Timeouts(config)
+        self._entropy = entropy
+        self._nonce = b""
+        self._ticks = 0
+        self._signed_every = max(1, config.paces(_SIGNED_S))
         self._renewed_at = float("-inf")
         self._rhythm = Rhythm(config.pace_s, context.rng)
-        self._lateness = Lateness(config.pace_s)
         self._direct = Direct(context, transmitter, config.pace_s)
         self._healing = Healing(context, transmitter, membership, exchanges, self._probes)
+        self._verdicts = Verdicts(
+            config,
+            context,
+            transmitter,
+            membership,
+            circle=self._circle,
+            timeouts=self._timeouts,
+            direct=self._direct,
+            healing=self._healing,
+        )
 
     def sizes(self) -> dict[str, int]:
         """The size of each collection, for the simulator's leak check."""
         return {
             "watches": len(self._watches),
             "open questions": len(self._probes),
-            "silences": len(self._silences),
-            "members heard": len(self._heard),
+            "silences": len(self._timeouts),
+            "members heard": len(self._verdicts.heard),
             "members asked after": len(self._healing),
             "direct messages": len(self._direct),
         }
@@ -122,7 +135,7 @@ class FastLane:
         watched = False
         if name in self._circle:
             self._circle.remove(name)
-            self._heard.pop(name, None)
+            self._verdicts.heard.pop(name, None)
             self._chosen = False
             watched = self._watches.pop(name, None) is not None
         if member.state is not MemberState.DEAD:
@@ -150,6 +163,8 @@ class FastLane:
         """One of the detector's deadlines has come."""
         if kind is TimerKind.FAST_TICK:
             self._tick(due, now)
+        elif kind is TimerKind.QUICK_RETRY:
+            self._retry(due, now)
         elif kind is TimerKind.DIRECT:
             self._direct.due(now)
         elif not self._membership.leaving:
@@ -160,19 +175,56 @@ class FastLane:
         if self._membership.leaving:
             return
         pace = self._config.pace_s
-        late = self._lateness.tick(now - due)
+        late = self._timeouts.lateness.tick(now - due)
         self._choose()
+        self._ticks += 1
+        if self._entropy is not None:
+            self._nonce = self._entropy(NONCE_BYTES)
+        # In a doubt all get signed pings, because only their answers prove this node's link.
+        doubting = any(watch.unanswered or watch.doubtful for watch in self._watches.values())
+        in_turn = "" if self._ticks % self._signed_every else self._nearest
+        members = self._membership.members
         for watch in list(self._watches.values()):
             if now - watch.asked_at < pace / 2:
                 continue
-            if watch.unanswered and not late:
-                self._miss(watch, now)
-            self._ask(watch, now)
+            if not late:
+                watch.echoes.count(now, signed_answered=not (watch.echo_only or watch.unanswered))
+                if watch.unanswered:
+                    self._miss(watch, now)
+            suspected = members[watch.name].state is not MemberState.ALIVE
+            signed = doubting or suspected or watch.name == in_turn or not watch.echoes.reliable
+            self._ask(watch, now, signed=signed)
             if watch.misses:
-                self._judge(watch, now)
+                self._verdicts.judge(watch, now)
+        if self._config.quick and self._awaits_echo():
+            self._context.timers.set((TimerKind.QUICK_RETRY, 0), now + QUICK_RETRY_S)
         # A verdict in this tick may have ended the last watch. The next tick chooses others.
         if self._watches or not self._chosen:
             self._context.timers.set((TimerKind.FAST_TICK, 0), self._rhythm.ticked(now))
+
+    def echoed(self, host: str, nonce: bytes | None) -> None:
+        """As `SwimNode.receive_echo`."""
+        members = self._membership.members
+        for watch in self._watches.values():
+            if members[watch.name].endpoint.host == host:
+                if nonce is None:
+                    watch.refused |= watch.unanswered
+                else:
+                    watch.echoed(nonce)
+        if self._config.quick and not self._awaits_echo():
+            self._context.timers.cancel((TimerKind.QUICK_RETRY, 0))
+
+    def alerted(self, name: str, now: float) -> None:
+        """Another member asks this node to ping that one. An echo cannot show a hang, so this counts like a missed one."""
+        watch = self._watches.get(name)
+        if watch is not None and watch.echo_only and not watch.unanswered and not self._membership.leaving:
+            watch.missed(now, proven=False)
+            self._ask(watch, now)
+
+    def without_echoes(self) -> list[str]:
+        """As `SwimNode.without_echoes`."""
+        watched = (self._watches[name] for name in sorted(self._targets & self._watches.keys()))
+        return [each.name for each in watched if each.echoes.filtered or self._entropy is None]
 
     def acked(self, sequence: int, now: float) -> bool:
         """An ack has arrived. False if it answers no probe of the detector."""
@@ -212,16 +264,14 @@ class FastLane:
 
     def _answered(self, name: str, now: float) -> None:
         """A member has answered this node directly. So it is alive, and this node's link works both ways."""
-        if self._last_ack[0] != name:
-            self._other_ack = self._last_ack
-        self._last_ack = name, now
+        self._verdicts.link.answered(name, now)
         self.heard(name, now)
         watch = self._watches.get(name)
         if watch is None:
             return
-        silence = watch.answered(now)
-        if silence is not None:
-            self._silences_of(name, now).ended(max(1, int(silence / self._config.pace_s)), now)
+        stalled = watch.stalled
+        if (silence := watch.answered(now)) is not None:
+            self._timeouts.recovered(name, silence, now, stalled=stalled)
         if name not in self._targets:
             del self._watches[name]
 
@@ -239,13 +289,11 @@ class FastLane:
     def heard(self, name: str, now: float) -> None:
         """A member has answered or pinged this node."""
         if name in self._circle:
-            self._heard[name] = now
+            self._verdicts.heard[name] = now
 
     def watchers(self, name: str) -> tuple[str, ...]:
-        """The watchers of a vipring member, the nearest first. Empty for any other member."""
-        if name not in self._circle:
-            return ()
-        return tuple(islice(self._circle.after(name), _WATCHERS))
+        """As `Circle.watchers`."""
+        return self._circle.watchers(name)
 
     def doubts(self) -> dict[str, float]:
         """The watched members that have missed an answer since their last one, and since when."""
@@ -253,7 +301,7 @@ class FastLane:
 
     def watched_by(self, name: str) -> bool:
         """Whether this member is a watcher of this node."""
-        return name in self._circle.next_after(self._me.name, _WATCHERS)
+        return name in self._circle.next_after(self._me.name, WATCHERS)
 
     def accused(self, message: Suspect, source: Endpoint, now: float) -> None:
         """Another watcher asks for agreement. That counts only if it comes directly from a vipring member."""
@@ -270,10 +318,7 @@ class FastLane:
             return
         watch = self._watch(member.name, now)
         if watch is not None:
-            watch.accusers[accuser.name] = now
-            # This node's accusation may be old, and its link may have failed since. The next tick checks again.
-            if watch.accused and self._link_proven(watch, now):
-                self._conclude(watch, self._jury(watch.name, now), now)
+            self._verdicts.agreed(watch, accuser.name, now)
 
     def trusts(self, verdict: Dead, now: float) -> bool:
         """Whether to accept a death, and not take it as a mere suspicion.
@@ -288,7 +333,7 @@ class FastLane:
         if verdict.node not in self._circle:
             return True
         suspected = self._membership.members[verdict.node].suspicion is not None
-        return suspected and not self._is_fresh(verdict.node, now)
+        return suspected and not self._verdicts.is_fresh(verdict.node, now)
 
     def renewed(self, now: float) -> bool:
         """This node has a higher incarnation: it has joined, refuted an accusation, or changed its meta.
@@ -302,20 +347,20 @@ class FastLane:
         self._renewed_at = now
         members = self._membership.members
         plain = [members[name] for name in self._plain if name != self._me.name]
-        self._direct.tell(self._others() + plain, self._membership.own_alive(), now)
+        self._direct.tell(self._verdicts.others() + plain, self._membership.own_alive(), now)
         return True
 
     def wire_evidence(self, name: str, answer: WireAnswer, *, own_link_proven: bool, now: float) -> None:
         """The application has probed a member by ARP or NDP."""
-        self._has_wire = True
-        if own_link_proven:
-            self._wire_proof = now
+        self._verdicts.link.probed(now, proven=own_link_proven)
         watch = self._watches.get(name)
         if watch is None or not watch.doubtful:
             return
         watch.wire = answer
         if answer is WireAnswer.ANSWERED:
             self._vouch(watch)
+        else:
+            self._verdicts.judge_quickly(watch, now)
 
     def give_up(self, name: str) -> None:
         """A dead member will not come back."""
@@ -328,8 +373,8 @@ class FastLane:
         if self._chosen:
             return
         self._chosen = True
-        before = list(islice(self._circle.before(self._me.name), _WATCHERS))
-        self._targets = frozenset(before)
+        before = list(islice(self._circle.before(self._me.name), WATCHERS))
+        self._targets, self._nearest = frozenset(before), next(iter(before), "")
         # Not in the set's order, which differs from run to run. A simulation must replay from its seed.
         for name in before:
             self._watches.setdefault(name, Watch(name))
@@ -340,16 +385,22 @@ class FastLane:
     def _watch(self, name: str, now: float) -> Watch | None:
         """The watch of a member. A new one begins at once, unless there are too many."""
         watch = self._watches.get(name)
-        if watch is None and len(self._watches) < _WATCHERS + _EXTRA_MAX:
+        if watch is None and len(self._watches) < WATCHERS + _EXTRA_MAX:
             watch = self._watches[name] = Watch(name)
             self._ask(watch, now)
         return watch
 
-    def _ask(self, watch: Watch, now: float) -> None:
+    def _ask(self, watch: Watch, now: float, *, signed: bool = True) -> None:
         member = self._membership.members.get(watch.name)
         if member is None or not member.state.present:
             return
-        watch.asked_at = now
+        watch.asked_at, watch.echo_only = now, not signed
+        if self._nonce and watch.echoes.send(self._nonce, now):
+            self._context.emit(SendEcho(member.endpoint.host, self._nonce))
+        if signed:
+            self._send_ping(watch, member, now)
+
+    def _send_ping(self, watch: Watch, member: Member, now: float) -> None:
         ping = self._ping(member, Way.DIRECT, now)
         if watch.accused:
             # The accusation goes with the ping, so that the member can refute it at once.
@@ -363,21 +414,59 @@ class FastLane:
         return Ping(self._probes.ask(member.name, way, now), member.name, me.addr, me.port, me.name)
 
     def _miss(self, watch: Watch, now: float) -> None:
-        if not watch.doubtful:
-            self._context.counters.doubts += 1
-        watch.missed(now, proven=self._proven_since(watch, watch.asked_at))
+        self._context.counters.doubts += watch.doubt(now)
+        watch.missed(now, proven=self._verdicts.proven_since(watch, watch.asked_at))
         if watch.misses > _PROBED_MISSES:
             return
         member = self._membership.members[watch.name]
         if watch.misses <= 2:
             self._reach_beyond(now)
         self._ask_relays(member, now)
+        if watch.silent_paces <= 2 and self._entropy is not None:
+            # The other watchers may send it only echoes. A request to ping it alerts them.
+            for name in self.watchers(watch.name):
+                if name != self._me.name:
+                    self._ask_relay(self._membership.members[name], member, now)
         if watch.misses == self._config.misses_without_wire // 2 and watch.wire is WireAnswer.NO_WIRE:
             wait_s = self._config.pace_s * self._config.misses_without_wire
             ping = self._ping(member, Way.BY_TCP, now)
             self._exchanges.open(StreamPurpose.PING, member.endpoint, now, timeout_s=wait_s, ping=ping)
-        heard_at = self._heard.get(watch.name)
-        self._context.emit(MemberDoubtful(member.view(), watch.misses, heard_at, self._delays(watch, now)))
+        self._report(watch, member, now)
+
+    def _report(self, watch: Watch, member: Member, now: float) -> None:
+        """Have the application probe the member on the wire."""
+        heard = self._verdicts.heard
+        heard_at = max(heard[watch.name], watch.heard_at) if watch.name in heard else None
+        delays = self._timeouts.delays(watch, now)
+        self._context.emit(MemberDoubtful(member.view(), max(1, watch.misses), heard_at, delays))
+
+    def _awaits_echo(self) -> bool:
+        return any(map(_is_worth_a_retry, self._watches.values()))
+
+    def _retry(self, due: float, now: float) -> None:
+        """With the setting `quick`, probe again by every way whose echo is still unanswered."""
+        if self._membership.leaving:
+            return
+        members = self._membership.members
+        for watch in list(filter(_is_worth_a_retry, self._watches.values())):
+            member = members[watch.name]
+            self._context.counters.doubts += watch.doubt(now)
+            if not watch.retries:
+                self._report(watch, member, now)
+                self._ask_relays(member, now)
+                for other in self._watches.values():
+                    if not other.unanswered:
+                        self._send_ping(other, members[other.name], now)
+            watch.retries += 1
+            # A late timer shows a stall, which may have held back the echo.
+            watch.quick_misses += now - due < QUICK_RETRY_S
+            watch.echo_only = False
+            self._context.emit(SendEcho(member.endpoint.host, watch.echoes.pending))
+            self._send_ping(watch, member, now)
+            watch.quick_proven = watch.quick_proven + 1 if self._verdicts.link_proven(watch, now) else 0
+            self._verdicts.judge_quickly(watch, now)
+        if self._awaits_echo():
+            self._context.timers.set((TimerKind.QUICK_RETRY, 0), now + QUICK_RETRY_S)
 
     def _reach_beyond(self, now: float) -> None:
         """Begin to watch the next members before those that are watched already."""
@@ -400,14 +489,17 @@ class FastLane:
             ),
         )
         for relay in relays:
-            sequence = self._probes.ask(member.name, Way.BY_RELAY, now)
-            request = IndirectPing(
-                sequence, member.addr, member.port, member.name, False, me.addr, me.port, me.name
-            )
-            self._transmitter.send_alone(relay.endpoint, encode(request))
+            self._ask_relay(relay, member, now)
             if relay.name not in self._watches:
                 # If all watched members are silent, only this answer can prove this node's link in time.
                 self._transmitter.send_alone(relay.endpoint, encode(self._ping(relay, Way.DIRECT, now)))
+
+    def _ask_relay(self, relay: Member, member: Member, now: float) -> None:
+        me, sequence = self._me, self._probes.ask(member.name, Way.BY_RELAY, now)
+        request = IndirectPing(
+            sequence, member.addr, member.port, member.name, False, me.addr, me.port, me.name
+        )
+        self._transmitter.send_alone(relay.endpoint, encode(request))
 
     def _vouch(self, watch: Watch) -> None:
         if watch.misses:
@@ -416,109 +508,7 @@ class FastLane:
         if watch.name not in self._targets:
             del self._watches[watch.name]
 
-    # Judging
-
-    def _judge(self, watch: Watch, now: float) -> None:
-        """Accuse a member that has been silent for long enough, and declare it dead if others agree."""
-        needed = self._needed(watch, now)
-        if watch.misses < needed:
-            return
-        if watch.counted < needed or not self._link_proven(watch, now):
-            if not watch.unproven:
-                watch.unproven = True
-                self._context.counters.vetoes += 1
-            return
-        member = self._membership.members[watch.name]
-        accusation = Suspect(member.incarnation, member.name, self._me.name)
-        if not watch.accused:
-            watch.accused = True
-            self._membership.suspect(accusation, now)
-        jury = self._jury(watch.name, now)
-        request = encode(Suspect(member.incarnation, member.name, self._me.name, fast=True))
-        for other in jury:
-            self._transmitter.send_together(other, [request])
-        self._conclude(watch, jury, now)
-
-    def _needed(self, watch: Watch, now: float) -> int:
-        """The consecutive misses after which the member is accused."""
-        config = self._config
-        base = config.misses if watch.wire is WireAnswer.SILENT else config.misses_without_wire
-        past = self._silences.get(watch.name)
-        longest = past.longest(now) if past is not None else 0
-        return min(MISSES_MAX, max(base, 2 * longest)) * self._lateness.stretch
-
-    def _delays(self, watch: Watch, now: float) -> tuple[str, ...]:
-        """What keeps `_judge` from accusing a member that has missed the usual number of answers."""
-        if watch.misses < self._config.misses or watch.accused:
-            return ()
-        past = self._silences.get(watch.name)
-        delays = {
-            "recentSilence": past is not None and 2 * past.longest(now) > self._config.misses,
-            "lateWatcher": self._lateness.stretch > 1,
-            "noWire": watch.wire is WireAnswer.NO_WIRE,
-            "watcherCutOff": watch.unproven,
-        }
-        return tuple(code for code, applies in delays.items() if applies)
-
-    def _link_proven(self, watch: Watch, now: float) -> bool:
-        """Whether this node's link was proven recently, and after the doubt began."""
-        assert watch.doubted_at is not None
-        return self._proven_since(watch, max(watch.doubted_at, now - _FRESH_PACES * self._config.pace_s))
-
-    def _proven_since(self, watch: Watch, since: float) -> bool:
-        """Whether someone other than the watched member has answered since then. True too if nobody exists who could."""
-        if not self._has_wire and not self._has_third(watch.name):
-            return True
-        ack = self._other_ack if self._last_ack[0] == watch.name else self._last_ack
-        return ack[1] >= since or self._wire_proof >= since
-
-    def _has_third(self, name: str) -> bool:
-        """Whether the ring has a member beside this node and that one.
-
-        A dead one counts too: a node that finds one member after another silent has reason to doubt its own link.
-        """
-        return len(self._healing) > 0 or any(
-            member.state.present and member.name != name and member is not self._me
-            for member in self._membership.members.values()
-        )
-
-    def _jury(self, name: str, now: float) -> list[Member]:
-        """The members to ask for agreement: the next ones after this member that were heard recently."""
-        jury: list[Member] = []
-        for other in self._circle.after(name):
-            if other != self._me.name and self._is_fresh(other, now):
-                jury.append(self._membership.members[other])
-                if len(jury) == _WATCHERS:
-                    break
-        return jury
-
-    def _is_fresh(self, name: str, now: float) -> bool:
-        """Whether a member was heard recently."""
-        return now - self._heard.get(name, float("-inf")) <= _FRESH_PACES * self._config.pace_s
-
-    def _conclude(self, watch: Watch, jury: list[Member], now: float) -> None:
-        horizon = now - _ACCUSATION_PACES * self._config.pace_s
-        agreeing = 1 + sum(at >= horizon for at in watch.accusers.values())
-        if agreeing < min(self._config.agreement, 1 + len(jury)):
-            return
-        member = self._membership.members[watch.name]
-        self._context.counters.verdicts += 1
-        verdict = Dead(member.incarnation, member.name, self._me.name, fast=True)
-        # The dead member is notified too, so that it can refute a wrong verdict.
-        # Its watchers decide at the same moment, so each begins at another place in the circle.
-        recipients = self._others()
-        watchers = self.watchers(watch.name)
-        if self._me.name in watchers:
-            start = len(recipients) * watchers.index(self._me.name) // len(watchers)
-            recipients = recipients[start:] + recipients[:start]
-        self._membership.dead(verdict, now)
-        self._direct.tell(recipients, encode(verdict), now)
-
     # Members
-
-    def _others(self) -> list[Member]:
-        members = self._membership.members
-        return [members[name] for name in self._circle if name != self._me.name]
 
     def _sender(self, name: str, source: Endpoint) -> Member | None:
         """The vipring member of this name, if the packet came from its address."""
@@ -533,12 +523,7 @@ class FastLane:
         They are the next vipring members. A node that knows no other vipring member counts all members.
         """
         circle = self._circle if len(self._circle) > 1 else self._plain
-        return self._me.name in islice(circle.after(name), _WATCHERS)
-
-    def _silences_of(self, name: str, now: float) -> Silences:
-        if name not in self._silences and len(self._silences) >= _SILENCES_MAX:
-            self._silences = {name: past for name, past in self._silences.items() if past.longest(now)}
-        return self._silences.setdefault(name, Silences())
+        return self._me.name in islice(circle.after(name), WATCHERS)
 
     def _returned(self, member: Member, now: float) -> None:
         """A member that was declared dead is alive. Unless it has restarted, the verdict was wrong."""
@@ -550,4 +535,9 @@ class FastLane:
         restarted = before is None or (after is not None and before.instance != after.instance)
         if not restarted:
             self._context.counters.false_deaths += 1
-            self._silences_of(member.name, now).refuted(now)
+            self._timeouts.refuted(member.name, now)
+
+
+def _is_worth_a_retry(watch: Watch) -> bool:
+    echoes = watch.echoes
+    return bool(echoes.pending) and echoes.works and watch.unanswered and watch.retries < _QUICK_RETRIES

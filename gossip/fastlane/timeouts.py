@@ -3,11 +3,20 @@
 from collections import deque
 from typing import Final
 
+from gossip.fastconfig import MISSES_MAX, FastLaneConfig
+from gossip.fastlane.watch import Watch, WireAnswer
+
 _MEMORY_S: Final = 600.0
 """A margin: how long a silence from which a member recovered is remembered."""
 
 _LONGEST: Final = 10
 """The most paces that one silence counts. Derived: twice this is the most misses that a member is granted."""
+
+_STALL_S: Final = 0.3
+"""How much longer a member may be silent while its kernel answers. Derived: with four misses, that outlasts a stall of 0.6 s."""
+
+_MEMBERS_MAX: Final = 256
+"""Beyond so many members with silences, those whose silences have expired are dropped."""
 
 _SCORE_MAX: Final = 3
 _PUNCTUAL_TICKS: Final = 10
@@ -67,3 +76,72 @@ class Lateness:
     def stretch(self) -> int:
         """The factor for the misses that a verdict needs: 1 while ticks are punctual, and up to 4."""
         return 1 + self._score
+
+
+class Timeouts:
+    """How long each member may be silent before this node accuses it."""
+
+    def __init__(self, config: FastLaneConfig) -> None:
+        self.lateness: Final = Lateness(config.pace_s)
+        self._config = config
+        self._stall_paces = config.paces(_STALL_S)
+        self._silences: dict[str, tuple[Silences, Silences]] = {}
+        """For each member, the silences of its machine, and those of its process alone."""
+
+    def __len__(self) -> int:
+        return len(self._silences)
+
+    def recovered(self, name: str, seconds: float, now: float, *, stalled: bool) -> None:
+        """A member's silence has ended. `stalled`: its kernel answered meanwhile."""
+        self._of(name, now)[stalled].ended(max(1, int(seconds / self._config.pace_s)), now)
+
+    def refuted(self, name: str, now: float) -> None:
+        """A member was wrongly declared dead."""
+        self._of(name, now)[0].refuted(now)
+
+    def needed(self, watch: Watch, now: float) -> int:
+        """The consecutive misses after which the member is accused."""
+        config = self._config
+        base = config.misses if watch.wire is WireAnswer.SILENT else config.misses_without_wire
+        return min(MISSES_MAX, max(base, 2 * self._longest(watch, now))) * self._stretch(watch)
+
+    def may_be_stalled(self, watch: Watch) -> bool:
+        """Whether the kernel's answers still excuse the member's silence."""
+        patient = watch.silent_paces < self._config.misses + self._stall_paces
+        return patient and watch.echoes.works and not self._is_down(watch)
+
+    def allows_quick(self, watch: Watch, now: float) -> bool:
+        """Whether the member's machine has had no silence longer than a lost packet's."""
+        return watch.name not in self._silences or self._silences[watch.name][0].longest(now) <= 1
+
+    def delays(self, watch: Watch, now: float) -> tuple[str, ...]:
+        """Why a member that has missed the usual number of answers is not accused."""
+        if watch.misses < self._config.misses or watch.accused:
+            return ()
+        delays = {
+            "kernelAnswers": self.may_be_stalled(watch),
+            "recentSilence": 2 * self._longest(watch, now) > self._config.misses,
+            "lateWatcher": self._stretch(watch) > 1,
+            "noWire": watch.wire is WireAnswer.NO_WIRE,
+            "watcherCutOff": watch.unproven,
+        }
+        return tuple(code for code, applies in delays.items() if applies)
+
+    def _is_down(self, watch: Watch) -> bool:
+        """Whether the kernel is silent too, or says that the process is gone. A lack of CPU time explains neither."""
+        return watch.refused or (watch.echoes.works and watch.echoes.misses >= self._config.misses)
+
+    def _stretch(self, watch: Watch) -> int:
+        return 1 if self._is_down(watch) else self.lateness.stretch
+
+    def _longest(self, watch: Watch, now: float) -> int:
+        if watch.name not in self._silences:
+            return 0
+        machine, process = self._silences[watch.name]
+        return max(machine.longest(now), 0 if self._is_down(watch) else process.longest(now))
+
+    def _of(self, name: str, now: float) -> tuple[Silences, Silences]:
+        if name not in self._silences and len(self._silences) >= _MEMBERS_MAX:
+            kept = self._silences.items()
+            self._silences = {other: both for other, both in kept if any(each.longest(now) for each in both)}
+        return self._silences.setdefault(name, (Silences(), Silences()))

@@ -2,6 +2,8 @@
 
 from enum import StrEnum
 
+from gossip.fastlane.echoes import Echoes
+
 _NEVER = float("-inf")
 
 
@@ -25,10 +27,18 @@ class Watch:
         "asked_at",
         "counted",
         "doubted_at",
+        "echo_only",
+        "echoes",
         "heard_at",
         "misses",
         "name",
+        "quick_misses",
+        "quick_proven",
+        "refused",
+        "retries",
+        "silent_paces",
         "silent_since",
+        "stalled",
         "unproven",
         "wire",
     )
@@ -55,6 +65,21 @@ class Watch:
         """Whether this node accuses the member."""
         self.unproven = False
         """Whether an accusation was held back because this node's link is not proven."""
+        self.echoes = Echoes()
+        self.echo_only = False
+        """Whether the latest heartbeat was an echo without a signed ping."""
+        self.silent_paces = 0
+        """The misses since the doubt began. Unlike `misses`, it goes on when someone else has reached the member."""
+        self.stalled = False
+        """Whether the kernel answered during the latest miss."""
+        self.refused = False
+        """Whether the kernel has answered a ping with "port unreachable"."""
+        self.retries = 0
+        """The quick retries since the doubt began."""
+        self.quick_misses = 0
+        """How many echoes in a row they have found unanswered."""
+        self.quick_proven = 0
+        """How many of them in a row were sent after this node's link was proven."""
 
     @property
     def unanswered(self) -> bool:
@@ -71,21 +96,38 @@ class Watch:
         self.heard_at = now
         self.accusers.clear()
         silence = None if self.doubted_at is None else now - self.silent_since
-        self.misses = self.counted = 0
+        self.misses = self.counted = self.silent_paces = self.retries = self.quick_misses = (
+            self.quick_proven
+        ) = 0
         self.doubted_at = None
         self.wire = WireAnswer.NO_WIRE
-        self.accused = self.unproven = False
+        self.accused = self.unproven = self.stalled = self.refused = False
         return silence
+
+    def echoed(self, nonce: bytes) -> None:
+        """The member's kernel has sent an echo reply. That ends no doubt."""
+        if self.echoes.receive(nonce):
+            self.quick_misses = self.quick_proven = 0
+            if self.echo_only:
+                # The shell may read a reply long after its arrival.
+                self.heard_at = self.asked_at
+
+    def doubt(self, now: float) -> bool:
+        """Begin the doubt. False if it has begun already."""
+        if self.doubted_at is not None:
+            return False
+        self.doubted_at, self.silent_since = now, self.asked_at
+        return True
 
     def missed(self, now: float, *, proven: bool) -> None:
         """The latest heartbeat got no answer in time. `proven`: someone else answered meanwhile."""
-        if self.doubted_at is None:
-            self.doubted_at = now
-            self.silent_since = self.asked_at
+        self.doubt(now)
+        self.stalled = self.echoes.answered
+        self.silent_paces += 1
         self.misses += 1
         self.counted += proven or self.misses == 1
 
     def vouched(self) -> None:
         """Someone else has reached the member. The count begins again, but the doubt stays."""
-        self.misses = self.counted = 0
+        self.misses = self.counted = self.quick_misses = self.quick_proven = 0
         self.accused = False

@@ -21,6 +21,7 @@ from gossip.outputs import (
     Refuted,
     RemoteState,
     SendDatagram,
+    SendEcho,
     UserMessage,
     WriteStream,
 )
@@ -60,5 +61,5 @@ def describe(output: Output) -> str:
             return f"{type(output).__name__} {source.text} bytes={len(payload)}"
         case PingPayload(member, _, payload):
             return f"PingPayload {member} bytes={len(payload)}"
-        case SendDatagram() | OpenStream() | WriteStream() | CloseStream() | PingAnswered():
+        case SendDatagram() | SendEcho() | OpenStream() | WriteStream() | CloseStream() | PingAnswered():
             return type(output).__name__

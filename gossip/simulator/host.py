@@ -39,6 +39,7 @@ class Host:
         "endpoint",
         "far_ends",
         "free_at",
+        "icmp_loss",
         "inbox",
         "life",
         "link",
@@ -47,6 +48,7 @@ class Host:
         "name",
         "node",
         "plain",
+        "powered",
         "silent_until",
         "slowness",
         "wake_at",
@@ -58,6 +60,10 @@ class Host:
         self.endpoint = endpoint
         self.link = Link()
         self.node: SwimNode | None = None
+        self.powered = False
+        """Whether its kernel runs. That answers ICMP, even if the process is gone or stalls."""
+        self.icmp_loss = 0.0
+        """The share of ICMP packets that its firewall drops."""
         self.life = 0
         """Counts the starts, so that what was meant for an earlier life misses."""
         self.meta = b""

@@ -34,7 +34,7 @@ def inflict(fault: AnyFault, names: Sequence[str], simulation: Simulation, rng: 
         case Leave():
             for name in names:
                 simulation.leave(name)
-                simulation.at(LEAVE_S, partial(simulation.crash, name))
+                simulation.at(LEAVE_S, partial(simulation.kill, name))
         case Restart():
             for number, name in enumerate(names):
                 off_s = number * fault.apart_s

@@ -23,10 +23,12 @@ from gossip.outputs import (
     OpenStream,
     Output,
     SendDatagram,
+    SendEcho,
     WriteStream,
 )
 from gossip.simulator.happening import Happening
 from gossip.simulator.host import NEVER, SOCKET_QUEUE, Host
+from gossip.simulator.icmp import Icmp
 from gossip.simulator.network import Link, Network
 from gossip.simulator.streams import Streams
 from gossip.simulator.wire import Wire
@@ -57,6 +59,7 @@ class Simulation:
         rejoin_s: how often each member's application dials members that it misses; 0 for never.
         wire: whether applications can ask on the wire for members that the fast lane doubts.
         gateway: whether a router answers on the wire; without it only other members prove a port.
+        echoes: whether the members can send ICMP echoes as heartbeats.
     """
 
     def __init__(
@@ -70,6 +73,7 @@ class Simulation:
         rejoin_s: float = 0.0,
         wire: bool = False,
         gateway: bool = False,
+        echoes: bool = True,
     ) -> None:
         self._rng = random.Random(seed)  # noqa: S311 - chance, not secrets
         self.config: Final = config or SwimConfig.lan()
@@ -77,6 +81,7 @@ class Simulation:
         self._keyring = keyring
         self._streams = Streams(self)
         self._wire = Wire(self, self._rng, gateway=gateway) if wire else None
+        self._icmp = Icmp(self, self._rng) if echoes else None
         self._cpu_s = cpu_s
         self._rejoin_s = rejoin_s
         # An odd start shows code that mixes clocks.
@@ -208,6 +213,11 @@ class Simulation:
 
     def crash(self, name: str) -> None:
         """Cut a member's power: nothing is sent any more, nothing is answered."""
+        self.kill(name)
+        self._hosts[name].powered = False
+
+    def kill(self, name: str) -> None:
+        """End a member's processes. Its kernel still answers ICMP."""
         host = self._hosts[name]
         if host.node is not None:
             self._count(-1)
@@ -352,6 +362,7 @@ class Simulation:
 
     def _start(self, host: Host) -> SwimNode:
         host.life += 1
+        host.powered = True
         host.wake_at = NEVER
         host.free_at = self.now
         host.changed_at = self.now
@@ -367,6 +378,7 @@ class Simulation:
             rng=rng,
             entropy=rng.randbytes,
             now=host.clock(self.now),
+            echoes=self._icmp is not None,
         )
         self._count(1)
         if self._rejoin_s:
@@ -391,6 +403,8 @@ class Simulation:
         for output in node.take_outputs():
             if type(output) is SendDatagram:
                 self._send(host, output)
+            elif type(output) is SendEcho and self._icmp is not None:
+                self._icmp.echo(host, self._by_endpoint.get(Endpoint(output.host, PORT)), output.nonce)
             elif isinstance(output, OpenStream):
                 self._streams.open(host, output)
             elif isinstance(output, WriteStream):
@@ -508,9 +522,12 @@ class Simulation:
             self.schedule(at, partial(self._deliver, host, target, data))
 
     def _deliver(self, source: Host, target: Host, data: bytes) -> None:
-        if target.node is None or target.link.side != source.link.side:
+        if target.link.side != source.link.side:
             return
-        if target.inbox or target.free_at > self.now:
+        if target.node is None:
+            if self._icmp is not None:
+                self._icmp.refuse(source, target)
+        elif target.inbox or target.free_at > self.now:
             if len(target.inbox) >= SOCKET_QUEUE:
                 self.dropped += 1
                 return

@@ -11,8 +11,8 @@ _TIMED = ("suspicions", "streams in", "streams out", "relayed pings", "claims")
 _TICKS = 6
 """Deadlines of the node itself: of its probes, gossip, exchanges, expansions and meta, and of the probe under way."""
 
-_LANE_TICKS = 3
-"""Deadlines of the lane: of its questions, of direct messages and of the dead."""
+_LANE_TICKS = 4
+"""Deadlines of the lane: of its heartbeats, of quick retries, of direct messages and of the dead."""
 
 _WATCHES_MAX = 35
 """Members watched at once: three, and 32 beyond them when many fall silent."""

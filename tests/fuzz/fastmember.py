@@ -30,7 +30,7 @@ _SHORTEST: Final = 0.8
 """Paces between two questions, at least: a deadline sways by a tenth, and a tick may come a twentieth before it."""
 _FRESH: Final = 3
 _WORD: Final = 5
-"""Paces for which an answer and an accusation count (gossip/fastlane/lane.py)."""
+"""Paces for which an answer and an accusation count (gossip/fastlane/verdicts.py)."""
 _WATCHES_MAX: Final = 3 + 32
 _DEAD_MAX: Final = 256
 _QUESTIONS_MAX: Final = 3000
@@ -248,7 +248,7 @@ class FastMember(LivingNode):
         assert set(lane._plain) == plain | {"me"}
         assert lane._watches.keys() <= present - {"me"}
         assert len(lane._watches) <= _WATCHES_MAX
-        assert lane._heard.keys() <= present
+        assert lane._verdicts.heard.keys() <= present
         assert len(lane._healing) <= _DEAD_MAX
-        assert len(lane._silences) <= _DEAD_MAX
+        assert len(lane._timeouts) <= _DEAD_MAX
         assert len(lane._probes) <= _QUESTIONS_MAX

@@ -44,6 +44,7 @@ _STEPS: Final = {
     "claim": "until {owner} could announce",
 }
 _REASONS: Final = {
+    "kernelAnswers": "the kernel of {previous} still answered, so its speaker got more time",
     "recentSilence": "{previous} had been silent in the last 10 min, so its timeout was longer",
     "lateWatcher": "the speakers that monitor it were short of CPU time",
     "noWire": "it could not be probed by ARP or NDP, so more heartbeats had to fail",

@@ -34,10 +34,11 @@ def ring(
     loss: float = 0.001,
     config: SwimConfig = FAST,
     plain: int = 0,
+    echoes: bool = True,
 ) -> tuple[Simulation, list[str]]:
     """Members that have known and watched each other for some seconds."""
     simulation = Simulation(
-        seed, config=config, network=Network(loss=loss), wire=wire, gateway=wire and gateway
+        seed, config=config, network=Network(loss=loss), wire=wire, gateway=wire and gateway, echoes=echoes
     )
     names = [f"n{number}" for number in range(members)]
     simulation.form(names, plain=plain)
@@ -75,15 +76,17 @@ SIZES = [(2, 1), (3, 1), (5, 1), (10, 1), (5, 2), (5, 3), (10, 5)]
 
 @pytest.mark.parametrize(("members", "victims"), SIZES)
 @pytest.mark.parametrize(
-    ("config", "median_s", "p99_s"), [(FAST, 0.6, 0.9), (THREE_MISSES, 0.5, 0.8)], ids=["four", "three"]
+    ("config", "echoes", "median_s", "p99_s"),
+    [(FAST, True, 0.6, 0.9), (FAST, False, 0.6, 0.9), (THREE_MISSES, True, 0.5, 0.8)],
+    ids=["four", "without echoes", "three"],
 )
 @pytest.mark.timeout(180)
 def test_where_the_wire_is_silent_all_know_of_a_death_in_half_a_second(
-    seed: int, members: int, victims: int, config: SwimConfig, median_s: float, p99_s: float
+    seed: int, members: int, victims: int, config: SwimConfig, echoes: bool, median_s: float, p99_s: float
 ) -> None:
     times = []
     for run in range(20):
-        simulation, names = ring(members, seed + run, config=config)
+        simulation, names = ring(members, seed + run, config=config, echoes=echoes)
         chosen = random.Random(seed + run).sample(names, victims)
         times.append(crash(simulation, names, chosen, 10.0))
         assert dead(simulation) == set(chosen)
@@ -191,7 +194,7 @@ def test_a_stalled_member_is_not_declared_dead(seed: int, stall_s: float, wire: 
 def test_a_wrong_verdict_is_refuted_and_makes_the_watchers_patient(seed: int) -> None:
     simulation, names = ring(3, seed, loss=0.0)
     simulation.stall("n1", 1.5, whole=True)
-    simulation.run(1.0)
+    simulation.run(1.2)
     assert dead(simulation) == {"n1"}, "with the wire silent too, nothing speaks for it"
     assert simulation.run_until(lambda: simulation.agreed(names), within_s=1.5)
     assert [
@@ -324,7 +327,7 @@ def test_two_of_ours_among_plain_members_prove_their_link_without_a_wire(seed: i
 def test_no_verdict_on_a_living_member_reaches_a_plain_one(seed: int) -> None:
     simulation, names = ring(6, seed, plain=3)
     for _ in range(10):
-        simulation.stall("n0", 0.9, whole=True)
+        simulation.stall("n0", 1.2, whole=True)
         simulation.run(30.0)
     heard = {
         happening.member
@@ -349,7 +352,7 @@ def test_no_verdict_on_a_living_member_reaches_a_plain_one_that_is_just_coming_b
         else:
             simulation.crash(back)
         simulation.run(12.0)
-        simulation.stall(names[0], 0.9, whole=True)
+        simulation.stall(names[0], 1.2, whole=True)
         simulation.run(0.04 * run)
         if not stopped:
             simulation.launch(back, join=names[1:3], meta=b"")
@@ -387,7 +390,7 @@ def test_a_ring_of_plain_members_is_the_same_with_and_without_the_lane(seed: int
 
 @pytest.mark.parametrize("members", [2, 5, 30])
 def test_those_that_watch_each_other_tick_together(seed: int, members: int) -> None:
-    simulation, names = ring(members, seed, loss=0.0)
+    simulation, names = ring(members, seed, loss=0.0, echoes=False)
     simulation.run(8.0)
     watchers = min(3, members - 1)
     moments, packets, slice_s = 0, 0, 0.005

@@ -258,7 +258,7 @@ def test_the_same_seed_gives_the_same_outcome_in_every_process(seed: int) -> Non
         "from gossip.wire.keyring import Keyring; from gossip.simulator import Network, Simulation;"
         f"s = Simulation({seed}, config=SwimConfig(fast_lane=FastLaneConfig()), network=Network(),"
         "keyring=Keyring([bytes(32)]));"
-        "s.form([f'n{number}' for number in range(8)]); s.run(10.0);"
+        "s.form([f'n{number}' for number in range(8)]); s.run(20.0);"
         "print(s.datagrams, [s.node(f'n{number}').counters.rtt.sum_s for number in range(8)])"
     )
     # Strings hash differently in each: what follows from the order of a set of names would show.

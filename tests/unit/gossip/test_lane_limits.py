@@ -56,7 +56,7 @@ def test_who_was_heard_within_three_paces_has_a_say_and_nobody_else() -> None:
         made = bench("a", "b", seed=seed)
         live(made, 1.0, set())
         assert not of(MemberDead, live(made, 0.8, {"a"}, wire=SILENT)), "the other lives and does not agree"
-        heard_at = lane(made)._heard["b"]
+        heard_at = lane(made)._verdicts.heard["b"]
         while not of(MemberDead, step(made, {"a", "b"}, SILENT)):
             assert made.now < heard_at + 2.0
         waited.append((made.now - heard_at) / PACE_S)

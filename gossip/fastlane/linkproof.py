@@ -1,0 +1,31 @@
+"""When this node's own link last worked. A watcher that cannot show that must accuse nobody."""
+
+_NEVER = float("-inf")
+
+
+class LinkProof:
+    """The latest signed answers of two different members, and the latest reply on the wire. Times are monotonic seconds."""
+
+    __slots__ = ("_last", "_other", "_wire_at", "has_wire")
+
+    def __init__(self) -> None:
+        self._last = self._other = ("", _NEVER)
+        self._wire_at = _NEVER
+        self.has_wire = False
+        """Whether the application has ever reported the result of an ARP or NDP probe."""
+
+    def answered(self, name: str, now: float) -> None:
+        """A member has answered this node directly."""
+        if self._last[0] != name:
+            self._other = self._last
+        self._last = name, now
+
+    def probed(self, now: float, *, proven: bool) -> None:
+        """An ARP or NDP probe has ended. `proven`: the gateway or a neighbour replied meanwhile."""
+        self.has_wire = True
+        if proven:
+            self._wire_at = now
+
+    def latest(self, *, but: str) -> float:
+        """When someone other than this member last answered."""
+        return max((self._other if self._last[0] == but else self._last)[1], self._wire_at)

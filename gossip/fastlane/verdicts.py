@@ -1,0 +1,147 @@
+"""When a watcher accuses a silent member, and when enough watchers agree that it is dead."""
+
+from typing import Final
+
+from gossip.context import Context
+from gossip.fastconfig import FastLaneConfig
+from gossip.fastlane.circle import WATCHERS, Circle
+from gossip.fastlane.direct import Direct
+from gossip.fastlane.healing import Healing
+from gossip.fastlane.linkproof import LinkProof
+from gossip.fastlane.timeouts import Timeouts
+from gossip.fastlane.watch import Watch, WireAnswer
+from gossip.member import Member
+from gossip.state import Membership
+from gossip.transmit import Transmitter
+from gossip.wire.messages import Dead, Suspect, encode
+
+_FRESH_PACES: Final = 3
+"""A margin, in paces. A sign of life counts this long: to be asked for agreement, and to prove this node's link."""
+
+_ACCUSATION_PACES: Final = 5
+"""A margin, in paces. Another watcher's accusation counts this long. That watcher repeats it every pace."""
+
+
+class Verdicts:
+    """The detector records signs of life in `heard` and `link`. Times are monotonic seconds."""
+
+    def __init__(
+        self,
+        config: FastLaneConfig,
+        context: Context,
+        transmitter: Transmitter,
+        membership: Membership,
+        *,
+        circle: Circle,
+        timeouts: Timeouts,
+        direct: Direct,
+        healing: Healing,
+    ) -> None:
+        self.heard: Final[dict[str, float]] = {}
+        """When each vipring member last answered or pinged this node."""
+        self.link: Final = LinkProof()
+        self._config = config
+        self._context = context
+        self._transmitter = transmitter
+        self._membership = membership
+        self._me = membership.me
+        self._circle = circle
+        self._timeouts = timeouts
+        self._direct = direct
+        self._healing = healing
+
+    def judge(self, watch: Watch, now: float) -> None:
+        """Accuse a member that has been silent for long enough, and declare it dead if others agree."""
+        needed = self._timeouts.needed(watch, now)
+        if watch.misses < needed or self._timeouts.may_be_stalled(watch):
+            return
+        if watch.counted < needed or not self.link_proven(watch, now):
+            if not watch.unproven:
+                watch.unproven = True
+                self._context.counters.vetoes += 1
+            return
+        self._accuse(watch, now)
+
+    def judge_quickly(self, watch: Watch, now: float) -> None:
+        """Accuse a member whose kernel, process and responder have all missed the quick retries."""
+        # The latest retry may still be answered. So the one before it must have gone out over a proven link too.
+        silent = watch.quick_misses >= self._config.misses and watch.quick_proven > 1
+        silent = silent and watch.wire is WireAnswer.SILENT and self.link_proven(watch, now)
+        if silent and self._timeouts.allows_quick(watch, now):
+            self._accuse(watch, now)
+
+    def agreed(self, watch: Watch, accuser: str, now: float) -> None:
+        """Another watcher accuses the member too."""
+        watch.accusers[accuser] = now
+        # This node's accusation may be old, and its link may have failed since. The next tick checks again.
+        if watch.accused and self.link_proven(watch, now):
+            self._conclude(watch, self._jury(watch.name, now), now)
+
+    def others(self) -> list[Member]:
+        """All other vipring members."""
+        members = self._membership.members
+        return [members[name] for name in self._circle if name != self._me.name]
+
+    def _accuse(self, watch: Watch, now: float) -> None:
+        member = self._membership.members[watch.name]
+        accusation = Suspect(member.incarnation, member.name, self._me.name)
+        if not watch.accused:
+            watch.accused = True
+            self._membership.suspect(accusation, now)
+        jury = self._jury(watch.name, now)
+        request = encode(Suspect(member.incarnation, member.name, self._me.name, fast=True))
+        for other in jury:
+            self._transmitter.send_together(other, [request])
+        self._conclude(watch, jury, now)
+
+    def link_proven(self, watch: Watch, now: float) -> bool:
+        """Whether this node's link was proven recently, and after the doubt began."""
+        assert watch.doubted_at is not None
+        return self.proven_since(watch, max(watch.doubted_at, now - _FRESH_PACES * self._config.pace_s))
+
+    def proven_since(self, watch: Watch, since: float) -> bool:
+        """Whether someone other than the watched member has answered since then. True too if nobody exists who could."""
+        alone = not self.link.has_wire and not self._has_third(watch.name)
+        return alone or self.link.latest(but=watch.name) >= since
+
+    def _has_third(self, name: str) -> bool:
+        """Whether the ring has a member beside this node and that one.
+
+        A dead one counts too: a node that finds one member after another silent has reason to doubt its own link.
+        """
+        return len(self._healing) > 0 or any(
+            member.state.present and member.name != name and member is not self._me
+            for member in self._membership.members.values()
+        )
+
+    def _jury(self, name: str, now: float) -> list[Member]:
+        """The members to ask for agreement: the next ones after this member that were heard recently."""
+        jury: list[Member] = []
+        for other in self._circle.after(name):
+            if other != self._me.name and self.is_fresh(other, now):
+                jury.append(self._membership.members[other])
+                if len(jury) == WATCHERS:
+                    break
+        return jury
+
+    def is_fresh(self, name: str, now: float) -> bool:
+        """Whether a member was heard recently."""
+        return now - self.heard.get(name, float("-inf")) <= _FRESH_PACES * self._config.pace_s
+
+    def _conclude(self, watch: Watch, jury: list[Member], now: float) -> None:
+        horizon = now - _ACCUSATION_PACES * self._config.pace_s
+        agreeing = 1 + sum(at >= horizon for at in watch.accusers.values())
+        if agreeing < min(self._config.agreement, 1 + len(jury)):
+            return
+        member = self._membership.members[watch.name]
+        self._context.counters.verdicts += 1
+        verdict = Dead(member.incarnation, member.name, self._me.name, fast=True)
+        # The dead member is notified too, so that it can refute a wrong verdict.
+        # Its watchers decide at the same moment, so each begins at another place in the circle.
+        recipients = self.others()
+        watchers = self._circle.watchers(watch.name)
+        if self._me.name in watchers:
+            start = len(recipients) * watchers.index(self._me.name) // len(watchers)
+            recipients = recipients[start:] + recipients[:start]
+        self._membership.dead(verdict, now)
+        self._direct.tell(recipients, encode(verdict), now)

@@ -1,0 +1,47 @@
+"""The hosts' kernels, which answer echoes and refuse datagrams to a closed port. A stalled process does not delay them."""
+
+import random
+from functools import partial
+
+from gossip.simulator.environment import Environment
+from gossip.simulator.host import Host
+
+
+class Icmp:
+    """ICMP packets pass the same ports as datagrams, and the hosts' firewalls too."""
+
+    def __init__(self, simulation: Environment, rng: random.Random) -> None:
+        self._simulation = simulation
+        self._rng = rng
+
+    def echo(self, host: Host, target: Host | None, nonce: bytes) -> None:
+        """Send an echo request. Its fate is settled now, which saves an event."""
+        if target is not None and self._passes(host, target):
+            self._answer(host, target, nonce, self._simulation.delay())
+
+    def refuse(self, host: Host, target: Host) -> None:
+        """A datagram of `host` has reached `target`, whose process is gone."""
+        self._answer(host, target, None, 0.0)
+
+    def _answer(self, host: Host, target: Host, nonce: bytes | None, after_s: float) -> None:
+        simulation = self._simulation
+        if target.powered and self._passes(target, host):
+            read = partial(self._read, host, host.life, target.endpoint.host, nonce)
+            simulation.at(after_s + simulation.delay(), partial(self._arrive, host, read))
+
+    def _passes(self, source: Host, target: Host) -> bool:
+        filtered = target.icmp_loss and self._rng.random() < target.icmp_loss
+        return not (
+            filtered
+            or source.link.side != target.link.side
+            or self._simulation.loses(source.link, target.link)
+        )
+
+    def _arrive(self, host: Host, read: "partial[None]") -> None:
+        if host.node is not None:
+            self._simulation.arrive(host, read)
+
+    def _read(self, host: Host, life: int, source: str, nonce: bytes | None) -> None:
+        if host.node is not None and host.life == life:
+            host.node.receive_echo(source, nonce)
+            self._simulation.settle(host)
