@@ -8,7 +8,7 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Generator, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import Final
+from typing import ClassVar, Final
 from urllib.parse import urlencode
 
 import anyio
@@ -247,6 +247,13 @@ def _listener(host: str, port: int) -> socket.socket:
 
 async def serve(pages: Pages, listener: socket.socket, *, probes_only: bool = False) -> None:
     """Serve until cancelled; with `probes_only` nothing but /healthz and /readyz."""
+    checks = {HEALTHZ: pages.healthy, READYZ: pages.ready}
+
+    class Probed(Connection):
+        probes: ClassVar[Mapping[bytes, Callable[[], str | None]]] = {
+            f"GET {path} HTTP/1.1".encode(): check for path, check in checks.items()
+        }
+
     config = uvicorn.Config(
         Starlette(routes=_probes(pages)) if probes_only else application(pages),
         log_config=None,
@@ -254,7 +261,7 @@ async def serve(pages: Pages, listener: socket.socket, *, probes_only: bool = Fa
         lifespan="off",
         ws="none",
         interface="asgi3",
-        http=Connection,
+        http=Probed,
         loop="none",
         proxy_headers=False,
         server_header=False,

@@ -63,6 +63,19 @@ async def test_probes_say_what_is_missing() -> None:
 
 
 @pytest.mark.system
+@pytest.mark.parametrize("missing", [None, "waiting for the ring"])
+async def test_the_kubelets_probe_gets_the_usual_answer_without_the_parser(missing, monkeypatch) -> None:
+    parsed, parse = [], Connection.handle_events
+    monkeypatch.setattr(Connection, "handle_events", lambda self: parsed.append(1) or parse(self))
+    async with served(pages(missing)) as client:
+        kubelet = await client.get("/readyz", headers={"Connection": "close"})
+        assert bool(parsed) == bool(missing)
+        usual = await client.get("/readyz")
+    assert (kubelet.status_code, kubelet.text) == (usual.status_code, usual.text)
+    assert dict(kubelet.headers) == {**usual.headers, "connection": "close"}
+
+
+@pytest.mark.system
 async def test_the_brief_status_does_not_wait_behind_a_large_page() -> None:
     building = anyio.Event()
 
