@@ -33,8 +33,10 @@ from announcer.relay.otherproxy import OtherProxies
 from announcer.relay.protocol import COMMANDS, EVENTS
 from announcer.relay.table import Table
 
-CHECK_S: Final = 2.0
-"""How often the tables and kube-proxy's rules are checked."""
+CHECK_S: Final = 4.0
+"""How often the tables and kube-proxy's rules are checked. Derived: a flushed table must be back within 5 s."""
+WAITING_CHECK_S: Final = 2.0
+"""The same while no table works. A margin: a booting speaker waits for kube-proxy's rules."""
 QUICK_COUNT_S: Final = 0.3
 COUNT_SHARE: Final = 0.1
 """If a count of connections takes longer than QUICK_COUNT_S, requests are skipped so that counting takes this share of the time."""
@@ -125,7 +127,8 @@ class _Shell:
     def _sync(self) -> None:
         for table in self._tables.values():
             table.sync(monotonic())
-        self._check_at = monotonic() + CHECK_S
+        works = any(table.works for table in self._tables.values())
+        self._check_at = monotonic() + (CHECK_S if works else WAITING_CHECK_S)
 
     def _count(self, serial: int) -> Generator[None, None, Event]:
         started = monotonic()
