@@ -135,7 +135,7 @@ test-nodes: setup kube-programs kube-tools node-programs  ## image and chart und
 test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination, of which test-interop plays the essence
 	VIPRING_WHOLE_BGP=1 $(BIN)/python -m pytest -m interop tests/interop/bgp $(ARGS)
 
-test-claims: setup  ## 10,000 random schedules of faults against the claims (8 to 20 minutes; VIPRING_SEED=N begins elsewhere)
+test-claims: setup  ## 10,000 random schedules of faults against the claims, with both settings of failure detection (15 to 40 minutes; VIPRING_SEED=N begins elsewhere)
 	VIPRING_SCHEDULES=$${VIPRING_SCHEDULES:-10000} $(BIN)/python -m pytest -s tests/simulation/announcer $(ARGS)
 
 bench: setup  ## every number that the README promises

@@ -23,6 +23,10 @@ T = TypeVar("T")
 
 VERDICT_S = (0.42, 0.62)
 """Four misses of the fast lane and the word that spreads."""
+QUICK_VERDICT_S = 0.08
+"""The soonest verdict with the setting `quick`. It falls back to the usual one after a recent silence."""
+KILLED_S, STALLED_S = 0.8, 1.1
+"""The latest verdicts on a speaker whose kernel still answers echoes (tests/simulation/gossip/test_echoes.py)."""
 SLOW_VERDICT_S = (1.0, 6.0)
 """Where the wire still answers, ordinary suspicion decides."""
 WORD_S = (0.0, 0.3)
@@ -138,9 +142,12 @@ class Trial:
     def _draw(self, between: tuple[float, float]) -> float:
         return self.segment.rng.uniform(*between)
 
+    def _verdict_s(self, latest: float = VERDICT_S[1]) -> tuple[float, float]:
+        return QUICK_VERDICT_S if self.schedule.quick else VERDICT_S[0], latest
+
     def _meet(self, node: Node, life: object) -> None:
         """A speaker that starts learns of the others and they of it."""
-        self._refresh(VERDICT_S)
+        self._refresh(self._verdict_s())
         self.segment.at(START_S, lambda: node.think(node.join) if node.life is life else None)
 
     def _reaches(self, node: Node, other: Node | Plain) -> bool:
@@ -255,16 +262,18 @@ class Trial:
             clients.fault_begins()
         self.near.begins(fault)
         self.segment.note(node.name, f"-- {fault.kind} for {fault.lasts} s")
-        verdict = VERDICT_S
+        verdict = self._verdict_s()
         match fault.kind:
             case "die":
                 node.stop()
+                verdict = self._verdict_s(KILLED_S)
             case "leave":
                 node.leave()
                 verdict = (0.01, 0.1)
                 self.segment.at(1.0, node.stop)
             case "stall":
                 node.stalled = True
+                verdict = self._verdict_s(STALLED_S)
             case "hang":
                 node.hung = True
             case "cut":
@@ -292,7 +301,7 @@ class Trial:
         """The speaker is killed and comes back at once."""
         self.segment.note(node.name, "-- restart")
         node.stop()
-        self._refresh(VERDICT_S)
+        self._refresh(self._verdict_s())
         self.segment.at(AGAIN_S, partial(self._start, node))
 
     def _start(self, node: Node) -> None:
@@ -315,13 +324,13 @@ class Trial:
         if plain.up:
             self.segment.note(plain.name, f"-- die for {fault.lasts} s")
             plain.up = False
-            self._refresh(VERDICT_S)
+            self._refresh(self._verdict_s())
             self.segment.at(fault.lasts, partial(self._end_plain, plain))
 
     def _end_plain(self, plain: Plain) -> None:
         self.segment.note(plain.name, "-- die ends")
         plain.up = True
-        self._refresh(VERDICT_S)
+        self._refresh(self._verdict_s())
 
     def _burst(self, fault: Fault) -> None:
         """Every frame is lost for a moment."""
@@ -331,6 +340,15 @@ class Trial:
         self.segment.note(node.name if lossy is node else "segment", f"-- {fault.kind} for {fault.lasts} s")
         lossy.bursts += 1
         self.segment.at(fault.lasts, partial(self._end_burst, lossy))
+        if self.schedule.quick and lossy is node and fault.lasts > QUICK_VERDICT_S:
+            self.segment.at(self._draw((QUICK_VERDICT_S, fault.lasts)), partial(self._die_falsely, node))
+            self.segment.at(fault.lasts, partial(self._refresh, self._verdict_s()))
+
+    def _die_falsely(self, node: Node) -> None:
+        """The others take a burst of loss for this node's death."""
+        for other in self.segment.nodes:
+            if other is not node and other.up and self._reaches(other, node):
+                other.think(partial(other.sees, member(node.name, alive=False, meta=node.meta)))
 
     def _end_burst(self, lossy: Segment | Node) -> None:
         lossy.bursts -= 1
@@ -400,7 +418,7 @@ class Trial:
                 self.ring_cut.discard(node)
             case _:
                 raise AssertionError(fault.kind)
-        self._refresh(VERDICT_S)
+        self._refresh(self._verdict_s())
 
     # Promises
 

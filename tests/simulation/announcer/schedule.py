@@ -67,7 +67,8 @@ class Fault:
 class Schedule:
     """A cluster and what happens to it. `plain`: members of the ring that are no speakers of ours; `local`: the second
     Service has policy Local; `lans`: how many segments each node is on; `released`: how many nodes know of no
-    segments, as those of the first release; `version`: whether addresses are of IPv4 or IPv6."""
+    segments, as those of the first release; `version`: whether addresses are of IPv4 or IPv6; `quick`: whether
+    the speakers have --failure-detection=quick."""
 
     seed: int
     nodes: int
@@ -81,9 +82,10 @@ class Schedule:
     lans: int = 1
     released: int = 0
     version: int = 4
+    quick: bool = False
 
 
-def draw(seed: int) -> Schedule:
+def draw(seed: int, *, quick: bool = False) -> Schedule:
     """Draw a schedule of up to six faults and three changes in ten seconds, and up to four bursts of loss; one in ten has
     changes only, up to six."""
     rng = random.Random(seed)
@@ -130,6 +132,7 @@ def draw(seed: int) -> Schedule:
         # Speakers of the first release announce no IPv6 addresses.
         released=int(lans > 1 and rng.random() < RELEASED and version == 4),
         version=version,
+        quick=quick,
     )
 
 

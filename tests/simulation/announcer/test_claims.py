@@ -12,6 +12,7 @@ import subprocess
 import sys
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
+from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
 import pytest
@@ -23,7 +24,7 @@ from tests.simulation.announcer.schedule import draw
 
 T = TypeVar("T")
 
-SCHEDULES: Final = int(os.environ.get("VIPRING_SCHEDULES", "60"))
+SCHEDULES: Final = int(os.environ.get("VIPRING_SCHEDULES", "30"))
 A_PIECE: Final = 20
 UNSORTED: Final = (16, 25, 36, 94, 117)
 """Schedules in which a node owns several addresses at once: what it hands over, and when, would follow the order of a set."""
@@ -45,10 +46,10 @@ def worst(*found: Mapping[T, float]) -> Mapping[T, float]:
     return {of: max(one.get(of, 0.0) for one in found) for of in {of for one in found for of in one}}
 
 
-def play(seeds: Sequence[int]) -> Played:
+def play(seeds: Sequence[int], *, quick: bool = False) -> Played:
     found = Played({}, {}, {})
     for seed in seeds:
-        trial = Trial(draw(seed))
+        trial = Trial(draw(seed, quick=quick))
         try:
             trial.play()
         except BrokenPromiseError:
@@ -63,16 +64,17 @@ def play(seeds: Sequence[int]) -> Played:
 
 @pytest.mark.heavy
 @pytest.mark.timeout(60 + SCHEDULES)
-def test_promises_hold_whatever_happens() -> None:
+@pytest.mark.parametrize("quick", [False, True], ids=["default", "quick"])
+def test_promises_hold_whatever_happens(quick: bool) -> None:
     first = chosen_seed()
     last = first + SCHEDULES
     pieces = [range(seed, min(seed + A_PIECE, last)) for seed in range(first, last, A_PIECE)]
     found = Played({}, {}, {})
     with ProcessPoolExecutor(mp_context=multiprocessing.get_context("spawn")) as pool:
-        for number, played in enumerate(pool.map(play, pieces), 1):
+        for number, played in enumerate(pool.map(partial(play, quick=quick), pieces), 1):
             if played.broken is not None:
                 pool.shutdown(cancel_futures=True)
-                schedule, failure, story = shortest(draw(played.broken))
+                schedule, failure, story = shortest(draw(played.broken, quick=quick))
                 lines = "\n".join(story)
                 raise AssertionError(f"VIPRING_SEED={played.broken}: {failure}\n{schedule}\n{lines}")
             found = Played(
