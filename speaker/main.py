@@ -27,6 +27,7 @@ import msgspec
 import structlog
 
 from announcer.child.handle import Child
+from announcer.echo import EchoSocket
 from announcer.layer2.process.handle import Responder
 from announcer.relay.messages import Command, Event
 from cluster.client import ApiClient
@@ -171,6 +172,7 @@ class Speaker:
             members=keeper.members if keeper is not None else None,
             watchers=keeper.watchers if keeper is not None else lambda _: (),
             doubts=keeper.doubts if keeper is not None else dict,
+            without_echoes=keeper.without_echoes if keeper is not None else list,
             node_gone=keeper.node_gone if keeper is not None else lambda _: None,
             ring_queue=keeper.queue_depth if keeper is not None else None,
             last_turn=started,
@@ -323,6 +325,7 @@ class Speaker:
             ignores_label=self._options.ignore_exclude_lb,
             always_ignores_label=self._options.always_ignore_exclude_lb,
             heeds_cordon=self._options.cordon_is_maintenance,
+            open_echoes=EchoSocket,
         )
 
     async def _without_ring(self) -> None:

@@ -102,6 +102,7 @@ class SpeakerState:
     members: Final[Callable[[], Mapping[str, MemberView]] | None] = None
     watchers: Final[Callable[[str], tuple[str, ...]]] = lambda _: ()
     doubts: Final[Callable[[], Mapping[str, float]]] = dict
+    without_echoes: Final[Callable[[], Sequence[str]]] = list
     node_gone: Final[Callable[[str], None]] = lambda _: None
     ring_queue: Final[Callable[[], int] | None] = None
     ring_counters: RingCounters | None = None
@@ -230,6 +231,7 @@ class SpeakerState:
             alive=len(alive),
             missing=tuple(sorted(expected - alive - {""})),
             doubts=tuple(DoubtStatus(name, self.wall(at)) for name, at in sorted(self.doubts().items())),
+            without_echoes=tuple(self.without_echoes()),
         )
 
     def config_status(self) -> ConfigStatus:

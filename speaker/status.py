@@ -108,6 +108,8 @@ class RingStatus(msgspec.Struct, frozen=True):
     alive: int = 0
     missing: tuple[str, ...] = ()
     doubts: tuple[DoubtStatus, ...] = ()
+    without_echoes: tuple[str, ...] = ()
+    """The watched members that get only signed heartbeats, because ICMP echoes are lost or cannot be sent."""
 
 
 class ClaimStatus(msgspec.Struct, frozen=True):

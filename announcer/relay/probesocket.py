@@ -8,12 +8,11 @@ import socket
 import struct
 from typing import Final
 
+from announcer.echo import echo_filter
+from announcer.layer2.process.filters import attach_filter
 from announcer.relay import probes
 from announcer.relay.probes import EndpointAddress, Kind, Probe
 
-_SOL_RAW: Final = 255
-_ICMP_FILTER: Final = 1
-"""ICMP_FILTER and ICMPV6_FILTER. A set bit blocks that type."""
 _READS_A_CALL: Final = 256
 _RECEIVE_BYTES: Final = 128
 MAX_OPEN_SYNS: Final = 128
@@ -32,11 +31,7 @@ class ProbeSocket:
         self._token = os.urandom(8)
         protocol = socket.IPPROTO_ICMP if version == 4 else socket.IPPROTO_ICMPV6
         self._socket = socket.socket(self._family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, protocol)
-        blocked = [0xFFFFFFFF] * (1 if version == 4 else 8)
-        word, bit = divmod(probes.ECHO_REPLY[version], 32)
-        blocked[word] ^= 1 << bit
-        level = _SOL_RAW if version == 4 else protocol
-        self._socket.setsockopt(level, _ICMP_FILTER, struct.pack(f"={len(blocked)}I", *blocked))
+        attach_filter(self._socket, echo_filter(version, self._identifier))
         self._packets = socket.socket(
             self._family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_RAW
         )

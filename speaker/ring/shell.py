@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import random
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, NamedTuple
@@ -19,7 +20,7 @@ from gossip.fastlane.watch import WireAnswer
 from gossip.member import MemberView
 from gossip.meta import Meta
 from gossip.outputs import MemberDoubtful, MemberJoined, MembershipEvent
-from gossip.shell import Ring
+from gossip.shell import EchoTransport, Ring
 from speaker.options import RingOptions
 from speaker.ring.config import swim_config
 from speaker.ring.eligibility import Eligibility
@@ -111,7 +112,8 @@ class _Doubted(NamedTuple):
 
 class RingKeeper:
     """The ring of one speaker. `on_event` hears every membership event, `on_joined` the moment from which its view of
-    the ring may be acted upon. `others` tells whether another node may own addresses, of one prefix if that is given."""
+    the ring may be acted upon. `others` tells whether another node may own addresses, of one prefix if that is given.
+    `open_echoes` takes the ring's address and port, and may raise OSError."""
 
     def __init__(
         self,
@@ -130,7 +132,9 @@ class RingKeeper:
         always_ignores_label: bool = False,
         heeds_cordon: bool = False,
         timing: JoinTiming = JoinTiming(),
+        open_echoes: Callable[[str, int], EchoTransport] | None = None,
     ) -> None:
+        self._open_echoes = open_echoes
         self._node = node
         self._version = version
         self._options = options
@@ -251,6 +255,10 @@ class RingKeeper:
         """The members that miss this speaker's heartbeats now, and since when."""
         return self.ring.doubts() if self.ring is not None else {}
 
+    def without_echoes(self) -> list[str]:
+        """The watched members that get only signed heartbeats."""
+        return self.ring.without_echoes() if self.ring is not None else []
+
     def queue_depth(self) -> int:
         """Messages waiting to be gossiped."""
         return self.ring.queue_depth if self.ring is not None else 0
@@ -268,14 +276,26 @@ class RingKeeper:
         """
         with anyio.move_on_after(self._timing.look_patience_s):
             await looked.wait()
-        while not self._leaving:
-            self._looked = looked.is_set()
-            await self._live(looked)
-            await looked.wait()
+        with self._echo_socket() as echoes:
+            while not self._leaving:
+                self._looked = looked.is_set()
+                await self._live(looked, echoes)
+                await looked.wait()
 
-    async def _live(self, looked: anyio.Event) -> None:
+    @contextlib.contextmanager
+    def _echo_socket(self) -> Iterator[EchoTransport | None]:
+        with contextlib.ExitStack() as stack:
+            echoes = None
+            # Without NET_RAW all heartbeats are signed, and /status says so.
+            with contextlib.suppress(OSError):
+                if self._open_echoes is not None and self._config.fast_lane is not None:
+                    echoes = self._open_echoes(self._options.bind_address, self._options.port)
+                    stack.callback(echoes.close)
+            yield echoes
+
+    async def _live(self, looked: anyio.Event, echoes: EchoTransport | None) -> None:
         """One stay in the ring; returns only when it must be left until the API was looked at."""
-        async with self._made() as ring, anyio.create_task_group() as tasks:
+        async with self._made(echoes) as ring, anyio.create_task_group() as tasks:
             if self._leaving:
                 return  # The goodbye was said while the sockets were opened: nobody has heard of us.
             self.ring, self._tasks = ring, tasks
@@ -327,7 +347,7 @@ class RingKeeper:
             self._joins.cancel_scope.cancel()
         await ring.leave(LEAVE_S)
 
-    def _made(self) -> Ring:
+    def _made(self, echoes: EchoTransport | None) -> Ring:
         return Ring(
             name=self._node,
             bind=(self._options.bind_address, self._options.port),
@@ -336,6 +356,7 @@ class RingKeeper:
             config=self._config,
             meta=self._meta(),
             rng=self._rng,
+            echoes=echoes,
         )
 
     def _meta(self) -> bytes:

@@ -256,6 +256,12 @@ def test_a_value_reaches_the_speaker(helm: Helm, values: dict, option: str, expe
     assert getattr(speaker_options(helm.render(values)), option) == expected
 
 
+@pytest.mark.parametrize("value", ["default", "quick", None])
+def test_failure_detection_reaches_the_speaker(helm: Helm, value: str | None) -> None:
+    options = speaker_options(helm.render({"speaker": {"failureDetection": value}}))
+    assert options.ring.fast_lane.quick == (value == "quick")
+
+
 def test_the_speaker_can_do_without_net_admin_and_without_excluded_interfaces(helm: Helm) -> None:
     found = helm.render({"speaker": {"netAdmin": False, "excludeInterfaces": {"enabled": False}}})
     speaker = container(found, "speaker")

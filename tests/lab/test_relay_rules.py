@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab import (
+    echo_cases,
     relay_cases,
     relay_host_cases,
     relay_process_cases,
@@ -55,6 +56,11 @@ def test_search(name: str) -> None:
 @pytest.mark.parametrize("name", marked(second_network_cases.CASES))
 def test_second_network(name: str) -> None:
     run_case(second_network_cases, name)
+
+
+@pytest.mark.parametrize("name", echo_cases.CASES)
+def test_echoes(name: str) -> None:
+    run_case(echo_cases, name)
 
 
 @pytest.mark.parametrize("name", marked(relay_process_cases.CASES))

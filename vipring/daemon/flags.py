@@ -199,6 +199,11 @@ def speaker_parser() -> argparse.ArgumentParser:
         help="find dead speakers in half a second (default: on, but off with --ml-wan-config=true)",
     )
     parser.add_argument(
+        "--failure-detection",
+        metavar="default|quick",
+        help="quick finds a dead node in 0.15 s instead of 0.45 s; only for wired nodes that never pause that long",
+    )
+    parser.add_argument(
         "--fast-lane-misses",
         metavar="N",
         help="unanswered questions in a row after which a silent speaker is given up "
@@ -440,6 +445,7 @@ def _fast_lane(source: Source, default: str) -> FastLaneConfig | None:
         pace_s=pace_s,
         misses=misses,
         agreement=agreement,
+        quick=source.one_of("failure-detection", "", ("default", "quick"), "default") == "quick",
         misses_without_wire=min(max(misses, without_wire), MISSES_MAX),
     )
     return lane if on else None

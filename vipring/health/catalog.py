@@ -117,6 +117,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "RelayOff": Kind("note", subject=_RING, caveat=NO_RELAY),
     "SecondChoiceOff": Kind("note", subject=_RING, caveat=NO_SECOND_CHOICE),
     "AddressUnprotected": Kind("note", caveat=NO_RELAY),
+    "PingBlocked": Kind("note", subject=_RING),
     "SpeakerNotTolerated": Kind("note", subject=_RING),
     "ConfigUnused": Kind("note", subject=_CONFIG),
     "CpuLimit": Kind("warning"),

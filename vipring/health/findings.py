@@ -50,6 +50,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     speakers.check_daemon_sets,
     speakers.check_links,
     speakers.check_ring,
+    speakers.check_echoes,
     speakers.check_relay,
     speakers.check_second_choice,
     protection.check_other_proxies,

@@ -295,6 +295,19 @@ def check_ring(snapshot: Snapshot) -> Iterator[Finding]:
         )
 
 
+def check_echoes(snapshot: Snapshot) -> Iterator[Finding]:
+    """Running speakers that get only signed heartbeats from some watcher."""
+    heard = snapshot.heard()
+    nodes = sorted({name for each in heard.values() for name in each.ring.without_echoes} & heard.keys())
+    if nodes:
+        yield of_nodes(
+            "PingBlocked",
+            nodes,
+            "other speakers' pings get lost, so heartbeats take more CPU time, and a stall of 0.4 s counts as a death",
+            "allow ICMP echo between the nodes without a rate limit, and keep the speakers' capability NET_RAW",
+        )
+
+
 def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
     """Relays that cannot work. That is a warning only where --relay=on asks for one."""
     relays = {

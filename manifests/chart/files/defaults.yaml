@@ -19,6 +19,7 @@ speaker:
   netAdmin: true
   ignoreExcludeLB: null
   cordonIsMaintenance: false
+  failureDetection: default
   defaultLocalPref: null
   secretName: ""
   memberlist:

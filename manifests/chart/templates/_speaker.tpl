@@ -42,6 +42,9 @@ spec:
         {{- if ne (include "vipring.relay" .) "auto" }}
         - --relay={{ include "vipring.relay" . }}
         {{- end }}
+        {{- if ne $speaker.failureDetection "default" }}
+        - --failure-detection={{ $speaker.failureDetection }}
+        {{- end }}
         {{- if $speaker.cordonIsMaintenance }}
         - --cordon-is-maintenance
         {{- end }}

@@ -255,6 +255,7 @@ def test_the_fast_lane_is_on_but_not_between_distant_members(argv: list[str], fa
         (["--fast-lane-pace=1s"], FastLaneConfig(pace_s=1.0, misses=4, misses_without_wire=4)),
         (["--fast-lane-pace=50ms"], FastLaneConfig(pace_s=0.05, misses=4, misses_without_wire=20)),
         (["--fast-lane-pace=20ms"], FastLaneConfig(pace_s=0.02, misses=4, misses_without_wire=20)),
+        (["--failure-detection=quick"], FastLaneConfig(quick=True)),
         (["--fast-lane-agreement=1"], FastLaneConfig(agreement=1)),
         (["--fast-lane-agreement=3"], FastLaneConfig(agreement=3)),
     ],

@@ -127,3 +127,9 @@ def test_a_missing_interface_explains_the_silent_owner():
     said = _announcement(announcement(own.vips[0], own))
     assert said.partition(": ")[2] == found.cause.partition(": ")[2]
     assert ("ens18" in said, "eth0" in said, "linkDown" in said) == (True, True, False)
+
+
+def test_a_node_that_answers_no_pings():
+    ring = replace(HEALTHY.heard()[OWNER].ring, without_echoes=(OTHER, "gone"))
+    (found,) = findings(says(HEALTHY, OWNER, ring=ring))
+    assert (found.id, found.severity, found.nodes) == ("PingBlocked", "note", (OTHER,))
