@@ -34,7 +34,7 @@ SERVICES: Final = (10, 200, 2000)
 CASES: Final = (*((services, Family.IPV4) for services in SERVICES), (SERVICES[-1], Family.DUAL))
 """What each row has: so many Services, whose addresses are of these families."""
 SETTLE_S: Final = 45.0
-PROBES: Final = (("healthz", 10.0), ("readyz", 5.0))
+PROBES: Final = (("healthz", 10.0), ("readyz", 1.0))
 """Pages and seconds between two requests, as in the manifest."""
 SPEAKER_MB: Final = {10: 60.0, 200: 62.0, 2000: 75.0}
 RESPONDER_MB: Final = 14.0

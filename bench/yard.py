@@ -24,6 +24,7 @@ from typing import Any, Final, Self
 
 from bench.facts import ROOT
 from bench.objects import FIRST_NODE, LABELS, NAMESPACE, POOLS, twin
+from chaos import released
 from chaos.family import Family
 
 API: Final = IPv4Address("198.18.0.1")
@@ -98,6 +99,7 @@ class Host:
     def __init__(self, name: str, address: IPv4Address, mac: str) -> None:
         self.name = name
         self.address = address
+        self.mac = mac
         self._sleeper = subprocess.Popen(["unshare", "--net", "sleep", "infinity"])
         self.namespace: Final = f"/proc/{self._sleeper.pid}/ns/net"
         until("a namespace", lambda: os.readlink(self.namespace) != os.readlink("/proc/self/ns/net"))
@@ -137,6 +139,7 @@ class Yard:
 
     Services have an IPv4 address each, or an IPv6 one with `ipv6`, or both with `dual`. A speaker's second responder sleeps where
     `pools` has no range of IPv6. `relay` is the speakers' --relay. Without it they find no kube-proxy, so the relay is unavailable.
+    `flags` are further ones of the speakers. With a `release`, they run that commit's code.
     """
 
     def __init__(
@@ -148,7 +151,11 @@ class Yard:
         dual: bool = False,
         pools: Sequence[str] = POOLS,
         relay: str | None = None,
+        flags: Sequence[str] = (),
+        release: str | None = None,
     ) -> None:
+        self._flags = flags
+        self._code = {"PYTHONPATH": str(released.sources(release)), "PYTHONSAFEPATH": "1"} if release else {}
         self._family = Family.DUAL if dual else Family.IPV6 if ipv6 else Family.IPV4
         self._pools = pools
         self._relay = relay
@@ -228,6 +235,8 @@ class Yard:
                 stdin=subprocess.DEVNULL,
                 stdout=out,
                 stderr=subprocess.STDOUT,
+                # A scheduling group of its own, as a Pod has.
+                start_new_session=True,
             )
         stack.callback(process.wait)
         stack.callback(process.kill)
@@ -242,7 +251,7 @@ class Yard:
             self.start_speaker(name)
         # First by a page that costs them nothing: /status of 10,000 addresses keeps a speaker busy for a while.
         until("all speakers ready", lambda: all(self.page(name, "readyz") == 200 for name in self.nodes))
-        until("the speakers' ring", self._agreed)
+        until("the speakers' ring", self.agreed)
 
     def start_speaker(self, name: str) -> None:
         """Start the speaker of one node as the manifest does, the first time or again."""
@@ -259,9 +268,9 @@ class Yard:
             "METALLB_ML_SECRET_KEY_PATH": str(secret),
         }
         flags = ["speaker", "--port=7472", "--config=config", f"--relay={self._relay or 'auto'}"]
-        flags += [f"--kubeconfig={self.kubeconfig}", f"--namespace={NAMESPACE}"]
+        flags += [f"--kubeconfig={self.kubeconfig}", f"--namespace={NAMESPACE}", *self._flags]
         self.speakers[name] = self._start(
-            self._stack, name, host.enter, ["-m", "vipring", *flags], environment
+            self._stack, name, host.enter, ["-m", "vipring", *flags], environment | self._code
         )
 
     def start_controller(self) -> None:
@@ -274,7 +283,8 @@ class Yard:
             raise SystemExit(f"bench: the API server ended:\n{self._output('api')}")
         return "ready" in self._output("api")
 
-    def _agreed(self) -> bool:
+    def agreed(self) -> bool:
+        """Whether all speakers are ready, and see each other alive."""
         alive = [self.alive(name) for name in self.nodes]
         return all(found == set(self.nodes) for found in alive)
 
@@ -308,7 +318,11 @@ class Yard:
 
     def announced(self, name: str) -> int:
         """Addresses that a speaker has begun to announce, as its log says."""
-        return self._output(name).count('"event":"announced"')
+        return self.logged(name, "announced")
+
+    def logged(self, name: str, event: str) -> int:
+        """How often a speaker has logged an event since its last start."""
+        return self._output(name).count(f'"event":"{event}"')
 
     def page(self, name: str, path: str) -> int:
         """The HTTP status of a page of a speaker; 0 while it does not answer."""
