@@ -8,8 +8,8 @@ from typing import Final
 NONCE_BYTES: Final = 8
 _LOSS_WEIGHT: Final = 3
 """A lost echo adds this to the score, and an answered one takes 1 off. So the score rises if over a quarter are lost."""
-_FILTERED_SCORE: Final = 5 * _LOSS_WEIGHT
-"""A margin. Five lost echoes in a row reach it, but 5 % of packet loss hardly ever does."""
+_FILTERED_SCORE: Final = 10 * _LOSS_WEIGHT
+"""A margin. Ten lost echoes in a row reach it, but 5 % of packet loss hardly ever does."""
 _PAUSE_S: Final = 60.0
 """A margin: how long a member gets no echoes then. They would fill a firewall's log, or use up its rate limit."""
 

@@ -44,7 +44,7 @@ _EXTRA_MAX: Final = 32
 """The most members that are watched at once, beside this node's own three."""
 
 _SIGNED_S: Final = 0.3
-"""How often the nearest watcher adds a signed ping to its echoes. Derived: a hung member must be replaced within a second."""
+"""How often the nearest watcher adds a signed ping to its echoes. A margin: more often finds a hung member sooner, but costs CPU time."""
 
 _QUICK_RETRIES: Final = 10
 """A margin: the most quick retries in one silence. The usual heartbeats go on after them."""

@@ -67,7 +67,10 @@ class Verdicts:
         # The latest retry may still be answered. So the one before it must have gone out over a proven link too.
         silent = watch.quick_misses >= self._config.misses and watch.quick_proven > 1
         silent = silent and watch.wire is WireAnswer.SILENT and self.link_proven(watch, now)
-        if silent and self._timeouts.allows_quick(watch, now):
+        if not silent or not self._timeouts.allows_quick(watch, now):
+            return
+        # A node that reaches only its gateway would decide alone, and others would believe it after a short cut.
+        if self._jury(watch.name, now) or not self._has_third(watch.name):
             self._accuse(watch, now)
 
     def agreed(self, watch: Watch, accuser: str, now: float) -> None:

@@ -39,7 +39,7 @@ speaker:
   ignoreExcludeLB: null
   # Move addresses off a cordoned node, so that `kubectl drain` prepares a reboot. Leave it off if cordoned nodes are to serve.
   cordonIsMaintenance: false
-  # default, or quick for wired nodes that never pause for 0.1 s, as in a bond's failover or a live migration.
+  # default, or quick for wired nodes that never pause for 0.06 s, as in a bond's failover or a live migration.
   failureDetection: default
   # LOCAL_PREF for iBGP peers where an advertisement has none.
   # Unset is 0, or FRR's 100 if speaker.frr.enabled, frrk8s.enabled or frrk8s.external is true.

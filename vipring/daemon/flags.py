@@ -201,7 +201,7 @@ def speaker_parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--failure-detection",
         metavar="default|quick",
-        help="quick finds a dead node in 0.15 s instead of 0.45 s; only for wired nodes that never pause that long",
+        help="quick finds a dead node in 0.15 s instead of 0.45 s; only for wired nodes that never pause for 0.06 s",
     )
     parser.add_argument(
         "--fast-lane-misses",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
@@ -296,14 +297,18 @@ def check_ring(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def check_echoes(snapshot: Snapshot) -> Iterator[Finding]:
-    """Running speakers that get only signed heartbeats from some watcher."""
+    """Heartbeats that are all signed. Either end of a pair may be at fault, so it names the nodes in most pairs."""
     heard = snapshot.heard()
-    nodes = sorted({name for each in heard.values() for name in each.ring.without_echoes} & heard.keys())
-    if nodes:
+    pairs = (
+        (node, other) for node, each in heard.items() for other in each.ring.without_echoes if other in heard
+    )
+    counts = Counter(node for pair in pairs for node in pair)
+    most = max(counts.values(), default=0)
+    if nodes := sorted(node for node, count in counts.items() if 2 * count > most):
         yield of_nodes(
             "PingBlocked",
             nodes,
-            "other speakers' pings get lost, so heartbeats take more CPU time, and a stall of 0.4 s counts as a death",
+            "pings to or from other nodes fail, so heartbeats take more CPU time, and a short stall may count as a death",
             "allow ICMP echo between the nodes without a rate limit, and keep the speakers' capability NET_RAW",
         )
 

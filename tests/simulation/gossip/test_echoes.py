@@ -138,6 +138,17 @@ def test_quick_takes_it_for_a_death_only_once(seed):
 
 
 @BOTH
+@pytest.mark.parametrize("seconds", [0.15, 0.25])
+def test_a_node_that_reaches_only_its_gateway_for_a_moment_buries_nobody(seed, config, seconds):
+    for simulation, names, victim in rings(seed, 8, config=config):
+        simulation.partition(set(names) - {victim})
+        simulation.run(seconds)
+        simulation.heal()
+        simulation.run(2)
+        assert dead(simulation) <= {victim}
+
+
+@BOTH
 def test_a_remembered_stall_delays_no_power_cut(seed, config):
     for simulation, names, victim in rings(seed, config=config):
         simulation.stall(victim, 0.6, whole=True)
@@ -151,7 +162,9 @@ def test_a_remembered_stall_delays_no_power_cut(seed, config):
 @pytest.mark.timeout(180)
 def test_ten_minutes_of_loss_kill_nobody(seed, config, members):
     simulation, names = ring(members, seed, loss=0.05, config=config)
-    simulation.run(600)
+    for _ in range(20):
+        simulation.run(30)
+        assert not any(simulation.node(name).without_echoes() for name in names), "loss is no filter"
     assert not dead(simulation)
     assert all(simulation.node(name).counters.doubts for name in names)
 

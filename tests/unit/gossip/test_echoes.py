@@ -29,14 +29,14 @@ def test_an_echo_ends_no_doubt_and_answers_no_signed_ping():
     assert (watch.unanswered, watch.doubtful, watch.misses) == (True, True, 1)
 
 
-def test_a_filtering_member_gets_five_echoes_a_minute_at_most():
+def test_a_filtering_member_gets_ten_echoes_a_minute_at_most():
     watch, sent = Watch("a"), 0
     for tick in range(6000):
         watch.echoes.count(tick / 10, signed_answered=True)
         sent += asked(watch, b"nonce", tick / 10)
         assert not watch.echoes.reliable
     assert watch.echoes.filtered
-    assert 10 <= sent <= 50
+    assert 10 <= sent <= 100
 
 
 def test_a_long_silence_of_both_kinds_shows_no_filter():

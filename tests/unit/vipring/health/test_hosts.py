@@ -129,7 +129,13 @@ def test_a_missing_interface_explains_the_silent_owner():
     assert ("ens18" in said, "eth0" in said, "linkDown" in said) == (True, True, False)
 
 
-def test_a_node_that_answers_no_pings():
-    ring = replace(HEALTHY.heard()[OWNER].ring, without_echoes=(OTHER, "gone"))
-    (found,) = findings(says(HEALTHY, OWNER, ring=ring))
-    assert (found.id, found.severity, found.nodes) == ("PingBlocked", "note", (OTHER,))
+def test_blocked_pings_name_the_node_at_fault():
+    def listing(snapshot, node, *others):
+        return says(snapshot, node, ring=replace(HEALTHY.heard()[node].ring, without_echoes=others))
+
+    first, second, third = CLUSTER.nodes
+    cannot_send = listing(HEALTHY, first, second, third, "gone")
+    does_not_answer = listing(listing(HEALTHY, second, first), third, first)
+    for snapshot in (cannot_send, does_not_answer):
+        (found,) = findings(snapshot)
+        assert (found.id, found.severity, found.nodes) == ("PingBlocked", "note", (first,))
