@@ -10,6 +10,7 @@ from tests.kernels import differential_cases, ipvs_cases, link_cases, loading_ca
 from tests.kernels.guest import WITHOUT_DUP, Guest, booted
 from tests.kernels.packages import SUITES
 from tests.lab import (
+    echo_cases,
     relay_cases,
     relay_host_cases,
     relay_process_cases,
@@ -24,6 +25,7 @@ pytestmark = [pytest.mark.kernels, pytest.mark.timeout(3600)]
 
 MODULES = (
     loading_cases,
+    echo_cases,
     link_cases,
     relay_cases,
     search_cases,
