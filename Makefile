@@ -112,7 +112,7 @@ test-kube: SYSTEM_JOBS = $(JOBS)
 test-kube: setup kube-programs kube-tools  ## tests on a real Kubernetes
 	$(call stages,$(filter-out check heavy,$(STAGES)),-m kube tests/kube)
 
-test-kernels: tools $(STAMP)  ## the relay and the responders on Debian's Linux 5.10, 6.1 and 6.12 in QEMU (up to an hour; ARGS="-k 5.10")
+test-kernels: tools $(STAMP)  ## the relay and the responders on Debian's Linux 5.10, 6.1 and 6.12 in QEMU (up to 90 minutes; ARGS="-k 5.10")
 	@PYTHON=$(PYTHON) ./setup-tools.sh kernels
 	$(BIN)/python -m pytest -m kernels tests/kernels $(ARGS)
 
