@@ -3,7 +3,7 @@
 from collections import deque
 from typing import Final
 
-from gossip.fastconfig import MISSES_MAX, FastLaneConfig
+from gossip.fastconfig import MISSES_ALLOWED, MISSES_MAX, FastLaneConfig
 from gossip.fastlane.watch import Watch, WireAnswer
 
 _MEMORY_S: Final = 600.0
@@ -102,7 +102,10 @@ class Timeouts:
     def needed(self, watch: Watch, now: float) -> int:
         """The consecutive misses after which the member is accused."""
         config = self._config
-        base = config.misses if watch.wire is WireAnswer.SILENT else config.misses_without_wire
+        base = config.misses_without_wire
+        if watch.wire is WireAnswer.SILENT:
+            # A closed port counts as one miss. That makes up for the wait until the next signed ping.
+            base = max(MISSES_ALLOWED[0], config.misses - watch.refused)
         return min(MISSES_MAX, max(base, 2 * self._longest(watch, now))) * self._stretch(watch)
 
     def may_be_stalled(self, watch: Watch) -> bool:

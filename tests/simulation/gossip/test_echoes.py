@@ -107,7 +107,7 @@ def test_a_kernel_that_answers_keeps_no_hung_or_killed_member_alive(seed, config
         simulation.kill(victim)
         killed.append(found_after(simulation, names, victim))
     assert max(hung) < 1.1
-    assert max(killed) < 0.8
+    assert max(killed) < 0.7
     assert median(killed) < median(hung) - 0.2, "the refusal of its port ends the patience"
 
 
