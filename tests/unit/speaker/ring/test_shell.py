@@ -408,8 +408,8 @@ async def test_a_goodbye_while_the_sockets_are_opened_is_for_good(
     made = stage.keeper._made
 
     @asynccontextmanager
-    async def opened() -> AsyncIterator[Ring]:
-        async with made() as ring:
+    async def opened(echoes) -> AsyncIterator[Ring]:
+        async with made(echoes) as ring:
             await stage.keeper.leave()
             yield ring
 
