@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Mapping
+from statistics import median
 from typing import Any, Final
 
 from bench import facts, interop, wholerings
@@ -128,7 +129,37 @@ def whole_rings() -> list[str]:
     return [*beside, "", "Commit {}, windows {}.".format(*map(marks.short, commits))]
 
 
+def whole_speakers() -> list[str]:
+    """Each case of bench.heartbeat, with a column for each subject."""
+    found = read("heartbeat")
+
+    def cell(row: Row) -> str:
+        values, unit = row["values"], row["unit"]
+        if unit == "moves":
+            return f"{sum(values):g}" + (f" of {len(values)}" if len(values) > 1 else "")
+        return f"{median(values):.3g} ({min(values):.3g} to {max(values):.3g}), n={len(values)}"
+
+    cases: dict[str, dict[str, Row]] = {}
+    for row in found["rows"]:
+        cases.setdefault(f"{row['case']}: {row['unit']}", {})[row["subject"]] = row
+    subjects = list(dict.fromkeys(row["subject"] for row in found["rows"]))
+    rows = [
+        [
+            case,
+            *(cell(own[each]) if each in own else "-" for each in subjects),
+            f"{max(row['load'] for row in own.values()):.0f}",
+        ]
+        for case, own in cases.items()
+    ]
+    return [
+        *marks.table(["case", *subjects, "load average"], rows),
+        "",
+        f"Commit {marks.short(found['commit'])}.",
+    ]
+
+
 TABLES: Final[Mapping[str, marks.Make]] = {
+    "bench.heartbeat": whole_speakers,
     "bench.fastlane": fastlane,
     "bench.detection": detection,
     "bench.rest": rest,
