@@ -34,6 +34,7 @@ ALONE = (
     "detection",
     "kills",
     "fastlane",
+    "heartbeat",
     "falsedeaths",
     "wholerings",
     "bgp",
@@ -47,7 +48,6 @@ APART = {
     "services": "failed requests and broken connections, and their page (an hour; make test-relay)",
     "spread": "shares, broken connections and throughput of spread Services, and their page (15 minutes; make test-spread)",
     "nodes": "the same as services under real kubelets, and their page (30 minutes; make test-nodes)",
-    "heartbeat": "idle cost, failover times and false deaths, beside the last release and keepalived (an hour)",
     "pages": "docs/figures/ and README's table from the results that are there",
 }
 """Modules that write pages or take long, and do not run with all others."""
