@@ -9,9 +9,9 @@ import logging
 import socket
 import struct
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, ClassVar, Final, cast
+from typing import TYPE_CHECKING, Final, cast
 
 from typing_extensions import override
 from uvicorn.protocols.http.h11_impl import H11Protocol, RequestResponseCycle
@@ -21,7 +21,6 @@ MAX_SLOW: Final = 8
 """Clients at once that take their answer more slowly than it is sent. Each holds a page in memory."""
 IDLE_S: Final = 10.0
 """How long a connection may be open without a request."""
-_PASSED: Final = b"HTTP/1.1 200 OK\r\ncontent-length: 3\r\ncontent-type: text/plain; charset=utf-8\r\nconnection: close\r\n\r\nok\n"
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
@@ -98,14 +97,10 @@ class Connection(H11Protocol):
     Where there are too many, or too many take their answers slowly, the worst of them is closed at once.
     """
 
-    probes: ClassVar[Mapping[bytes, Callable[[], str | None]]] = {}
-    """The check of each probe, by its request line. None means that it passes."""
-
     @override
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn has it
         super().connection_made(transport)
         self._seen: object = None
-        self._received = False
         self._used = self.loop.time()
         self._unsent = 0
         self._next_check: asyncio.TimerHandle | None = None
@@ -121,22 +116,10 @@ class Connection(H11Protocol):
     @override
     def data_received(self, data: bytes) -> None:
         try:
-            if not self._answer_probe(data):
-                super().data_received(data)
+            super().data_received(data)
         except Exception as error:  # noqa: BLE001  (whatever a request does to the library, its client is named)
             self.logger.warning("Request that cannot be answered: %r", error)
             self.give_up()
-
-    def _answer_probe(self, data: bytes) -> bool:
-        """Answer the kubelet's passing probe, which comes every second, without the cost of parsing and routing it."""
-        first, self._received = not self._received, True
-        check = self.probes.get(data.partition(b"\r\n")[0]) if first else None
-        whole = data.endswith(b"\r\n\r\n") and b"\r\nConnection: close\r\n" in data
-        if check is None or not whole or check() is not None:
-            return False
-        self.transport.write(_PASSED)
-        self.transport.close()
-        return True
 
     @override
     def _unsupported_upgrade_warning(self) -> None:

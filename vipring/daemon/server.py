@@ -8,7 +8,7 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Generator, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import ClassVar, Final
+from typing import Final
 from urllib.parse import urlencode
 
 import anyio
@@ -27,6 +27,7 @@ from typing_extensions import override
 
 from vipring import __version__
 from vipring.daemon.connections import IDLE_S, Connection, Network, address, may_read
+from vipring.daemon.listener import ProbeListener
 from vipring.serve import BRIEF, HEALTHZ, JOURNAL, METRICS, NOT_SHOWN, READYZ, STATUS
 
 KEPT_S: Final = 1.0
@@ -216,8 +217,12 @@ class _Server(uvicorn.Server):
 
     @override
     async def main_loop(self) -> None:
-        # uvicorn's looks ten times a second whether it is to end.
-        await anyio.sleep_forever()
+        try:
+            # uvicorn's looks ten times a second whether it is to end.
+            await anyio.sleep_forever()
+        finally:
+            for each in self.servers:
+                each.close()
 
     @override
     @contextlib.contextmanager
@@ -247,13 +252,6 @@ def _listener(host: str, port: int) -> socket.socket:
 
 async def serve(pages: Pages, listener: socket.socket, *, probes_only: bool = False) -> None:
     """Serve until cancelled; with `probes_only` nothing but /healthz and /readyz."""
-    checks = {HEALTHZ: pages.healthy, READYZ: pages.ready}
-
-    class Probed(Connection):
-        probes: ClassVar[Mapping[bytes, Callable[[], str | None]]] = {
-            f"GET {path} HTTP/1.1".encode(): check for path, check in checks.items()
-        }
-
     config = uvicorn.Config(
         Starlette(routes=_probes(pages)) if probes_only else application(pages),
         log_config=None,
@@ -261,7 +259,7 @@ async def serve(pages: Pages, listener: socket.socket, *, probes_only: bool = Fa
         lifespan="off",
         ws="none",
         interface="asgi3",
-        http=Probed,
+        http=Connection,
         loop="none",
         proxy_headers=False,
         server_header=False,
@@ -269,4 +267,5 @@ async def serve(pages: Pages, listener: socket.socket, *, probes_only: bool = Fa
         timeout_keep_alive=int(IDLE_S),
         backlog=BACKLOG,
     )
-    await _Server(config).serve(sockets=[listener])
+    with ProbeListener(listener, {HEALTHZ: pages.healthy, READYZ: pages.ready}) as probed:
+        await _Server(config).serve(sockets=[probed])
