@@ -551,8 +551,9 @@ class ResponderCore:
         self._neighbours.notice(interface, heard, now)
         trailer = self._members.trailer(frame)
         if trailer is not None:
-            self.busy = True
             if trailer.kind is Kind.QUESTION:
+                # Members probe for their own addresses all the time, and that changes nothing here.
+                self.busy |= heard.target_ip in self._claims
                 reply = self._members.answer(
                     self._interfaces[interface],
                     frame,
@@ -562,9 +563,10 @@ class ResponderCore:
                     lives=now <= self._renewed + self._lease_s,
                 )
             else:
+                self.busy = True
                 self._members.receive(interface, heard, trailer, now)
                 reply = DropReason.SIGNED
-            if isinstance(reply, DropReason):
+            if self.busy and isinstance(reply, DropReason):
                 self._drain_outputs(now)
             return reply
         if isinstance(reply, bytes):

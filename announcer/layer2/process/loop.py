@@ -24,8 +24,8 @@ from announcer.layer2.segment.gateways import read_gateways
 from announcer.layer2.segment.interfaces import DEFAULT_EXCLUDE, InterfaceView, compile_exclude, has_ipv6
 from announcer.layer2.wire import arp, ndp
 
-_MAX_SLEEP_S = 0.1
-"""The longest sleep. It is well below the gap that the core counts as a stall."""
+_MAX_SLEEP_S = 0.11
+"""The longest sleep: well below the gap that the core counts as a stall, and over a third of the time between renewals."""
 _RETRY_S = 1.0
 _COMMANDS_A_PASS = 4
 _FRAMES_A_PASS = 32

@@ -42,6 +42,16 @@ def test_a_stranger_that_announces_what_is_announced_here_is_named_and_answered_
     assert bench.take(ForeignAnswer) == told
 
 
+@pytest.mark.parametrize("ours", [False, True])
+def test_a_members_probe_needs_the_timers_only_if_its_address_is_claimed_here(ours) -> None:
+    bench = owner()
+    bench.core.handle_timer(bench.now)
+    target = VIP if ours else bytes([198, 18, 9, 9])
+    probe = Said(arp.BROADCAST, ASKER, arp.REQUEST, ASKER, bytes(4), bytes(6), target)
+    reply = bench.core.receive_frame(HOME.index, Signer("n2", (b"key",)).question(probe, bytes(8)), bench.now)
+    assert (reply is not None, bench.core.busy) == (ours, ours)
+
+
 def test_members_probes_and_our_own_frames_are_no_strangers() -> None:
     bench = owner()
     own = bytes([198, 18, 0, 12])
