@@ -36,6 +36,8 @@ class Debouncer(Generic[K]):
         `report` returns True when done, and False to be called again in the next tick. None means that the condition
         has ended, so its timer starts again.
         """
+        if not (conditions or self._since or self._reported):
+            return
         for gone in self._since.keys() - conditions.keys():
             del self._since[gone]
             self._done.discard(gone)

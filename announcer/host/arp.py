@@ -4,8 +4,9 @@ import fcntl
 import socket
 import struct
 from collections.abc import Iterable
-from pathlib import Path
 from typing import Final
+
+from announcer.host.sysctls import effective
 
 _IPVS: Final = "kube-ipvs0"
 _SIOCGIFADDR: Final = 0x8915
@@ -18,8 +19,7 @@ def answers_for_ipvs(interfaces: Iterable[str]) -> bool | None:
     if not _ipvs_has_address():
         return False
     try:
-        everywhere = _arp_ignore("all")
-        return any(max(everywhere, _arp_ignore(name)) not in _STRICT for name in interfaces)
+        return any(effective("arp_ignore", name) not in _STRICT for name in interfaces)
     except OSError:
         return None
 
@@ -33,7 +33,3 @@ def _ipvs_has_address() -> bool:
     except OSError:
         return False
     return True
-
-
-def _arp_ignore(interface: str) -> int:
-    return int(Path("/proc/sys/net/ipv4/conf", interface, "arp_ignore").read_bytes())

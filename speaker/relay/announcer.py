@@ -15,7 +15,7 @@ from typing_extensions import override
 
 from announcer.child.handle import Child, running
 from announcer.host import watch
-from announcer.host.rpfilter import strict_interfaces
+from announcer.host.sysctls import strict_interfaces
 from announcer.layer2.segment.interfaces import compile_exclude
 from announcer.relay import messages
 from announcer.relay.messages import Command, Event, Reason
@@ -149,7 +149,8 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             self._counters_at = now + COUNTERS_S
             self._unanswered += 1
             self._child.send(messages.ReadCounters())
-            self._read_filters()
+            if self._core.has_second_networks:
+                self._read_filters()
             if self._unanswered > MAX_UNANSWERED:
                 self._loop.emit([Failed("the relay process does not answer")])
 

@@ -91,6 +91,11 @@ class RelayCore:
             self._plan_segments(now)
             self._schedule(now)
 
+    @property
+    def has_second_networks(self) -> bool:
+        """Whether `set_strict` matters."""
+        return bool(self._planner.networks.paths)
+
     def set_strict(self, interfaces: frozenset[str], now: float) -> None:
         """Set the interfaces with a strict `rp_filter`. A search that returns by one would be dropped there."""
         if interfaces != self._strict:
