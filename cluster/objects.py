@@ -254,6 +254,13 @@ class Container(Object, frozen=True):
         """The literal value of a variable; empty if absent."""
         return next((str(each.value) for each in self.env or () if each.name == name), "")
 
+    def config_map(self, own_namespace: str) -> tuple[str, str]:
+        """The namespace of a speaker's or controller's configuration, and the name of its ConfigMap."""
+        namespace = self.flags.get("namespace") or self.variable("METALLB_NAMESPACE")
+        # $(NAME) stands for a variable, which nearly always has the Pod's namespace.
+        literal = namespace and not namespace.startswith("$(")
+        return (namespace if literal else own_namespace), self.flags.get("config") or "config"
+
 
 class PodSpec(Object, frozen=True):
     """Pod.spec."""

@@ -117,11 +117,7 @@ class RunningPod(Pod, frozen=True):
     @property
     def config_map(self) -> tuple[str, str]:
         """The namespace of a speaker's configuration, and the name of its ConfigMap."""
-        found = speaker_of(self) or Container()
-        namespace = found.flags.get("namespace") or found.variable("METALLB_NAMESPACE")
-        # $(NAME) stands for a variable, which nearly always has the Pod's namespace.
-        literal = namespace and not namespace.startswith("$(")
-        return (namespace if literal else self.metadata.namespace), found.flags.get("config") or "config"
+        return (speaker_of(self) or Container()).config_map(self.metadata.namespace)
 
     @property
     def ready(self) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from cluster.objects import Container, Pod
+from cluster.objects import Pod
 from cluster.text import shown
 from speaker.ring.compatibility import speaker_of, speaker_pods
 
@@ -42,7 +42,7 @@ def installed(pods: Iterable[Pod]) -> Installed:
                 _PARTS.index(each.role),
                 pod.metadata.namespace,
                 pod.metadata.name,
-                _config_map(pod, each),
+                each.config_map(pod.metadata.namespace),
                 each.flags,
             )
             for pod in pods
@@ -88,11 +88,6 @@ def has_controller(pods: Iterable[Pod]) -> bool:
         for pod in pods
         if pod.status.phase == "Running"
     )
-
-
-def _config_map(pod: Pod, container: Container) -> tuple[str, str]:
-    flags = container.flags
-    return flags.get("namespace") or pod.metadata.namespace, flags.get("config") or "config"
 
 
 def _named(config_map: tuple[str, str]) -> str:

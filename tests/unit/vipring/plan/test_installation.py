@@ -1,13 +1,15 @@
 """What the pods of a running vipring tell of its configuration."""
 
-from cluster.objects import Container, ObjectMeta, Pod, PodSpec, PodStatus
+from cluster.objects import Container, ObjectMeta, Pod, PodSpec, PodStatus, Variable
 from vipring.plan.installation import Installed, installed
 
 
-def pod(name, *words, namespace="lb", phase="Running"):
+def pod(name, *words, namespace="lb", phase="Running", env=None):
     return Pod(
         metadata=ObjectMeta(name=name, namespace=namespace),
-        spec=PodSpec(containers=[Container("proxy", args=["x"]), Container("any", args=list(words))]),
+        spec=PodSpec(
+            containers=[Container("proxy", args=["x"]), Container("any", args=list(words), env=env)]
+        ),
         status=PodStatus(phase=phase),
     )
 
@@ -19,6 +21,12 @@ def test_pods_tell_which_config_map_they_read():
     assert installed([pod("c", "controller", *flags), pod("s", "speaker", *flags)]) == Installed(
         "lb", "net", "pools"
     )
+
+
+def test_the_namespace_can_come_from_a_variable():
+    named = pod("c", "controller", env=[Variable("METALLB_NAMESPACE", "net")])
+    assert installed([named]).config_namespace == "net"
+    assert installed([pod("c", "controller", "--namespace=$(POD_NAMESPACE)")]).config_namespace == "lb"
 
 
 def test_parts_that_read_different_config_maps_are_named():
