@@ -11,8 +11,6 @@ from announcer.relay.messages import IPVS_MODE
 from announcer.relay.netlink import FAMILY, Netfilter
 from announcer.relay.nftables import has_chain, rules_of
 
-IPVS: Final = IPVS_MODE
-
 _LEGACY_TABLES: Final = {4: "/proc/net/ip_tables_names", 6: "/proc/net/ip6_tables_names"}
 _LEVEL: Final = {4: socket.IPPROTO_IP, 6: socket.IPPROTO_IPV6}
 _GET_INFO: Final = 64
@@ -30,7 +28,7 @@ def proxy_mode(kernel: Netfilter, version: int) -> str | None:
     """nftables, iptables-nft, iptables-legacy, IPVS, or None if kube-proxy has no rules. Raises OSError."""
     # kube-proxy leaves its iptables rules behind when it changes to IPVS mode, so this question comes first.
     if uses_ipvs():
-        return IPVS
+        return IPVS_MODE
     if rules_of(kernel, version, "kube-proxy", "services"):
         return "nftables"
     # IPVS mode has KUBE-SERVICES too, but no KUBE-NODEPORTS.

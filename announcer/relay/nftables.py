@@ -29,7 +29,7 @@ _GET_ELEMENTS: Final = 0xA0D
 _DELETE_ELEMENTS: Final = 0xA0E
 _GET_OBJECT: Final = 0xA13
 _COUNTER_OBJECT: Final = 1
-_OWN_TABLE: Final = name(1, TABLE)
+OWN_TABLE: Final = name(1, TABLE)
 _ELEMENTS_A_MESSAGE: Final = 600
 """Their attribute has a length of 16 bits, and an element has up to 108 bytes."""
 _PACKET_HOST: Final = b"\0"
@@ -97,7 +97,7 @@ def write(
             requests.append(change)
             continue
         if change.flush:
-            requests.append(Request(_DELETE_ELEMENTS, version, _OWN_TABLE + name(2, change.name)))
+            requests.append(Request(_DELETE_ELEMENTS, version, OWN_TABLE + name(2, change.name)))
         requests += _about(
             _DELETE_ELEMENTS, version, change.name, _encoded([(key, b"") for key in change.delete])
         )
@@ -105,7 +105,7 @@ def write(
         requests += _about(_ADD_ELEMENTS, version, change.name, _encoded(change.add, jumps=jumps))
     for set_name, seconds in timeouts.items():
         # Older kernels do not renew the timeout of an element that is added again.
-        requests.append(Request(_DELETE_ELEMENTS, version, _OWN_TABLE + name(2, set_name)))
+        requests.append(Request(_DELETE_ELEMENTS, version, OWN_TABLE + name(2, set_name)))
         timeout = attribute(4, round(seconds * 1000).to_bytes(8))
         element = attribute(1 | NESTED, attribute(1 | NESTED, attribute(1, _PACKET_HOST)) + timeout)
         requests += _about(_ADD_ELEMENTS, version, set_name, [element])
@@ -129,21 +129,21 @@ def _encoded(elements: Sequence[tuple[bytes, bytes]], *, jumps: bool = False) ->
 def _about(kind: int, version: int, set_name: str, elements: Sequence[bytes]) -> Iterator[Request]:
     for start in range(0, len(elements), _ELEMENTS_A_MESSAGE):
         some = attribute(3 | NESTED, b"".join(elements[start : start + _ELEMENTS_A_MESSAGE]))
-        yield Request(kind, version, _OWN_TABLE + name(2, set_name) + some, CREATE * (kind == _ADD_ELEMENTS))
+        yield Request(kind, version, OWN_TABLE + name(2, set_name) + some, CREATE * (kind == _ADD_ELEMENTS))
 
 
 def delete_table(kernel: Netfilter, version: int) -> None:
     """Delete the relay's table, if it is there."""
     with suppress(FileNotFoundError):
-        kernel.ask(Request(_GET_TABLE, version, _OWN_TABLE))
-        kernel.transaction([Request(_DELETE_TABLE, version, _OWN_TABLE)])
+        kernel.ask(Request(_GET_TABLE, version, OWN_TABLE))
+        kernel.transaction([Request(_DELETE_TABLE, version, OWN_TABLE)])
 
 
 def fingerprint(kernel: Netfilter, version: int) -> list[bytes]:
     """The relay's table and its rules, or nothing. A table that was loaded from a saved ruleset has another handle."""
     try:
-        return kernel.ask(Request(_GET_TABLE, version, _OWN_TABLE)) + list(
-            kernel.dump(Request(_GET_RULE, version, _OWN_TABLE))
+        return kernel.ask(Request(_GET_TABLE, version, OWN_TABLE)) + list(
+            kernel.dump(Request(_GET_RULE, version, OWN_TABLE))
         )
     except FileNotFoundError:
         return []
@@ -151,7 +151,7 @@ def fingerprint(kernel: Netfilter, version: int) -> list[bytes]:
 
 def counters(kernel: Netfilter, version: int) -> dict[str, int]:
     """The packets that each counter of the relay's table has seen."""
-    objects = map(attributes, kernel.dump(Request(_GET_OBJECT, version, _OWN_TABLE)))
+    objects = map(attributes, kernel.dump(Request(_GET_OBJECT, version, OWN_TABLE)))
     return {
         each[2].rstrip(b"\0").decode(): int.from_bytes(attributes(each[4])[2])
         for each in objects
@@ -162,7 +162,7 @@ def counters(kernel: Netfilter, version: int) -> dict[str, int]:
 def has_set(kernel: Netfilter, version: int, set_name: str) -> bool:
     """Whether the relay's table has a set or map."""
     try:
-        return bool(kernel.ask(Request(_GET_SET, version, _OWN_TABLE + name(2, set_name))))
+        return bool(kernel.ask(Request(_GET_SET, version, OWN_TABLE + name(2, set_name))))
     except FileNotFoundError:
         return False
 
@@ -170,7 +170,7 @@ def has_set(kernel: Netfilter, version: int, set_name: str) -> bool:
 def read(kernel: Netfilter, version: int, set_name: str) -> Change:
     """The change that gives a set the elements that this one of the relay's table has."""
     change = Change(set_name, True, [], [])
-    for message in list(kernel.dump(Request(_GET_ELEMENTS, version, _OWN_TABLE + name(2, set_name)))):
+    for message in list(kernel.dump(Request(_GET_ELEMENTS, version, OWN_TABLE + name(2, set_name)))):
         rest = attributes(message).get(3, b"")
         while rest:
             length = int.from_bytes(rest[:2], sys.byteorder)

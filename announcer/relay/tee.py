@@ -13,6 +13,7 @@ from announcer.netlink import attribute, attributes
 from announcer.relay import nftables, probes
 from announcer.relay.elements import Change
 from announcer.relay.netlink import CREATE, NESTED, Netfilter, Request, name
+from announcer.relay.nftables import OWN_TABLE
 from announcer.relay.rules import TABLE
 from announcer.relay.words import WORDS
 
@@ -22,7 +23,6 @@ _DELETE_CHAIN: Final = 0xA05
 _NEW_RULE: Final = 0xA06
 _DELETE_RULES: Final = 0xA08
 _TABLE_USE: Final = 3
-_OWN_TABLE: Final = name(1, TABLE)
 _DUP: Final = "dup"
 _TARGET: Final = name(1, "TEE")
 _PREFIX: Final = "tee_to_"
@@ -75,8 +75,8 @@ class Tee:
         wanted = {_chain(each): each for each in (*gateways, _LOOPBACK[version])}
         before, self._chains = self._chains, set(wanted)
         for chain in wanted.keys() - (set() if whole else before):
-            yield Request(_NEW_CHAIN, version, _OWN_TABLE + name(3, chain), CREATE)
-            yield Request(_DELETE_RULES, version, _OWN_TABLE + name(2, chain))
+            yield Request(_NEW_CHAIN, version, OWN_TABLE + name(3, chain), CREATE)
+            yield Request(_DELETE_RULES, version, OWN_TABLE + name(2, chain))
             yield _new_rule(version, chain, _tee(wanted[chain]) + _drop())
         if whole:
             # The map `neighbours` goes with spreading, but these stay.
@@ -86,7 +86,7 @@ class Tee:
             if change.name in _KEY_TYPES:
                 yield from _beside(change)
         for chain in before - wanted.keys():
-            yield Request(_DELETE_CHAIN, version, _OWN_TABLE + name(3, chain))
+            yield Request(_DELETE_CHAIN, version, OWN_TABLE + name(3, chain))
 
     def fingerprint(self, found: list[bytes]) -> list[bytes]:
         """The same for any gateways, as long as each has its one rule. `found` is an `nftables.fingerprint`."""
@@ -117,8 +117,8 @@ def _is_known(kernel: Netfilter, version: int, without_gateway: bytes) -> bool:
     try:
         kernel.transaction(
             [
-                Request(_NEW_TABLE, version, _OWN_TABLE, CREATE),
-                Request(_NEW_CHAIN, version, _OWN_TABLE + name(3, "trial"), CREATE),
+                Request(_NEW_TABLE, version, OWN_TABLE, CREATE),
+                Request(_NEW_CHAIN, version, OWN_TABLE + name(3, "trial"), CREATE),
                 _new_rule(version, "trial", without_gateway),
             ]
         )
@@ -178,7 +178,7 @@ def _chain_of(rule: bytes) -> str:
 
 def _new_rule(version: int, chain: str, expressions: bytes) -> Request:
     return Request(
-        _NEW_RULE, version, _OWN_TABLE + name(2, chain) + attribute(4 | NESTED, expressions), CREATE
+        _NEW_RULE, version, OWN_TABLE + name(2, chain) + attribute(4 | NESTED, expressions), CREATE
     )
 
 

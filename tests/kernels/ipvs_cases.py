@@ -221,6 +221,7 @@ def maintenance():
             try:
                 await play(Site(lab))
             except Exception:
+                # The logs end with the guest.
                 for log in (*lab.run_dir.rglob("*.log"), *lab.run_dir.glob("kube-proxy-*.out")):
                     print(log, log.read_text()[-2000:])
                 raise
