@@ -415,6 +415,17 @@ async def tcp_closed_out_of_a_node(lab):
         yield "TCP port 7946 is closed out of n3:", "firewall of n3,"
 
 
+@fault("PingBlocked", slow=75)
+async def ping_closed_into_a_node(lab):
+    async with dropping(lab, "n2", "input", "icmp type echo-request"):
+        yield "node n2:", "allow ICMP echo"
+
+    async def resumed():
+        return not any(each.ring.without_echoes for each in (await Stage(lab).statuses(lab.nodes)).values())
+
+    await until("the echoes do not resume", resumed, 120)
+
+
 @fault("RingOff", slow=25)
 async def ring_off(lab):
     async with altered_speaker(lab, "n2", lambda each: without_variable(each, "METALLB_ML_LABELS")):
