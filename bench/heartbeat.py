@@ -1,6 +1,6 @@
 """The failure detector of whole speakers: idle cost, failover times and false deaths, beside the last release and keepalived.
 
-`python -m bench.heartbeat [--runs N] [--minutes M] [--json FILE] [CASE ...]`, about an hour. Five nodes in network namespaces
+`python -m bench.heartbeat [--runs N] [--minutes M] [--json FILE] [CASE ...]`, about 90 minutes. Five nodes in network namespaces
 have the relay and 30 Services. A failover ends with another node's first gratuitous ARP, as the kernel stamps it.
 
 Each node suffers a fault once, and then the ring starts anew: watchers are patient with a node that they know to stall.
@@ -25,7 +25,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from bench import failovers
+from bench import failovers, services
 from bench.facts import commit
 from bench.failovers import Group, Keepalived, Speakers
 from bench.limits import Limit, failures
@@ -33,6 +33,7 @@ from bench.speaker_rest import Kubelet, Reading, usage
 from bench.yard import enter
 from chaos import released
 from chaos.lab import kernel
+from chaos.relay.site import CLUSTER, Variant
 from chaos.results import to_json
 
 NODES: Final = 5
@@ -150,6 +151,21 @@ def counted(case: str, fault: Fault, options: Options) -> Iterator[Row]:
         yield row(case, subject, "moves", [each is not None for each in found])
 
 
+def last_request(options: Options) -> Iterator[Row]:
+    """From the owner's power-off to the start of the last failed request, through real kube-proxy."""
+    for subject, speakers in zip(VIPRING, ("released", "default", "quick"), strict=True):
+        results = services.play(subject, Variant(speakers=speakers), ["owner-dies"] * options.runs)
+        if len(results) < options.runs:
+            raise SystemExit(f"bench: the lab of {subject} failed after {len(results)} runs")
+        seen = [
+            one
+            for each in results
+            for one in each.figures
+            if (one.mode, one.service) == ("requests", CLUSTER)
+        ]
+        yield row("last-request", subject, "s", [one.last_failure_s for one in seen])
+
+
 @contextlib.contextmanager
 def cpu_hogs() -> Iterator[None]:
     """Two busy processes for each core. Each has a scheduling group of its own, as a Pod has."""
@@ -223,6 +239,7 @@ CASES: Final[dict[str, Callable[[Options], Iterator[Row]]]] = {
     "idle-5": partial(idle, 5),
     "idle-20": partial(idle, 20),
     "power-off": partial(timed, "power-off", power_off, [*SUBJECTS], 1),
+    "last-request": last_request,
     "kill": partial(timed, "kill", _KILL, VIPRING, 3),
     "hang": partial(timed, "hang", partial(signalled, signal.SIGSTOP, children=True), VIPRING, 3),
     "hang-alone": partial(
@@ -236,12 +253,17 @@ CASES: Final[dict[str, Callable[[Options], Iterator[Row]]]] = {
 }
 _MARGIN: Final = 1.2
 """Times are aims, which a noisy machine may miss by a fifth."""
-_MOST_S: Final = {("power-off", QUICK): 0.2, ("loaded-power-off", DEFAULT): 0.8}
+_MOST_S: Final = {
+    ("power-off", QUICK): 0.2,
+    ("last-request", QUICK): 0.25,
+    ("loaded-power-off", DEFAULT): 0.8,
+}
 _MOST_S.update(
     {(case, each): most for case, most in (("kill", 0.8), ("hang", 1.0)) for each in (DEFAULT, QUICK)}
 )
-_OF_BASELINE: Final = {"idle-5": 0.65, "idle-20": 0.65, "idle-5-memory": 1.05, "idle-20-memory": 1.05}
-_OF_BASELINE.update({"power-off": 1.05, "hang-alone": 1.05})
+_OF_BASELINE: Final = dict.fromkeys(("idle-5", "idle-20"), _MARGIN * 0.65) | dict.fromkeys(
+    ("idle-5-memory", "idle-20-memory", "power-off", "last-request", "hang-alone"), 1.1
+)
 
 
 def limits(rows: Sequence[Row]) -> Iterator[Limit]:

@@ -29,6 +29,7 @@ def command(variant: Variant, cases: Iterable[str]) -> list[str]:
     options += [
         f"--proxy-mode={variant.proxy_mode}",
         f"--nodes={variant.nodes}",
+        f"--speakers={variant.speakers}",
         *["--spread"] * variant.spread,
         *([f"--helm={variant.helm}"] if variant.helm else []),
         *([f"--second-network={variant.second_network}"] if variant.second_network else []),

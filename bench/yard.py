@@ -17,6 +17,7 @@ import urllib.error
 import urllib.request
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
+from functools import partial
 from ipaddress import IPv4Address
 from pathlib import Path
 from types import TracebackType
@@ -41,6 +42,8 @@ _PRODUCT: Final = (
     "speaker",
     "vipring",
 )
+_STARTED_AT_ONCE: Final = 5
+"""More would starve those that run already."""
 _POLL_S: Final = 0.1
 _NO_SERVICE: Final = "none/none"
 _SECRET: Final = "a secret of the bench"
@@ -247,11 +250,16 @@ class Yard:
 
     def start_speakers(self) -> None:
         """Start all speakers as the manifest does, and wait until each is ready and they agree on who is there."""
-        for name in self.nodes:
+        for number, name in enumerate(self.nodes, 1):
             self.start_speaker(name)
+            if number % _STARTED_AT_ONCE == 0:
+                until(f"the speaker of {name} running", partial(self._runs, name))
         # First by a page that costs them nothing: /status of 10,000 addresses keeps a speaker busy for a while.
         until("all speakers ready", lambda: all(self.page(name, "readyz") == 200 for name in self.nodes))
         until("the speakers' ring", self.agreed)
+
+    def _runs(self, name: str) -> bool:
+        return self.page(name, "healthz") == 200
 
     def start_speaker(self, name: str) -> None:
         """Start the speaker of one node as the manifest does, the first time or again."""

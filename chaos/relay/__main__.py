@@ -10,6 +10,7 @@ from typing import Final
 import anyio
 import msgspec
 
+from chaos import released
 from chaos.errors import ChaosError
 from chaos.family import Family
 from chaos.lab.errors import LabError
@@ -31,6 +32,7 @@ async def _run(args: argparse.Namespace) -> None:
         second_network=args.second_network,
         spread=args.spread,
         helm=args.helm,
+        speakers=args.speakers,
     )
     every = spread.cases_for(variant) if args.spread else list((nodes if args.helm else cases).CASES)
     if args.helm:
@@ -79,6 +81,12 @@ def main() -> int:
         choices=["helm3", "helm4"],
         help="run real kubelets, and install the chart with this Helm (needs root)",
     )
+    parser.add_argument(
+        "--speakers",
+        choices=["default", "quick", "released"],
+        default="default",
+        help=f"today's with this value of --failure-detection, or those of {released.LATEST}",
+    )
     parser.add_argument("--runs", type=int, default=1)
     parser.add_argument("--json", type=Path, metavar="FILE", help="append a line for each run")
     args = parser.parse_args()
@@ -90,6 +98,8 @@ def main() -> int:
         parser.error("--helm works with IPv4 only")
     if args.second_network == "unaddressed" and args.announce != "layer2":
         parser.error("BGP needs the nodes' addresses; use --second-network=unlisted")
+    if args.speakers == "released" and (args.helm or args.relay == "off"):
+        parser.error("--speakers=released works without --helm and --relay=off")
     try:
         anyio.run(_run, args)
     except (ChaosError, LabError, ClusterError) as error:

@@ -65,22 +65,29 @@ class Variant:
     """The Services have the annotation, unless a case removes it."""
     helm: HelmVersion | None = None
     """With a version, real kubelets run the image, and this Helm installs the chart. IPv4 only."""
+    speakers: Literal["default", "quick", "released"] = "default"
+    """Today's with a value of --failure-detection, or those of the latest release."""
 
     @override
     def __str__(self) -> str:
         more = f"-{self.nodes}-nodes" * (self.nodes != 4) + "-spread" * self.spread
         more += "".join(f"-{each}" for each in (self.helm, self.second_network) if each)
+        more += f"-{self.speakers}" * (self.speakers != "default")
         return f"{self.announce}-{self.family}-{self.proxy_mode}-{self.relay}{more}"
 
     @property
     def manifest(self) -> str:
-        """Today's manifest for this variant."""
+        """The manifest for this variant."""
+        if self.speakers == "released":
+            return released.manifest(released.LATEST)
         return install.vipring(self.speaker_flags)
 
     @property
     def speaker_flags(self) -> list[str]:
         """What the speakers get beside their usual flags."""
-        return ["--relay=off"] if self.relay == "off" else []
+        return ["--relay=off"] * (self.relay == "off") + ["--failure-detection=quick"] * (
+            self.speakers == "quick"
+        )
 
 
 class Site:
@@ -369,6 +376,7 @@ async def _lab(variant: Variant, *, api_in_client: bool) -> Lab:
         images={
             _IMAGE: Program((sys.executable, "-I", "-S", backend.__file__)),
             **released.images(released.SECOND),
+            **released.images(released.LATEST),
         },
     )
     if not variant.helm:
