@@ -31,6 +31,12 @@ _READ: Final = {
 }
 """Each key with its place, and the kinds on which it is read."""
 _DOMAINS: Final = ("metallb.io", "metallb.universe.tf", "vipring.io")
+_SYNONYMS: Final = {
+    **dict.fromkeys(("pool", "pool-name", "ip-pool"), "address-pool"),
+    **dict.fromkeys(("ip", "ips", "address", "addresses"), "loadbalancerips"),
+    **dict.fromkeys(("shared-ip", "sharing-key"), "allow-shared-ip"),
+}
+"""Names that people guess, and that share too few characters with the right one."""
 _ALIKE: Final = 0.75
 """The least share of common characters in two names."""
 _SAME_DOMAIN: Final = 0.9
@@ -63,6 +69,8 @@ def _meant(key: str) -> str | None:
     ours = domain.startswith(("metallb", "vipring")) or any(
         _share(domain, each) >= _SAME_DOMAIN for each in _DOMAINS
     )
+    if ours:
+        name = _SYNONYMS.get(name, name)
     scores = {}
     for known in _READ:
         known_domain, _, known_name = known.lower().rpartition("/")

@@ -302,7 +302,7 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
         )
         remedy = _remedy(snapshot, first)
         if empty:
-            cause = "it has no endpoint: it is scaled to zero, its selector is wrong, or no Pod has started"
+            cause = "it has no endpoint: it is scaled to zero, its selector is wrong or missing, or no Pod has started"
         elif problem == "noIPAllocated" and leader is not None and leader.waiting_writes:
             cause = f"no address: the controller has {counted(leader.waiting_writes, 'write')} waiting for the API server"
             remedy = (
@@ -328,7 +328,9 @@ def _naming_unknown_pool(snapshot: Snapshot) -> ResourceFacts | None:
 
 def _remedy(snapshot: Snapshot, diagnosis: ServiceDiagnosis) -> str:
     service = next((each for each in snapshot.services if each.key == diagnosis.service), None)
-    if diagnosis.problem != "noReadyEndpoint" or service is None or not service.selector:
+    if diagnosis.problem != "noReadyEndpoint" or service is None:
         return f"see `vipring explain {diagnosis.service}`"
+    if not service.selector:
+        return "it has no selector: add spec.selector, or give it an EndpointSlice with a ready endpoint"
     labels = ",".join(f"{key}={value}" for key, value in service.selector.items())
     return f"see what its selector finds: `kubectl get pods -n {service.key.partition('/')[0]} -l {labels}`"

@@ -20,6 +20,8 @@ def lines(kind, annotations=(), labels=()):
         ("metallb.io/ip-address-pool", "metallb.io/address-pool"),
         ("metallb.universe.io/address-pool", "metallb.universe.tf/address-pool"),
         ("metallb.universe.tf/allow-shared-ips", "metallb.universe.tf/allow-shared-ip"),
+        ("metallb.universe.tf/pool-name", "metallb.universe.tf/address-pool"),
+        ("metallb.io/ips", "metallb.io/loadBalancerIPs"),
         ("vipring.io/spred", "vipring.io/spread"),
         ("metallb.io/spread", "vipring.io/spread"),
     ],
