@@ -11,7 +11,7 @@ from gossip.fastconfig import FastLaneConfig
 from gossip.fastlane.probes import Way
 from gossip.fastlane.watch import WireAnswer
 from gossip.meta import is_ours
-from gossip.outputs import MemberDead, MemberLeft, MemberUpdated, Output
+from gossip.outputs import MemberDead, MemberLeft, MemberUpdated, Output, SendEcho
 from gossip.wire.address import Endpoint
 from gossip.wire.messages import Ack, IndirectPing, Ping, Suspect, encode
 from tests.fuzz.base import Script
@@ -56,6 +56,8 @@ class Witness:
         """Our own link was, otherwise."""
         self._silent: set[str] = set()
         self._has_wire = False
+        self.refused: set[str] = set()
+        """Whose kernel has said that the ring's port is closed. That counts as a miss."""
         self._accused: dict[str, float] = {}
 
     def heard(self, data: bytes) -> None:
@@ -125,7 +127,7 @@ class Witness:
         """What speaks against this member's death, as far as a witness knows."""
         now = self._bench.now
         misses = _CONFIG.misses if name in self._silent else _CONFIG.misses_without_wire
-        if now - self._lived[name] < _SHORTEST * PACE_S * (misses - 1):
+        if now - self._lived[name] < _SHORTEST * PACE_S * (misses - 1 - (name in self.refused)):
             return f"{name} lived {now - self._lived[name]:.2f} s ago"
         fresh = now - (_FRESH + 0.1) * PACE_S
         others = max((at for other, at in self._answered.items() if other != name), default=-math.inf)
@@ -168,6 +170,9 @@ CUT_OFF: Final = (
     _live((), 6),
 )
 """Nobody answers, so it is our own link."""
+POWERED_OFF: Final = (ACCUSED[0], b"\x0a\x0e", *ACCUSED[1:])
+KILLED: Final = (*ACCUSED[:7], b"\x0b\x00", *ACCUSED[2:])
+"""For `EchoingMember`: the silent member's kernel is silent too, or says that the port is closed."""
 
 
 class FastMember(LivingNode):
@@ -205,7 +210,7 @@ class FastMember(LivingNode):
                 outputs = self._pass(bench, _TIMES_S[first >> 5], first)
             case 9:
                 self.witness.heard(data[1:])
-                source = Endpoint(f"198.18.0.{10 + first % len(NAMES)}", PORT)
+                source = Endpoint(_host(first), PORT)
                 outputs = bench.hear_bytes(data[1:], source)
             case number:
                 if number == 0:
@@ -225,6 +230,7 @@ class FastMember(LivingNode):
             taken = bench.node.take_outputs()
             self.witness.judge(taken)
             outputs += taken
+            self._reply(bench, taken)
             for to, message in bench.messages(taken):
                 if not isinstance(message, Ping | IndirectPing) or message.node not in NAMES:
                     continue
@@ -236,6 +242,9 @@ class FastMember(LivingNode):
                     outputs += bench.hear(Ack(message.seq), source=to)
         bench.now = end
         return outputs
+
+    def _reply(self, bench: Bench, outputs: Sequence[Output]) -> None:
+        """This member sends no echoes."""
 
     @override
     def _check(self, bench: Bench, outputs: Sequence[Output], incarnation: int) -> None:
@@ -252,3 +261,45 @@ class FastMember(LivingNode):
         assert len(lane._healing) <= _DEAD_MAX
         assert len(lane._timeouts) <= _DEAD_MAX
         assert len(lane._probes) <= _QUESTIONS_MAX
+
+
+class EchoingMember(FastMember):
+    """The same with ICMP echoes, whose replies anybody can forge. The witness counts none of them as a sign of life or a proof."""
+
+    name = "living member, echoes"
+    kinds = 12
+
+    @override
+    def made(self) -> Bench:
+        bench = fast_bench(self.keyring, ours=OURS, plain=PLAIN, echoes=True)
+        self.witness = Witness(bench)
+        self._replying = set(map(_host, range(len(NAMES))))
+        return bench
+
+    @override
+    def begin(self) -> list[Script]:
+        return [POWERED_OFF, KILLED, *super().begin()]
+
+    @override
+    def _do(self, bench: Bench, opened: list[int], kind: bytes, data: bytes) -> list[Output]:
+        first = (data or b"\x00")[0]
+        match kind[0] % self.kinds:
+            case 10:
+                self._replying = {_host(number) for number in range(len(NAMES)) if first >> number & 1}
+            case 11:
+                if not data[1:]:
+                    self.witness.refused.add(NAMES[first % len(NAMES)])
+                bench.node.receive_echo(_host(first), data[1:] or None)
+            case _:
+                return super()._do(bench, opened, kind, data)
+        return self._pass(bench, 0.0, 0)
+
+    @override
+    def _reply(self, bench: Bench, outputs: Sequence[Output]) -> None:
+        for echo in of(SendEcho, outputs):
+            if echo.host in self._replying:
+                bench.node.receive_echo(echo.host, echo.nonce)
+
+
+def _host(number: int) -> str:
+    return f"198.18.0.{10 + number % len(NAMES)}"

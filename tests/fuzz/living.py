@@ -30,10 +30,12 @@ _MAX_STEPS: Final = 40
 PACE_S: Final = FastLaneConfig().pace_s
 
 
-def fast_bench(keyring: Keyring | None, *, ours: Sequence[str], plain: Sequence[str] = ()) -> Bench:
+def fast_bench(
+    keyring: Keyring | None, *, ours: Sequence[str], plain: Sequence[str] = (), echoes: bool = False
+) -> Bench:
     """A member of ours with the settings that the product has, but for the limits, and those that it knows."""
     meta = Meta(software="vipring", version="1", instance=b"first").encode()
-    bench = Bench(replace(SMALL, fast_lane=FastLaneConfig()), keyring, meta=meta)
+    bench = Bench(replace(SMALL, fast_lane=FastLaneConfig()), keyring, meta=meta, echoes=echoes)
     for number, name in enumerate((*ours, *plain), 10):
         bench.hear(alive(name, number, meta=meta if name in ours else b""))
     return bench

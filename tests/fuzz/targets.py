@@ -16,7 +16,7 @@ from gossip.wire.packet import PacketCodec
 from gossip.wire.stream import StreamReader
 from tests.fuzz import corpus
 from tests.fuzz.base import Script, Target, word
-from tests.fuzz.fastmember import FastMember
+from tests.fuzz.fastmember import EchoingMember, FastMember
 from tests.fuzz.living import LivingNode, Stranger
 from tests.fuzz.routing import BfdPacket, BgpSession
 from tests.unit.gossip.helpers import entropy
@@ -192,6 +192,7 @@ TARGETS: Final[dict[str, type[Target]]] = {
         Heads,
         LivingNode,
         FastMember,
+        EchoingMember,
         Stranger,
         BgpSession,
         BfdPacket,

@@ -9,7 +9,7 @@ from typing_extensions import override
 from gossip.config import SwimConfig
 from gossip.fastlane.circle import Circle
 from tests.fuzz.base import Script
-from tests.fuzz.fastmember import ACCUSED, CUT_OFF, UNACCUSED, FastMember
+from tests.fuzz.fastmember import ACCUSED, CUT_OFF, KILLED, POWERED_OFF, UNACCUSED, EchoingMember, FastMember
 from tests.fuzz.living import LivingNode, Stranger
 from tests.fuzz.runner import fuzz
 from tests.fuzz.targets import TARGETS, Messages
@@ -61,11 +61,15 @@ def test_the_invariants_can_fail() -> None:
         answering.run(LivingNode().seeds[0])
 
 
-def verdicts(script: Script) -> int:
+def verdicts(script: Script, kind=FastMember) -> int:
     """How many members the lane declares dead in a script, with the witness at hand."""
-    target = FastMember()
+    target = kind()
     target.run(script)
     return target.witness.verdicts
+
+
+def test_echoes_neither_keep_a_silent_member_alive_nor_prove_a_link() -> None:
+    assert [verdicts(each, EchoingMember) for each in (POWERED_OFF, KILLED, CUT_OFF)] == [1, 1, 0]
 
 
 def test_the_inputs_to_begin_with_lead_to_a_verdict_and_to_none_where_a_rule_forbids_it() -> None:

@@ -46,6 +46,8 @@ class Bench:
         members: Iterable[str] = (),
         meta: bytes = b"",
         seed: int = 1,
+        *,
+        echoes: bool = False,
     ) -> None:
         self.config = config or SwimConfig.lan()
         self.now = START
@@ -58,6 +60,7 @@ class Bench:
             rng=random.Random(seed),
             entropy=entropy,
             now=START,
+            echoes=echoes,
         )
         self.codec = PacketCodec(self.config, keyring, entropy)
         for number, name in enumerate(members, 10):
