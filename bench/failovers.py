@@ -19,6 +19,7 @@ from bench.yard import Yard, ip, until
 PATIENCE_S: Final = 10.0
 SERVICES: Final = 30
 """Enough that each of five nodes owns one."""
+_EXPLAINING: Final = ("memberSuspect", "memberDead", "leaseExpired", "responderStalled", "ownerChanged")
 _ARP: Final = 0x0806
 _SO_TIMESTAMPNS: Final = 35
 _PATH: Final = f"{os.environ['PATH']}:/usr/sbin"
@@ -136,6 +137,7 @@ class Speakers(Group):
         super().__init__(
             Yard(nodes=nodes, services=SERVICES, pools=POOLS[:1], relay="on", flags=flags, release=release)
         )
+        self._forgotten: set[str] = set()
 
     def _start_all(self) -> None:
         self.yard.start_speakers()
@@ -166,9 +168,21 @@ class Speakers(Group):
             raise SystemExit(f"bench: {node} owns no address")
         return node
 
+    def forget_moves(self) -> None:
+        """See `Group`."""
+        super().forget_moves()
+        self._forgotten = set(self._events())
+
     def count_moves(self) -> int:
-        """A death counts too, because its gratuitous ARP may be lost."""
-        return super().count_moves() + sum(self.yard.logged(node, "memberDead") for node in self.yard.nodes)
+        """A death counts too, because its gratuitous ARP may be lost. What the speakers logged of it is printed."""
+        events = sorted(set(self._events()) - self._forgotten)
+        if count := super().count_moves() + sum('"memberDead"' in line for line in events):
+            print(*events, sep="\n", flush=True)
+        return count
+
+    def _events(self) -> list[str]:
+        lines = (line for node in self.yard.nodes for line in self.yard.output(node).splitlines())
+        return [line for line in lines if any(f'"event":"{event}"' in line for event in _EXPLAINING)]
 
     def _process(self, node: str) -> subprocess.Popen:
         return self.yard.speakers[node]

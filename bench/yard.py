@@ -245,7 +245,8 @@ class Yard:
         stack.callback(process.kill)
         return process
 
-    def _output(self, name: str) -> str:
+    def output(self, name: str) -> str:
+        """What a process has printed."""
         return (self.directory / f"{name}.out").read_text()
 
     def start_speakers(self) -> None:
@@ -288,8 +289,8 @@ class Yard:
 
     def _serves(self) -> bool:
         if self._api.poll() is not None:
-            raise SystemExit(f"bench: the API server ended:\n{self._output('api')}")
-        return "ready" in self._output("api")
+            raise SystemExit(f"bench: the API server ended:\n{self.output('api')}")
+        return "ready" in self.output("api")
 
     def agreed(self) -> bool:
         """Whether all speakers are ready, and see each other alive."""
@@ -322,7 +323,7 @@ class Yard:
 
     def listed(self) -> int:
         """How often it was made to list them, and has."""
-        return self._output("api").count("listed")
+        return self.output("api").count("listed")
 
     def announced(self, name: str) -> int:
         """Addresses that a speaker has begun to announce, as its log says."""
@@ -330,7 +331,7 @@ class Yard:
 
     def logged(self, name: str, event: str) -> int:
         """How often a speaker has logged an event since its last start."""
-        return self._output(name).count(f'"event":"{event}"')
+        return self.output(name).count(f'"event":"{event}"')
 
     def page(self, name: str, path: str) -> int:
         """The HTTP status of a page of a speaker; 0 while it does not answer."""
