@@ -26,6 +26,7 @@ class Ring(msgspec.Struct, frozen=True):
 
     encrypted: bool = False
     members: tuple[Member, ...] = ()
+    without_echoes: tuple[str, ...] = ()
 
 
 class Claim(msgspec.Struct, frozen=True):
