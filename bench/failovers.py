@@ -233,8 +233,12 @@ class Keepalived(Group):
 
     def victim(self, number: int) -> str:  # noqa: ARG002 - only the first node owns an address
         """See `Group`."""
-        until("keepalived's address on the first node", self._is_home)
-        return next(iter(self.yard.nodes))
+        first = next(iter(self.yard.nodes))
+        if not self._is_home():
+            # After a short cut, the last gratuitous ARP can be that of a node that has stepped back since.
+            self.stop(first)
+            self.start(first)
+        return first
 
     def _process(self, node: str) -> subprocess.Popen:
         return self._running[node]

@@ -59,10 +59,11 @@ class Row(msgspec.Struct, frozen=True):
     unit: str
     values: tuple[float, ...]
     load: float
+    commit: str
 
 
 class Facts(msgspec.Struct, frozen=True):
-    """The whole run."""
+    """All rows, and the commit of the latest."""
 
     commit: str
     rows: tuple[Row, ...]
@@ -78,7 +79,8 @@ class Options(NamedTuple):
 
 def row(case: str, subject: str, unit: str, values: Sequence[float]) -> Row:
     """A row, which is printed at once."""
-    found = Row(case, subject, unit, tuple(round(each, 4) for each in values), round(os.getloadavg()[0], 1))
+    rounded = tuple(round(each, 4) for each in values)
+    found = Row(case, subject, unit, rounded, round(os.getloadavg()[0], 1), commit())
     spread = f"{median(values):.3g} {unit} ({min(values):.3g} to {max(values):.3g})"
     figure = f"{sum(values):g} {unit}" if unit == "moves" else spread
     print(f"{case:22} {subject:11} {figure}, n={len(values)}, load {found.load}", flush=True)
@@ -282,6 +284,13 @@ def limits(rows: Sequence[Row]) -> Iterator[Limit]:
             yield Limit(name, sum(each.values), 0, each.unit)
 
 
+def record(file: Path, new: Row) -> None:
+    """Put a row into the file, in place of an earlier one of its case and subject."""
+    earlier = msgspec.json.decode(file.read_bytes(), type=Facts).rows if file.exists() else ()
+    rows = {(each.case, each.subject): each for each in (*earlier, new)}
+    file.write_text(to_json(Facts(new.commit, tuple(rows.values()))))
+
+
 def main() -> int:
     """Measure in namespaces of its own. Exits with 1 if a limit is broken."""
     parser = argparse.ArgumentParser(prog="python -m bench.heartbeat", description=__doc__.splitlines()[0])
@@ -289,17 +298,21 @@ def main() -> int:
     parser.add_argument("--runs", type=int, default=30, help="of a fault; some get a third (default 30)")
     parser.add_argument("--minutes", type=float, default=10, help="of loss, and of load (default 10)")
     parser.add_argument("--seed", type=int, default=1, help="for the moments of the faults (default 1)")
-    parser.add_argument("--json", type=Path, metavar="FILE", help="write the facts to FILE as well")
+    parser.add_argument(
+        "--json", type=Path, metavar="FILE", help="record each row in FILE, beside its other rows"
+    )
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     args = parser.parse_args()
     if unknown := [name for name in args.cases if name not in CASES]:
         parser.error(f"{unknown[0]}: allowed are {', '.join(CASES)}")
     if not args.inside:
         return enter("bench.heartbeat", [*sys.argv[1:], "--inside"], timeout_s=4 * 3600)
-    options, measured = Options(args.runs, args.minutes, args.seed), commit()
-    rows = [each for name in args.cases or CASES for each in CASES[name](options)]
-    if args.json:
-        args.json.write_text(to_json(Facts(measured, tuple(rows))))
+    options, rows = Options(args.runs, args.minutes, args.seed), []
+    for name in args.cases or CASES:
+        for each in CASES[name](options):
+            rows.append(each)
+            if args.json:
+                record(args.json, each)
     return failures(limits(rows))
 
 

@@ -154,7 +154,7 @@ def whole_speakers() -> list[str]:
     return [
         *marks.table(["case", *subjects, "load average"], rows),
         "",
-        f"Commit {marks.short(found['commit'])}.",
+        f"Commit {', '.join(sorted({marks.short(row['commit']) for row in found['rows']}))}.",
     ]
 
 
