@@ -10,7 +10,7 @@ VENV   := .venv
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.stamp
 
-.PHONY: help setup tools test-tools image-tools image push wheel check-tag demo lab check check-tests test test-all test-interop kube-programs kube-tools test-kube test-kernels test-differential test-relay test-spread node-programs test-nodes test-bgp test-claims bench bench-failover fuzz lint lock
+.PHONY: help setup tools test-tools image-tools docs-tools image push wheel docs check-tag demo lab check check-tests test test-all test-interop kube-programs kube-tools test-kube test-kernels test-differential test-relay test-spread node-programs test-nodes test-bgp test-claims bench bench-failover fuzz lint lock
 
 help:  ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -25,6 +25,9 @@ test-tools:
 
 image-tools:
 	@PYTHON=$(PYTHON) ./setup-tools.sh image
+
+docs-tools:
+	@PYTHON=$(PYTHON) ./setup-tools.sh docs
 
 $(STAMP): requirements.lock pyproject.toml
 	@PYTHON=$(PYTHON) ./setup-tools.sh venv
@@ -44,6 +47,9 @@ push: image-tools  ## the image for amd64 and arm64, and the chart that names it
 
 wheel: $(STAMP)  ## the wheel, in dist/
 	$(BIN)/python -m hatchling build --clean -t wheel
+
+docs: docs-tools $(STAMP)  ## the manual as a site with search, in build/docs/site; a broken link fails it
+	$(BIN)/python build_docs.py
 
 check-tag:  ## fail unless TAG is v and this checkout's version
 	@version=$$(sed -n 's/^__version__ = "\(.*\)"$$/\1/p' vipring/__init__.py); \

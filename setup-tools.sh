@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the system packages that the lab uses, or names them when it may not. Arguments: "test" for those that only tests
 # use too; "image" for what `make image` uses instead, and "base" for what makes a base image where no registry is reachable.
-# "venv" asks for Python's venv module alone; "nodes" and "kernels" for what `make test-nodes` and `make test-kernels` use.
+# "venv" asks for Python's venv module alone; "nodes", "kernels" and "docs" for what `make test-nodes`, `make test-kernels` and `make docs` use.
 set -euo pipefail
 
 # command:package, or file:package
@@ -14,6 +14,7 @@ image) wanted="buildah:buildah newuidmap:uidmap" ;;
 nodes) wanted="containerd:containerd runc:runc /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox-static" ;;
 kernels) wanted="qemu-system-x86_64:qemu-system-x86 modprobe:kmod iptables-legacy:iptables ipset:ipset"
   wanted="$wanted /usr/share/keyrings/debian-archive-keyring.gpg:debian-archive-keyring" ;;
+docs) wanted="npm:npm" ;;
 venv) wanted="" ;;
 base) wanted="mmdebstrap:mmdebstrap" ;;
 *) wanted="$lab" ;;

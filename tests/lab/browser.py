@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 import shutil
-import subprocess
 import tarfile
-import tempfile
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import cache as once
@@ -15,7 +12,7 @@ from pathlib import Path
 
 from playwright.async_api import Browser, Page, async_playwright, expect
 
-from build_image import cache
+from build_docs import npm_package
 
 AXE = "axe-core@4.14.1"
 AXE_SHA256 = "e6b0ce02b84d892e2e33e403485e7f3d6c29e2be6df65daf44d89ba564139745"
@@ -33,22 +30,7 @@ expect.set_options(timeout=30_000)
 @once
 def axe() -> str:
     """The source of axe-core. Its package is fetched once, and kept in the cache."""
-    kept = cache() / f"axe-core-{AXE_SHA256[:12]}.tgz"
-    if not kept.exists():
-        assert shutil.which("npm"), (
-            f"npm is missing, which fetches {AXE}; install it with: apt-get install npm"
-        )
-        kept.parent.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=kept.parent) as work:
-            command = ["npm", "pack", "--ignore-scripts", AXE]
-            done = subprocess.run(command, cwd=work, capture_output=True, text=True, check=False)
-            assert done.returncode == 0, done.stderr
-            (fetched,) = Path(work).iterdir()
-            assert hashlib.sha256(fetched.read_bytes()).hexdigest() == AXE_SHA256, (
-                f"{AXE} has another checksum"
-            )
-            os.replace(fetched, kept)
-    with tarfile.open(kept) as package:
+    with tarfile.open(npm_package(AXE, AXE_SHA256)) as package:
         return package.extractfile("package/axe.min.js").read().decode()
 
 

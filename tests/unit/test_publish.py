@@ -90,8 +90,9 @@ def test_the_workflow_publishes_by_make_and_only_after_the_checks():
     jobs = yaml.safe_load(WORKFLOW.read_text())["jobs"]
     scripts = {name: "\n".join(step.get("run", "") for step in job["steps"]) for name, job in jobs.items()}
     targets = {name: re.findall(r"\bmake ([a-z-]+)", script) for name, script in scripts.items()}
-    assert targets == {"check": ["check-tag"], "publish": ["wheel", "push"]}
-    for target in (*targets["check"], *targets["publish"]):
+    assert targets == {"check": ["check-tag"], "publish": ["wheel", "push"], "manual": ["docs"]}
+    for target in (*targets["check"], *targets["publish"], *targets["manual"]):
         assert f"\n{target}:" in (ROOT / "Makefile").read_text()
     assert ".ci/run" in scripts["check"].splitlines()
     assert (jobs["publish"]["needs"], jobs["publish"]["if"]) == ("check", "github.ref_type == 'tag'")
+    assert jobs["manual"]["needs"] == "publish"
