@@ -1,0 +1,63 @@
+"""The links to the manual that released commands and alerts print still lead to their page and section."""
+
+import ast
+import re
+from pathlib import Path
+
+import pytest
+
+from chaos import released
+from tests.unit.test_docs import ROOT, resolves
+from vipring import manual
+
+# git reads the releases from the history.
+pytestmark = pytest.mark.system
+
+LINK = re.compile(r"\bdocs/[\w/-]+\.md(?:#[\w-]+)?")
+PACKAGES = ("announcer", "chaos", "cluster", "controller", "election", "gossip", "speaker", "vipring")
+
+
+def strings(module: Path) -> list[str]:
+    """All that a module may print: its strings, and the docstrings of commands, which are their help."""
+    text = module.read_text()
+    if "docs/" not in text:
+        return []
+    tree = ast.parse(text)
+    comments = {node.value for node in ast.walk(tree) if isinstance(node, ast.Expr)}
+    if "import typer" in text:
+        comments -= {node.body[0].value for node in ast.walk(tree) if has_docstring(node)}
+    constants = (node for node in ast.walk(tree) if isinstance(node, ast.Constant) and node not in comments)
+    return [node.value for node in constants if isinstance(node.value, str)]
+
+
+def has_docstring(node: ast.AST) -> bool:
+    return isinstance(node, ast.FunctionDef) and ast.get_docstring(node) is not None
+
+
+def printed(commit: str) -> set[str]:
+    source = released.sources(commit)
+    texts = [
+        text for name in PACKAGES for module in (source / name).rglob("*.py") for text in strings(module)
+    ]
+    texts += [file.read_text() for file in (source / "manifests").rglob("*") if file.is_file()]
+    links = {link for text in texts for link in LINK.findall(text)}
+    # A finding's link is put together from its id.
+    if (catalog := source / "vipring/health/catalog.py").exists():
+        ids = re.findall(r'^    "(\w+)":', catalog.read_text(), re.MULTILINE)
+        links |= {f"docs/trouble.md#{each.lower()}" for each in ids}
+    return links
+
+
+@pytest.mark.parametrize(
+    ("commit", "among"),
+    [
+        (released.COMMIT, set()),
+        (released.SECOND, {"docs/migration-configmap.md", "docs/resources-fields.md"}),
+        (released.LATEST, {"docs/helm.md", "docs/trouble.md#bfddown", "docs/trouble.md#strictarpoff"}),
+    ],
+    ids=[released.COMMIT, released.SECOND, released.LATEST],
+)
+def test_every_printed_link_leads_to_its_section(commit: str, among: set[str]) -> None:
+    links = printed(commit)
+    assert among <= links
+    assert not [link for link in links if not resolves(link, ROOT / "README.md") or not manual.entry(link)]
