@@ -1,4 +1,4 @@
-"""Pages are short, their links lead somewhere, and generated pages alone name commits."""
+"""The links of the pages lead somewhere, and the navigation of the site has every page."""
 
 import re
 from functools import cache
@@ -13,8 +13,6 @@ ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 FIGURES = DOCS / "figures"
 INTERNALS = DOCS / "internals"
-MANUAL = [ROOT / "README.md", *sorted(DOCS.glob("*.md"))]
-"""The pages that an operator reads."""
 PAGES = [
     ROOT / "README.md",
     ROOT / "CONTRIBUTING.md",
@@ -62,6 +60,10 @@ def test_every_link_leads_somewhere(page: Path) -> None:
     assert not [link for link in links(page) if not resolves(link, page)]
 
 
+def test_the_readme_keeps_its_length() -> None:
+    assert len((ROOT / "README.md").read_text().splitlines()) <= 90
+
+
 def test_every_page_and_anchor_that_the_source_names_is_there() -> None:
     named = {
         (found, name(source))
@@ -72,11 +74,6 @@ def test_every_page_and_anchor_that_the_source_names_is_there() -> None:
     assert not [(link, source) for link, source in sorted(named) if not resolves(link, ROOT / "README.md")]
 
 
-def test_the_index_lists_every_internal_page() -> None:
-    index = INTERNALS / "README.md"
-    assert {page.name for page in INTERNALS.glob("*.md")} - set(links(index)) == {index.name}
-
-
 @pytest.mark.parametrize("page", PAGES, ids=name)
 def test_every_file_that_a_page_names_is_there(page: Path) -> None:
     folders = "|".join(path.name for path in ROOT.glob("[a-z]*") if path.is_dir())
@@ -85,15 +82,10 @@ def test_every_file_that_a_page_names_is_there(page: Path) -> None:
 
 
 @pytest.mark.parametrize("page", PAGES, ids=name)
-def test_pages_are_short_and_leave_commits_to_the_generated_ones(page: Path) -> None:
+def test_only_pages_of_figures_name_commits(page: Path) -> None:
     if FIGURES in page.parents:
         return
-    text = page.read_text()
-    # Troubleshooting is looked up, not read, and grows with the findings.
-    lines = {"README.md": 90, "trouble.md": 4 * text.count("\n### ")}.get(page.name, 200)
-    assert len(text.splitlines()) <= lines
-    assert len(text.split()) <= (1_700 if page in MANUAL else 2_600)
-    words = re.findall(r"\b[0-9a-f]{7,40}\b", text)
+    words = re.findall(r"\b[0-9a-f]{7,40}\b", page.read_text())
     assert not [word for word in words if re.search("[0-9]", word) and re.search("[a-f]", word)]
 
 
