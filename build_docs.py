@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -18,12 +19,13 @@ from typing import Final
 
 from build_image import ROOT, BuildError, cache
 
-SOURCES: Final = ("README.md", "CONTRIBUTING.md", "docs", "manifests")
+SOURCES: Final = ("README.md", "CONTRIBUTING.md", "SECURITY.md", "docs", "manifests")
 """The pages, and the files that they link to."""
 MERMAID: Final = "@mermaid-js/tiny@12.4.0"
 """Draws the diagrams. The theme would load it from a CDN, unless the page has it already."""
 MERMAID_SHA256: Final = "3cdf7c097d6c27ff134023e2ee41289663f35382a1b5591295d82df43bcce97b"
 _MERMAID_FILES: Final = ("dist/mermaid.tiny.js", "LICENSE", "THIRD_PARTY_NOTICES")
+_LIST_ITEM: Final = re.compile(r"^(\d\. |\* ).*\n(?:\n* +\S.*\n)*", re.MULTILINE)
 
 
 def npm_package(name: str, sha256: str) -> Path:
@@ -46,6 +48,13 @@ def npm_package(name: str, sha256: str) -> Path:
     return kept
 
 
+def _indented(item: re.Match[str]) -> str:
+    """Unlike GitHub, Zensical needs four spaces before an item's further blocks, and an empty line after them."""
+    if "\n\n" not in item[0]:
+        return item[0]
+    return item[0].replace("\n ", "\n " + " " * (4 - len(item[1]))) + "\n"
+
+
 def prepare(work: Path) -> None:
     """Write the configuration and the folder `source` into a new directory."""
     source = work / "source"
@@ -61,11 +70,12 @@ def prepare(work: Path) -> None:
             assert member is not None
             (mermaid / Path(name).name).write_bytes(member.read())
     for page in source.rglob("*.md"):
-        text = page.read_text(encoding="utf-8")
+        text = _LIST_ITEM.sub(_indented, page.read_text(encoding="utf-8"))
         # The script has 3 MB, so only pages with a diagram load it.
         if "\n```mermaid\n" in text:
             script = os.path.relpath(mermaid / "mermaid.tiny.js", page.parent)
-            page.write_text(f'{text}\n<script src="{script}"></script>\n', encoding="utf-8")
+            text += f'\n<script src="{script}"></script>\n'
+        page.write_text(text, encoding="utf-8")
 
 
 def render(work: Path) -> Path:

@@ -415,8 +415,8 @@ def summary(facts: DemoFacts) -> str:
     )
 
 
-def main(argv: list[str] | None = None) -> int:
-    """`vipring demo`: 0 when every step held, 1 with one line on standard error otherwise."""
+def demo_parser() -> argparse.ArgumentParser:
+    """The parser of `vipring demo`; --help prints it."""
     parser = argparse.ArgumentParser(
         prog="vipring demo",
         description="Install vipring in a local test cluster, cut a node's power, and count failed requests and broken connections.\n"
@@ -434,7 +434,12 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument(
         "--image", type=Path, metavar="FILE", help="run controller and speakers from this image (make image)"
     )
-    args = parser.parse_args(argv)
+    return parser
+
+
+def main(argv: list[str] | None = None) -> int:
+    """`vipring demo`: 0 when every step held, 1 with one line on standard error otherwise."""
+    args = demo_parser().parse_args(argv)
     began = time.monotonic()
 
     def say(line: str) -> None:

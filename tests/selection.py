@@ -22,6 +22,7 @@ ORDER = (
     "simulation",
     "fuzz",
     "chart",
+    "site",
     "contract",
     "lab",
     "interop",

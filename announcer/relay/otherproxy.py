@@ -1,6 +1,6 @@
 """Finds another proxy that takes the Services' packets before kube-proxy's rules see them. It only reads.
 
-A match turns the relay off, so each mark is one that the network plugin has only in that mode (docs/internals/operations.md).
+A match turns the relay off, so each mark is one that the network plugin has only in that mode (docs/internals/relay.md).
 """
 
 import _socket as socket

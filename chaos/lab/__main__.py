@@ -181,8 +181,8 @@ async def install_vipring(lab: Lab) -> None:
         )
 
 
-def main(argv: Sequence[str] | None = None) -> int:
-    """Run a lab; the exit code is 1 when it could not be started, or a node's power not be switched."""
+def lab_parser() -> argparse.ArgumentParser:
+    """The parser of `vipring lab`; --help prints it."""
     parser = argparse.ArgumentParser(
         prog="vipring lab",
         description="Run a local test cluster in network namespaces until Ctrl-C, with vipring and the example Service.\n"
@@ -206,7 +206,12 @@ def main(argv: Sequence[str] | None = None) -> int:
     ).add_mutually_exclusive_group()
     power.add_argument("--power-off", metavar="NODE", help="cut a node's power")
     power.add_argument("--power-on", metavar="NODE", help="restore it")
-    given = parser.parse_args(argv)
+    return parser
+
+
+def main(argv: Sequence[str] | None = None) -> int:
+    """Run a lab; the exit code is 1 when it could not be started, or a node's power not be switched."""
+    given = lab_parser().parse_args(argv)
     try:
         for node, on in ((given.power_off, False), (given.power_on, True)):
             if node is not None:

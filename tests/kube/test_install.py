@@ -107,7 +107,7 @@ def rights() -> list[Right]:
 
 
 def manual_commands() -> str:
-    page = (ROOT / "docs" / "install.md").read_text()
+    page = "".join((ROOT / "docs" / name).read_text() for name in ("install.md", "first-service.md"))
     blocks = re.findall(r"<!-- tested: manifests -->\n```\n(.*?)```", page, re.DOTALL)
     # No Pod has written a ConfigurationState that early.
     return "\n".join(re.findall(r"^kubectl (?!get configurationstates).*", "".join(blocks), re.MULTILINE))

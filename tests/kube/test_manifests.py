@@ -122,7 +122,8 @@ def there(plane, kubectl, tmp_path_factory):
     """A second installation, from the manual's overlay."""
     overlay = tmp_path_factory.mktemp("overlay")
     shutil.copytree(MANIFESTS, overlay / "vipring" / "manifests")
-    (overlay / "kustomization.yaml").write_text(PAGE.partition("<!-- tested: overlay -->")[2].split("```")[1])
+    example = PAGE.partition("<!-- tested: overlay -->\n```yaml\n")[2].partition("```")[0]
+    (overlay / "kustomization.yaml").write_text(example)
     built = subprocess.run([tool("kustomize"), "build", overlay], capture_output=True, text=True, check=True)
     found = Kubectl(plane.kubeconfig, plane.directory, "networking")
     # kubectl itself needs seconds to compare the CRDs with those of the first installation.

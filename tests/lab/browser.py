@@ -92,7 +92,7 @@ async def too_wide(page: Page) -> list[str]:
 async def screenshots(page: Page, name: str) -> None:
     """Light, dark and narrow, if VIPRING_SCREENSHOTS names a directory."""
     if directory := os.environ.get("VIPRING_SCREENSHOTS"):
-        whole = not await page.get_by_role("dialog").is_visible()
+        whole = not await page.locator("dialog[open]").count()
         for look, scheme, size in (
             ("narrow", "light", NARROW),
             ("dark", "dark", WIDE),
@@ -100,4 +100,6 @@ async def screenshots(page: Page, name: str) -> None:
         ):
             await page.emulate_media(color_scheme=scheme)
             await page.set_viewport_size(size)
-            await page.screenshot(path=Path(directory, f"{name}-{look}.png"), full_page=whole)
+            await page.screenshot(
+                path=Path(directory, f"{name}-{look}.png"), full_page=whole, animations="disabled"
+            )

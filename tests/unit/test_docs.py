@@ -1,6 +1,7 @@
 """The links of the pages lead somewhere, and the navigation of the site has every page."""
 
 import re
+import tomllib
 from functools import cache
 from pathlib import Path
 
@@ -16,6 +17,7 @@ INTERNALS = DOCS / "internals"
 PAGES = [
     ROOT / "README.md",
     ROOT / "CONTRIBUTING.md",
+    ROOT / "SECURITY.md",
     ROOT / "manifests/chart/README.md",
     ROOT / "manifests/monitoring/README.md",
     *sorted(DOCS.rglob("*.md")),
@@ -62,6 +64,31 @@ def test_every_link_leads_somewhere(page: Path) -> None:
 
 def test_the_readme_keeps_its_length() -> None:
     assert len((ROOT / "README.md").read_text().splitlines()) <= 90
+
+
+def navigation(entry: str | list | dict) -> list[str]:
+    if isinstance(entry, str):
+        return [entry]
+    return [
+        page for each in (entry.values() if isinstance(entry, dict) else entry) for page in navigation(each)
+    ]
+
+
+def test_the_navigation_of_the_site_has_every_page_once() -> None:
+    listed = navigation(tomllib.loads((ROOT / "zensical.toml").read_text())["project"]["nav"])
+    decisions = [f"docs/decisions/{link}" for link in links(DOCS / "decisions" / "README.md")]
+    # It only keeps a link of 0.1.0 alive.
+    forwarding = "docs/migration-configmap.md"
+    assert sorted([*listed, *decisions, forwarding]) == sorted(map(name, PAGES))
+
+
+def test_the_index_of_limits_names_every_section_of_limits() -> None:
+    rare = INTERNALS / "limits-rare.md"
+    sections = {f"internals/{rare.name}#{anchor}" for anchor in anchors(rare) - {"rare-limits"}}
+    sections |= {
+        f"{page.relative_to(DOCS)}#limits" for page in DOCS.glob("*.md") if "limits" in anchors(page)
+    }
+    assert sections - set(links(DOCS / "limits.md")) == {"limits.md#limits"}
 
 
 def test_every_page_and_anchor_that_the_source_names_is_there() -> None:

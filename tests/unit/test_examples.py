@@ -10,6 +10,8 @@ from typer.testing import CliRunner
 
 from cluster.config.resources.kinds import CONFIGURING
 from vipring.cli import app
+from vipring.plan.objectfiles import load
+from vipring.plan.planner import plan
 
 ROOT = Path(__file__).resolve().parents[2]
 MANIFESTS = ROOT / "manifests"
@@ -44,11 +46,31 @@ def test_plan_accepts_the_examples_without_a_remark(name):
         text += "---\n" + EXAMPLES["bgp.md"]
     result = CliRunner().invoke(app, ["plan", "-f", "-", "--json"], input=text)
     assert result.exit_code == 0, result.output
-    plan = json.loads(result.stdout)
-    assert plan["pools"]
-    assert plan["errors"] == []
+    planned = json.loads(result.stdout)
+    assert planned["pools"]
+    assert planned["errors"] == []
     # An example has no Nodes or EndpointSlices, which is no fault.
-    assert [remark for remark in plan["remarks"] if "the files hold no" not in remark] == []
+    assert [remark for remark in planned["remarks"] if "the files hold no" not in remark] == []
+
+
+SERVICES = re.findall(
+    r"<!-- tested: (.+) -->\n```yaml\n((?s:.*?))```", (ROOT / "docs/services.md").read_text()
+)
+
+
+@pytest.mark.parametrize(("addresses", "text"), SERVICES, ids=[addresses for addresses, _ in SERVICES])
+def test_each_service_gets_the_addresses_of_its_mark(addresses, text):
+    result = plan(load([("pool", EXAMPLES["example-resources.yaml"]), ("example", text)]))
+    assert result.errors == []
+    assert [each.ips for each in result.allocations.values()] == [addresses.split()] * text.count(
+        "kind: Service"
+    )
+
+
+def test_the_first_service_gets_the_address_that_the_tutorial_names():
+    result = plan(load([(name, EXAMPLES[name]) for name in ("example-resources.yaml", "example-nginx.yaml")]))
+    (address,) = result.allocations["default/nginx"].ips
+    assert f"curl http://{address}\n" in (ROOT / "docs/first-service.md").read_text()
 
 
 def test_every_kind_has_an_example():

@@ -27,8 +27,6 @@ from speaker.status import RelayStatus
 from tests.released.loglines import ROOT, log_lines, modules, text_of
 from tests.unit.speaker.test_state import state
 from vipring.daemon.server import with_build_info
-from vipring.plan.objectfiles import load
-from vipring.plan.planner import plan
 
 DOCS = ROOT / "docs"
 
@@ -132,14 +130,6 @@ def test_every_metric_is_explained_with_its_labels() -> None:
 
 def test_every_reason_not_to_be_ready_is_explained() -> None:
     compare("http.md", "readiness", readiness())
-
-
-def test_the_example_of_a_dual_stack_service_gives_it_both_addresses() -> None:
-    _, mark, rest = (DOCS / "install.md").read_text().partition("<!-- tested: dual-stack -->\n```yaml\n")
-    assert mark
-    result = plan(load([("install.md", rest.partition("```")[0])]))
-    assert result.errors == []
-    assert result.allocations["default/nginx"].ips == ["192.168.1.240", "2001:db8::240"]
 
 
 def test_every_reason_not_to_announce_is_explained() -> None:

@@ -1,0 +1,1 @@
+"""The manual: its examples, and its site in Chromium."""

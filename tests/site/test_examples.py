@@ -1,0 +1,200 @@
+"""Every block of code in the manual is checked here, or by the test that `ELSEWHERE` names.
+
+No command is carried out. The shell parses each block, and each program parses its arguments.
+"""
+
+import re
+import shlex
+import socket
+import subprocess
+import textwrap
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+import yaml
+from typer.testing import CliRunner
+
+from tests.chart.helm import CHART, Helm
+from tests.contract.kubectl import Kubectl
+from tests.unit.test_docs import FIGURES, PAGES, ROOT, name
+from tests.unit.test_reference import PARSERS, ROOT_COMMAND
+from vipring.cli import app
+
+ELSEWHERE = {
+    ("docs/bgp.md", "frr"): "tests/interop/test_bgp_page.py",
+    ("docs/bgp.md", "bird"): "tests/interop/test_bgp_page.py",
+    ("docs/bgp-peers.md", "bird"): "tests/lab/test_bgp_beside.py",
+    ("docs/install.md", "yaml"): "tests/kube/test_manifests.py",
+    ("docs/python.md", "python"): "tests/unit/gossip/test_example.py",
+    **{
+        (page, "yaml"): "tests/unit/test_examples.py"
+        for page in (
+            "README.md",
+            *(f"docs/{n}.md" for n in ("bgp", "bgp-peers", "configmap", "resources", "services")),
+        )
+    },
+}
+"""By page and language."""
+UNCHECKED = {("docs/helm.md", "yaml")}
+"""A fragment of a HelmRelease, which is no whole object."""
+SIMULATION, MONITORING = "docs/internals/simulation.md", "manifests/monitoring/README.md"
+NO_EXAMPLES = ("text", "mermaid")
+SHELL = ("", "sh", "console")
+BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.DOTALL | re.MULTILINE)
+
+
+class Block(NamedTuple):
+    page: str
+    language: str
+    text: str
+
+
+BLOCKS = [
+    Block(name(page), language, textwrap.dedent(text))
+    for page in PAGES
+    if FIGURES not in page.parents
+    for language, text in BLOCK.findall(page.read_text())
+    if language not in NO_EXAMPLES
+]
+
+
+def script(block: Block) -> str:
+    if block.language == "console":
+        return "\n".join(re.findall(r"^\$ (.+)", block.text, re.MULTILINE))
+    return block.text
+
+
+def commands(text: str) -> Iterator[list[str]]:
+    """The words of each simple command, without redirections."""
+    text = text.replace("\\\n", " ").replace('sudo "$(command -v vipring)"', "vipring")
+    for line in text.splitlines():
+        words = shlex.shlex(line, posix=True, punctuation_chars=True)
+        words.whitespace_split = True
+        command: list[str] = []
+        for word in (*words, ";"):
+            if word and not word.strip("();<>|&"):
+                if command:
+                    yield command
+                command = []
+            else:
+                command.append(word)
+
+
+def calls(program: str) -> list:
+    """The arguments of all calls of a program, by page."""
+    found: dict[str, list[list[str]]] = {}
+    for block in BLOCKS:
+        if block.language in SHELL:
+            for first, *arguments in commands(script(block)):
+                if first == program:
+                    found.setdefault(block.page, []).append(arguments)
+    assert found
+    return [pytest.param(each, id=page) for page, each in found.items()]
+
+
+def only(page: str, language: str) -> str:
+    (text,) = [block.text for block in BLOCKS if (block.page, block.language) == (page, language)]
+    return text
+
+
+def test_every_block_has_a_test() -> None:
+    here = {(SIMULATION, "yaml"), (MONITORING, "yaml")}
+    others = {(block.page, block.language) for block in BLOCKS if block.language not in SHELL}
+    assert others - here - UNCHECKED == ELSEWHERE.keys()
+    assert all((ROOT / test).exists() for test in ELSEWHERE.values())
+
+
+@pytest.mark.system
+def test_the_shell_parses_every_block_and_its_files_exist() -> None:
+    for block in (each for each in BLOCKS if each.language in SHELL):
+        done = subprocess.run(
+            ["bash", "-n"], input=script(block), capture_output=True, text=True, check=False
+        )
+        assert (done.returncode, done.stderr) == (0, ""), block
+        for file in re.findall(r"(?<![\w/])(?:manifests|tests)/[\w./-]+", script(block)):
+            assert (ROOT / file).exists(), block
+
+
+@pytest.mark.parametrize("called", calls("vipring"))
+def test_vipring_takes_the_arguments(called: list[list[str]]) -> None:
+    for command, *arguments in called:
+        if command in PARSERS:
+            PARSERS[command]().parse_args(arguments)
+        else:
+            ROOT_COMMAND.commands[command].make_context(command, arguments).close()
+
+
+@pytest.mark.parametrize("called", calls("make"))
+def test_make_has_the_targets_and_variables(called: list[list[str]]) -> None:
+    makefile = (ROOT / "Makefile").read_text()
+    for word in (word for arguments in called for word in arguments):
+        variable, assigned, _ = word.partition("=")
+        assert (f"$({variable})" if assigned else f"\n{word}:") in makefile
+
+
+@pytest.fixture(scope="module")
+def kubectl(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kubectl]:
+    """Its server is a closed port, because some builds ask for the server's version even with --help."""
+    home = tmp_path_factory.mktemp("kubectl")
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        config = {
+            "clusters": [
+                {"name": "none", "cluster": {"server": f"http://127.0.0.1:{closed.getsockname()[1]}"}}
+            ],
+            "contexts": [{"name": "none", "context": {"cluster": "none"}}],
+            "current-context": "none",
+        }
+        (home / "config").write_text(yaml.safe_dump(config))
+        yield Kubectl(home / "config", home, "default")
+
+
+@pytest.fixture(scope="module")
+def helm(tmp_path_factory: pytest.TempPathFactory) -> Helm:
+    return Helm("helm4", tmp_path_factory.mktemp("helm"))
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("called", calls("kubectl"))
+def test_kubectl_takes_the_flags(called: list[list[str]], kubectl: Kubectl) -> None:
+    for arguments in called:
+        kubectl(*arguments, "--help")
+
+
+@pytest.mark.system
+def test_an_unknown_flag_fails_in_spite_of_help(kubectl: Kubectl, helm: Helm) -> None:
+    assert "unknown flag" in kubectl("drain", "--no-such-flag", "--help", fails=True)
+    assert "unknown flag" in helm("upgrade", "--no-such-flag", "--help", fails=True)
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("called", calls("helm"))
+def test_helm_takes_the_flags_and_each_value_has_an_effect(called: list[list[str]], helm: Helm) -> None:
+    for arguments in called:
+        helm(*arguments, "--help")
+        for value in re.findall(r"--set[ =](\S+)", " ".join(arguments)):
+            assert helm("template", CHART, "--set", value) != helm("template", CHART)
+
+
+@pytest.mark.system
+def test_the_values_for_monitoring_render(helm: Helm) -> None:
+    rendered = helm.render(yaml.safe_load(only(MONITORING, "yaml")))
+    assert {"PodMonitor", "PrometheusRule"} <= {each["kind"] for each in rendered.values()}
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("called", calls("nft"))
+def test_nft_loads_the_rules(called: list[list[str]]) -> None:
+    rules = "".join(" ".join(arguments) + "\n" for arguments in called)
+    subprocess.run(
+        ["unshare", "--map-root-user", "--net", "nft", "-f", "-"], input=rules, text=True, check=True
+    )
+
+
+def test_the_simulator_runs_the_fault_plan(tmp_path: Path) -> None:
+    (tmp_path / "plan.yaml").write_text(only(SIMULATION, "yaml"))
+    arguments = ["simulate", "--members=3", "--runs=1", "--seed=1", f"--faults={tmp_path}/plan.yaml"]
+    done = CliRunner().invoke(app, arguments)
+    assert done.exit_code == 0, done.output
