@@ -18,6 +18,8 @@ from tests.unit.test_docs import PAGES, ROOT, anchors, name
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(180)]
 
+DIAGRAMS = {page: page.read_text().count("\n```mermaid") for page in PAGES}
+
 
 class Quiet(SimpleHTTPRequestHandler):
     def log_message(self, *_) -> None: ...
@@ -106,12 +108,12 @@ async def test_the_first_three_hits_include_the_right_page(browser, url: str, wo
         assert url + right in [re.split("[?#]", each)[0] for each in found[:3]]
 
 
-@pytest.mark.parametrize("source", [page for page in PAGES if "\n```mermaid" in page.read_text()], ids=name)
+@pytest.mark.parametrize("source", [page for page, count in DIAGRAMS.items() if count], ids=name)
 async def test_every_diagram_is_drawn(browser, url: str, source: Path) -> None:
     async with tab(browser, url) as page:
         await page.goto(url + address(source))
         # The theme replaces the text with a drawing in a closed shadow root.
-        await expect(page.locator("div.mermaid")).to_have_count(source.read_text().count("\n```mermaid"))
+        await expect(page.locator("div.mermaid")).to_have_count(DIAGRAMS[source])
         await expect(page.locator("div.mermaid").last).to_be_visible()
         await screenshots(page, f"site-{source.stem}")
 
