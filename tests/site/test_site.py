@@ -57,8 +57,8 @@ async def browser():
 @pytest.mark.parametrize("link", ["missing.md", "trouble.md#missing"])
 def test_a_broken_link_fails_the_build(link: str, tmp_path: Path) -> None:
     build_docs.prepare(tmp_path)
-    (tmp_path / "source/docs/ping.md").write_text(f"# Ping\n\n[broken]({link})\n")
-    with pytest.raises(BuildError, match="missing"):
+    (tmp_path / "source" / "docs" / "new.md").write_text(f"# New\n\n[broken]({link})\n")
+    with pytest.raises(BuildError, match="does not exist"):
         build_docs.render(tmp_path)
 
 
