@@ -83,8 +83,12 @@ def test_the_navigation_of_the_site_has_every_page_once() -> None:
 
 
 def test_the_index_of_limits_names_every_section_of_limits() -> None:
-    rare = INTERNALS / "limits-rare.md"
-    sections = {f"internals/{rare.name}#{anchor}" for anchor in anchors(rare) - {"rare-limits"}}
+    sections = {
+        f"internals/{page.name}#{anchor}"
+        for page in INTERNALS.glob("limits-*.md")
+        for anchor in anchors(page)
+        if not anchor.startswith("rare-limits")
+    }
     sections |= {
         f"{page.relative_to(DOCS)}#limits" for page in DOCS.glob("*.md") if "limits" in anchors(page)
     }

@@ -1,4 +1,4 @@
-"""`vipring timeline`: selects from `vipring.history`, and prints it (docs/status.md)."""
+"""`vipring timeline`: selects from `vipring.history`, and prints it (docs/timeline.md)."""
 
 from _vipring_aliases import getattr_of
 
