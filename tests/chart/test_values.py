@@ -11,6 +11,7 @@ import yaml
 from speaker.layer2 import excluded
 from speaker.options import SpeakerOptions
 from tests.chart.helm import CHART, NAMESPACE, Helm, container, objects, of_kind, pod, workload
+from tests.unit.test_chart_files import VALUES
 from vipring.daemon.flags import parse_controller, parse_speaker
 
 PARTS = ("speaker", "controller")
@@ -113,8 +114,14 @@ def test_metallbs_defaults_in_place_of_ours_change_nothing(
     # This is what `helm upgrade --reuse-values` does.
     chart = shutil.copytree(CHART, tmp_path / "chart")
     (chart / "values.yaml").write_text(json.dumps(METALLB_DEFAULTS))
-    assert each_helm.render(chart=chart) == default
-    assert each_helm("template", "metallb", chart) == each_helm("template", "metallb", CHART)
+    # The annotation names MetalLB's keys. So both renderings get them.
+    ignored = {
+        part: {key: value for key, value in METALLB_DEFAULTS[part].items() if key not in VALUES[part]}
+        for part in PARTS
+    }
+    assert each_helm("template", "metallb", chart) == each_helm("template", "metallb", CHART, values=ignored)
+    for part in PARTS:
+        assert pod(each_helm.render(chart=chart), part) == pod(default, part)
 
 
 @pytest.mark.parametrize("alias", ["metallb", "lb"])
@@ -126,7 +133,9 @@ def test_the_chart_is_a_dependency_under_an_alias(each_helm: Helm, tmp_path: Pat
     values = {"speaker": {"logLevel": "debug", "tolerateMaster": False}}
     found = each_helm.render({alias: values, "global": {"site": "a"}}, release="network", chart=tmp_path)
     # As a dependency, MetalLB's chart is named by its alias too.
-    assert found == each_helm.render(values | {"nameOverride": alias}, release="network")
+    assert found == each_helm.render(
+        values | {"nameOverride": alias, "global": {"site": "a"}}, release="network"
+    )
     assert f"DaemonSet/network-{alias}-speaker" in found
 
 
@@ -333,6 +342,18 @@ def test_a_refusal_names_the_key_or_the_way_out(helm: Helm, values: dict, way_ou
     assert way_out in helm("template", CHART, values=values, fails=True)
 
 
+def test_a_misspelt_value_is_named_without_the_notes_and_restarts_no_pod(
+    each_helm: Helm, default: dict
+) -> None:
+    found = each_helm.render({"speaker": {"ignoreExcludeLb": False}, "controller": {"replica": 0}})
+    for part in PARTS:
+        assert workload(found, part)["metadata"]["annotations"] == {
+            "vipring.io/ignored-values": "controller.replica, speaker.ignoreExcludeLb"
+        }
+        assert workload(found, part)["spec"] == workload(default, part)["spec"]
+        assert "annotations" not in workload(default, part)["metadata"]
+
+
 def test_the_notes_name_what_is_ignored_or_changed(helm: Helm) -> None:
     speaker = {
         "image": {"tag": "v0.16.1"},
@@ -341,7 +362,10 @@ def test_the_notes_name_what_is_ignored_or_changed(helm: Helm) -> None:
         "resources": {"limits": {"cpu": "100m", "memory": "100Mi"}},
     }
     said = notes(helm, {"speaker": speaker, "frrk8s": {"enabled": True}, "installCRDs": False, "tls": {}})
-    assert "replaces them. frrk8s, installCRDs, speaker.image, speaker.tolerationz speaker.resources:" in said
+    assert "replaces them. installCRDs, speaker.image, speaker.tolerationz speaker.resources:" in said
     for change in ("from 100Mi to 256Mi", "CPU limit", "LOCAL_PREF", "prometheus.frrk8sMetricNames=true"):
         assert change in said
+    assert "replaces them. frrk8s " in notes(
+        helm, {"frrk8s": {"enabled": True}, "speaker": {"defaultLocalPref": 100}}
+    )
     assert not re.search("ignored|limit|FRR|frrk8s", notes(helm, {}))

@@ -24,6 +24,7 @@ from vipring.migrate.workloads import Workload, is_ready, node_of
 
 _PEERS: Final = Ref(CRD, "", Ref(PEER.name).resource)
 _WEBHOOKS: Final = Ref(WEBHOOKS, "", "metallb-webhook-configuration")
+_IGNORED: Final = "vipring.io/ignored-values"
 _NO_CONVERSION: Final = {"spec": {"conversion": {"strategy": "None", "webhook": None}}}
 _STOPPED: Final = {"spec": {"replicas": 0, "strategy": {"type": "Recreate", "rollingUpdate": None}}}
 _EFFECTS: Final = {
@@ -91,6 +92,9 @@ def prepare(cluster: Store, chart: Chart, key: str, skipped: Collection[str] = (
     speaker, controller = (chart.live(cluster, kind) for kind in ("DaemonSet", "Deployment"))
     foreign = [each for each in (speaker, controller) if each and not _of_this_chart(each)]
     move = Move()
+    if ignored := at(chart.daemon_set, "metadata", "annotations").get(_IGNORED):
+        # A misspelt key may be the cause of a refusal.
+        move.notes.append(f"the chart ignores these values: {ignored}")
     move.refusals += _of_crds(cluster, chart, speaker or controller)
     move.refusals += _of_names(cluster, chart)
     if foreign and Ref("Secret", chart.namespace, SAVED) in cluster:

@@ -3,7 +3,10 @@
 {{/* An upgrade relies on the label part-of, so the user's value of it goes only to the Pods. */}}
 {{- define "vipring.workloadMetadata" -}}
 {{- $labels := omit (index (include "vipring.values" (first .) | fromJson) (last .)).labels "app.kubernetes.io/part-of" -}}
-{{- include "vipring.metadata" (list (first .) (last .) (print (include "vipring.fullname" (first .)) "-" (last .)) $labels nil) -}}
+{{- /* Flux, Argo CD and `helm template` show no NOTES. The Pods lack this annotation, so a change of it restarts none. */ -}}
+{{- $annotations := dict -}}
+{{- with include "vipring.ignored" (first .) }}{{ $_ := set $annotations "vipring.io/ignored-values" . }}{{ end -}}
+{{- include "vipring.metadata" (list (first .) (last .) (print (include "vipring.fullname" (first .)) "-" (last .)) $labels $annotations) -}}
 {{- end -}}
 
 {{- define "vipring.podMetadata" -}}

@@ -41,11 +41,22 @@ true
 {{- $defaults := last . -}}
 {{- range $key, $value := index . 1 -}}
   {{- if not (hasKey $defaults $key) -}}
-    {{- if or $value (kindIs "bool" $value) }}{{ $prefix }}{{ $key }} {{ end -}}
+    {{- if or $value (kindIs "bool" $value) (kindIs "float64" $value) }}{{ $prefix }}{{ $key }} {{ end -}}
   {{- else if include "vipring.isGroup" (list $key (index $defaults $key)) -}}
     {{- include "vipring.unknown" (list (printf "%s%s." $prefix $key) $value (index $defaults $key)) -}}
   {{- end -}}
 {{- end -}}
+{{- end -}}
+
+{{/* The keys that are set and that the chart does not have, separated by commas. */}}
+{{- define "vipring.ignored" -}}
+{{- $v := include "vipring.values" . | fromJson -}}
+{{- $keys := include "vipring.unknown" (list "" $v (.Files.Get "files/defaults.yaml" | fromYaml)) | trim | splitList " " -}}
+{{- /* These two are not ignored while they set the default LOCAL_PREF. */ -}}
+{{- if and (include "vipring.hadFRR" .) (kindIs "invalid" $v.speaker.defaultLocalPref) -}}
+  {{- $keys = without $keys "speaker.frr" "frrk8s" -}}
+{{- end -}}
+{{- join ", " $keys -}}
 {{- end -}}
 
 {{/* Not empty if the values ask for one of MetalLB's two FRR modes. */}}
