@@ -42,7 +42,7 @@ IMAGE_OPTIONS = $(if $(BASE),--base $(BASE)) $(if $(PLATFORM),--platform $(PLATF
 image: image-tools  ## the container image, built without a Docker daemon: vipring-image.tar (PLATFORM=linux/arm64; BASE=debian asks no registry)
 	@$(PYTHON) build_image.py $(IMAGE_OPTIONS)
 
-push: image-tools  ## the image for amd64 and arm64, and the chart that names it, to REGISTRY=HOST/PATH (needs helm; PLATFORM and BASE as for image)
+push: image-tools  ## the image for amd64 and arm64, and its chart as vipring and as metallb, to REGISTRY=HOST/PATH (needs helm; PLATFORM and BASE as for image)
 	@$(PYTHON) publish.py "$(REGISTRY)" $(IMAGE_OPTIONS)
 
 wheel: $(STAMP)  ## the wheel, in dist/

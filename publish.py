@@ -1,4 +1,4 @@
-"""Pushes the image for all platforms and the Helm chart to a registry. The pushed chart names the pushed image.
+"""Pushes the image for all platforms, and the Helm chart under both its names, to a registry. The charts name the pushed image.
 
 `make push` runs it. Like build_image.py, it needs only the standard library.
 """
@@ -42,6 +42,8 @@ _REFUSED: Final = re.compile(
     r"unauthorized|authentication required|denied|credential|forbidden|\b40[13]\b", re.IGNORECASE
 )
 _CHART_DEFAULTS: Final = ("values.yaml", "files/defaults.yaml")
+CHARTS: Final = {"vipring": "null", "metallb": "false"}
+"""The chart's names, each with its default of speaker.ignoreExcludeLB (docs/decisions/069-two-chart-names.md)."""
 
 
 class Registry(NamedTuple):
@@ -83,17 +85,22 @@ class Registry(NamedTuple):
         return False
 
 
-def package_chart(repository: str, work: Path) -> Path:
-    """The chart as an archive below `work`, with `repository` as its default image. Raises BuildError."""
-    chart = shutil.copytree(ROOT / "manifests/chart", work / "chart")
-    line = f"repository: {default_image().rpartition(':')[0]}"
-    for name in _CHART_DEFAULTS:
-        values = (chart / name).read_text(encoding="utf-8")
-        if values.count(line) != 1:
-            raise BuildError(f"manifests/chart/{name} must say {line!r} once")
-        (chart / name).write_text(values.replace(line, f"repository: {repository}"), encoding="utf-8")
+def package_chart(name: str, repository: str, work: Path) -> Path:
+    """The chart as an archive below `work`, named as one of CHARTS, with `repository` as its default image. Raises BuildError."""
+    chart = shutil.copytree(ROOT / "manifests/chart", work / name)
+
+    def change(file: str, key: str, old: str, new: str) -> None:
+        text, line = (chart / file).read_text(encoding="utf-8"), f"{key}: {old}"
+        if text.count(line) != 1:
+            raise BuildError(f"manifests/chart/{file} must say {line!r} once")
+        (chart / file).write_text(text.replace(line, f"{key}: {new}"), encoding="utf-8")
+
+    change("Chart.yaml", "name", "vipring", name)
+    for file in _CHART_DEFAULTS:
+        change(file, "repository", default_image().rpartition(":")[0], repository)
+        change(file, "ignoreExcludeLB", "null", CHARTS[name])
     run(["helm", "package", str(chart), f"--destination={work}"], "helm package")
-    (package,) = work.glob("*.tgz")
+    (package,) = work.glob(f"{name}-*.tgz")
     return package
 
 
@@ -118,7 +125,7 @@ def _explaining_refusals(host: str) -> Iterator[None]:
 
 
 def push(registry: Registry, source: str, platforms: Sequence[str]) -> None:
-    """Build what is not up to date, and push it. The chart goes last, so it never names a missing image. Raises BuildError."""
+    """Build what is not up to date, and push it. The charts go last, so they never name a missing image. Raises BuildError."""
     if shutil.which("helm") is None:
         raise BuildError("helm is not installed; see https://helm.sh/docs/intro/install/")
     plain = registry.speaks_plain_http()
@@ -128,7 +135,7 @@ def push(registry: Registry, source: str, platforms: Sequence[str]) -> None:
     archives = {platform: archive_of(platform) for platform in platforms}
     build(source, archives)
     with workplace() as work:
-        chart = package_chart(repository, work)
+        packages = {name: package_chart(name, repository, work) for name in CHARTS}
         buildah = Buildah(work)
         buildah("manifest", "create", "index")
         for archive in archives.values():
@@ -140,15 +147,18 @@ def push(registry: Registry, source: str, platforms: Sequence[str]) -> None:
             buildah(
                 "manifest", "push", "--quiet", "--all", "--format=oci", *options, "index", f"docker://{image}"
             )
-            say(f"pushing {charts}/vipring")
-            run(["helm", "push", *helm_options, str(chart), charts], "helm push")
-    say("pushed. To install it:")
+            for name, package in packages.items():
+                say(f"pushing {charts}/{name}")
+                run(["helm", "push", *helm_options, str(package), charts], "helm push")
+    say(
+        f"pushed. To move a release of MetalLB to {charts}/metallb, see docs/helm.md. For a new installation:"
+    )
     print("  kubectl apply -f manifests/namespace.yaml")
     print(" ", "helm install vipring", f"{charts}/vipring", "-n metallb-system --wait", *helm_options)
 
 
 def main() -> int:
-    """Push image and chart; 1 with a line that says why not."""
+    """Push image and charts; 1 with a line that says why not."""
     parser = argparse.ArgumentParser(prog="publish.py", description=__doc__)
     parser.add_argument(
         "registry", metavar="REGISTRY", help="HOST[:PORT][/PATH], such as registry.example/team"

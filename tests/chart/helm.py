@@ -4,13 +4,16 @@ import json
 import os
 import subprocess
 from pathlib import Path
+from unittest import mock
 
 import yaml
 
 from chaos.lab.kubernetes.programs import tool
+from publish import package_chart
 
 MANIFESTS = Path(__file__).parents[2] / "manifests"
 CHART = MANIFESTS / "chart"
+GITOPS = MANIFESTS / "gitops"
 NAMESPACE = "metallb-system"
 VERSIONS = ("helm3", "helm4")
 
@@ -67,6 +70,12 @@ class Helm:
         shown = f"{self.version} {arguments}: {done.returncode}\n{done.stdout[-2000:]}\n{done.stderr}"
         assert (done.returncode != 0) is fails, shown
         return done.stderr if fails else done.stdout
+
+    def package(self, name: str, work: Path) -> Path:
+        """The chart that `make push` publishes under this name, but with the default image."""
+        (work / "helm").symlink_to(self.program)
+        with mock.patch.dict(os.environ, self.environment | {"PATH": str(work)}):
+            return package_chart(name, "registry.invalid/vipring", work)
 
     def render(self, values: dict | None = None, *, release="metallb", chart=CHART) -> dict[str, dict]:
         """What a release consists of, without its hook."""

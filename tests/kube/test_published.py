@@ -135,6 +135,9 @@ async def test_a_registry_on_loopback_needs_no_tls(tmp_path: Path) -> None:
         user = User(tmp_path, running, "helm3")
         advice = (await user(f"make --no-print-directory push PLATFORM={HOST}")).splitlines()[-1]
         assert f'image: "{user.image}"' in await user(advice.replace("helm install", "helm template"))
+        moved = await user(f"helm template oci://{user.prefix}/charts/metallb --plain-http")
+        assert f'image: "{user.image}"' in moved
+        assert "- --ignore-exclude-lb=false" in moved
         await user(f"skopeo inspect --tls-verify=false docker://{user.image}")
 
 
