@@ -113,10 +113,10 @@ def release(plane, jobs, tmp_path):
     return lambda version, minor=16, mode="native": Release(plane, tmp_path, version, minor, mode)
 
 
-def migrate(plane, old, *flags):
+def migrate(plane, namespace, *flags):
     """`vipring migrate`, while the controller's Pods are reported ready."""
-    words = "migrate", "--yes", f"--kubeconfig={plane.kubeconfig}", "-n", old.helm.namespace, *flags
-    pods = f"/api/v1/namespaces/{old.helm.namespace}/pods"
+    words = "migrate", "--yes", f"--kubeconfig={plane.kubeconfig}", "-n", namespace, *flags
+    pods = f"/api/v1/namespaces/{namespace}/pods"
     ready = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
     with subprocess.Popen([sys.executable, "-m", "vipring", *words]) as process, plane.client() as http:
         while process.poll() is None:
@@ -136,8 +136,8 @@ def test_frr_k8s_with_a_peer_goes_by_keep_helm(plane, release, version, minor, m
     before = old.state()
     assert "vipring migrate --keep-helm" in old.refused()
     if moved_before:
-        migrate(plane, old)
-    migrate(plane, old, "--keep-helm")
+        migrate(plane, old.helm.namespace)
+    migrate(plane, old.helm.namespace, "--keep-helm")
     assert all(name.startswith(CRD) for name in old.state().keys() - before.keys())
     old.upgrade()
     old.runs_vipring(before)

@@ -1,0 +1,31 @@
+# Moves a HelmRelease of MetalLB to vipring (docs/gitops.md).
+# Add this source, and keep MetalLB's for the way back. In your HelmRelease, change only the marked lines.
+apiVersion: source.toolkit.fluxcd.io/v1
+kind: HelmRepository
+metadata:
+  name: vipring
+  namespace: metallb-system
+spec:
+  type: oci
+  url: oci://registry.example/you/charts
+---
+apiVersion: helm.toolkit.fluxcd.io/v2
+kind: HelmRelease
+metadata:
+  name: metallb
+  namespace: metallb-system
+spec:
+  interval: 1h
+  # Allow 20 s for each node.
+  timeout: 10m
+  chart:
+    spec:
+      # Flux uninstalls the release when this name changes.
+      chart: metallb
+      version: 0.3.0    # changed
+      sourceRef:
+        kind: HelmRepository
+        name: vipring    # changed
+  values:
+    speaker:
+      logLevel: warn

@@ -1,0 +1,4 @@
+# Helm passes these values to the dependency of this name.
+metallb:
+  speaker:
+    logLevel: warn

@@ -1,0 +1,165 @@
+"""The chart under the name metallb, and the files of manifests/gitops/, whose charts come from a registry on loopback.
+
+Neither Flux, Argo CD nor k3s runs here. tests/kube/test_kustomize_move.py applies the kustomization.
+"""
+
+import re
+import shutil
+import subprocess
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+import pytest
+import yaml
+from anyio.from_thread import start_blocking_portal
+
+from speaker.decide.views import EXCLUDE_LABEL
+from tests.chart.helm import CHART, GITOPS, MANIFESTS, NAMESPACE, Helm, container, objects
+from tests.chart.test_values import speaker_options
+from tests.kube.registry import registry
+from tests.unit.vipring.migrate.installations import Installation
+from tests.unit.vipring.migrate.paper import Paper
+from vipring import __version__
+from vipring.kube.objects import Ref
+from vipring.migrate.hook import Chart, prepare
+from vipring.migrate.steps import Move
+
+EXAMPLE_REGISTRY = "registry.example/you"
+WARN = {"speaker": {"logLevel": "warn"}}
+"""The values of every example."""
+
+
+class Wanted(NamedTuple):
+    """What a tool asks of Helm."""
+
+    release: str
+    namespace: str
+    chart: str
+    version: str
+    values: dict
+
+
+def flux(found: dict[str, dict]) -> Wanted:
+    release = found["HelmRelease/metallb"]
+    name, namespace = release["metadata"]["name"], release["metadata"]["namespace"]
+    chart = release["spec"]["chart"]["spec"]
+    source = found["{kind}/{name}".format_map(chart["sourceRef"])]
+    assert (source["metadata"]["namespace"], source["spec"]["type"]) == (namespace, "oci")
+    address = f"{source['spec']['url']}/{chart['chart']}"
+    return Wanted(name, namespace, address, chart["version"], release["spec"]["values"])
+
+
+def argocd(found: dict[str, dict]) -> Wanted:
+    spec, repository = found["Application/metallb"]["spec"], found["Secret/vipring-charts"]["stringData"]
+    source, helm = spec["source"], spec["source"]["helm"]
+    assert (repository["url"], repository["enableOCI"]) == (source["repoURL"], "true")
+    address = f"oci://{source['repoURL']}/{source['chart']}"
+    namespace = spec["destination"]["namespace"]
+    return Wanted(helm["releaseName"], namespace, address, source["targetRevision"], helm["valuesObject"])
+
+
+def k3s(found: dict[str, dict]) -> Wanted:
+    (chart,) = found.values()
+    spec = chart["spec"]
+    assert spec["failurePolicy"] == "abort"
+    values = yaml.safe_load(spec["valuesContent"])
+    return Wanted(chart["metadata"]["name"], spec["targetNamespace"], spec["chart"], spec["version"], values)
+
+
+@pytest.fixture(scope="module")
+def chart(helm: Helm, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return helm.package("metallb", tmp_path_factory.mktemp("chart"))
+
+
+@pytest.fixture(scope="module")
+def prefix(helm: Helm, chart: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    """What REGISTRY was for the push of that chart."""
+    server = registry(tmp_path_factory.mktemp("registry"), secure=False)
+    with start_blocking_portal() as portal, portal.wrap_async_context_manager(server) as running:
+        helm("push", "--plain-http", chart, f"oci://{running.host}/you/charts")
+        yield f"{running.host}/you"
+
+
+def test_the_two_charts_differ_in_name_and_one_default(helm: Helm, chart: Path, tmp_path: Path) -> None:
+    other = helm.package("vipring", tmp_path)
+    names = [yaml.safe_load(helm("show", "chart", each))["name"] for each in (chart, other)]
+    assert names == ["metallb", "vipring"]
+    for value, default_of in ((False, chart), (True, other)):
+        chosen = helm("template", "metallb", CHART, values={"speaker": {"ignoreExcludeLB": value}})
+        assert objects(helm("template", "metallb", default_of)) == objects(chosen)
+
+
+def test_the_exclude_label_counts_also_with_the_defaults_of_metallb_0_13(
+    helm: Helm, chart: Path, tmp_path: Path
+) -> None:
+    # This is what `helm upgrade --reuse-values` does. That version lacks the key.
+    subprocess.run(["tar", "-xf", chart], cwd=tmp_path, check=True)
+    (tmp_path / "metallb/values.yaml").write_text("speaker: {enabled: true}")
+    assert not speaker_options(helm.render(chart=tmp_path / "metallb")).ignore_exclude_lb
+
+
+def hook(helm: Helm, chart: Path, metallb: Installation, values: dict) -> Move:
+    """What the rendered hook makes of this MetalLB, where a node has the exclude label."""
+    cluster = Paper(metallb).objects
+    cluster[Ref("Node", "", "n1")]["metadata"]["labels"] = {EXCLUDE_LABEL: ""}
+    cluster[metallb.ref("Secret", "memberlist")]["data"] = {"secretkey": "a2V5"}
+    job = objects(helm("template", "metallb", chart, values=values))["Job/metallb-hook"]
+    (variable,) = job["spec"]["template"]["spec"]["containers"][0]["env"]
+    return prepare(cluster, msgspec.json.decode(variable["value"], type=Chart), "")
+
+
+@pytest.mark.parametrize("minor", [14, 15, 16])
+def test_the_hook_accepts_unchanged_values_where_a_node_has_the_exclude_label(
+    helm: Helm, chart: Path, minor: int
+) -> None:
+    move = hook(helm, chart, Installation(minor, helm=True), {})
+    assert (move.refusals, move.notes) == ([], [])
+
+
+@pytest.mark.parametrize(
+    "metallb",
+    [Installation(13, helm=True), Installation(15, helm=True, flags=("--ignore-exclude-lb",))],
+    ids=str,
+)
+def test_the_hook_refuses_where_owners_would_change_and_names_a_misspelt_key(
+    helm: Helm, chart: Path, metallb: Installation
+) -> None:
+    move = hook(helm, chart, metallb, {"speaker": {"ignoreExcludeLb": True}})
+    (refusal,) = move.refusals
+    assert "set speaker.ignoreExcludeLB=true" in refusal
+    assert move.notes == ["the chart ignores these values: speaker.ignoreExcludeLb"]
+    assert not hook(helm, chart, metallb, {"speaker": {"ignoreExcludeLB": True}}).refusals
+
+
+@pytest.mark.parametrize("tool", [flux, argocd, k3s])
+def test_an_example_finds_the_chart_and_passes_its_values(
+    helm: Helm, chart: Path, prefix: str, tool: Callable[[dict[str, dict]], Wanted]
+) -> None:
+    wanted = tool(objects((GITOPS / f"{tool.__name__}.yaml").read_text().replace(EXAMPLE_REGISTRY, prefix)))
+    assert (wanted.namespace, wanted.version) == (NAMESPACE, __version__)
+    flags = f"--version={wanted.version}", "--plain-http", "--no-hooks"
+    text = helm("template", wanted.release, wanted.chart, *flags, values=wanted.values)
+    # Helm first prints what it has pulled.
+    assert objects(text.partition("---\n")[2]) == helm.render(WARN, chart=chart)
+
+
+def test_the_umbrella_chart_keeps_its_values(
+    each_helm: Helm, chart: Path, prefix: str, tmp_path: Path
+) -> None:
+    umbrella = shutil.copytree(GITOPS / "umbrella", tmp_path / "umbrella")
+    about = umbrella / "Chart.yaml"
+    about.write_text(about.read_text().replace(EXAMPLE_REGISTRY, prefix))
+    each_helm("dependency", "update", "--plain-http", umbrella)
+    found = each_helm.render(release="network", chart=umbrella)
+    assert "--log-level=warn" in container(found, "speaker")["args"]
+    assert "DaemonSet/network-metallb-speaker" in found
+    assert found == each_helm.render(WARN, release="network", chart=chart)
+
+
+def test_the_page_shows_lines_of_the_flux_example() -> None:
+    (diff,) = re.findall(r"```diff\n(.*?)```", (MANIFESTS.parent / "docs/gitops.md").read_text(), re.DOTALL)
+    after = "".join(line[1:] for line in diff.splitlines(keepends=True) if not line.startswith("-"))
+    release = objects((GITOPS / "flux.yaml").read_text())["HelmRelease/metallb"]
+    assert yaml.safe_load(after) == {"chart": release["spec"]["chart"]}
