@@ -133,6 +133,10 @@ def test_the_hook_refuses_where_owners_would_change_and_names_a_misspelt_key(
     assert not hook(helm, chart, metallb, {"speaker": {"ignoreExcludeLB": True}}).refusals
 
 
+def test_no_hook_asks_for_its_log_because_that_crashes_flux(helm: Helm) -> None:
+    assert "hook-output-log-policy" not in helm("template", "metallb", CHART)
+
+
 @pytest.mark.parametrize("tool", [flux, argocd, k3s])
 def test_an_example_finds_the_chart_and_passes_its_values(
     helm: Helm, chart: Path, prefix: str, tool: Callable[[dict[str, dict]], Wanted]

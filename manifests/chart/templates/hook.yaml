@@ -1,13 +1,14 @@
 {{- /*
 The Job that checks and prepares the cluster before every installation and upgrade (docs/helm.md).
 Its account and rights are hooks too, and go when it ends. A Job that has failed stays, with its log.
+It has no helm.sh/hook-output-log-policy, with which a failed hook crashes Flux's helm-controller (seen with 1.6.2).
 */}}
 {{- $v := include "vipring.values" . | fromJson }}
 {{- $fullname := include "vipring.fullname" . }}
 {{- $name := printf "%s-hook" (trunc 58 $fullname | trimSuffix "-") }}
 {{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade" }}
 {{- $before := merge (dict "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed") $hook }}
-{{- $job := merge (dict "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed") $hook }}
+{{- $job := merge (dict "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded") $hook }}
 {{- $metadata := include "vipring.metadata" (list . "hook" $name nil $before) | fromYaml }}
 {{- $chart := dict "namespace" .Release.Namespace "fullname" $fullname "crds" $v.crds.enabled "daemon_set" dict }}
 {{- if $v.speaker.enabled }}{{ $_ := set $chart "daemon_set" (include "vipring.speaker" . | fromYaml) }}{{ end }}
