@@ -150,9 +150,7 @@ def push(registry: Registry, source: str, platforms: Sequence[str]) -> None:
             for name, package in packages.items():
                 say(f"pushing {charts}/{name}")
                 run(["helm", "push", *helm_options, str(package), charts], "helm push")
-    say(
-        f"pushed. To move a release of MetalLB to {charts}/metallb, see docs/helm.md. For a new installation:"
-    )
+    say("pushed. To move from MetalLB, see docs/helm.md. For a new installation:")
     print("  kubectl apply -f manifests/namespace.yaml")
     print(" ", "helm install vipring", f"{charts}/vipring", "-n metallb-system --wait", *helm_options)
 

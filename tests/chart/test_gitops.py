@@ -162,6 +162,12 @@ def test_the_umbrella_chart_keeps_its_values(
     assert found == each_helm.render(WARN, release="network", chart=chart)
 
 
+def test_the_manuals_helm_upgrade_finds_the_chart(helm: Helm, prefix: str) -> None:
+    page = (MANIFESTS.parent / "docs/helm.md").read_text().replace("$REGISTRY", prefix)
+    (words,) = re.findall(r"^helm upgrade (.*) -f values.yaml$", page, re.MULTILINE)
+    assert "--ignore-exclude-lb=false" in helm("template", *words.split(), "--plain-http")
+
+
 def test_the_page_shows_lines_of_the_flux_example() -> None:
     (diff,) = re.findall(r"```diff\n(.*?)```", (MANIFESTS.parent / "docs/gitops.md").read_text(), re.DOTALL)
     after = "".join(line[1:] for line in diff.splitlines(keepends=True) if not line.startswith("-"))

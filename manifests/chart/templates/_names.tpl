@@ -20,8 +20,10 @@
 {{- $image.repository }}:{{ $image.tag | default .Chart.AppVersion -}}
 {{- end -}}
 
-{{/* The labels of every object. By part-of and helm.sh/chart, an upgrade tells this chart's objects from MetalLB's.
-So both say vipring, also where the chart is named metallb. */}}
+{{/*
+The labels of every object. By part-of and helm.sh/chart, an upgrade tells this chart's objects from MetalLB's.
+So both say vipring, also where the chart is named metallb.
+*/}}
 {{- define "vipring.labels" -}}
 app.kubernetes.io/name: {{ include "vipring.name" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
