@@ -153,7 +153,10 @@ def test_there_and_back_with_the_values_of_the_release(release, version, jobs):
     old.runs_vipring(before)
     assert "Stop MetalLB's controller" in jobs.logs[-1]
     old.upgrade()
-    assert jobs.logs[-1] == "vipring: done: the chart can be written\n"
+    assert jobs.logs[-1].splitlines() == [
+        "note: the chart ignores these values: webhooks",
+        "vipring: done: the chart can be written",
+    ]
     old.rolls_back(before)
     lease = (
         "patch",
