@@ -239,6 +239,9 @@ class Prober(ABC):
     def probe(self, view: MemberView) -> None:
         """Probe a member that has missed a heartbeat."""
 
+    def refuted(self) -> None:  # noqa: B027 - optional, because released subclasses lack it
+        """The ring has suspected this node, or declared it dead."""
+
 
 class Links(NamedTuple):
     """Which addresses this node's links allow it to own."""

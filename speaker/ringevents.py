@@ -102,6 +102,9 @@ class RingEventHandler:
                 # Every restart causes one, since others still know the previous incarnation.
                 level = log.info if event.earlier_life else log.warning
                 level("refuted", incarnation=event.incarnation, by=event.accuser)
+                if not event.earlier_life:
+                    for prober in self._state.probers():
+                        prober.refuted()
             case PeerRejected():
                 self._rejected(event)
             case MemberDoubtful():

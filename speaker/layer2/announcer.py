@@ -219,6 +219,10 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
     def probe(self, view: MemberView) -> None:
         self.claims.doubt(view)
 
+    @override
+    def refuted(self) -> None:
+        self.claims.refuted()
+
     # State
 
     @override

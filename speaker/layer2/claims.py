@@ -266,6 +266,10 @@ class Claims:
         if (address := ip_address(view.address)).version == self._version:
             self._responder.ask(view.name, address)
 
+    def refuted(self) -> None:
+        """Announce again. A successor may have announced these addresses unheard, and may have failed since."""
+        self._responder.repeat(_in_order(self._owned))
+
     def _is_other(self, view: MemberView) -> bool:
         """Whether this is another member that may be heard on the segment.
 

@@ -9,7 +9,7 @@ class IdleResponder:
     def _discard(self, *_args: object, **_kwargs: object) -> None:
         """Do nothing."""
 
-    introduce = set_members = set_able = locate = lose = own = hand_over = drop = ask = _discard
+    introduce = set_members = set_able = locate = lose = own = hand_over = drop = ask = repeat = _discard
 
     def name_of(self, hashed: bytes) -> str:
         """The hash in hexadecimal, since no member is known."""

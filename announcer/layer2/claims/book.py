@@ -380,8 +380,14 @@ class ClaimBook:
         elif claim.state not in ANSWERING or outranked:
             self._hold(address, claim, trailer.name, Reason.OTHER_ANNOUNCES, now)
         elif now - claim.contested >= REANNOUNCE_S:
-            claim.contested = now
-            self._outputs.append(Reannounce(address))
+            self._defend(address, claim, now)
+        elif claim.state is State.ANNOUNCING and claim.due is None:
+            # This frame may have crossed the last re-announcement, and hosts keep the one that came last.
+            self._schedule(address, claim, claim.contested + REANNOUNCE_S)
+
+    def _defend(self, address: bytes, claim: _Claim, now: float) -> None:
+        claim.contested = now
+        self._outputs.append(Reannounce(address))
 
     def answered_unsigned(self, frame: Said, now: float, *, marked: bool = False) -> None:
         """Handle a reply that no responder of this ring signed, perhaps for an address that this node probes for.
@@ -543,6 +549,8 @@ class ClaimBook:
             case State.HANDING_OVER:
                 self._offer(address, claim)
                 self._schedule(address, claim, min(now + OFFER_S, claim.release_at or float("inf")))
+            case State.ANNOUNCING:
+                self._defend(address, claim, now)
             case _:
                 pass
 

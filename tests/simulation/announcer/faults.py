@@ -343,6 +343,12 @@ class Trial:
         if self.schedule.quick and lossy is node and fault.lasts > QUICK_VERDICT_S:
             self.segment.at(self._draw((QUICK_VERDICT_S, fault.lasts)), partial(self._die_falsely, node))
             self.segment.at(fault.lasts, partial(self._refresh, self._verdict_s()))
+            self.segment.at(fault.lasts + self._draw(WORD_S), partial(self._refute, node, node.life))
+
+    def _refute(self, node: Node, life: object) -> None:
+        """The node learns that it was declared dead."""
+        if node.up and node.life is life:
+            node.think(node.claims.refuted)
 
     def _die_falsely(self, node: Node) -> None:
         """The others take a burst of loss for this node's death."""

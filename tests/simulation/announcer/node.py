@@ -23,6 +23,7 @@ from announcer.layer2.messages import (
     Members,
     Remove,
     Renew,
+    Repeat,
     ResponderEvent,
 )
 from announcer.layer2.priority import LAST_TURN
@@ -77,6 +78,9 @@ class FakeResponder:
 
     def drop(self, addresses: Collection[Address]) -> None:
         self._tell(Remove(self.epoch, self._node.now, tuple(a.packed for a in addresses)))
+
+    def repeat(self, addresses: Collection[Address]) -> None:
+        self._tell(Repeat(self.epoch, self._node.now, tuple(a.packed for a in addresses)))
 
     def introduce(self, name: str, _keys: Sequence[bytes]) -> None:
         self._tell(Introduce(self.epoch, self._node.now, name, (KEY,)))

@@ -100,6 +100,12 @@ def test_promises_hold_whatever_happens(quick: bool) -> None:
 
 
 @pytest.mark.heavy
+@pytest.mark.parametrize("seed", [2268, 2439], ids=["announcements cross", "the successor's link dies"])
+def test_hosts_return_to_an_owner_that_was_wrongly_declared_dead(seed: int) -> None:
+    assert play([seed], quick=True).broken is None
+
+
+@pytest.mark.heavy
 def test_a_schedule_is_the_same_in_every_process() -> None:
     script = (
         "from tests.simulation.announcer.faults import Trial; from tests.simulation.announcer.schedule import draw\n"
