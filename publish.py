@@ -85,7 +85,7 @@ class Registry(NamedTuple):
         return False
 
 
-def package_chart(name: str, repository: str, work: Path) -> Path:
+def package_chart(repository: str, work: Path, name: str = "vipring") -> Path:
     """The chart as an archive below `work`, named as one of CHARTS, with `repository` as its default image. Raises BuildError."""
     chart = shutil.copytree(ROOT / "manifests/chart", work / name)
 
@@ -135,7 +135,7 @@ def push(registry: Registry, source: str, platforms: Sequence[str]) -> None:
     archives = {platform: archive_of(platform) for platform in platforms}
     build(source, archives)
     with workplace() as work:
-        packages = {name: package_chart(name, repository, work) for name in CHARTS}
+        packages = {name: package_chart(repository, work, name) for name in CHARTS}
         buildah = Buildah(work)
         buildah("manifest", "create", "index")
         for archive in archives.values():

@@ -75,7 +75,7 @@ class Helm:
         """The chart that `make push` publishes under this name, but with the default image."""
         (work / "helm").symlink_to(self.program)
         with mock.patch.dict(os.environ, self.environment | {"PATH": str(work)}):
-            return package_chart(name, "registry.invalid/vipring", work)
+            return package_chart("registry.invalid/vipring", work, name)
 
     def render(self, values: dict | None = None, *, release="metallb", chart=CHART) -> dict[str, dict]:
         """What a release consists of, without its hook."""

@@ -160,6 +160,17 @@ def test_what_a_restart_brings_about_is_no_warning(earlier_life: bool, level: st
     assert stage.state.refutations == 1
 
 
+@pytest.mark.parametrize("earlier_life", [True, False])
+def test_a_refutation_has_the_addresses_announced_again_unless_it_follows_a_restart(
+    earlier_life, monkeypatch
+):
+    stage, calls = Stage(), []
+    prober = SimpleNamespace(refuted=lambda: calls.append("refuted"))
+    monkeypatch.setattr(type(stage.state), "probers", lambda _: [prober])
+    stage.news.heard(Refuted(2, "n2", earlier_life))
+    assert calls == ["refuted"] * (not earlier_life)
+
+
 def test_another_secret_is_told_once_and_stays_on_the_status_page() -> None:
     stage = Stage()
     stage.state.peers.set_pod(builders_pod("speaker-2", "n2", "198.18.0.12"))
