@@ -26,6 +26,7 @@ ELSEWHERE = {
     ("docs/bgp.md", "frr"): "tests/interop/test_bgp_page.py",
     ("docs/bgp.md", "bird"): "tests/interop/test_bgp_page.py",
     ("docs/bgp-peers.md", "bird"): "tests/lab/test_bgp_beside.py",
+    ("docs/gitops.md", "diff"): "tests/chart/test_gitops.py",
     ("docs/install.md", "yaml"): "tests/kube/test_manifests.py",
     ("docs/python.md", "python"): "tests/unit/gossip/test_example.py",
     **{
@@ -37,8 +38,6 @@ ELSEWHERE = {
     },
 }
 """By page and language."""
-UNCHECKED = {("docs/helm.md", "yaml")}
-"""A fragment of a HelmRelease, which is no whole object."""
 SIMULATION, MONITORING = "docs/internals/simulation.md", "manifests/monitoring/README.md"
 NO_EXAMPLES = ("text", "mermaid")
 SHELL = ("", "sh", "console")
@@ -102,7 +101,7 @@ def only(page: str, language: str) -> str:
 def test_every_block_has_a_test() -> None:
     here = {(SIMULATION, "yaml"), (MONITORING, "yaml")}
     others = {(block.page, block.language) for block in BLOCKS if block.language not in SHELL}
-    assert others - here - UNCHECKED == ELSEWHERE.keys()
+    assert others - here == ELSEWHERE.keys()
     assert all((ROOT / test).exists() for test in ELSEWHERE.values())
 
 
