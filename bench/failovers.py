@@ -176,7 +176,7 @@ class Speakers(Group):
     def count_moves(self) -> int:
         """A death counts too, because its gratuitous ARP may be lost. What the speakers logged of it is printed."""
         events = sorted(set(self._events()) - self._forgotten)
-        if count := super().count_moves() + sum('"memberDead"' in line for line in events):
+        if count := super().count_moves() + sum('"event":"memberDead"' in line for line in events):
             print(*events, sep="\n", flush=True)
         return count
 

@@ -47,6 +47,7 @@ SUBJECTS: Final[dict[str, Callable[[int], Group]]] = {
 VIPRING: Final = (BASELINE, DEFAULT, QUICK)
 SETTLE_S: Final = 20.0
 WINDOW_S: Final = 30.0
+_COMMIT: Final = commit()
 _WATCHED_S: Final = 1.5
 """How long after a short fault a move is still waited for."""
 
@@ -80,7 +81,7 @@ class Options(NamedTuple):
 def row(case: str, subject: str, unit: str, values: Sequence[float]) -> Row:
     """A row, which is printed at once."""
     rounded = tuple(round(each, 4) for each in values)
-    found = Row(case, subject, unit, rounded, round(os.getloadavg()[0], 1), commit())
+    found = Row(case, subject, unit, rounded, round(os.getloadavg()[0], 1), _COMMIT)
     spread = f"{median(values):.3g} {unit} ({min(values):.3g} to {max(values):.3g})"
     figure = f"{sum(values):g} {unit}" if unit == "moves" else spread
     print(f"{case:22} {subject:11} {figure}, n={len(values)}, load {found.load}", flush=True)
@@ -165,6 +166,8 @@ def last_request(options: Options) -> Iterator[Row]:
             for one in each.figures
             if (one.mode, one.service) == ("requests", CLUSTER)
         ]
+        if not any(one.failed for one in seen):
+            raise SystemExit(f"bench: no request to {subject} failed, so the power-off had no effect")
         yield row("last-request", subject, "s", [one.last_failure_s for one in seen])
 
 

@@ -133,9 +133,7 @@ def test_the_chart_is_a_dependency_under_an_alias(each_helm: Helm, tmp_path: Pat
     values = {"speaker": {"logLevel": "debug", "tolerateMaster": False}}
     found = each_helm.render({alias: values, "global": {"site": "a"}}, release="network", chart=tmp_path)
     # As a dependency, MetalLB's chart is named by its alias too.
-    assert found == each_helm.render(
-        values | {"nameOverride": alias, "global": {"site": "a"}}, release="network"
-    )
+    assert found == each_helm.render(values | {"nameOverride": alias}, release="network")
     assert f"DaemonSet/network-{alias}-speaker" in found
 
 

@@ -56,7 +56,8 @@ true
 {{- if and (include "vipring.hadFRR" .) (kindIs "invalid" $v.speaker.defaultLocalPref) -}}
   {{- $keys = without $keys "speaker.frr" "frrk8s" -}}
 {{- end -}}
-{{- join ", " $keys -}}
+{{- /* Helm passes `global` to every dependency. */ -}}
+{{- join ", " (without $keys "global") -}}
 {{- end -}}
 
 {{/* Not empty if the values ask for one of MetalLB's two FRR modes. */}}
