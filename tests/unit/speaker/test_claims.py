@@ -46,6 +46,9 @@ class Told:
         self.turns: list[int] = []
         self.places: list[tuple[str, object]] = []
 
+    def repeat(self, addresses: Collection[IPv4Address]) -> None:
+        self.calls.append(("repeat", set(addresses)))
+
     def own(self, addresses: Collection[IPv4Address], *, known: bool = False, turn: int = LAST_TURN) -> None:
         self.calls.append(("own", set(addresses), known))
         self.turns.append(turn)
