@@ -108,14 +108,17 @@ class Group:
         """Read what was announced so far."""
         list(self._moves(0))
 
-    def count_moves(self) -> int:
-        """The moves since `forget_moves`."""
-        return len(list(self._moves(0)))
+    def count_moves(self, seconds: float) -> int:
+        """The moves from `forget_moves` until so many seconds from now."""
+        return len(list(self._moves(seconds)))
 
     def wait_for_move(self, node: str, seconds: float) -> float | None:
         """The seconds from the fault until another node announced one of this node's addresses."""
-        mac = bytes.fromhex(self.yard.nodes[node].mac.replace(":", ""))
+        mac = self._mac(node)
         return next((at - self._began for at, before in self._moves(seconds) if before == mac), None)
+
+    def _mac(self, node: str) -> bytes:
+        return bytes.fromhex(self.yard.nodes[node].mac.replace(":", ""))
 
     def _moves(self, seconds: float) -> Iterator[tuple[float, bytes]]:
         """When an address got another MAC, and the one that it had."""
@@ -160,6 +163,9 @@ class Speakers(Group):
             }
 
         until("each address with its owner", settled)
+        # The socket overflows while speakers start, so its last frame for an address may be a former owner's.
+        for vip in self.yard.status(next(iter(self.yard.nodes)))["vips"]:
+            self._owners[socket.inet_aton(vip["address"])] = self._mac(vip["owner"])
 
     def victim(self, number: int) -> str:
         """See `Group`."""
@@ -173,10 +179,11 @@ class Speakers(Group):
         super().forget_moves()
         self._forgotten = set(self._events())
 
-    def count_moves(self) -> int:
+    def count_moves(self, seconds: float) -> int:
         """A death counts too, because its gratuitous ARP may be lost. What the speakers logged of it is printed."""
+        moves = super().count_moves(seconds)
         events = sorted(set(self._events()) - self._forgotten)
-        if count := super().count_moves() + sum('"event":"memberDead"' in line for line in events):
+        if count := moves + sum('"event":"memberDead"' in line for line in events):
             print(*events, sep="\n", flush=True)
         return count
 

@@ -222,8 +222,7 @@ def _left_alone(seconds: float, loss: int, subject: str, barrier: Barrier) -> in
         barrier.wait()
         group.forget_moves()
         group.lose(loss)
-        time.sleep(seconds)  # the measurement
-        return group.count_moves()
+        return group.count_moves(seconds)
 
 
 def left_alone(case: str, loss: int, options: Options) -> Iterator[Row]:
