@@ -125,17 +125,17 @@ test-kernels: tools $(STAMP)  ## the relay and the responders on Debian's Linux 
 test-differential: setup  ## 500 situations with the relay and without, on the real rules, as root (10 minutes; ARGS=--help)
 	$(BIN)/python -m tests.lab.differential $(ARGS)
 
-test-relay: setup kube-programs  ## failed requests and broken connections with real kube-proxy, and docs/figures/relay.md (an hour; ARGS=--short 11 minutes; ARGS=--help)
+test-relay: setup kube-programs  ## failed requests and broken connections with real kube-proxy, and docs/figures/relay.md (40 minutes; ARGS=--short 11 minutes; ARGS=--help)
 	$(BIN)/python -m bench.services $(ARGS)
 
-test-spread: setup kube-programs  ## shares, broken connections and throughput of spread Services, and docs/figures/spread.md (16 minutes; ARGS=--short 9; ARGS=--help)
+test-spread: setup kube-programs  ## shares, broken connections and throughput of spread Services, and docs/figures/spread.md (12 minutes; ARGS=--short 9; ARGS=--help)
 	$(BIN)/python -m bench.spread $(ARGS)
 
 node-programs: $(STAMP)
 	@PYTHON=$(PYTHON) ./setup-tools.sh nodes
 	$(BIN)/python -m chaos.lab.kubernetes.programs nodes
 
-test-nodes: setup kube-programs kube-tools node-programs  ## image and chart under real kubelets, as root, and docs/figures/nodes.md (30 minutes; ARGS=--help)
+test-nodes: setup kube-programs kube-tools node-programs  ## image and chart under real kubelets, as root, and docs/figures/nodes.md (16 minutes; ARGS=--help)
 	$(BIN)/python -m bench.nodes $(ARGS)
 
 test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination, of which test-interop plays the essence
@@ -144,10 +144,10 @@ test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination, of which 
 test-claims: setup  ## 10,000 random schedules of faults against the claims, with both settings of failure detection (15 to 40 minutes; VIPRING_SEED=N begins elsewhere)
 	VIPRING_SCHEDULES=$${VIPRING_SCHEDULES:-10000} $(BIN)/python -m pytest -s tests/simulation/announcer $(ARGS)
 
-bench: setup  ## every number that the README promises
+bench: setup kube-programs kube-tools node-programs  ## every figure of the README and docs/figures/, as root (two hours; ARGS=--list)
 	$(BIN)/python -m bench $(ARGS)
 
-bench-failover: setup  ## every scenario on five nodes, and docs/figures/failover.md (an hour; ARGS=--three, --quick)
+bench-failover: setup  ## every scenario on five nodes, against its promises (an hour; ARGS=--three, --quick)
 	$(BIN)/python -m bench.failover $(ARGS)
 
 fuzz: setup  ## mutated bytes against every decoder and a living member (ARGS="--seconds 600 --seed 1")

@@ -1,94 +1,105 @@
-"""`python -m bench`: every number that README and docs promise, one after the other.
+"""`python -m bench`: every figure of the README and docs/figures/, one lab at a time, in about two hours.
 
-Each measurement is a command of its own that anybody can run alone; this prints it before it runs it. The facts
-go to bench/results/NAME.json.
+Each measurement is a command of its own, which is printed before it runs. The results go to bench/results/, with their
+commit and load average. The pages are written at the end.
 
-    python -m bench                 all of them (hours)
+    python -m bench                 all of them
     python -m bench --list          what there is
     python -m bench demo arp        only these
-
-Those that write pages have commands of their own: APART.
 """
 
-from __future__ import annotations
-
 import argparse
+import json
+import os
 import subprocess
 import sys
 import time
 from pathlib import Path
+from statistics import mean
 
-RESULTS = Path(__file__).parent / "results"
-ALONE = (
-    "arp",
-    "frames",
-    "speaker_rest",
-    "relay",
-    "spread_maps",
-    "new_service",
-    "controlplane",
-    "decide",
-    "planning",
-    "status",
-    "rest",
-    "detection",
-    "kills",
-    "fastlane",
-    "heartbeat",
-    "falsedeaths",
-    "wholerings",
-    "bgp",
-    "simspeed",
-    "interop",
-)
-"""Modules of this package that are commands."""
+from bench.facts import RESULTS, ROOT
 
-APART = {
-    "failover": "every scenario on five nodes, and its page (an hour; make bench-failover)",
-    "services": "failed requests and broken connections, and their page (an hour; make test-relay)",
-    "spread": "shares, broken connections and throughput of spread Services, and their page (15 minutes; make test-spread)",
-    "nodes": "the same as services under real kubelets, and their page (30 minutes; make test-nodes)",
-    "pages": "docs/figures/ and README's table from the results that are there",
+SUITES = ("services", "nodes", "spread")
+"""These keep a directory of results, with the load average of each run."""
+OPTIONS = {
+    "outages": "",
+    "heartbeat": "--runs 5 --minutes 3 idle-5 power-off last-request kill hang stall short-cut loss",
+    "speaker_rest": "--settle 30 --seconds 30",
+    "relay": "",
+    "fastlane": "",
+    "controlplane": "",
+    "new_service": "",
+    "status": "",
+    "bgp": "--repeat 1",
+    "arp": "--tables 10 2000",
+    "spread_maps": "",
+    "decide": "",
 }
-"""Modules that write pages or take long, and do not run with all others."""
+"""The other modules, and the options that the pages' figures are measured with. Each writes one file."""
+_SAMPLE_S = 5.0
+"""The kernel updates the load average this often."""
 
 
 def commands() -> dict[str, list[str]]:
     """The command of each measurement, without the option that names its file."""
-    elsewhere = {
+    return {
         "demo": ["-m", "chaos.demo"],
-        "fuzz": ["-m", "tests.fuzz"],
-        "ndp": ["-m", "bench.arp", "--family", "ipv6"],
+        **{name: ["-m", f"bench.{name}", *OPTIONS.get(name, "").split()] for name in (*SUITES, *OPTIONS)},
     }
-    return elsewhere | {name: ["-m", f"bench.{name}"] for name in ALONE}
+
+
+def run(command: list[str]) -> tuple[int, float]:
+    """Run Python. Returns its exit status, and the mean load average meanwhile."""
+    loads = []
+    with subprocess.Popen([sys.executable, *command], cwd=ROOT) as process:
+        while True:
+            loads.append(os.getloadavg()[0])
+            try:
+                return process.wait(_SAMPLE_S), mean(loads)
+            except subprocess.TimeoutExpired:
+                continue
+
+
+def measure(name: str, command: list[str], results: Path) -> int:
+    """Run one measurement, and return its exit status. If it leaves no result, the earlier one stays."""
+    if name in SUITES:
+        return run(command)[0]
+    fresh = results / f"{name}.new"
+    try:
+        code, load = run([*command, "--json", str(fresh)])
+        if not fresh.exists():
+            return code or 1
+        found = {**json.loads(fresh.read_text()), "load": round(load, 1)}
+        fresh.with_suffix(".json").write_text(json.dumps(found, indent=1) + "\n")
+        return code
+    finally:
+        fresh.unlink(missing_ok=True)
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Run the chosen measurements; 0 when all of them ended well."""
-    parser = argparse.ArgumentParser(prog="python -m bench", description="Measure what the README promises.")
-    parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(commands())} (default: all)")
+    """Run the chosen measurements, and write the pages. Returns 1 if one failed or exceeded a limit."""
+    known = commands()
+    parser = argparse.ArgumentParser(prog="python -m bench", description="Measure every published figure.")
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(known)} (default: all)")
     parser.add_argument("--list", action="store_true", help="print the command of each, and run none")
     args = parser.parse_args(argv)
-    known = commands()
     for name in args.names:
         if name not in known:
             parser.error(f"{name}: allowed are {', '.join(known)}")
     if args.list:
         for name, command in known.items():
             print(f"{name:16} python {' '.join(command)}")
-        for name, what in APART.items():
-            print(f"{'':16} python -m bench.{name}: {what}")
         return 0
-    RESULTS.mkdir(exist_ok=True)
-    failed = []
-    for name in args.names or known:
-        command = [*known[name], "--json", str(RESULTS / f"{name}.json")]
-        print(f"\n== {name}: python {' '.join(known[name])}", flush=True)
+    failed, names = [], args.names or list(known)
+    for number, name in enumerate(names, 1):
+        print(f"\n== {name} ({number} of {len(names)}): python {' '.join(known[name])}", flush=True)
         began = time.monotonic()
-        code = subprocess.run([sys.executable, *command], cwd=RESULTS.parent.parent, check=False).returncode
+        code = measure(name, known[name], RESULTS)
         print(f"== {name}: {time.monotonic() - began:.0f} s, code {code}", flush=True)
         if code:
             failed.append(name)
+    if run(["-m", "bench.pages"])[0]:
+        failed.append("pages")
     if failed:
         print(f"\nfailed: {', '.join(failed)}", file=sys.stderr)
     return 1 if failed else 0

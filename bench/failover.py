@@ -1,11 +1,8 @@
-"""Every scenario of the lab, one after the other, and docs/figures/failover.md with what was measured.
+"""Every scenario of the lab, several times each, to check its promises.
 
-`python -m bench.failover [--three | --bgp | --ipv6 | --quick] [--budget MINUTES] [CASE ...]`: 30 runs of power-off, kill-speaker,
-partition and node-returns on five nodes and 5 on three ("power-off:3"), 5 of each other scenario, in less than an
-hour; `--three` does 5 of every scenario on three nodes, in another hour; `--bgp` plays those behind a BGP router, `--ipv6` 10 runs of the foremost four with IPv6 addresses; `--quick` one of each on three nodes, whose
-facts go to .lab/quick and onto no page. Those that take minutes, nearly all of them waiting, do so in labs of their
-own (LABS_BESIDE) beside the others. Facts go to bench/results/failover/CASE.json, and from there onto the page
-(bench/pages/failover.py; `--render` does only that). Where a promise was broken, .lab/broken has the run's records.
+`python -m bench.failover [--three | --bgp | --ipv6 | --quick] [--budget MINUTES] [CASE ...]` takes about an hour. bench/plan.py
+has the number of runs. Scenarios that mostly wait run in further labs, beside the others. The results go to .lab/failover, and
+are printed as a table. Where a promise was broken, .lab/broken has the run's records.
 """
 
 import argparse
@@ -21,7 +18,19 @@ from typing import Final
 
 from bench.facts import ROOT
 from bench.pages import failover as page
-from bench.plan import CASES, FEWER_NODES, IN_IPV6, NODES, ON_THREE, ROUTED, Plan, file_of, found_of, plan_of
+from bench.plan import (
+    CASES,
+    FEWER_NODES,
+    IN_IPV6,
+    NODES,
+    ON_THREE,
+    ROUTED,
+    Plan,
+    file_of,
+    found_of,
+    plan_of,
+    results,
+)
 from chaos.scenarios import SCENARIOS
 
 BROKEN: Final = ROOT / ".lab" / "broken"
@@ -53,7 +62,7 @@ def measure(name: str, plan: Plan, *, quick: bool, seed: int) -> bool:
     words = command(name, plan, quick=quick, seed=seed)
     facts = file_of(name, quick=quick)
     facts.parent.mkdir(parents=True, exist_ok=True)
-    # Where nothing could be measured the page must not go on showing what was.
+    # A run that fails must not leave an earlier result in its place.
     facts.unlink(missing_ok=True)
     print(f"== python {' '.join(words)}", flush=True)
     files = ["--json", str(facts), "--keep", str(BROKEN)]
@@ -134,7 +143,7 @@ def measure_all(
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Measure the chosen cases, write the page unless that was quick; 0 when every command ended well and every promise was kept."""
+    """Measure the chosen cases, and print the results unless that was quick; 0 when every command ended well and every promise was kept."""
     parser = argparse.ArgumentParser(prog="python -m bench.failover", description=__doc__.splitlines()[0])
     parser.add_argument(
         "names",
@@ -148,7 +157,7 @@ def main(argv: list[str] | None = None) -> int:
     which.add_argument(
         "--ipv6", action="store_true", help="the foremost four with IPv6 addresses, 10 runs of each"
     )
-    which.add_argument("--quick", action="store_true", help="one run of each on three nodes, for no page")
+    which.add_argument("--quick", action="store_true", help="one run of each on three nodes")
     parser.add_argument(
         "--budget",
         type=float,
@@ -156,7 +165,7 @@ def main(argv: list[str] | None = None) -> int:
         metavar="MINUTES",
         help=f"begin nothing that would take longer in all (default {BUDGET_MIN:g})",
     )
-    parser.add_argument("--render", action="store_true", help="measure nothing")
+    parser.add_argument("--render", action="store_true", help="only print the latest results")
     parser.add_argument("--seed", type=int, default=1)
     args = parser.parse_args(argv)
     if (args.three or args.bgp or args.ipv6) and args.names:
@@ -176,7 +185,9 @@ def main(argv: list[str] | None = None) -> int:
         failed, left = measure_all(names, quick=args.quick, seed=args.seed, budget_s=60 * args.budget)
     measured = [name for name in names if name not in left and file_of(name, quick=args.quick).exists()]
     if args.render or not args.quick:
-        page.write()
+        print(
+            "\n".join(page.figures(results(names or dict.fromkeys((*CASES, *ROUTED, *IN_IPV6, *ON_THREE)))))
+        )
     broken = [name for name in measured if found_of(name, quick=args.quick).kept is False]
     for what, cases in (("failed", failed), ("left out", left), ("not kept", broken)):
         if cases:

@@ -13,11 +13,12 @@ from chaos.relay.site import CLUSTER, Variant
 _CORDONS: Final = tuple(case.name for case in CORDON_CASES)
 _OTHERS: Final = tuple(name for name in CASES if name not in (*_CORDONS, HEALTHY.name))
 """The healthy case gives no figure, so only MAIN plays it."""
-# Each run has a lab of its own, because the ring is more patient with a node that has come back.
 SERIES: Final[Mapping[str, Series]] = {
     "first": Series(Variant(nodes=3, helm="helm4", proxy_mode="iptables"), _OTHERS),
-    "second": Series(Variant(nodes=3, helm="helm3", proxy_mode="iptables"), _OTHERS),
-    "third": Series(Variant(nodes=3, helm="helm4"), _OTHERS),
+    "second": Series(
+        Variant(nodes=3, helm="helm3"),
+        ("other-dies", "owner-dies", "node-returns", "helm-upgrade", "helm-rollback"),
+    ),
     "drain": Series(Variant(nodes=3, helm="helm4", proxy_mode="iptables"), _CORDONS),
 }
 _LEFT_OUT: Final = (

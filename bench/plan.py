@@ -11,7 +11,7 @@ from chaos.results import Result
 from chaos.scenarios import SCENARIOS
 from chaos.scenarios.hang import STALLS_S
 
-RESULTS: Final = ROOT / "bench" / "results" / "failover"
+RESULTS: Final = ROOT / ".lab" / "failover"
 QUICK_RESULTS: Final = ROOT / ".lab" / "quick"
 """Facts of single runs on three nodes: they say whether all works, and are no figures."""
 

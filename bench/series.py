@@ -27,16 +27,17 @@ SECOND_NETWORKS: Final = (Variant(second_network="unlisted"), Variant(second_net
 RUNS: Final = 3
 DEATHS: Final = ("owner-dies", "other-dies", "owner-dies-no-api", "other-dies-no-api")
 RELEASES: Final = ("downgrade", "upgrade")
-_SHORT_BASELINE: Final = (
-    "maintenance", "restart", "rolling-update", "other-dies", "owner-dies", "node-returns", *RELEASES,
-)  # fmt: skip
-"""What the README's table and the promises across runs need."""
-_BASELINE: Final = (
-    "maintenance", "maintenance-ends", "restart", "rolling-update", "other-dies", "owner-dies", "node-returns",
-    "new-node", "ping-cut", "ack-flood", "filtered-maintenance", *RELEASES,
-)  # fmt: skip
+_README: Final = ("maintenance", "restart", "rolling-update", "other-dies", "owner-dies", "node-returns")
+"""The cases of the README's table."""
+_BASELINE: Final = (*_README, *RELEASES)
+_SECOND_NETWORK: Final = tuple(case for case in _README if case != "restart")
 
-_SECOND_NETWORK: Final = ("maintenance", "rolling-update", "other-dies", "owner-dies", "node-returns") * RUNS
+
+def _share(number: int) -> tuple[str, ...]:
+    """The cases of one of the PAIRWISE variants: the README's, and every fifth of the others."""
+    others = [case for case in CASES if case not in (*_README, *RELEASES)][number :: len(PAIRWISE)]
+    return tuple(case for case in CASES if case in (*_README, *others))
+
 
 MEDIAN_S: Final = 0.7
 SINGLE_RUN_S: Final = 3.0
@@ -51,15 +52,16 @@ class Series(NamedTuple):
     cases: Sequence[str]
 
 
-SERIES: Final[Mapping[str, Series]] = {
-    **{f"{MAIN}-{run}": Series(MAIN, tuple(CASES)) for run in range(1, RUNS + 1)},
-    **{str(variant): Series(variant, tuple(CASES)) for variant in PAIRWISE},
-    **{str(variant): Series(variant, _SECOND_NETWORK) for variant in SECOND_NETWORKS},
-    str(OFF): Series(OFF, _BASELINE),
-}
 SHORT: Final[Mapping[str, Series]] = {
     f"{MAIN}-1": Series(MAIN, tuple(CASES)),
-    str(OFF): Series(OFF, _SHORT_BASELINE),
+    f"{OFF}-1": Series(OFF, _BASELINE),
+}
+# Each run has a lab of its own, because the ring is more patient with a node that has come back.
+SERIES: Final[Mapping[str, Series]] = {
+    **SHORT,
+    **{f"{each}-{run}": Series(each, _README) for each in (MAIN, OFF) for run in range(2, RUNS + 1)},
+    **{str(variant): Series(variant, _share(number)) for number, variant in enumerate(PAIRWISE)},
+    **{str(variant): Series(variant, _SECOND_NETWORK) for variant in SECOND_NETWORKS},
 }
 
 
@@ -69,8 +71,6 @@ class Facts(msgspec.Struct, frozen=True):
     commit: str
     kubernetes: str
     results: tuple[Result, ...]
-    replaced: tuple[str, ...] = ()
-    """In older files: the broken promises of runs that were played again, and are not in `results`."""
     repeated: tuple[int, ...] = ()
     """The places in `results` of runs that broke a promise and were played again. The later run is judged instead."""
 
@@ -110,7 +110,6 @@ class Suite:
             " ".join(commits),
             fresh.kubernetes,
             tuple(results),
-            before.replaced,
             (*before.repeated, *repeated),
         )
         self.directory.mkdir(exist_ok=True)

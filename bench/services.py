@@ -1,8 +1,8 @@
-"""What a Service's clients notice, through Kubernetes' own kube-proxy: every case of chaos/relay, in every variant.
+"""What a Service's clients notice, through Kubernetes' own kube-proxy, in the cases of chaos/relay.
 
-`python -m bench.services [--short] [--again] [SERIES ...]` plays three runs on layer 2, one run in each of five other variants, the main
-cases on a second network, and a baseline with `--relay=off`. Each series has a lab of its own, and takes about seven minutes. The facts go to
-bench/results/services/, and from there to docs/figures/relay.md and the README. Exits with 1 if a promise was broken.
+`python -m bench.services [--short] [--again] [SERIES ...]`, about 40 minutes. It plays every case on layer 2, and once more in one of five
+other variants. The README's cases run in every variant, and three times with and without the relay. Each series has a lab of its
+own. The facts go to bench/results/services/, and from there to docs/figures/relay.md and the README. Exits with 1 if a promise was broken.
 """
 
 import argparse

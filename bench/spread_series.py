@@ -36,7 +36,6 @@ def _by_name(*series: Series) -> dict[str, Series]:
 
 SERIES: Final[Mapping[str, Series]] = _by_name(
     _spread(),
-    _spread(proxy_mode="iptables"),
     _SIX,
     _BASELINE,
     _spread(announce="next-hops"),

@@ -11,18 +11,14 @@ from bench import (
     bgp,
     controlplane,
     decide,
-    frames,
     new_service,
-    planning,
     relay,
-    simspeed,
     speaker_rest,
     spread_maps,
     status,
 )
 from bench.facts import RESULTS, ROOT
-from bench.frames_tap import KINDS
-from bench.pages.marks import Make, filled, short, table
+from bench.pages.marks import Make, filled, origin, table
 from chaos.family import Family
 from chaos.results import Figure
 
@@ -96,7 +92,7 @@ def speaker_rest_table(text: bytes) -> list[str]:
         *table(head, rows),
         "",
         *([*table(added, shares), ""] if shares else []),
-        f"Commit {short(facts.commit)}, windows of {facts.seconds:g} s after {facts.settle_s:g} s, n = {facts.nodes} speakers.",
+        f"{origin(text)}, windows of {facts.seconds:g} s after {facts.settle_s:g} s, n = {facts.nodes} speakers.",
     ]
 
 
@@ -135,7 +131,7 @@ def relay_table(text: bytes) -> list[str]:
         "",
         *table(["nodes", "replicas", "a node dies, ms", "it returns, ms", "first rules, ms"], times),
         "",
-        f"Commit {short(facts.commit)}, load average {facts.load:.1f}, {len(facts.on.gbit_s)} runs of traffic, "
+        f"{origin(text)}, {len(facts.on.gbit_s)} runs of traffic, "
         f"{facts.rest_s:g} s at rest, {len(facts.verdicts[0].death_ms)} verdicts on {facts.verdicts[0].addresses} addresses.",
         f"Limits exceeded: {broken or 'none'}.",
     ]
@@ -149,31 +145,13 @@ def arp_table(text: bytes) -> list[str]:
         asked = one.target.startswith("speaker, ") and one.target.endswith("addresses")
         peer = METALLB_ARP.get(int(one.target.split()[1]), "-") if asked else "-"
         rows.append([*answers(one), peer])
-    return [*table([*ANSWERS, "MetalLB, p50"], rows), "", f"Commit {short(facts.commit)}. Microseconds."]
-
-
-def ndp_table(text: bytes) -> list[str]:
-    """Answers to neighbour solicitations."""
-    facts = msgspec.json.decode(text, type=arp.Facts)
-    return [*table(ANSWERS, map(answers, facts.rows)), "", f"Commit {short(facts.commit)}. Microseconds."]
+    return [*table([*ANSWERS, "MetalLB, p50"], rows), "", f"{origin(text)}. Microseconds."]
 
 
 def answers(row: arp.Row) -> list[str]:
     """The cells below ANSWERS."""
     spread = [f"{value:.0f}" for value in (row.p50, row.p90, row.p99, row.most)]
     return [row.target, str(row.sent), str(row.answered), *spread]
-
-
-def frames_table(text: bytes) -> list[str]:
-    """Frames on the segment, by kind."""
-    facts = msgspec.json.decode(text, type=frames.Facts)
-    head = ["", *KINDS, "in one second"]
-    rows = [[row.what, *frames.cells(row)] for row in facts.rows]
-    return [
-        *table(head, rows),
-        "",
-        f"Commit {short(facts.commit)}, {facts.nodes} nodes. Broadcast or multicast / unicast.",
-    ]
 
 
 def new_service_table(text: bytes) -> list[str]:
@@ -187,7 +165,7 @@ def new_service_table(text: bytes) -> list[str]:
     return [
         *table(head, rows),
         "",
-        f"Commit {short(facts.commit)}, {facts.nodes} nodes, {facts.services} Services.",
+        f"{origin(text)}, {facts.nodes} nodes, {facts.services} Services.",
     ]
 
 
@@ -200,7 +178,7 @@ def controlplane_table(text: bytes) -> list[str]:
         asked = [f"{count / one.address.n:.2g} {what}" for what, count in sorted(one.requests.items())]
         rows.append([names.get(one.who, one.who), *numbers(one.address, "{:.1f}"), ", ".join(asked)])
     head = ["controller", "n", "p50 ms", "p90", "highest", "requests per Service"]
-    lines = [*table(head, rows), "", f"Commit {short(facts.commit)}."]
+    lines = [*table(head, rows), "", f"{origin(text)}."]
     if (burst := facts.burst) is not None:
         addresses, events = (
             "not all" if found is None else f"after {found:.0f} s"
@@ -232,9 +210,7 @@ def decide_table(text: bytes) -> list[str]:
         for one in facts.rows
     ]
     head = ["change", "n", "p50", "p90", "highest", "longest batch", "addresses that moved"]
-    note = (
-        f"Commit {short(facts.commit)}, {facts.addresses} addresses, {facts.members} members. Milliseconds."
-    )
+    note = f"{origin(text)}, {facts.addresses} addresses, {facts.members} members. Milliseconds."
     return [*table(head, rows), "", note]
 
 
@@ -255,42 +231,10 @@ def bgp_table(text: bytes) -> list[str]:
         rows.append([name, str(len(of)), *times, *cost])
     head = ["announcer", "n", "all routes", "one more", "all again", "CPU time", "memory, MB"]
     note = (
-        f"Commit {short(facts.commit)}, {facts.routes} routes. Seconds. BFD went down {facts.bfd_downs} times while the Services were "
+        f"{origin(text)}, {facts.routes} routes. Seconds. BFD went down {facts.bfd_downs} times while the Services were "
         f"relisted {facts.relisted} times."
     )
     return [*table(head, rows), "", note]
-
-
-def simspeed_table(text: bytes) -> list[str]:
-    """Speed of the simulator."""
-    facts = msgspec.json.decode(text, type=simspeed.Facts)
-    rows = [
-        [
-            str(one.members),
-            "on" if one.fast_lane else "off",
-            str(one.speed.n),
-            f"{one.speed.p50:.1f} ({one.speed.min:.1f}-{one.speed.max:.1f})",
-            f"{one.datagrams_s.p50:.0f}",
-        ]
-        for one in facts.rows
-    ]
-    head = ["members", "fast lane", "n", "virtual seconds per second", "datagrams per second"]
-    return [*table(head, rows), "", f"Commit {short(facts.commit)}."]
-
-
-def planning_table(text: bytes) -> list[str]:
-    """Processor time of `vipring plan`."""
-    facts = msgspec.json.decode(text, type=planning.Facts)
-    rows = [
-        [one.shape, str(one.services), extremes(one.small_s), extremes(one.large_s), f"{one.factor:.1f}"]
-        for one in facts.rows
-    ]
-    head = ["cluster", "Services", "a tenth of the size", "full size", "factor"]
-    return [
-        *table(head, rows),
-        "",
-        f"Commit {short(facts.commit)}, {facts.runs} runs each. Seconds: median (lowest-highest).",
-    ]
 
 
 def status_table(text: bytes) -> list[str]:
@@ -312,7 +256,7 @@ def status_table(text: bytes) -> list[str]:
         "",
         *table(["form of `/status`", "protocol", "the speaker's CPU time, ms", "kB"], pages),
         "",
-        f"Commit {short(facts.commit)}, load average {facts.load:.1f}, {len(facts.rows[0].wall_s)} runs each.",
+        f"{origin(text)}, {len(facts.rows[0].wall_s)} runs each.",
         f"Limits exceeded: {broken or 'none'}.",
     ]
 
@@ -337,7 +281,7 @@ def spread_maps_table(text: bytes) -> list[str]:
     return [
         *table([*head, "first rules, ms", "longest slice, ms", "relay's peak RSS, MB"], rows),
         "",
-        f"Commit {short(facts.commit)}, load average {facts.load:.1f}, {len(facts.rows[0].death_ms)} deaths each."
+        f"{origin(text)}, {len(facts.rows[0].death_ms)} deaths each."
         + (f" Limits exceeded: {broken}." if broken else ""),
     ]
 
@@ -346,21 +290,18 @@ def _of(name: str, make: Callable[[bytes], list[str]]) -> Make:
     return lambda: make((RESULTS / f"{name}.json").read_bytes())
 
 
-TABLES: Final[Mapping[str, Make]] = {"bench.arp --family ipv6": _of("ndp", ndp_table)} | {
+TABLES: Final[Mapping[str, Make]] = {
     f"bench.{name}": _of(name, make)
     for name, make in (
         ("speaker_rest", speaker_rest_table),
         ("relay", relay_table),
         ("spread_maps", spread_maps_table),
         ("arp", arp_table),
-        ("frames", frames_table),
         ("controlplane", controlplane_table),
         ("new_service", new_service_table),
         ("decide", decide_table),
-        ("planning", planning_table),
         ("status", status_table),
         ("bgp", bgp_table),
-        ("simspeed", simspeed_table),
     )
 }
 

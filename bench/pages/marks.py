@@ -1,5 +1,6 @@
 """How a page holds what is generated: between two marks, of which the first names the command that measures it."""
 
+import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
@@ -38,3 +39,9 @@ def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> list[str]:
 def short(commit: str) -> str:
     """Seven digits of a commit, and whether the checkout differed from it."""
     return commit[:7] + ("-dirty" if commit.endswith("-dirty") else "")
+
+
+def origin(result: bytes) -> str:
+    """The commit of a result, and the load average that `python -m bench` has added."""
+    found = json.loads(result)
+    return f"Commit {short(found['commit'])}, load average {found.get('load', 'unknown')}"

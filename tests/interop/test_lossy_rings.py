@@ -17,7 +17,7 @@ from tests.interop.test_rings import REJOIN_S, Kind, Scenario, scenario
 from tests.seed import chosen_seed
 
 LOSS_S = float(os.environ.get("VIPRING_INTEROP_LOSS_S", "100"))
-"""How long it goes on; `python -m bench.interop` lets it be ten minutes."""
+"""How long it goes on."""
 LOSS_PERCENT = 5
 STALL_S = (0.1, 0.9)
 STALL_EVERY_S = (2.0, 10.0)

@@ -1,6 +1,6 @@
 """Rings of our members and real ones, all rings at once: calm, deaths, goodbyes, returns and partitions.
 
-The figures of each ring (seconds) are kept in build/interop/figures.json; `python -m bench.interop` makes a result of them.
+The figures of each ring (seconds) are kept in build/interop/figures.json.
 """
 
 import itertools
@@ -42,7 +42,7 @@ HEAL_IPV6_S = 0.5
 """On top of it: there only the kernels ask for a neighbour that was away, once a second."""
 DEATH_P99_S = {4: 7.8, 6: 8.5}
 """Seconds from a death until all know of it, 99th percentile, by the size of the ring: a model of memberlist's rules with
-LAN settings, which has 7.8 for 4 members, 8.1 for 5 and 9.1 for 8 (bench/detection.py)."""
+LAN settings, which has 7.8 for 4 members, 8.1 for 5 and 9.1 for 8 (tests/simulation/gossip/memberlist_model.py)."""
 BUSY_S = 7.0
 """On top of it: in one death of 300 to 500 a suspicion finds one confirmation only and waits for 11.4 s, and five rings run at
 once here. Of 6000 simulated deaths none took longer than both."""

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from bench.__main__ import APART, commands
+from bench.__main__ import commands
 from vipring.daemon.flags import parse_speaker
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -107,9 +107,9 @@ def test_every_result_has_its_commit_and_its_command(file: Path) -> None:
 
 def test_every_bench_that_a_page_quotes_is_one_and_listed() -> None:
     quoted = {name for page in PAGES for name in re.findall(r"python\s+-m\s+bench\.(\w+)", page.read_text())}
-    assert {"rest", "kills", "falsedeaths", "failover"} <= quoted
-    assert quoted <= commands().keys() | APART.keys()
-    for module in {command[1] for command in commands().values()} | {f"bench.{name}" for name in APART}:
+    assert {"heartbeat", "outages", "services"} <= quoted
+    assert quoted <= {*commands(), "failover", "pages"}
+    for module in {command[1] for command in commands().values()}:
         assert find_spec(module), module
 
 

@@ -9,7 +9,6 @@ from typing import Any
 import msgspec
 import pytest
 
-from bench.detection import EXPECTED, Figure, measure
 from gossip.config import SwimConfig
 from gossip.errors import ConfigError
 from gossip.fastconfig import FastLaneConfig
@@ -38,6 +37,7 @@ from gossip.simulator.shrink import shrink
 from gossip.simulator.trial import Setting, run
 from gossip.wire.address import Endpoint
 from gossip.wire.messages import Alive
+from tests.simulation.gossip.memberlist_model import EXPECTED, Figure, measure
 from tests.simulation.gossip.test_ring import told
 
 NAMES = [f"n{number}" for number in range(1, 11)]

@@ -5,7 +5,7 @@ import cProfile
 import pytest
 from typer.testing import CliRunner
 
-from bench.clusters import SERVICES_A_NODE, SHAPES, cluster
+from tests.unit.vipring.plan.clusters import SERVICES_A_NODE, SHAPES, cluster
 from vipring.cli import app
 
 FEW, MANY = 64, 640
