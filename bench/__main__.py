@@ -23,7 +23,7 @@ SUITES = ("services", "nodes", "spread")
 """These keep a directory of results, with the load average of each run."""
 OPTIONS = {
     "outages": "",
-    "heartbeat": "--runs 5 --minutes 3 idle-5 power-off last-request kill hang stall short-cut loss",
+    "heartbeat": "--runs 9 --minutes 3 idle-5 power-off last-request kill hang stall short-cut loss",
     "speaker_rest": "--settle 30 --seconds 30",
     "relay": "",
     "fastlane": "",
@@ -31,7 +31,7 @@ OPTIONS = {
     "new_service": "",
     "status": "",
     "bgp": "--repeat 1",
-    "arp": "--tables 10 2000",
+    "arp": "",
     "spread_maps": "",
     "decide": "",
 }
@@ -61,7 +61,7 @@ def run(command: list[str]) -> tuple[int, float]:
 
 
 def measure(name: str, command: list[str], results: Path) -> int:
-    """Run one measurement, and return its exit status. If it leaves no result, the earlier one stays."""
+    """Run one measurement, and return its exit status. If it writes no file, the earlier one stays."""
     if name in SUITES:
         return run(command)[0]
     fresh = results / f"{name}.new"
@@ -69,7 +69,8 @@ def measure(name: str, command: list[str], results: Path) -> int:
         code, load = run([*command, "--json", str(fresh)])
         if not fresh.exists():
             return code or 1
-        found = {**json.loads(fresh.read_text()), "load": round(load, 1)}
+        # A result's own load average stays: it was read before the bench added to it.
+        found = {"load": load, **json.loads(fresh.read_text())}
         fresh.with_suffix(".json").write_text(json.dumps(found, indent=1) + "\n")
         return code
     finally:

@@ -40,7 +40,8 @@ FLOOD_RATE: Final = 2000
 FLOOD_S: Final = 5.0
 TABLES: Final = (10, 2000, 10_000)
 LISTS: Final = 5
-ABOVE_KERNEL_US: Final = {Family.IPV4: 150.0, Family.IPV6: 100.0}
+ABOVE_KERNEL_US: Final = 150.0
+"""A margin over the time that it takes to wake the responder's process."""
 LISTING_P99_US: Final = 5000.0
 NODE: Final = "n1"
 ANSWER_S: Final = 0.1
@@ -220,7 +221,7 @@ def table(family: Family, count: int) -> tuple[list[Row], list[Limit]]:
             rows = in_turn(asking, by, speaker_and_kernel(by, count), lambda number: number < PAIRS)
             above = rows[0].p50 - alone.p50
             limits = [
-                Limit(f"{count} addresses: p50 above the kernel's", above, ABOVE_KERNEL_US[family], "us")
+                Limit(f"{count} addresses: p50 above the kernel's", above, ABOVE_KERNEL_US, "us")
             ]
             rows.append(flood(asking, by, count))
             if count == TABLES[-1]:

@@ -1,7 +1,8 @@
 """How long an address is out of service, in the scenarios that docs/failover.md gives times for.
 
-`python -m bench.outages [--json FILE] [SCENARIO ...]`, about ten minutes. Each scenario runs once, on five nodes. Exits with 1
-if a promise was broken. `python -m bench.failover` runs all scenarios, and repeats them.
+`python -m bench.outages [--json FILE] [SCENARIO ...]`, about 13 minutes. A scenario runs once, or three times if it promises
+a median. Exits with 1 if a promise was broken.
+`python -m bench.failover` runs all scenarios, and repeats them.
 """
 
 import argparse
@@ -13,8 +14,9 @@ import msgspec
 
 from bench import failover
 from bench.facts import commit
-from bench.plan import file_of, plan_of, results
+from bench.plan import found_of, plan_of, results
 from chaos.results import Result, to_json
+from chaos.scenarios import SCENARIOS
 
 PUBLISHED: Final = (
     "power-off", "power-off:3", "power-off:ipv6", "power-off-half", "power-off-200", "kill-speaker", "hang", "hang-responder", "hang-both",
@@ -31,6 +33,13 @@ class Facts(msgspec.Struct, frozen=True):
     results: tuple[Result, ...]
 
 
+def measure(name: str) -> bool:
+    """Run a scenario. Returns whether it kept its promises."""
+    runs = 3 if SCENARIOS[name.partition(":")[0]].typical else 1
+    plan = plan_of(name, quick=False)._replace(repeat=runs)
+    return failover.measure(name, plan, quick=False, seed=1) and found_of(name).kept is not False
+
+
 def main(argv: list[str] | None = None) -> int:
     """Run the scenarios one after the other."""
     parser = argparse.ArgumentParser(prog="python -m bench.outages", description=__doc__.splitlines()[0])
@@ -40,11 +49,9 @@ def main(argv: list[str] | None = None) -> int:
     if unknown := [name for name in args.names if name not in PUBLISHED]:
         parser.error(f"{unknown[0]}: allowed are {', '.join(PUBLISHED)}")
     measured, names = commit(), args.names or PUBLISHED
-    for name in names:
-        failover.measure(name, plan_of(name, quick=False)._replace(repeat=1), quick=False, seed=1)
+    failed = [name for name in names if not measure(name)]
     if args.json:
         args.json.write_text(to_json(Facts(measured, tuple(results(names)))))
-    failed = [name for name in names if not file_of(name).exists() or results([name])[0].kept is False]
     print(f"failed: {', '.join(failed)}" if failed else "every promise was kept")
     return 1 if failed else 0
 

@@ -141,6 +141,6 @@ def found_of(name: str, *, quick: bool = False) -> Result:
     return msgspec.json.decode(file_of(name, quick=quick).read_bytes(), type=Result)
 
 
-def results(names: Iterable[str] = CASES) -> list[Result]:
+def results(names: Iterable[str]) -> list[Result]:
     """What was measured of these cases, in their order."""
     return [found_of(name) for name in names if file_of(name).exists()]

@@ -15,7 +15,7 @@ class FastLaneConfig:
     misses: int = 4
     """The consecutive misses before a member is accused, if an ARP or NDP probe got no reply either.
 
-    The default is measured: docs/figures/ring.md has the faults that must move no address.
+    A margin for a healthy node's pauses. Two misses at twice the interval would detect a death later.
     """
     misses_without_wire: int = 10
     """The same if the member cannot be probed by ARP or NDP."""

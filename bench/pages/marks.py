@@ -44,4 +44,5 @@ def short(commit: str) -> str:
 def origin(result: bytes) -> str:
     """The commit of a result, and the load average that `python -m bench` has added."""
     found = json.loads(result)
-    return f"Commit {short(found['commit'])}, load average {found.get('load', 'unknown')}"
+    load = f"{found['load']:.1f}" if "load" in found else "unknown"
+    return f"Commit {short(found['commit'])}, load average {load}"

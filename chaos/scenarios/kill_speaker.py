@@ -29,7 +29,8 @@ SCENARIOS = (
         forget_neighbour=True,
         settings=RESTART,
         promise=WITHIN_A_SECOND,
-        typical={"outage_s": 0.65},
+        # The node's kernel still answers echoes, so only the next signed heartbeat shows the crash.
+        typical={"outage_s": 0.8},
         in_tests=True,
     ),
     Scenario(

@@ -1,6 +1,6 @@
 """Rings of our members and real ones, all rings at once: calm, deaths, goodbyes, returns and partitions.
 
-The figures of each ring (seconds) are kept in build/interop/figures.json.
+The figures of each ring (seconds) are kept in build/interop/figures.json, for reading after a failure.
 """
 
 import itertools

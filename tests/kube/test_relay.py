@@ -1,6 +1,6 @@
 """What a Service's clients notice of faults and planned moves, through Kubernetes' own kube-proxy.
 
-This plays the main cases once. `make test-relay` plays all cases in all variants (bench/services.py).
+This plays the main cases once. `make test-relay` plays all cases, and more variants (bench/services.py).
 """
 
 import pytest

@@ -45,10 +45,9 @@ def test_a_page_says_what_was_measured(page) -> None:
     assert page.rendered(text) == text, "python -m bench.pages"
 
 
-def test_the_readme_and_the_picture_say_what_was_measured() -> None:
+def test_the_readme_says_what_was_measured() -> None:
     text = services.README.read_text()
     assert services.introduced(text) == text, "python -m bench.pages"
-    assert failover.PICTURE.read_text() == failover.drawing(failover.results()), "python -m bench.pages"
 
 
 def test_another_result_changes_the_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -58,7 +57,7 @@ def test_another_result_changes_the_page(tmp_path: Path, monkeypatch: pytest.Mon
     page = f"before\n{marks.begin('bench.arp')}old\n{marks.END}after\n"
     text = marks.filled(page, {"bench.arp": cost.TABLES["bench.arp"]})
     assert "| speaker, 10 addresses | 2000 | 2000 | 200 | 300 | 400 | 500 | 368-469 |" in text
-    assert "Commit 0123456. " in text
+    assert "Commit 0123456, load average unknown. " in text
     assert "old" not in text
     assert text.startswith("before\n")
     assert text.endswith("after\n")
@@ -76,7 +75,7 @@ def test_a_row_has_what_was_promised_found_and_broken() -> None:
     (row,) = failover.figures([found])[2:]
     assert row == (
         "| power-off | 5 | 3, 1 failed | 550 ms (≤ 650 ms) / 600 ms (≤ 1.00 s) | 550 ms / 550 ms | 50 ms / 50 ms (≤ 500 ms)"
-        " | 140 / 140 | 0 ms / 0 ms | 500 ms / 500 ms | 560 ms / 560 ms | stray frames - | **no** | 0123456 |"
+        " | 140 / 140 | 560 ms / 560 ms | stray frames - | **no** |"
     )
     assert "* power-off, run 3: not at rest" in failover.complaints([found])
     ipv6 = msgspec.structs.replace(found, family="ipv6")
@@ -95,8 +94,7 @@ def test_every_scenario_is_listed_with_its_promises() -> None:
     assert [line.split(" | ")[0] for line in listed[2:]] == [f"| {name}" for name in SCENARIOS]
     (power_off,) = [line for line in listed if line.startswith("| power-off |")]
     assert power_off.endswith(
-        " | median outage ≤ 650 ms; outage ≤ 1.00 s; all announced after ≤ 1.00 s; no owner at a stretch ≤ 1.00 s"
-        " | 30 runs, 5 on three nodes |"
+        " | median outage ≤ 650 ms; outage ≤ 1.00 s; all announced after ≤ 1.00 s; no owner at a stretch ≤ 1.00 s |"
     )
 
 

@@ -49,6 +49,11 @@ def test_the_variants_cover_every_pair_of_settings():
         assert len(pairs) == settings[first] * settings[second]
 
 
+def test_every_case_but_the_releases_is_also_played_in_another_variant():
+    played = {case for variant in PAIRWISE for case in SERIES[str(variant)].cases}
+    assert played == CASES.keys() - set(series.RELEASES)
+
+
 def test_good_results_raise_no_complaint():
     assert not series.SUITE.complaints(found())
 
@@ -82,7 +87,7 @@ def test_a_series_that_ended_early_or_is_missing_is_named():
 
 def test_the_tables_add_up_the_runs_beside_the_baseline():
     assert (
-        "| the owner goes into maintenance | 0 of 600; 0 of 300 | 0 of 200; 50 of 100 | 0 of 1000; 0 of 500 |"
+        "| the owner goes into maintenance | 0 of 600; 0 of 300 | 0 of 600; 150 of 300 | 0 of 1000; 0 of 500 |"
         in (page.moves(found()))
     )
     lines = page.headline(found())
@@ -125,14 +130,15 @@ def test_a_run_that_is_played_again_stays_in_the_tables(recorded):
     lines = page.measured(series.SUITE.measured())
     (row,) = (line for line in lines if line.startswith(f"| {CASES['restart'].summary}"))
     assert row.endswith("; 1 of 600 |")
-    assert f"| {variant} | {len(CASES)} of {len(CASES)} | {len(CASES) + 1} | 0123456, fedcba9 | 1 |" in lines
+    cases = len(SERIES[str(variant)].cases)
+    assert f"| {variant} | {cases} of {cases} | {cases + 1} | 0123456, fedcba9 | 1 |" in lines
     assert lines[-1] == f"* {variant}, restart: connections to cluster: 1 of 100 failed"
 
 
 def test_a_failed_run_counts_until_it_is_played_again(recorded, monkeypatch):
-    played = recorded(found(PAIRWISE[0], "kill", failed=1))
-    assert services.main(["--case=kill", str(PAIRWISE[0])]) == 1
-    assert played == [(str(PAIRWISE[0]), "kill")]
+    played = recorded(found(PAIRWISE[0], "restart", failed=1))
+    assert services.main(["--case=restart", str(PAIRWISE[0])]) == 1
+    assert played == [(str(PAIRWISE[0]), "restart")]
     monkeypatch.setattr(services, "play", lambda *_: [])
     assert services.main(["--again"]) == 1
 
@@ -140,13 +146,14 @@ def test_a_failed_run_counts_until_it_is_played_again(recorded, monkeypatch):
 def test_the_short_form_plays_every_case_once_and_is_not_mixed_with_older_runs(recorded):
     played = recorded(found(PAIRWISE[0], "restart", failed=1))
     assert services.main(["--short"]) == 0
-    assert [case for name, case in played if name != str(OFF)] == list(CASES)
+    assert [case for name, case in played if name != f"{OFF}-1"] == list(CASES)
     after = series.SUITE.measured()
     headline = page.headline(after)
     assert "not measured" not in "".join(headline)
     lines = page.measured(after)
-    assert f"| {MAIN}-2 | 0 of {len(CASES)} | 0 | - | - |" in lines
-    assert f"| {PAIRWISE[0]} | {len(CASES)} of {len(CASES)} | {len(CASES)} | 0123456 | 1 |" in lines
+    assert f"| {MAIN}-2 | 0 of 6 | 0 | - | - |" in lines
+    cases = len(SERIES[str(PAIRWISE[0])].cases)
+    assert f"| {PAIRWISE[0]} | {cases} of {cases} | {cases} | 0123456 | 1 |" in lines
     assert lines[-1].startswith(f"* {PAIRWISE[0]}, restart")
 
 
