@@ -220,9 +220,7 @@ def table(family: Family, count: int) -> tuple[list[Row], list[Limit]]:
             until("the gratuitous frames sent", lambda: time.monotonic() > settled)
             rows = in_turn(asking, by, speaker_and_kernel(by, count), lambda number: number < PAIRS)
             above = rows[0].p50 - alone.p50
-            limits = [
-                Limit(f"{count} addresses: p50 above the kernel's", above, ABOVE_KERNEL_US, "us")
-            ]
+            limits = [Limit(f"{count} addresses: p50 above the kernel's", above, ABOVE_KERNEL_US, "us")]
             rows.append(flood(asking, by, count))
             if count == TABLES[-1]:
                 rows += while_listing(yard, asking, by, count)

@@ -31,9 +31,10 @@ from chaos.results import to_json
 from cluster.errors import ClusterError
 
 NODES: Final = 3
-VERDICT_MS: Final = 100.0
-MAX_SPREAD: Final = 10.0
-"""In percent. Pairs of runs that differ more among themselves show the machine, not the relay."""
+VERDICT_MS: Final = 200.0
+"""Derived: what a failover of 0.7 s leaves after the 0.5 s of detection."""
+MAX_SPREAD: Final = 15.0
+"""In percent. Pairs of runs that differ more among themselves show the machine, not the relay. A quiet one gives 7 to 12."""
 SIDES: Final = ("off", "auto")
 _TRAFFIC: Final = {"bulk": (LOCAL, backend.BULK_PORT), "connections": (CLUSTER, backend.LINE_PORT)}
 """The one connection of a download takes the same path each time only with policy Local."""

@@ -36,12 +36,13 @@ CASES: Final = (*((services, Family.IPV4) for services in SERVICES), (SERVICES[-
 SETTLE_S: Final = 45.0
 PROBES: Final = (("healthz", 10.0), ("readyz", 1.0))
 """Pages and seconds between two requests, as in the manifest."""
-SPEAKER_MB: Final = {10: 60.0, 200: 62.0, 2000: 75.0}
-RESPONDER_MB: Final = 14.0
+SPEAKER_MB: Final = {10: 68.0, 200: 70.0, 2000: 92.0}
+RESPONDER_MB: Final = 16.5
+"""The limits of memory are a tenth above the measured figures, to catch growth. That of 2000 Services is for dual stack."""
 CORE: Final = 0.02
 """Share of a core, of a speaker and its responders together."""
-RELAY_MB: Final = 12.0
-RELAY_CORE: Final = 0.002
+RELAY_MB: Final = 14.0
+RELAY_CORE: Final = 0.004
 """What the relay may add to a node, in its own process and in the speaker's. The bounds above are for --relay=off."""
 
 

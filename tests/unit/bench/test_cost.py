@@ -28,7 +28,7 @@ def test_one_broken_limit_is_told_and_ends_with_one(capsys: pytest.CaptureFixtur
 
 def test_memory_counts_for_the_worst_and_time_for_the_middle() -> None:
     speakers = [
-        Usage(rss, 30.0, 20.0, core, 70.0) for rss, core in ((59.0, 0.01), (61.0, 0.03), (58.0, 0.015))
+        Usage(rss, 30.0, 20.0, core, 70.0) for rss, core in ((67.0, 0.01), (69.0, 0.03), (66.0, 0.015))
     ]
     responders = [Usage(13.0, 9.0, 8.0, 0.002, 12.0)] * 3
     found = {limit.what: limit.kept for limit in speaker_rest.limits(10, speakers, responders)}
@@ -40,10 +40,10 @@ def test_the_relays_share_is_its_process_and_what_the_speaker_gains() -> None:
         return (Usage(50.0, pss_mb, 8.0, core, 1.0),) * 5
 
     responders = five(7, 0.001)
-    on = speaker_rest.Processes(five(46, 0.0105), responders, responders, five(7, 0.001))
+    on = speaker_rest.Processes(five(48, 0.0105), responders, responders, five(7, 0.001))
     row = speaker_rest.Row(10, five(40, 0.01), responders, (), ndp=responders, with_relay=on)
     memory, core = speaker_rest.relay_limits(row)
-    assert (memory.found, memory.kept) == (13, False)
+    assert (memory.found, memory.kept) == (15, False)
     assert (core.found, core.kept) == (pytest.approx(0.0015), True)
 
 
@@ -76,7 +76,7 @@ def test_latencies_become_microseconds() -> None:
 
 
 def test_the_second_responder_counts() -> None:
-    speakers, arps, ndps = ([Usage(rss, 9.0, 8.0, 0.008, 12.0)] * 5 for rss in (74.0, 13.0, 15.0))
+    speakers, arps, ndps = ([Usage(rss, 9.0, 8.0, 0.008, 12.0)] * 5 for rss in (74.0, 13.0, 17.0))
     found = speaker_rest.limits(2000, speakers, arps, ndps, Family.DUAL)
     assert [limit.kept for limit in found] == [True, True, False, False]
     row = speaker_rest.Row(2000, tuple(speakers), tuple(arps), found, Family.DUAL, tuple(ndps))
