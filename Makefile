@@ -145,6 +145,7 @@ test-claims: setup  ## 10,000 random schedules of faults against the claims, wit
 	VIPRING_SCHEDULES=$${VIPRING_SCHEDULES:-10000} $(BIN)/python -m pytest -s tests/simulation/announcer $(ARGS)
 
 bench: setup kube-programs kube-tools node-programs  ## every figure of the README and docs/figures/, as root (two hours; ARGS=--list)
+	@PYTHON=$(PYTHON) ./setup-tools.sh bench
 	$(BIN)/python -m bench $(ARGS)
 
 bench-failover: setup  ## every scenario on five nodes, against its promises (an hour; ARGS=--three, --quick)

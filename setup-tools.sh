@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Installs the system packages that the lab uses, or names them when it may not. Arguments: "test" for those that only tests
 # use too; "image" for what `make image` uses instead, and "base" for what makes a base image where no registry is reachable.
-# "venv" asks for Python's venv module alone; "nodes", "kernels" and "docs" for what `make test-nodes`, `make test-kernels` and `make docs` use.
+# "venv" asks for Python's venv module alone; "nodes", "kernels", "docs" and "bench" for what `make test-nodes`, `make test-kernels`,
+# `make docs` and `make bench` use.
 set -euo pipefail
 
 # command:package, or file:package
@@ -15,6 +16,7 @@ nodes) wanted="containerd:containerd runc:runc /usr/lib/cni/bridge:containernetw
 kernels) wanted="qemu-system-x86_64:qemu-system-x86 modprobe:kmod iptables-legacy:iptables ipset:ipset"
   wanted="$wanted /usr/share/keyrings/debian-archive-keyring.gpg:debian-archive-keyring" ;;
 docs) wanted="npm:npm" ;;
+bench) wanted="exabgp:exabgp" ;;
 venv) wanted="" ;;
 base) wanted="mmdebstrap:mmdebstrap" ;;
 *) wanted="$lab" ;;

@@ -71,6 +71,8 @@ class Facts(msgspec.Struct, frozen=True):
     commit: str
     kubernetes: str
     results: tuple[Result, ...]
+    replaced: tuple[str, ...] = ()
+    """In older files: the broken promises of runs that were played again, and are not in `results`."""
     repeated: tuple[int, ...] = ()
     """The places in `results` of runs that broke a promise and were played again. The later run is judged instead."""
 
@@ -110,6 +112,7 @@ class Suite:
             " ".join(commits),
             fresh.kubernetes,
             tuple(results),
+            before.replaced,
             (*before.repeated, *repeated),
         )
         self.directory.mkdir(exist_ok=True)

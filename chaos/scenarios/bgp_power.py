@@ -80,6 +80,7 @@ SCENARIOS = (
         summary=f"the same without BFD: the hold time of {HOLD_S} s has to end, which is 90 s where nothing is configured",
         routing=Routing(protected=False, hold_time_s=HOLD_S),
         promise={**ALWAYS, "outage_s": HOLD_S + 1.0},
+        typical={"outage_s": HOLD_S},
     ),
     replace(
         _OFF,
