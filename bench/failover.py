@@ -172,8 +172,9 @@ def main(argv: list[str] | None = None) -> int:
         parser.error(
             f"--three, --bgp and --ipv6 measure all: name single cases, on three nodes as SCENARIO:{FEWER_NODES}"
         )
+    known = dict.fromkeys((*CASES, *ROUTED, *IN_IPV6, *ON_THREE))
     for name in args.names:
-        if name not in (*CASES, *ROUTED, *IN_IPV6, *ON_THREE):
+        if name not in known:
             allowed = ", ".join((*CASES, *ROUTED, *IN_IPV6))
             parser.error(f"{name}: allowed are {allowed}, and others with :{FEWER_NODES}")
     failed: list[str] = []
@@ -185,9 +186,7 @@ def main(argv: list[str] | None = None) -> int:
         failed, left = measure_all(names, quick=args.quick, seed=args.seed, budget_s=60 * args.budget)
     measured = [name for name in names if name not in left and file_of(name, quick=args.quick).exists()]
     if args.render or not args.quick:
-        print(
-            "\n".join(page.figures(results(names or dict.fromkeys((*CASES, *ROUTED, *IN_IPV6, *ON_THREE)))))
-        )
+        print("\n".join(page.figures(results(names or known))))
     broken = [name for name in measured if found_of(name, quick=args.quick).kept is False]
     for what, cases in (("failed", failed), ("left out", left), ("not kept", broken)):
         if cases:

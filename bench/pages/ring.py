@@ -5,7 +5,10 @@ from collections.abc import Mapping
 from statistics import median
 from typing import Any, Final
 
+import msgspec
+
 from bench import facts
+from bench.fastlane import Facts
 from bench.pages import marks
 
 PAGE: Final = facts.ROOT / "docs" / "figures" / "ring.md"
@@ -16,17 +19,15 @@ Row = dict[str, Any]
 def fastlane() -> list[str]:
     """How soon all members know, with a column for each detector."""
     result = (facts.RESULTS / "fastlane.json").read_bytes()
-    found = json.loads(result)["rows"]
+    found = msgspec.json.decode(result, type=Facts).rows
     cells: dict[int, list[str]] = {}
     for row in found:
-        cells.setdefault(row["members"], []).append(
-            f"{median(row['seconds']):.2f} / {max(row['seconds']):.2f}"
-        )
-    head = ["members", *dict.fromkeys(row["detector"] for row in found)]
+        cells.setdefault(row.members, []).append(f"{median(row.seconds):.2f} / {max(row.seconds):.2f}")
+    head = ["members", *dict.fromkeys(row.detector for row in found)]
     return [
         *marks.table(head, ([str(members), *own] for members, own in cells.items())),
         "",
-        f"{marks.origin(result)}, {len(found[0]['seconds'])} runs each.",
+        f"{marks.origin(result)}, {len(found[0].seconds)} runs each.",
     ]
 
 

@@ -85,7 +85,7 @@ SCENARIOS = (
     replace(
         _OFF,
         name="bgp-reboot",
-        summary="behind FRR a node goes down without a word, its speaker first; another takes its next hop over",
+        summary="behind FRR a node reboots without a graceful shutdown, and its speaker dies first; another takes its next hop over",
         fault=_reboot,
         settings=RESTART,
         routing=Routing(hold_time_s=HOLD_S),

@@ -132,7 +132,7 @@ def _scenarios(router: RouterKind) -> Iterator[Scenario]:
     yield replace(
         routed,
         name="bgp-silent-router",
-        summary=f"the daemons of {router.upper()} stand still for longer than the hold time of {HOLD_S} s, and go on",
+        summary=f"the daemons of {router.upper()} hang for longer than the hold time of {HOLD_S} s, and resume",
         # An expired hold time is an error, after which BIRD refuses a node for a minute by default.
         routing=Routing(router=router, hold_time_s=HOLD_S, short_error_wait=router == "bird"),
         fault=_stand_still,

@@ -104,7 +104,7 @@ SCENARIOS = (
     ),
     Scenario(
         name="hang-random",
-        summary=f"speaker, responder or both of the owner stand still again and again for {RANDOM_FOR_S:g} s (by the seed)",
+        summary=f"the owner's speaker, responder or both stall at random times for {RANDOM_FOR_S:g} s",
         fault=_random,
         after=renew_speakers,
         detected_by=DETECTED_BY,
