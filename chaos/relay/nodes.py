@@ -93,16 +93,36 @@ async def _boot_without_pod_routes(site: Site) -> None:
 # -- a node's daemons restart -------------------------------------------------------------------------------
 
 
+class _Condition(msgspec.Struct, rename="camel"):
+    type: str
+    last_transition_time: str
+
+
+class _Conditions(msgspec.Struct):
+    conditions: list[_Condition]
+
+
+class _Backend(msgspec.Struct):
+    status: _Conditions
+
+
+async def _ready_since(site: Site, pod: str) -> str:
+    found = await site.lab.api.get(f"/api/v1/namespaces/default/pods/{pod}", _Backend)
+    return next(one.last_transition_time for one in found.status.conditions if one.type == "Ready")
+
+
 async def _restart(site: Site, *, daemon: str) -> None:
+    """Before Kubernetes 1.35, a restarted kubelet may report a Pod as not ready until it has probed it (KEP-4781)."""
+    before = {name: await _ready_since(site, name) for name in site.pods}
     for node in site.up:
         await site.lab.kill(node, daemon, signal.SIGTERM)
     # A kubelet starts a Pod only after it has dealt with those that it found running.
-    before = list(site.pods)
     await site.add_pods(site.up)
     await site.settled()
     for name in site.pods.keys() - before:
         await site.remove_pod(name, grace_s=600)
     await site.settled()
+    site.unready = {site.node_of(name) for name in before if await _ready_since(site, name) != before[name]}
 
 
 async def _restart_kube_proxy(site: Site) -> None:

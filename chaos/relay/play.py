@@ -15,12 +15,14 @@ import msgspec
 from chaos.instruments import running, traffic
 from chaos.instruments.traffic_figures import TrafficRecord
 from chaos.relay.cases import Case
-from chaos.relay.site import CLOSED, WITHIN_S, Site
+from chaos.relay.site import CLOSED, LOCAL, WITHIN_S, Site
 from chaos.relay.surveys import Survey
 from chaos.stage import until
 
 _BFD_BOUND_S: Final = 1.2
 """The router has removed a dead node from its ECMP paths after so long."""
+_UNREADY_S: Final = 2.0
+"""kube-proxy lacks a Pod that was wrongly reported as not ready for one period of its probe, and one of its own updates."""
 
 
 class Figures(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -34,7 +36,9 @@ class Figures(msgspec.Struct, frozen=True, omit_defaults=True):
     last_failure_s: float = 0.0
     """From the fault to the start of the last request or flow that failed."""
     doomed: int = 0
-    """Connections through a node that lost power, to its Pod, or to a Pod that has exited."""
+    """Connections through a node that lost power, to its Pod, or to a Pod that has exited.
+
+    Of requests: the failures that `Site.unready` accounts for."""
     needless: int = 0
     """Broken connections that were not doomed. Flows with more than one backend."""
     longest_wait_s: float = 0.0
@@ -64,6 +68,7 @@ class Result(msgspec.Struct, frozen=True):
 async def play(site: Site, case: Case) -> Result:
     """Run a case once. Raises ChaosError, LabError or ClusterError if it cannot be carried out."""
     began = time.monotonic()
+    site.unready.clear()
     async with case.setting(site), contextlib.AsyncExitStack() as stack:
         clients: dict[tuple[str, str], running.Traffic] = {}
 
@@ -118,12 +123,15 @@ def _count(
     match key[0]:
         case "requests":
             failed = record.failed(fault)
+            # kube-proxy may drop the endpoint before the address has moved, and the next owner's may be gone too.
+            unready = site.unready.issuperset([site.owner] if key[1] == LOCAL else site.up)
             return Figures(
                 *key,
                 total=sum(one.started >= fault for one in record.requests),
                 failed=len(failed),
                 errors=Counter(one.error for one in failed),
                 last_failure_s=max((one.started - fault for one in failed), default=0.0),
+                doomed=min(len(failed), round(_UNREADY_S * traffic.REQUESTS_PER_S)) if unready else 0,
             )
         case "connections" | "arrivals":
             spared = [
@@ -188,7 +196,7 @@ def broken_promises(case: Case, result: Result, *, recovery_s: float) -> list[st
             kept = one.failed == one.errors.get("ECONNRESET", 0) <= 2
         elif one.mode in {"requests", "flows"}:
             kept = not one.needless and (
-                one.last_failure_s <= recovery_s if result.power_lost else not one.failed
+                one.last_failure_s <= recovery_s if result.power_lost else one.failed == one.doomed
             )
         elif case.keeps_connections:
             hung = case.ends_in_resets and one.hung
@@ -207,7 +215,9 @@ def describe(figures: Figures) -> str:
         parts.append(f"{figures.reset} were reset and {figures.hung} hung")
     if figures.last_failure_s and figures.service != CLOSED:
         parts.append(f"the last after {figures.last_failure_s:.2f} s")
-    if figures.doomed and figures.service != CLOSED:
+    if figures.doomed and figures.mode == "requests":
+        parts.append(f"{figures.doomed} are put down to a kubelet that reported its Pod as not ready")
+    elif figures.doomed and figures.service != CLOSED:
         parts.append(f"{figures.doomed} depended on a node or Pod that is gone")
     if figures.mode == "flows":
         parts.append(f"{figures.needless} changed their backend")

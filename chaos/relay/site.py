@@ -110,6 +110,8 @@ class Site:
         """The node of each Pod that is not being deleted."""
         self.exited: set[str] = set()
         """The Pods that were deleted without a grace period."""
+        self.unready: set[str] = set()
+        """The nodes whose kubelet has reported a working Pod as not ready during the current case."""
         self._pod_nodes: dict[str, str] = {}
         # A failed SYN leaves a conntrack entry, so a port is used again as late as possible.
         self._port_blocks = itertools.cycle(range(2000, 45000, PORT_BLOCK))

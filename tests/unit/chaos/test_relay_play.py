@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from chaos.instruments.traffic_figures import Connection, TrafficRecord
-from chaos.relay import cases, spread
+from chaos.instruments.traffic_figures import Connection, Request, TrafficRecord
+from chaos.relay import cases, nodes, spread
 from chaos.relay.play import Result, _count, broken_promises
-from chaos.relay.site import CLUSTER
+from chaos.relay.site import CLUSTER, LOCAL
 
 CASES = cases.CASES | spread.CASES
 
@@ -36,3 +36,23 @@ def test_no_connection_may_hang_after_the_owners_death(name):
 def test_other_hangs_are_counted_without_a_promise():
     figures, broken = played("other-dies", ("alive", "dead", "timeout"))
     assert (figures.reset, figures.hung, broken) == (0, 1, [])
+
+
+@pytest.mark.parametrize(
+    ("service", "unready", "failed", "kept"),
+    [
+        (LOCAL, {"owner"}, 43, True),
+        (LOCAL, {"owner"}, 101, False),
+        (LOCAL, {"other"}, 1, False),
+        (CLUSTER, {"owner"}, 1, False),
+        (CLUSTER, {"owner", "other"}, 43, True),
+        (CLUSTER, set(), 0, True),
+    ],
+)
+def test_requests_may_fail_only_where_a_kubelet_has_withdrawn_their_pods(service, unready, failed, kept):
+    site = SimpleNamespace(unready=unready, owner="owner", up=["owner", "other"])
+    requests = [Request(number, number / 50, 0, "", "timeout" * (number < failed)) for number in range(200)]
+    figures = _count(site, ("requests", service), TrafficRecord(requests=requests), 0.0, ())
+    result = Result("restart-kubelet", "", 0.0, 0.0, False, (figures,))
+    assert figures.failed == failed
+    assert (not broken_promises(nodes.CASES[result.case], result, recovery_s=1.0)) == kept
