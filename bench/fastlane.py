@@ -1,7 +1,7 @@
 """How long it takes until all members know of a death, by the size of the ring, in virtual time.
 
 `python -m bench.fastlane [--runs N] [--json FILE]`, about a minute. The simulated network has 0.1 % loss and 1 ms of latency,
-and a datagram costs 150 us of CPU time. Exits with 1 if a median exceeds its limit, or a live member is declared dead.
+and a datagram costs 150 us of CPU time. Exits with 1 if a median or a single run exceeds its limit, or a live member is declared dead.
 """
 
 import argparse
@@ -36,6 +36,8 @@ DETECTORS: Final = {
     "no ARP or NDP probes": Detector(FastLaneConfig(), wire=False, limit_s=1.2),
     "memberlist's rules alone": Detector(None, wire=False, limit_s=16.0),
 }
+_SINGLE_RUN: Final = 1.5
+"""One run may take so many times the limit of the median."""
 MEMBERS: Final = (2, 3, 10, 50, 200)
 _PLAN: Final = Plan(
     network=Network(latency=Latency(least_s=0.0008, spread_s=0.0004), loss=0.001), faults=(Crash(),)
@@ -87,6 +89,7 @@ def main(argv: list[str] | None = None) -> int:
             code |= failures(
                 [
                     Limit(what, median(row.seconds), detector.limit_s, "s"),
+                    Limit(f"{what}, slowest", max(row.seconds), _SINGLE_RUN * detector.limit_s, "s"),
                     Limit(what, row.faults, 0, "faults"),
                 ]
             )

@@ -71,8 +71,6 @@ class Facts(msgspec.Struct, frozen=True):
     commit: str
     kubernetes: str
     results: tuple[Result, ...]
-    replaced: tuple[str, ...] = ()
-    """In older files: the broken promises of runs that were played again, and are not in `results`."""
     repeated: tuple[int, ...] = ()
     """The places in `results` of runs that broke a promise and were played again. The later run is judged instead."""
 
@@ -108,13 +106,7 @@ class Suite:
     ) -> None:
         """Write the facts of a series, with the commits of both `before` and `fresh`."""
         commits = dict.fromkeys([*before.commit.split(), fresh.commit])
-        after = Facts(
-            " ".join(commits),
-            fresh.kubernetes,
-            tuple(results),
-            before.replaced,
-            (*before.repeated, *repeated),
-        )
+        after = Facts(" ".join(commits), fresh.kubernetes, tuple(results), (*before.repeated, *repeated))
         self.directory.mkdir(exist_ok=True)
         self._file_of(name).write_bytes(msgspec.json.encode(after) + b"\n")
 

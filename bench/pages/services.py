@@ -152,9 +152,6 @@ def record(suite: series.Suite, found: Found) -> list[str]:
         "These runs broke a promise, and were played again. The tables have both runs:": suite.failures(
             found, repeated=True
         ),
-        "These runs were played again, and are not in the tables:": [
-            f"{name}, {line}" for name, facts in found.items() for line in facts.replaced
-        ],
         "Limits exceeded:": suite.failures(found) + suite.broken_across_runs(found),
     }
     lines = [

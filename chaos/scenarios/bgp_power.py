@@ -72,7 +72,8 @@ SCENARIOS = (
         summary="behind FRR a node loses power; BFD (300 ms x 3) notices, and next hops are the nodes' own addresses",
         routing=Routing(protected=False, bfd=True, hold_time_s=HOLD_S),
         promise={**ALWAYS, "outage_s": 1.2},
-        typical={"outage_s": 1.0},
+        # Up to 0.9 s for BFD, 0.08 s between two datagrams of a flow, and about 0.1 s for FRR to change the route.
+        typical={"outage_s": 1.1},
     ),
     replace(
         _OFF,
