@@ -14,6 +14,7 @@ from typing import Final
 
 import anyio
 import msgspec
+from anyio.abc import TaskStatus
 
 from chaos import install, released
 from chaos.errors import ChaosError
@@ -25,7 +26,7 @@ from chaos.relay.site import CLUSTER, LOCAL, WITHIN_S, Site
 from chaos.relay.surveys import Diagnosis, Wait
 from chaos.scenarios.acts.pods import roll, speakers_rolled
 from chaos.stage import until
-from cluster.objects import Node, Pod
+from cluster.objects import EndpointSlice, Node, Pod
 
 ROUTES_AFTER_S: Final = 25.0
 ADDRESS_WITHIN_S: Final = 30.0
@@ -34,6 +35,7 @@ _KUBE_PROXY: Final = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy
 _NAMESPACE: Final = f"namespaces/{install.NAMESPACE}"
 _POOLS: Final = f"/apis/metallb.io/v1beta1/{_NAMESPACE}/ipaddresspools"
 _SERVICES: Final = "/api/v1/namespaces/default/services"
+_SLICES: Final = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 
 _numbers: Final = itertools.count()
 
@@ -93,36 +95,42 @@ async def _boot_without_pod_routes(site: Site) -> None:
 # -- a node's daemons restart -------------------------------------------------------------------------------
 
 
-class _Condition(msgspec.Struct, rename="camel"):
-    type: str
-    last_transition_time: str
+class _SliceEvent(msgspec.Struct):
+    object: EndpointSlice
 
 
-class _Conditions(msgspec.Struct):
-    conditions: list[_Condition]
-
-
-class _Backend(msgspec.Struct):
-    status: _Conditions
-
-
-async def _ready_since(site: Site, pod: str) -> str:
-    found = await site.lab.api.get(f"/api/v1/namespaces/default/pods/{pod}", _Backend)
-    return next(one.last_transition_time for one in found.status.conditions if one.type == "Ready")
+async def _note_unready(site: Site, *, task_status: TaskStatus[None]) -> None:
+    """Add the nodes to `site.unready` on which an endpoint that exists now stops being ready. A poll could miss it."""
+    api, selector = site.lab.api, f"kubernetes.io/service-name={LOCAL}"
+    slices, version = await api.list(_SLICES, EndpointSlice, label_selector=selector)
+    known = [one.addresses for piece in slices for one in piece.endpoints or ()]
+    async with api.watch(_SLICES, {"labelSelector": selector, "resourceVersion": version}) as chunks:
+        task_status.started()
+        rest = b""
+        async for chunk in chunks:
+            lines, _, rest = (rest + chunk).rpartition(b"\n")
+            for event in msgspec.json.Decoder(_SliceEvent).decode_lines(lines):
+                site.unready.update(
+                    one.node_name or ""
+                    for one in event.object.endpoints or ()
+                    if one.addresses in known and one.conditions.ready is False
+                )
 
 
 async def _restart(site: Site, *, daemon: str) -> None:
     """Before Kubernetes 1.35, a restarted kubelet may report a Pod as not ready until it has probed it (KEP-4781)."""
-    before = {name: await _ready_since(site, name) for name in site.pods}
-    for node in site.up:
-        await site.lab.kill(node, daemon, signal.SIGTERM)
-    # A kubelet starts a Pod only after it has dealt with those that it found running.
-    await site.add_pods(site.up)
-    await site.settled()
+    before = list(site.pods)
+    async with anyio.create_task_group() as tasks:
+        await tasks.start(_note_unready, site)
+        for node in site.up:
+            await site.lab.kill(node, daemon, signal.SIGTERM)
+        # A kubelet starts a Pod only after it has dealt with those that it found running.
+        await site.add_pods(site.up)
+        await site.settled()
+        tasks.cancel_scope.cancel()
     for name in site.pods.keys() - before:
         await site.remove_pod(name, grace_s=600)
     await site.settled()
-    site.unready = {site.node_of(name) for name in before if await _ready_since(site, name) != before[name]}
 
 
 async def _restart_kube_proxy(site: Site) -> None:
