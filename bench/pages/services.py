@@ -41,7 +41,7 @@ def _seconds(times: list[float]) -> str:
 
 
 def fates(seen: Sequence[Figures]) -> str:
-    """How many connections broke, and how. It says how only if every run has counted that."""
+    """How many failed, and for connections how."""
     failed = sum(one.failed for one in seen)
     words = f"{failed} of {sum(one.total for one in seen)}"
     if not failed or any(one.failed and one.hung is None for one in seen):

@@ -43,7 +43,7 @@ class Figures(msgspec.Struct, frozen=True, omit_defaults=True):
     """Broken connections that were not doomed. Flows with more than one backend."""
     longest_wait_s: float = 0.0
     hung: int | None = None
-    """The failed connections or transfers that got no reset either. None for other modes, and in results that predate the count."""
+    """The failed connections or transfers that got no reset either. None for other modes."""
 
     @property
     def reset(self) -> int | None:

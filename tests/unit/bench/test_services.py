@@ -163,7 +163,7 @@ def test_hung_and_reset_connections_are_shown_apart():
     assert page.headline(counted)[3].endswith("| connections that hang, of 100 | 4 | not measured |")
 
 
-def test_a_result_that_predates_the_count_shows_no_zero():
+def test_a_result_without_a_count_of_hangs_shows_no_zero():
     old = msgspec.json.decode(
         b'{"mode":"connections","service":"cluster","total":100,"failed":9}', type=Figures
     )
