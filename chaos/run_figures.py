@@ -45,7 +45,7 @@ class Evidence:
     right: Mapping[str, str] = field(default_factory=dict)
     """The same once all is at rest after the fault."""
     stalls: Sequence[float] = ()
-    """When a victim began to stand still, each time."""
+    """When a victim began to stall, each time."""
     ended: Mapping[str, float] = field(default_factory=dict)
     """When another node was restarted or switched off: from then on its addresses move on purpose."""
     ways: Mapping[int, str] = field(default_factory=dict)
@@ -66,9 +66,9 @@ TOO_BUSY = "the machine was too busy"
 """How the reason of such a failure begins (`too_busy`)."""
 
 BLIND_S = 0.5
-"""A client or an observer that stood still for so long at a stretch may have slept through a whole takeover, or two owners."""
+"""A client or an observer that stalled for so long at a stretch may have slept through a whole takeover, or two owners."""
 STARVED_S = 1.0
-"""Where the client stood still for so long altogether while a takeover may come, times that were too long say nothing."""
+"""Where the client stalled for so long altogether while a takeover may come, times that were too long say nothing."""
 TAKEOVER_S = 10.0
 """Seconds after a fault, or another event, within which a takeover may come."""
 
@@ -204,7 +204,7 @@ def _moments(evidence: Evidence) -> list[float]:
 
 
 def _blind(evidence: Evidence) -> str | None:
-    """Whether client or observer stood still when addresses may have moved, in words; None when neither did."""
+    """Whether client or observer stalled when addresses may have moved, in words; None when neither did."""
     for at in _moments(evidence):
         until = at + TAKEOVER_S
         pauses = {
@@ -213,7 +213,7 @@ def _blind(evidence: Evidence) -> str | None:
         }
         for who, seconds in pauses.items():
             if seconds > BLIND_S:
-                return f"{TOO_BUSY}: the {who} stood still for {seconds:.2f} s"
+                return f"{TOO_BUSY}: the {who} stalled for {seconds:.2f} s"
     return None
 
 

@@ -79,7 +79,7 @@ class Scene:
     variant: str = ""
     """Which of its forms this run of the scenario had."""
     stalls: list[float] = field(default_factory=list)
-    """When a part of a victim's speaker began to stand still, each time, monotonic seconds."""
+    """When a part of a victim's speaker began to stall, each time, monotonic seconds."""
     programs: dict[str, Process] = field(default_factory=dict)
     """What the scenario has running in the lab, by name."""
     ended: dict[str, float] = field(default_factory=dict)

@@ -40,7 +40,7 @@ _MAX_ERROR_BYTES = 64 * 2**10
 
 
 def _keepalive_options(dead_peer_s: int) -> list[tuple[int, int, int]]:
-    """Make the kernel notice a peer that vanished without a word, on idle watches too."""
+    """Make the kernel notice a peer that vanished silently, on idle watches too."""
     options = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1), (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)]
     for name, value in (
         ("TCP_KEEPIDLE", max(1, dead_peer_s // 2)),
@@ -66,7 +66,7 @@ class ApiClient:
     After a 429 requests of this client wait for their turn (`pace.py`).
     `namespace` is the process's own namespace, `server` the base URL, `shown` the same for messages, without a
     password. A connection whose other end vanished
-    without a word, as when its machine lost power, is given up after about `dead_peer_s` seconds.
+    silently, as when its machine lost power, is given up after about `dead_peer_s` seconds.
     """
 
     def __init__(

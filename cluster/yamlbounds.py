@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 import yaml
 
 MAX_DEPTH: Final = 500
-"""Levels of a document. The parser in C recurses for each, and beyond some 20,000 the process ends without a word."""
+"""Levels of a document. The parser in C recurses for each, and beyond some 20,000 the process crashes."""
 MAX_ALIASED_VALUES: Final = 200_000
 """Keys, scalars, lists and mappings that all aliases of a text may stand for. Its documents count together."""
 MAX_ALIASED_CHARACTERS: Final = 4_000_000
@@ -20,7 +20,7 @@ MAX_ALIASED_CHARACTERS: Final = 4_000_000
 
 
 class BoundError(yaml.MarkedYAMLError):
-    """The text is beyond a bound. `problem` says which, without a word of the text."""
+    """The text is beyond a bound. `problem` says which, without quoting the text."""
 
     def __init__(self, event: yaml.Event | yaml.Node, problem: str) -> None:
         line = event.start_mark.line if event.start_mark else 0

@@ -148,7 +148,7 @@ class Session:
         self.last_error = ""
         """Why the last session or attempt ended."""
         self._verdict = ""
-        """Why one side ended the last session by a NOTIFICATION: routers often close the next connections without a word."""
+        """Why one side ended the last session by a NOTIFICATION: routers often close the next connections without one."""
         self._rng = rng
         self._restarted = restarted
         self.sent: Final[Counter[Kind]] = Counter()

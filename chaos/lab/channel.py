@@ -21,7 +21,7 @@ Op = Literal["power_off", "power_on", "kill", "kill_children", "throttle", "disc
 
 class Request(msgspec.Struct, frozen=True, omit_defaults=True):
     """Do something: `what` is a container name or a network, `signal` a signal number. A container is throttled for
-    `seconds`, in which it stands still for `stop_s` and runs for `run_s` in turn."""
+    `seconds`, in which it stalls for `stop_s` and runs for `run_s` in turn."""
 
     id: int
     op: Op

@@ -333,7 +333,7 @@ class Lab:
     async def throttle(
         self, node: str, what: str, seconds: float, *, stop_s: float = 0.09, run_s: float = 0.01
     ) -> float:
-        """Let all processes of the container named `what` on a node stand still for `stop_s` and run for `run_s` in turn.
+        """Stop all processes of the container named `what` on a node for `stop_s` and run them for `run_s` in turn.
 
         Returns after `seconds`: when it began, in monotonic seconds.
         """

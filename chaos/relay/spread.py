@@ -105,7 +105,7 @@ async def _roll_pods(site: Site) -> None:
 
 @contextlib.asynccontextmanager
 async def _kube_proxy_late(site: Site, nodes: Sequence[str]) -> AsyncIterator[None]:
-    """It stands still on these nodes until _LATE_S after the block."""
+    """It is stopped on these nodes until _LATE_S after the block."""
     for node in nodes:
         await site.lab.kill(node, KUBE_PROXY, signal.SIGSTOP)
     yield

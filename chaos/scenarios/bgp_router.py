@@ -1,4 +1,4 @@
-"""A BGP router restarts, resets its sessions, stands still, or is told of hundreds of Services at once."""
+"""A BGP router restarts, resets its sessions, stalls, or is told of hundreds of Services at once."""
 
 from __future__ import annotations
 

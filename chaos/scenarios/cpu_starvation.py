@@ -1,4 +1,4 @@
-"""The owner's speaker and responder hardly get any CPU: they stand still for 90 of every 100 ms."""
+"""The owner's speaker and responder hardly get any CPU: they stall for 90 of every 100 ms."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ async def _fault(stage: Stage, node: str) -> float:
     return began
 
 
-# Nothing is promised of writes: a responder whose turn comes late has stood still for more than 0.25 s, asks and announces again,
+# Nothing is promised of writes: a responder whose turn comes late has stalled for more than 0.25 s, asks and announces again,
 # and its speaker says so in an Event.
 SCENARIO = Scenario(
     name="cpu-starvation",

@@ -1,4 +1,4 @@
-"""The owner's speaker, its responder, or both stand still for some time and go on as if nothing had been."""
+"""The owner's speaker, its responder, or both stall for some time and go on as if nothing had been."""
 
 from __future__ import annotations
 
@@ -32,9 +32,9 @@ async def _signal(stage: Stage, node: str, part: Part, number: signal.Signals) -
 
 
 async def stall(stage: Stage, node: str, parts: Collection[Part], seconds: float) -> float:
-    """Let parts of a node's speaker stand still; when that began. It may end of it, and be started again.
+    """Stop parts of a node's speaker, and return when that began. The speaker may exit as a result, and be restarted.
 
-    None of them stands still afterwards, also where another of them could not be stopped (LabError).
+    None of them is stopped afterwards, also where another of them could not be stopped (LabError).
     """
     try:
         times = [await _signal(stage, node, part, signal.SIGSTOP) for part in parts]

@@ -40,7 +40,7 @@ _NOT_CLEARED: Final = "signatures are in the packet itself by NDP, where no swit
 
 
 async def _use_address(stage: Stage, node: str) -> float:
-    """Another machine has the client's address, without a word, and is gone again after `lasts_s`."""
+    """Another machine has the client's address, without announcing it, and is gone again after `lasts_s`."""
     scene = stage.scene
 
     def announced(after: float) -> int:

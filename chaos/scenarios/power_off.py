@@ -18,7 +18,7 @@ _REMOVED_WITHIN_S = 90.0
 _BACK_S = 1.5
 """By then every address has to be answered for, however many died or had to move."""
 _ASKED = 3
-"""How often Linux asks before it gives up (arp(7), mcast_solicit): who stood still answers no question that waited meanwhile."""
+"""How often Linux asks before it gives up (arp(7), mcast_solicit): a stalled responder answers no request that was queued meanwhile."""
 _PACE = 200
 
 

@@ -69,7 +69,7 @@ _BARE: Final = {
 
 
 def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int | None, str]:
-    """The line of a mistake, from 1, where it is known, and what is wrong, without a word of the text itself."""
+    """The line of a mistake, from 1, where it is known, and what is wrong, without quoting the text."""
     if isinstance(error, yaml.reader.ReaderError):
         line = _NO_TEXT.split(text, maxsplit=1)[0].count("\n") + 1
         return line, "is not YAML: holds a control character, or one that is no character at all"

@@ -70,7 +70,7 @@ class Host:
         self.plain = False
         """Whether a member of memberlist runs here, without our meta and fast lane."""
         self.silent_until = 0.0
-        """Until when the process that answers on the wire stands still."""
+        """Until when the process that answers on the wire stalls."""
         self.moved = False
         """Whether it was last started at another address than before."""
         self.changed_at = now

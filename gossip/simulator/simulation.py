@@ -262,7 +262,7 @@ class Simulation:
 
     def stall(self, name: str, seconds: float, *, whole: bool = False) -> None:
         """Keep a process from doing anything: what arrives waits in its sockets, then comes before any timer. With
-        `whole` the process that answers on the wire stands still too."""
+        `whole` the process that answers on the wire stalls too."""
         host = self._hosts[name]
         if whole:
             host.silent_until = max(host.silent_until, self.now + seconds)

@@ -11,7 +11,7 @@ from gossip.wire.address import Endpoint
 from gossip.wire.keyring import Keyring
 
 _UNHEARD: Final = 3
-"""Pings in a row without a word from the peer, after which all that it gets goes in every size of key."""
+"""Pings in a row without an answer from the peer, after which all that it gets goes in every size of key."""
 
 
 class _Peer:

@@ -76,7 +76,7 @@ class Peer:
         self.deaths: list[tuple[str, float]] = []
         """Whom it took for dead, or gone, and when (epoch seconds)."""
         self.responder: int | None = None
-        """The process that answers on the wire and stands still with the machine."""
+        """The process that answers on the wire and stalls with the machine."""
         self.complaints: list[str] = []
         self.answers: list[dict[str, object]] = []
         self.running = False

@@ -1,5 +1,5 @@
 """Mixed rings that lose packets and stall: nobody ever takes a member for dead which answers, but for what ours say among
-each other of a machine that stands still, which never gets to the others."""
+each other of a machine that stalls, which never gets to the others."""
 
 import json
 import os
@@ -27,7 +27,7 @@ JUST_AFTER_S = 0.5
 """After a machine's stall a verdict of ours on it may still come."""
 CALM_AGAIN_S = 1.5
 RINGS = (Kind("0.1.7"), Kind("0.5.1"), Kind("0.7.0"), Kind(None))
-VERDICTS = "verdicts of ours on machines that stood still"
+VERDICTS = "verdicts of ours on machines that stalled"
 
 pytestmark = [
     pytest.mark.interop,
@@ -39,14 +39,14 @@ pytestmark = [
 
 @dataclass
 class Stalls:
-    """What stood still: how often, and which machines when (epoch seconds)."""
+    """What stalled: how often, and which machines when (epoch seconds)."""
 
     rng: random.Random
     count: int = 0
     machines: list[tuple[str, float, float]] = field(default_factory=list)
 
     async def stall(self, peer: Peer, seconds: float, *, machine: bool) -> None:
-        """Let a member stand still, with its machine or by itself."""
+        """Stall a member, with its machine or by itself."""
         begin = time.time()
         await peer.stall(seconds, machine=machine)
         self.count += 1
@@ -54,7 +54,7 @@ class Stalls:
             self.machines.append((peer.name, begin, time.time() + JUST_AFTER_S))
 
     def explain(self, name: str, at: float) -> bool:
-        """Whether a member's machine stood still at that time."""
+        """Whether a member's machine stalled at that time."""
         return any(name == stalled and begin <= at <= end for stalled, begin, end in self.machines)
 
 
@@ -104,7 +104,7 @@ async def suffer(ring: Scenario, rng: random.Random) -> Counter[str]:
 
 
 async def be_judged(ring: Scenario, rng: random.Random) -> Counter[str]:
-    """The machine of each of ours stands still once, in a ring that has not learnt yet to be patient with it."""
+    """The machine of each of ours stalls once, in a ring that has not learnt yet to be patient with it."""
     await ring.assemble()
     stalls = Stalls(rng)
     for peer in ring.peers:

@@ -36,7 +36,7 @@ async def ask(address: str, witnesses: Iterable[str]) -> tuple[WireAnswer, bool]
                 with contextlib.suppress(OSError):
                     asker.sendto(nonce, (host, PORT))
             await anyio.sleep(APART_S)
-        # All at the end: what came while this process stood still is in the socket as well.
+        # All at the end: what came while this process stalled is in the socket as well.
         with contextlib.suppress(BlockingIOError):
             while True:
                 data, source = asker.recvfrom(64)

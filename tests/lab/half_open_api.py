@@ -1,4 +1,4 @@
-"""Run in a network namespace of its own: a watch whose server vanishes without a word, then comes back.
+"""Run in a network namespace of its own: a watch whose server vanishes silently, then comes back.
 
 Prints one JSON object: error, recovered.
 """

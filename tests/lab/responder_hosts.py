@@ -283,7 +283,7 @@ def parent_killed(stack: contextlib.ExitStack) -> dict[str, object]:
 
 
 def parent_stopped(stack: contextlib.ExitStack) -> dict[str, object]:
-    """A speaker that stands still: silence after the lease; on its return the table stays empty until asked anew."""
+    """A speaker that stalls: silence after the lease; on its return the table stays empty until asked anew."""
     client = Client(stack)
     speaker = Speaker(stack)
     speaker.start(VIP)
@@ -312,7 +312,7 @@ def parent_stopped(stack: contextlib.ExitStack) -> dict[str, object]:
 
 
 def responder_stopped(stack: contextlib.ExitStack) -> dict[str, object]:
-    """A responder that stands still for less than the lease: what queued up meanwhile is dropped, not answered late."""
+    """A responder that stalls for less than the lease: what queued up meanwhile is dropped, not answered late."""
     client = Client(stack)
     speaker = Speaker(stack)
     speaker.start(VIP)
@@ -428,7 +428,7 @@ CHANGES = {
 
 
 def lost_notices(stack: contextlib.ExitStack) -> dict[str, object]:
-    """More changes than its netlink socket holds while it stands still: it lists everything again."""
+    """More changes than its netlink socket holds while it stalls: it lists everything again."""
     Client(stack)
     speaker = Speaker(stack)
     speaker.start(VIP)
@@ -446,7 +446,7 @@ def lost_notices(stack: contextlib.ExitStack) -> dict[str, object]:
 
 
 def replaced(stack: contextlib.ExitStack) -> dict[str, object]:
-    """An interface that goes and comes again with its index and MAC while the process stands still has a socket afterwards."""
+    """An interface that goes and comes again with its index and MAC while the process stalls has a socket afterwards."""
     Client(stack)
 
     def add() -> None:

@@ -178,7 +178,7 @@ class World:
         ips = [entry.ip for entry in wanted[1]]
         for ip in shown(each):
             lost = ip not in ips and self.allows(ip) and not self.edited
-            assert not lost or (key, ip) in given_up, f"{key} loses {ip} without a word"
+            assert not lost or (key, ip) in given_up, f"{key} silently loses {ip}"
         if shown(each) != ips:
             self.put(with_ingress(each, ips))
         self.core.written(*wanted)

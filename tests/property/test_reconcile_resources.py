@@ -152,7 +152,7 @@ class World:
         self.put(patched(before, ingress, annotations))
         self.core.written(seen, ingress, annotations, self.objects[key])
         for ip in set(shown(before)) - set(shown(self.objects[key])):
-            assert (key, ip) in told, f"{key} loses {ip} without a word"
+            assert (key, ip) in told, f"{key} silently loses {ip}"
         for one, other in combinations(self.objects.values(), 2):
             assert set(shown(one)).isdisjoint(shown(other)) or may_share(one, other)
 

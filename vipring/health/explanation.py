@@ -89,7 +89,7 @@ def _announcement(known: Announcement) -> str:
     sentences = {
         "otherOwner": f"its own speaker takes {known.other or 'nobody'} for the owner",
         "ipv6NotAnnounced": "its speaker is of a version that announces no IPv6 addresses",
-        "leaseExpired": "its speaker stood still, and the responder fell silent",
+        "leaseExpired": "its speaker stalled, and the responder fell silent",
         "noInterface": "it has no interface to announce on",
         "notYet": "not yet",
     }
@@ -99,7 +99,7 @@ def _announcement(known: Announcement) -> str:
 
 
 _WHY_ASKED: Final = {
-    "fenced": "this node stood still, and another may have it by now",
+    "fenced": "this node stalled, and another may have it by now",
     "holderSilent": "the member that held it does not answer for it any more",
     "linkNotProven": "nobody at all answers on its segment; is the link of this node cut?",
     "linkDown": "the link to the segment of this address is down on this node, or is not among the `interfaces` of its L2Advertisement",

@@ -96,7 +96,7 @@ def extended(run: Run, page: JournalPage, sent: float, received: float) -> Run:
     earliest = max(run.earliest - slack, sent - page.now)
     latest = min(run.latest + slack, received - page.now)
     if earliest > latest:
-        # One of the clocks stood still, as on a laptop that was asleep.
+        # One of the clocks stopped, as on a laptop that was asleep.
         earliest, latest = sent - page.now, received - page.now
     return replace(
         run,

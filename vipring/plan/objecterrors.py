@@ -20,12 +20,12 @@ _GROUPS: Final = {
 }
 """The kinds that are read, and their apiVersion. Other programs have kinds of these names too."""
 _CONFIG_MAP: Final = frozenset({"apiVersion", "kind", "metadata", "data", "binaryData", "immutable"})
-"""The fields of a ConfigMap. kubectl refuses others; where it was told not to, the API server drops them without a word."""
+"""The fields of a ConfigMap. kubectl refuses others; where it was told not to, the API server silently drops them."""
 _CHOICES: Final = {
     "type": ("ClusterIP", "NodePort", "LoadBalancer", "ExternalName"),
     "externalTrafficPolicy": ("Cluster", "Local"),
 }
-"""Fields of a Service's spec that the API server refuses in any other spelling, and that would change a plan without a word."""
+"""Fields of a Service's spec that the API server refuses in any other spelling, and that would silently change a plan."""
 
 
 def is_read(kind: str, tree: Tree) -> bool:
@@ -86,7 +86,7 @@ def _beside_data(tree: Tree) -> str | None:
 
 
 def _no_text(tree: Tree) -> str | None:
-    """Which label, annotation or text of a ConfigMap is something else; YAML makes it so without a word."""
+    """Which label, annotation or text of a ConfigMap is something else; YAML converts it silently."""
     meta = part(tree, "metadata")
     for path, texts in (
         ("metadata.labels", part(meta, "labels")),

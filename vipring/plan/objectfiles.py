@@ -237,7 +237,7 @@ class _Block(str):
 
 
 class _Loader(FileLoader):
-    """Keeps the place of a block, and that of the first key that a document has twice: PyYAML takes the last one without a word."""
+    """Keeps the place of a block, and that of the first key that a document has twice: PyYAML silently takes the last one."""
 
     def __init__(self, text: str) -> None:
         super().__init__(text)

@@ -1,4 +1,4 @@
-"""The networks of a lab: bridges, ports, addresses, and the filter that makes a link go dead without a word.
+"""The networks of a lab: bridges, ports, addresses, and the filter that makes a link fail silently.
 
 The functions return scripts for ip and nft; the engine runs them in the lab's own network namespace (the switch). Where a
 plan has `ipv6`, each interface and each route has its IPv6 twin.

@@ -121,7 +121,7 @@ class NodeProcess:
         return await self._peer.ask(op, what=name, signal=number)
 
     async def throttle_container(self, request: Request) -> Reply:
-        """Have the agent let a container stand still again and again."""
+        """Have the agent stop a container repeatedly."""
         if self._peer is None:
             raise LabError("is off")
         return await self._peer.ask(

@@ -83,7 +83,7 @@ class ContainerRun:
         return at
 
     async def throttle(self, seconds: float, *, stop_s: float, run_s: float) -> float:
-        """Let every process of it stand still for `stop_s` and run for `run_s` in turn, as one without a share of the CPU;
+        """Stop its processes for `stop_s` and run them for `run_s` in turn, as one without a share of the CPU;
         when that began, in monotonic seconds."""
         return await starve(
             [self.pid, *children(self.pid)], seconds, stop_s=stop_s, run_s=run_s, ended=lambda: self.ended
@@ -93,7 +93,7 @@ class ContainerRun:
 async def starve(
     processes: Collection[int], seconds: float, *, stop_s: float, run_s: float, ended: Callable[[], bool]
 ) -> float:
-    """Let processes stand still for `stop_s` and run for `run_s` in turn, until `seconds` are over or they have `ended`;
+    """Stop processes for `stop_s` and run them for `run_s` in turn, until `seconds` are over or they have `ended`;
     when that began, in monotonic seconds. They run at the end, however it comes."""
     begun = time.monotonic()
     try:

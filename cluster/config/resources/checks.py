@@ -38,7 +38,7 @@ def spec_of(resource: Resource, model: type[T]) -> T:
 
 
 def check_nulls(spec: object, model: object) -> None:
-    """Refuse an unknown field without a value. `{password:x}` is one, and client-side apply would drop it without a word."""
+    """Refuse an unknown field without a value. `{password:x}` is one, and client-side apply would silently drop it."""
 
     def walk(value: object, known: inspect.Type, path: str) -> None:
         match known, value:

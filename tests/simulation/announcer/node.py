@@ -125,7 +125,7 @@ class Plain:
 
 
 class Node:
-    """One node: a core, and the speaker's half reduced to its view of the ring. `stalled`: the whole process stands still;
+    """One node: a core, and the speaker's half reduced to its view of the ring. `stalled`: the whole process stalls;
     `hung`: only the deciding half does. `released`: its speaker knows of no segments, as those of the first release."""
 
     def __init__(self, segment: Segment, number: int, *, released: bool = False) -> None:
@@ -206,7 +206,7 @@ class Node:
             self.segment.at(RENEW_S, partial(self._renew, life))
 
     def think(self, thought: Callable[[], None]) -> None:
-        """Something reaches the deciding half, which may stand still."""
+        """Something reaches the deciding half, which may stall."""
         if self.hung or self.stalled:
             self.waiting.append(thought)
         elif self.up:
@@ -384,7 +384,7 @@ class Node:
         self._sleep_until(self.core.next_deadline())
 
     def _sleep_until(self, deadline: float | None) -> None:
-        """Until something is due, or the process has to look whether it stood still."""
+        """Until something is due, or the process has to look whether it stalled."""
         look_at = self.now + TICK_S
         due_at = max(look_at if deadline is None else min(deadline, look_at), self.now + WAKE_S)
         if self.wake_at is None or due_at < self.wake_at or self.wake_at <= self.now:

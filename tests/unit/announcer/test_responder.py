@@ -157,7 +157,7 @@ def test_expired_lease_is_not_renewed_only_filled_anew() -> None:
 
 
 def test_renewal_sent_after_the_end_does_not_save_the_lease() -> None:
-    """The whole machine stood still: the speaker wakes first and renews before the responder looks at the clock."""
+    """The whole machine stalled: the speaker wakes first and renews before the responder looks at the clock."""
     bench = Bench(VIP)
     bench.now += 10.0
     bench.core.observe(bench.now)

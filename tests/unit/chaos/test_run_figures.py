@@ -138,7 +138,7 @@ def test_a_client_that_stood_still_after_the_fault_is_a_failed_run(
     awake = probe(silent_from=0, silent_until=0)
     short = tuple(probe_figures.Late(FAULT + 1 + number, 0.04) for number in range(9))
     run = power_off(probe=dataclasses.replace(awake, late=(*short, probe_figures.Late(at, seconds))))
-    assert run.failure == ("the machine was too busy: the client stood still for 0.60 s" if failed else None)
+    assert run.failure == ("the machine was too busy: the client stalled for 0.60 s" if failed else None)
 
 
 def test_many_short_times_in_which_the_client_did_not_run_hide_nothing_but_are_counted() -> None:
@@ -162,9 +162,7 @@ def test_an_observer_that_stood_still_when_addresses_may_have_moved_is_a_failed_
         observer=dataclasses.replace(whole, questions=asked),
         ended=ended,
     )
-    assert run.failure == (
-        "the machine was too busy: the observer stood still for 0.60 s" if failed else None
-    )
+    assert run.failure == ("the machine was too busy: the observer stalled for 0.60 s" if failed else None)
 
 
 def test_two_owners_while_a_node_returns() -> None:

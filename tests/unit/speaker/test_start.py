@@ -60,7 +60,7 @@ async def first_line(options: SpeakerOptions, responder: Responder) -> MutableMa
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(Speaker(options, responder).run)
             with anyio.fail_after(DEADLINE_S):
-                while not lines:  # noqa: ASYNC110  (lines come without a word)
+                while not lines:  # noqa: ASYNC110  (no event signals a line)
                     await anyio.sleep(0.005)
             tasks.cancel_scope.cancel()
     return lines[0]

@@ -37,9 +37,7 @@ class Phase(NamedTuple):
 ASKING = "not announcing: asking the segment who answers for it"
 PHASES = (
     Phase(State.ASKING, Reason.WANTED, f"{ASKING}, since"),
-    Phase(
-        State.ASKING, Reason.FENCED, f"{ASKING}: this node stood still, and another may have it by now, since"
-    ),
+    Phase(State.ASKING, Reason.FENCED, f"{ASKING}: this node stalled, and another may have it by now, since"),
     Phase(
         State.ASKING,
         Reason.HOLDER_SILENT,

@@ -86,7 +86,7 @@ follow((latest) => {
   try {
     draw();
   } catch (error) {
-    // A page that stood still would look like a calm cluster.
+    // A frozen page would look like a calm cluster.
     notice(`The page is incomplete because of a bug: ${error}. Use \`vipring status\`.`);
     reportError(error);
   }

@@ -85,7 +85,7 @@ def explain(tmp_path: Path, *pods: FakePod, options: tuple[str, ...] = ()) -> tu
         ),
         (claim("announcing", "silence"), "notYet", "not yet"),
         ({}, "notYet", "not yet"),
-        ({"responder": {"lease": "expired"}}, "leaseExpired", "its speaker stood still"),
+        ({"responder": {"lease": "expired"}}, "leaseExpired", "its speaker stalled"),
         ({"responder": {"interfaces": []}}, "noInterface", "it has no interface to announce on"),
     ],
 )
