@@ -18,6 +18,7 @@ from bench import (
     status,
 )
 from bench.facts import RESULTS, ROOT
+from bench.limits import Limit
 from bench.pages.marks import Make, filled, origin, table
 from chaos.family import Family
 from chaos.results import Figure
@@ -38,10 +39,16 @@ ANSWERS: Final = ("target", "n", "answered", "p50", "p90", "p99", "highest")
 
 
 def extremes(values: Iterable[float], form: str = "{:.1f}") -> str:
-    """Median, and lowest and highest in brackets."""
+    """The median, and the range of several values in brackets."""
     ordered = sorted(values)
     middle, low, high = (form.format(value) for value in (median(ordered), ordered[0], ordered[-1]))
-    return f"{middle} ({low}-{high})"
+    return f"{middle} ({low}-{high})" if len(ordered) > 1 else middle
+
+
+def exceeded(limits: Iterable[Limit]) -> list[str]:
+    """A line that names the exceeded limits, if there are any."""
+    broken = "; ".join(one.what for one in limits if not one.kept)
+    return [f"Limits exceeded: {broken}."] if broken else []
 
 
 def numbers(found: Figure, form: str = "{:.0f}") -> list[str]:
@@ -74,7 +81,7 @@ def speaker_rest_table(text: bytes) -> list[str]:
         "NDP responder RSS",
         "its private dirty",
         "CPU, share of a core",
-        "MetalLB",
+        "MetalLB, another run",
     ]
     shares = [
         [
@@ -93,6 +100,7 @@ def speaker_rest_table(text: bytes) -> list[str]:
         "",
         *([*table(added, shares), ""] if shares else []),
         f"{origin(text)}, windows of {facts.seconds:g} s after {facts.settle_s:g} s, n = {facts.nodes} speakers.",
+        *exceeded(limit for one in facts.rows for limit in one.limits),
     ]
 
 
@@ -123,7 +131,6 @@ def relay_table(text: bytes) -> list[str]:
         [one.what, f"{one.percent:.1f} %" if one.conclusive else "inconclusive", f"{one.spread:.1f} %"]
         for one in facts.losses()
     ]
-    broken = "; ".join(one.what for one in facts.limits() if not one.kept)
     return [
         *table(["", "Gbit/s", "connections per second", "PSS, MB", "CPU, share of a core"], rows),
         "",
@@ -133,7 +140,7 @@ def relay_table(text: bytes) -> list[str]:
         "",
         f"{origin(text)}, {len(facts.on.gbit_s)} runs of traffic, "
         f"{facts.rest_s:g} s at rest, {len(facts.verdicts[0].death_ms)} verdicts on {facts.verdicts[0].addresses} addresses.",
-        f"Limits exceeded: {broken or 'none'}.",
+        *exceeded(facts.limits()),
     ]
 
 
@@ -145,7 +152,8 @@ def arp_table(text: bytes) -> list[str]:
         asked = one.target.startswith("speaker, ") and one.target.endswith("addresses")
         peer = METALLB_ARP.get(int(one.target.split()[1]), "-") if asked else "-"
         rows.append([*answers(one), peer])
-    return [*table([*ANSWERS, "MetalLB, p50"], rows), "", f"{origin(text)}. Microseconds."]
+    head = [*ANSWERS, "MetalLB's p50, another run"]
+    return [*table(head, rows), "", f"{origin(text)}. Microseconds.", *exceeded(facts.limits)]
 
 
 def answers(row: arp.Row) -> list[str]:
@@ -166,6 +174,7 @@ def new_service_table(text: bytes) -> list[str]:
         *table(head, rows),
         "",
         f"{origin(text)}, {facts.nodes} nodes, {facts.services} Services.",
+        *exceeded(facts.limits),
     ]
 
 
@@ -211,7 +220,7 @@ def decide_table(text: bytes) -> list[str]:
     ]
     head = ["change", "n", "p50", "p90", "highest", "longest batch", "addresses that moved"]
     note = f"{origin(text)}, {facts.addresses} addresses, {facts.members} members. Milliseconds."
-    return [*table(head, rows), "", note]
+    return [*table(head, rows), "", note, *exceeded(facts.limits)]
 
 
 def bgp_table(text: bytes) -> list[str]:
@@ -250,14 +259,13 @@ def status_table(text: bytes) -> list[str]:
         for one in facts.rows
     ]
     pages = [[one.view, one.protocol, f"{one.core_ms:.0f}", f"{one.kilobytes:.0f}"] for one in facts.pages]
-    broken = "; ".join(one.what for one in facts.limits if not one.kept)
     return [
         *table(["cluster", "seconds", "CPU seconds", "peak memory, MB"], rows),
         "",
         *table(["form of `/status`", "protocol", "the speaker's CPU time, ms", "kB"], pages),
         "",
         f"{origin(text)}, {len(facts.rows[0].wall_s)} runs each.",
-        f"Limits exceeded: {broken or 'none'}.",
+        *exceeded(facts.limits),
     ]
 
 
@@ -277,12 +285,11 @@ def spread_maps_table(text: bytes) -> list[str]:
         for one in facts.rows
     ]
     head = ["addresses", "nodes", "maps", "cut off, ms", "all maps, ms", "buckets rewritten"]
-    broken = "; ".join(one.what for one in facts.limits() if not one.kept)
     return [
         *table([*head, "first rules, ms", "longest slice, ms", "relay's peak RSS, MB"], rows),
         "",
-        f"{origin(text)}, {len(facts.rows[0].death_ms)} deaths each."
-        + (f" Limits exceeded: {broken}." if broken else ""),
+        f"{origin(text)}, {len(facts.rows[0].death_ms)} deaths each.",
+        *exceeded(facts.limits()),
     ]
 
 

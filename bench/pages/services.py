@@ -92,7 +92,7 @@ def deaths(found: Found) -> list[str]:
 
 
 def _counts(found: Found, *kinds: Sequence[str], power_lost: bool) -> list[str]:
-    head = ["case", _label(MAIN), "the same with `--relay=off`", "the five other variants"]
+    head = ["case", _label(MAIN), "the same with `--relay=off`", "other variants"]
     rows = [
         [CASES[case].summary, *(_total(found, each, case, *kinds) for each in ([MAIN], [OFF], PAIRWISE))]
         for case in _cases(found, power_lost=power_lost)

@@ -440,13 +440,13 @@ _ALL: Final = (
     ),
     Case(
         name="downgrade",
-        summary=f"the speakers of {released.SECOND} replace today's",
+        summary=f"a rollback to {released.VERSIONS[released.SECOND]}",
         act=partial(Site.use, release=True),
         keeps_connections=False,
     ),
     Case(
         name="upgrade",
-        summary=f"today's speakers replace those of {released.SECOND}",
+        summary=f"an upgrade from {released.VERSIONS[released.SECOND]}",
         setting=_on_release,
         act=partial(Site.use, release=False),
         keeps_connections=False,

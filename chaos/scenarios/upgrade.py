@@ -37,7 +37,7 @@ async def _there_and_back(commit: str, stage: Stage, node: str) -> float:
 def _from(commit: str, name: str, *, only_ipv4: str = "", in_tests: bool = False) -> Scenario:
     return Scenario(
         name=name,
-        summary=f"the manifest of {commit} gives way to today's, and comes back: speakers of both are in one ring",
+        summary=f"an upgrade from {released.VERSIONS[commit]}, and its rollback: speakers of both versions share the ring",
         before=partial(_release, commit),
         fault=partial(_there_and_back, commit),
         after=_today,

@@ -7,6 +7,7 @@ import msgspec
 import pytest
 
 from bench import arp
+from bench.limits import Limit
 from bench.pages import cost, failover, marks, nodes, ring, services, spread
 from chaos.results import Phases, Result, Run, conclude, summarise
 from chaos.scenarios import SCENARIOS
@@ -52,12 +53,14 @@ def test_the_readme_says_what_was_measured() -> None:
 
 def test_another_result_changes_the_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     rows = (arp.Row("speaker, 10 addresses", 2000, 2000, 200.0, 300.0, 400.0, 500.0),)
-    (tmp_path / "arp.json").write_bytes(msgspec.json.encode(arp.Facts("0123456789ab", rows, ())))
+    limits = (Limit("p50", 200, 150, "us"), Limit("p99", 400, 5000, "us"))
+    (tmp_path / "arp.json").write_bytes(msgspec.json.encode(arp.Facts("0123456789ab", rows, limits)))
     monkeypatch.setattr(cost, "RESULTS", tmp_path)
     page = f"before\n{marks.begin('bench.arp')}old\n{marks.END}after\n"
     text = marks.filled(page, {"bench.arp": cost.TABLES["bench.arp"]})
     assert "| speaker, 10 addresses | 2000 | 2000 | 200 | 300 | 400 | 500 | 368-469 |" in text
     assert "Commit 0123456, load average unknown. " in text
+    assert "\nLimits exceeded: p50.\n" in text
     assert "old" not in text
     assert text.startswith("before\n")
     assert text.endswith("after\n")
