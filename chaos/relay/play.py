@@ -185,10 +185,14 @@ def _as_closed(figures: Figures) -> Figures:
     return msgspec.structs.replace(figures, service=CLOSED, doomed=doomed, needless=0)
 
 
-def broken_promises(case: Case, result: Result, *, recovery_s: float) -> list[str]:
-    """What the relay promises and this run did not show. After a loss of power, requests may fail for `recovery_s`."""
+def broken_promises(case: Case, result: Result, *, recovery_s: float, some_hang: bool = False) -> list[str]:
+    """What the relay promises and this run did not show. After a loss of power, requests may fail for `recovery_s`.
+
+    With `some_hang`, connections that must be reset may hang instead, but not all of them.
+    """
     found = [f"{count} {name}" for name, count in result.forbidden.items() if count]
     for one in result.figures:
+        excused = some_hang and bool(one.reset)
         if one.service == CLOSED:
             kept = one.failed == one.total
         elif one.mode == "requests" and not case.keeps_connections:
@@ -199,10 +203,10 @@ def broken_promises(case: Case, result: Result, *, recovery_s: float) -> list[st
                 one.last_failure_s <= recovery_s if result.power_lost else one.failed == one.doomed
             )
         elif case.keeps_connections:
-            hung = case.ends_in_resets and one.hung
+            hung = case.ends_in_resets and one.hung and not excused
             kept = not one.needless and not hung and one.doomed <= case.most_doomed * one.total
         else:
-            kept = not any(error.startswith(traffic.TIMEOUT) for error in one.errors)
+            kept = excused or not any(error.startswith(traffic.TIMEOUT) for error in one.errors)
         if not kept or not one.total:
             found.append(describe(one))
     return found + [str(survey) for survey in result.surveys if not survey.kept]

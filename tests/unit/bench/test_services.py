@@ -10,6 +10,7 @@ from bench.pages import services as page
 from bench.series import MAIN, OFF, PAIRWISE, SERIES, Facts
 from chaos.relay.cases import CASES
 from chaos.relay.play import Figures, Result
+from chaos.relay.site import Variant
 
 
 def result(variant, case, *, failed=0, last_s=0.0, hung=None):
@@ -161,6 +162,18 @@ def test_hung_and_reset_connections_are_shown_apart():
     counted = found(MAIN, "owner-dies", failed=100, hung=4)
     assert "| the owner loses power | 300 of 300 (288 reset, 12 hung) |" in "".join(page.losses(counted))
     assert page.headline(counted)[3].endswith("| connections that hang, of 100 | 4 | not measured |")
+
+
+@pytest.mark.parametrize("case", ["owner-dies", "filtered-maintenance"])
+@pytest.mark.parametrize(
+    ("announce", "hung", "kept"),
+    [("layer2", 0, True), ("layer2", 1, False), ("bgp", 1, True), ("bgp", 50, False)],
+)
+def test_only_by_bgp_may_some_connections_hang(case, announce, hung, kept):
+    errors = {"timeout (idle)": hung} if hung else {}
+    seen = Figures("connections", "cluster", 100, 50, errors, hung=hung)
+    run = Result(case, "", 1.0, 20.0, "dies" in case, (seen,))
+    assert (not series.broken(Variant(announce=announce), run)) == kept
 
 
 def test_a_result_without_a_count_of_hangs_shows_no_zero():
