@@ -88,8 +88,10 @@ def main(argv: list[str] | None = None) -> int:
             what = f"{members} members, {name}"
             code |= failures(
                 [
-                    Limit(what, median(row.seconds), detector.limit_s, "s"),
-                    Limit(f"{what}, slowest", max(row.seconds), _SINGLE_RUN * detector.limit_s, "s"),
+                    Limit(what, median(row.seconds), detector.limit_s, "simulated s"),
+                    Limit(
+                        f"{what}, slowest", max(row.seconds), _SINGLE_RUN * detector.limit_s, "simulated s"
+                    ),
                     Limit(what, row.faults, 0, "faults"),
                 ]
             )

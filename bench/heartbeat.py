@@ -28,7 +28,7 @@ import msgspec
 from bench import failovers, services
 from bench.facts import commit
 from bench.failovers import Group, Keepalived, Speakers
-from bench.limits import Limit, failures
+from bench.limits import MARGIN, Limit, failures
 from bench.speaker_rest import Kubelet, Reading, usage
 from bench.yard import enter
 from chaos import released
@@ -255,8 +255,6 @@ CASES: Final[dict[str, Callable[[Options], Iterator[Row]]]] = {
     "loaded-power-off": partial(under_load, partial(timed, "loaded-power-off", power_off, VIPRING, 3)),
     "loaded": partial(under_load, partial(left_alone, "loaded", 0)),
 }
-_MARGIN: Final = 1.2
-"""Times are aims, which a noisy machine may miss by a fifth."""
 _MOST_S: Final = {
     ("power-off", QUICK): 0.2,
     ("last-request", QUICK): 0.25,
@@ -265,7 +263,7 @@ _MOST_S: Final = {
 _MOST_S.update(
     {(case, each): most for case, most in (("kill", 0.8), ("hang", 1.0)) for each in (DEFAULT, QUICK)}
 )
-_OF_BASELINE: Final = dict.fromkeys(("idle-5", "idle-20"), _MARGIN * 0.65) | dict.fromkeys(
+_OF_BASELINE: Final = dict.fromkeys(("idle-5", "idle-20"), MARGIN * 0.65) | dict.fromkeys(
     ("idle-5-memory", "idle-20-memory", "power-off", "last-request", "hang-alone"), 1.1
 )
 
@@ -276,7 +274,7 @@ def limits(rows: Sequence[Row]) -> Iterator[Limit]:
     for each in rows:
         name, found = f"{each.case}, {each.subject}", medians[each.case, each.subject]
         if (most := _MOST_S.get((each.case, each.subject))) is not None:
-            yield Limit(name, found, _MARGIN * most, each.unit)
+            yield Limit(name, found, most, each.unit)
         if each.subject == DEFAULT and each.case in _OF_BASELINE:
             yield Limit(
                 name, found / medians[each.case, BASELINE], _OF_BASELINE[each.case], "of the baseline"

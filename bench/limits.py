@@ -1,8 +1,13 @@
 """What is asked of a figure, and whether it was kept."""
 
 from collections.abc import Iterable
+from typing import Final
 
 import msgspec
+
+MARGIN: Final = 1.2
+"""Times and CPU use depend on who else uses the machine. They fail a benchmark only a fifth above their limit."""
+_NOISY: Final = frozenset({"s", "ms", "us", "%", "of a core", "% of a core"})
 
 
 class Limit(msgspec.Struct, frozen=True):
@@ -18,16 +23,21 @@ class Limit(msgspec.Struct, frozen=True):
         """Whether the figure is within its bound."""
         return self.found <= self.bound
 
+    @property
+    def failed(self) -> bool:
+        """Whether the figure is further above its bound than noise explains. Counts and sizes get no margin."""
+        return not self.found <= self.bound * (MARGIN if self.unit in _NOISY else 1)
+
     def line(self) -> str:
         """One line for people."""
-        word = "kept  " if self.kept else "BROKEN"
+        word = "kept  " if self.kept else "BROKEN" if self.failed else "above "
         return f"{word}  {self.what}: {self.found:.4g} {self.unit}, at most {self.bound:g}".replace(" ,", ",")
 
 
 def failures(limits: Iterable[Limit]) -> int:
-    """Print every limit; 1 if one is broken, else 0."""
+    """Print every limit; 1 if one has failed, else 0."""
     code = 0
     for limit in limits:
         print(limit.line())
-        code |= not limit.kept
+        code |= limit.failed
     return int(code)

@@ -33,6 +33,8 @@ from cluster.errors import ClusterError
 NODES: Final = 3
 VERDICT_MS: Final = 200.0
 """Derived: what a failover of 0.7 s leaves after the 0.5 s of detection."""
+LOSS: Final = 10.0
+"""In percent. Every new connection passes the rules, which costs 4 to 8 in a loop that does nothing but connect."""
 MAX_SPREAD: Final = 15.0
 """In percent. Pairs of runs that differ more among themselves show the machine, not the relay. A quiet one gives 7 to 12."""
 SIDES: Final = ("off", "auto")
@@ -108,7 +110,7 @@ class Facts(msgspec.Struct, frozen=True):
         off, on = self.off, self.on
         return [
             *(
-                Limit(f"{one.what} lost", one.percent, one.spread, "%")
+                Limit(f"{one.what} lost", one.percent, LOSS, "%")
                 if one.conclusive
                 else Limit(f"{one.what} is inconclusive, spread", one.spread, MAX_SPREAD, "%")
                 for one in self.losses()

@@ -215,7 +215,7 @@ def relay_limits(row: Row) -> tuple[Limit, ...]:
     """What is asked of the relay's share. It counts PSS, since RSS would count Python's code again for the new process."""
     return (
         Limit(f"relay, added PSS, {row.name} services", row.added("pss_mb"), RELAY_MB, "MB"),
-        Limit(f"relay, added share of a core, {row.name} services", row.added("core"), RELAY_CORE, ""),
+        Limit(f"relay, added CPU, {row.name} services", row.added("core"), RELAY_CORE, "of a core"),
     )
 
 
@@ -240,7 +240,7 @@ def limits(
             f"{'all' if ndp else 'both'}, share of a core, {name} services",
             median(shares(speakers, responders, ndp)),
             CORE,
-            "",
+            "of a core",
         ),
     )
 

@@ -61,6 +61,14 @@ def test_a_loss_shows_although_the_machines_speed_drifts_and_noise_proves_nothin
     assert (first.what, first.kept) == (what, kept)
 
 
+@pytest.mark.parametrize(
+    ("found", "unit", "status"), [(115, "ms", 0), (125, "ms", 1), (float("nan"), "ms", 1), (101, "MB", 1)]
+)
+def test_only_times_and_cpu_use_may_exceed_their_limit_by_a_fifth(found, unit, status) -> None:
+    limit = Limit("figure", found, 100, unit)
+    assert (limit.kept, failures([limit])) == (False, status)
+
+
 def test_a_reading_of_this_process_moves_with_it() -> None:
     before = Reading.of(os.getpid())
     deadline = time.monotonic() + 10
