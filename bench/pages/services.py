@@ -36,8 +36,8 @@ def _label(variant: Variant) -> str:
 def _seconds(times: list[float]) -> str:
     if not times:
         return "-"
-    median = f"{statistics.median(times):.2g} s" if max(times) > 10 else f"{statistics.median(times):.2f} s"
-    return median if len(times) == 1 else f"{median}, {max(times):.2f} s"
+    shown = (statistics.median(times), max(times)) if len(times) > 1 else times
+    return ", ".join(f"{one:.0f} s" if one > 10 else f"{one:.2f} s" for one in shown)
 
 
 def fates(seen: Sequence[Figures]) -> str:
