@@ -26,6 +26,7 @@ class Limit(msgspec.Struct, frozen=True):
     @property
     def failed(self) -> bool:
         """Whether the figure is further above its bound than noise explains. Counts and sizes get no margin."""
+        # Negated, so that NaN fails.
         return not self.found <= self.bound * (MARGIN if self.unit in _NOISY else 1)
 
     def line(self) -> str:

@@ -165,12 +165,14 @@ def last_failures(
 
 def broken(variant: Variant, result: Result) -> list[str]:
     """The promises that one run broke. `--relay=off` makes none."""
+    if variant == OFF:
+        return []
     recovery_s = SINGLE_RUN_S + BFD_S * (variant.announce == "bgp")
     # With ECMP, earlier cases leave closed conntrack entries for the clients' ports on every node. A connection that meets
     # one can hang, with or without the relay (docs/internals/limits-relay.md).
     some_hang = variant.announce != "layer2"
     found = broken_promises(CASES[result.case], result, recovery_s=recovery_s, some_hang=some_hang)
-    return [f"{result.case}: {promise}" for promise in found if variant != OFF]
+    return [f"{result.case}: {promise}" for promise in found]
 
 
 def _broken_across_runs(found: Mapping[str, Facts]) -> list[str]:
