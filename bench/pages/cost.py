@@ -1,4 +1,4 @@
-"""docs/figures/cost.md: memory, processor time and latencies, beside MetalLB's."""
+"""docs/figures/cost.md: memory, processor time and latencies."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from statistics import median
@@ -20,19 +20,9 @@ from bench import (
 from bench.facts import RESULTS, ROOT
 from bench.limits import Limit
 from bench.pages.marks import Make, filled, origin, table
-from chaos.family import Family
 from chaos.results import Figure
 
 PAGE: Final = ROOT / "docs" / "figures" / "cost.md"
-
-METALLB_REST: Final = {
-    10: "71-73 / 19-20 / 0.50-0.67 %",
-    200: "78-80 / 24-26 / 0.52-0.65 %",
-    2000: "114-116 / 61-63 / 0.63-0.68 %",
-}
-"""MetalLB 0.16.2, measured: RSS and private dirty memory of a speaker in MB, share of a core; lowest and highest."""
-METALLB_ARP: Final = {10: "368-469", 2000: "1160-1350"}
-"""MetalLB 0.16.2, measured: median answer in microseconds, by Services; the kernel beside it 250 and 490."""
 
 ANSWERS: Final = ("target", "n", "answered", "p50", "p90", "p99", "highest")
 """Columns of the tables of answers."""
@@ -70,8 +60,7 @@ def speaker_rest_table(text: bytes) -> list[str]:
     for one in facts.rows:
         cells = [cell for found in (one.speakers, one.responders, one.ndp) for cell in memory(found)]
         core = extremes((100 * share for share in one.cores()), "{:.2f}") + " %"
-        peer = METALLB_REST[one.services] if one.family is Family.IPV4 else "-"
-        rows.append([one.name, *cells, core, peer])
+        rows.append([one.name, *cells, core])
     head = [
         "Services",
         "speaker RSS",
@@ -81,7 +70,6 @@ def speaker_rest_table(text: bytes) -> list[str]:
         "NDP responder RSS",
         "its private dirty",
         "CPU, share of a core",
-        "MetalLB, another run",
     ]
     shares = [
         [
@@ -145,15 +133,10 @@ def relay_table(text: bytes) -> list[str]:
 
 
 def arp_table(text: bytes) -> list[str]:
-    """Answers to ARP requests, beside MetalLB's."""
+    """Answers to ARP requests."""
     facts = msgspec.json.decode(text, type=arp.Facts)
-    rows = []
-    for one in facts.rows:
-        asked = one.target.startswith("speaker, ") and one.target.endswith("addresses")
-        peer = METALLB_ARP.get(int(one.target.split()[1]), "-") if asked else "-"
-        rows.append([*answers(one), peer])
-    head = [*ANSWERS, "MetalLB's p50, another run"]
-    return [*table(head, rows), "", f"{origin(text)}. Microseconds.", *exceeded(facts.limits)]
+    rows = [answers(one) for one in facts.rows]
+    return [*table(ANSWERS, rows), "", f"{origin(text)}. Microseconds.", *exceeded(facts.limits)]
 
 
 def answers(row: arp.Row) -> list[str]:

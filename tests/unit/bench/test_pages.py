@@ -58,7 +58,7 @@ def test_another_result_changes_the_page(tmp_path: Path, monkeypatch: pytest.Mon
     monkeypatch.setattr(cost, "RESULTS", tmp_path)
     page = f"before\n{marks.begin('bench.arp')}old\n{marks.END}after\n"
     text = marks.filled(page, {"bench.arp": cost.TABLES["bench.arp"]})
-    assert "| speaker, 10 addresses | 2000 | 2000 | 200 | 300 | 400 | 500 | 368-469 |" in text
+    assert "| speaker, 10 addresses | 2000 | 2000 | 200 | 300 | 400 | 500 |\n" in text
     assert "Commit 0123456, load average unknown. " in text
     assert "\nLimits exceeded: p50.\n" in text
     assert "old" not in text
