@@ -32,7 +32,7 @@ FAILURES = {
     "my-as-frr": (Frr, {"my_as": 64513}, {}, WRONG_AS),
     "my-as-bird": (Bird, {"my_as": 64513}, {}, WRONG_AS),
     "my-as-gobgp": (GoBgp, {"my_as": 64513}, {}, WRONG_AS),
-    "vpn-only": (Frr, {}, {}, "the peer said: OPEN refused: capability missing"),
+    "vpn-only": (Frr, {}, {}, "the peer sent none of the address families whose routes it is to get"),
     "guest-frr": (Frr, {"address": "198.18.0.77"}, {}, UNKNOWN),
     "guest-bird": (Bird, {"address": "198.18.0.77"}, {}, UNKNOWN),
     "closed": (None, {}, {}, "connection refused"),
@@ -138,7 +138,10 @@ async def test_a_session_that_breaks_says_why_and_comes_back(tmp_path):
         for name in by_event["stop"]:
             signalled(on.routers[name], signal.SIGCONT)
         for name in by_event["end"] + by_event["kill"]:
+            # FRR is configured line by line, and would reset a session that began between two lines.
+            on.network.cut([name])
             await on.routers[name].start()
+            on.network.heal()
         await on.up(*map(on.key, BROKEN))
         for name in BROKEN:
             await becomes(lambda name=name: on.prefixes(name), {V4, V6})

@@ -108,8 +108,8 @@ async def test_a_router_that_limits_prefixes_says_so_and_takes_them_once_it_may(
         on.speaker.say(services=more.items())
         await becomes(lambda: on.speaker.events(on.key("frr")), [("sessionUp", ""), ("sessionDown", error)])
         await becomes(lambda: on.prefixes("bird"), prefixes)
+        # FRR accepts the neighbour again by itself. A `clear` could reset the new session.
         await frr._type([*limit, "no neighbor 198.18.0.1 maximum-prefix"])
-        await frr.clear(on.address(NODE))
         await becomes(lambda: on.prefixes("frr"), prefixes)
         assert [event for event, _ in on.speaker.events(on.key("frr"))] == [
             "sessionUp",
