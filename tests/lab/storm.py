@@ -256,6 +256,18 @@ def _is_duel(move: WireMove, wire: Sequence[WireMove], timeline: Mapping[str, An
     )
 
 
+def _former_owners(move: WireMove, wire: Sequence[WireMove], timeline: Mapping[str, Any]) -> set[str | None]:
+    """If a third node takes over just after two owners have met, the wire does not show which of them had given way."""
+    return {move.previous} | {
+        each.previous
+        for each in wire
+        if (each.address, each.owner) == (move.address, move.previous)
+        and each.previous != move.owner
+        and 0 < move.at - each.at < CROSSING_S
+        and _is_duel(each, wire, timeline)
+    }
+
+
 def without_dropped(
     timeline: Mapping[str, Any], wire: Sequence[WireMove], unplugged: Sequence[tuple[str, float, float]]
 ) -> tuple[dict[str, Any], list[WireMove], int]:
@@ -294,7 +306,7 @@ def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
             told.remove(best)
             errors.append(abs(best["at"] - move.at))
             after_gap = any(each.address == move.address and each.owner == move.previous for each in excused)
-            if best["from"] != move.previous and not after_gap:
+            if best["from"] not in _former_owners(move, wire, timeline) and not after_gap:
                 problems.append(f"wrong former owner: {best}, on the wire {move}")
         elif any(start <= move.at <= end for start, end in blind):
             excused.append(move)
