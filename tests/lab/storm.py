@@ -10,7 +10,7 @@ import sys
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
-from itertools import takewhile
+from itertools import pairwise, takewhile
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -52,10 +52,13 @@ main()
 
 
 class WireMove(NamedTuple):
+    """`crossed`: the former owner announced again, just after its successor and without a probe."""
+
     at: float
     address: str
     previous: str | None
     owner: str
+    crossed: bool = False
 
 
 class Storm:
@@ -213,13 +216,14 @@ def wire_moves(record: FrameRecord, nodes: Mapping[str, str], ahead: float) -> l
         if frame.kind != "announcement":
             continue
         before, node = last.get(frame.sender), nodes[frame.mac]
+        crossed = False
         if before is not None:
             # A node that really takes the address back probes for it first.
             crossed = before.previous == node and asked.get((frame.sender, node), 0.0) < before.at
             crossed = crossed and at - before.at < CROSSING_S
             if before.owner == node or (crossed and _goes_on(before, record.frames[index:], nodes)):
                 continue
-        last[frame.sender] = WireMove(at, frame.sender, before.owner if before else None, node)
+        last[frame.sender] = WireMove(at, frame.sender, before.owner if before else None, node, crossed)
         moves.append(last[frame.sender])
     return moves
 
@@ -246,7 +250,7 @@ class Verdict(NamedTuple):
 def _is_duel(move: WireMove, wire: Sequence[WireMove], timeline: Mapping[str, Any]) -> bool:
     """Whether two owners have met, and announced in turn for a moment. The timeline must then show both."""
     back = (move.address, move.owner, move.previous)
-    undone = any(each[1:] == back and abs(each.at - move.at) < DUEL_S for each in wire)
+    undone = any(each[1:4] == back and abs(each.at - move.at) < DUEL_S for each in wire)
     return undone and any(
         set(period["owners"] or ()) >= {move.previous, move.owner}
         and period["start"] < move.at < period["end"] + DUEL_S
@@ -256,15 +260,18 @@ def _is_duel(move: WireMove, wire: Sequence[WireMove], timeline: Mapping[str, An
     )
 
 
-def _former_owners(move: WireMove, wire: Sequence[WireMove], timeline: Mapping[str, Any]) -> set[str | None]:
-    """If a third node takes over just after two owners have met, the wire does not show which of them had given way."""
-    return {move.previous} | {
-        each.previous
-        for each in wire
-        if (each.address, each.owner) == (move.address, move.previous)
-        and each.previous != move.owner
-        and 0 < move.at - each.at < CROSSING_S
-        and _is_duel(each, wire, timeline)
+def _ambiguous(wire: Sequence[WireMove]) -> dict[WireMove, WireMove]:
+    """Each takeover by a third node just after two owners' frames have crossed, and that crossing.
+
+    The successor has no time to repeat its announcement, so the wire does not show which of the two gave way.
+    """
+    return {
+        takeover: move
+        for move, takeover in pairwise(sorted(wire, key=lambda each: each.address))
+        if move.crossed
+        and takeover.address == move.address
+        and takeover.owner != move.previous
+        and takeover.at - move.at < CROSSING_S
     }
 
 
@@ -298,19 +305,25 @@ def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
     until_at = timeline["until"] - 0.5
     blind = [(gap["start"] - WITHIN_S, gap["end"]) for gap in timeline["unwitnessed"] if gap["node"] is None]
     told = [move for move in timeline["moves"] if move["to"] is not None]
-    problems, errors, excused = [], [], []
+    problems, errors, excused = [], {}, []
+    ambiguous = _ambiguous(wire)
     for move in wire:
         same = [each for each in told if (each["address"], each["to"]) == (move.address, move.owner)]
         best = min(same, key=lambda each, move=move: abs(each["at"] - move.at), default=None)
         if best is not None and abs(best["at"] - move.at) <= WITHIN_S:
             told.remove(best)
-            errors.append(abs(best["at"] - move.at))
+            errors[move] = abs(best["at"] - move.at)
+            former = {move.previous}
+            if (crossing := ambiguous.get(move)) and _is_duel(crossing, wire, timeline):
+                former.add(crossing.previous)
+            elif crossing and crossing not in errors:
+                former = {crossing.previous}
             after_gap = any(each.address == move.address and each.owner == move.previous for each in excused)
-            if best["from"] not in _former_owners(move, wire, timeline) and not after_gap:
+            if best["from"] not in former and not after_gap:
                 problems.append(f"wrong former owner: {best}, on the wire {move}")
         elif any(start <= move.at <= end for start, end in blind):
             excused.append(move)
-        elif move.at < until_at and not _is_duel(move, wire, timeline):
+        elif move.at < until_at and move not in ambiguous.values() and not _is_duel(move, wire, timeline):
             problems.append(f"missing: {move}")
     for move in excused:
         same = [each for each in told if (each["address"], each["to"]) == (move.address, move.owner)]
@@ -323,4 +336,4 @@ def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
         late += (each for each in same if each["from"] is None and move.at < each["at"] < ends)
         told = [each for each in told if each not in late[:1]]
     problems += (f"invented: {each}" for each in told if each["from"] != each["to"] and each["at"] < until_at)
-    return Verdict(problems, errors, len(excused))
+    return Verdict(problems, list(errors.values()), len(excused))

@@ -51,7 +51,8 @@ async def test_after_a_short_storm_no_move_is_missing_or_invented():
     timeline["unwitnessed"] = []
     verdict = compare(timeline, wire)
     print(f"{len(wire)} moves, off by at most {max(verdict.errors_s) * 1000:.1f} ms; {spared} was spared")
-    assert (verdict.problems, verdict.excused) == ([], 0)
+    assert not verdict.problems, "\n".join([*verdict.problems, *storm.frames(verdict.problems)])
+    assert verdict.excused == 0
     assert len(verdict.errors_s) > 20
     assert check_deaths(storm, timeline) > 0
     offsets = {each["node"]: each["clock_offset_s"] for each in timeline["speakers"]}
