@@ -52,7 +52,7 @@ main()
 
 
 class WireMove(NamedTuple):
-    """`crossed`: the former owner announced again, just after its successor and without a probe."""
+    """`crossed`: a former owner announced again, just after its successor and without a probe."""
 
     at: float
     address: str
@@ -209,6 +209,7 @@ def wire_moves(record: FrameRecord, nodes: Mapping[str, str], ahead: float) -> l
     moves: list[WireMove] = []
     last: dict[str, WireMove] = {}
     asked: dict[tuple[str, str], float] = {}
+    lost: dict[tuple[str, str], float] = {}
     for index, frame in enumerate(record.frames):
         at = frame.at + ahead
         if frame.kind == "probe":
@@ -216,13 +217,13 @@ def wire_moves(record: FrameRecord, nodes: Mapping[str, str], ahead: float) -> l
         if frame.kind != "announcement":
             continue
         before, node = last.get(frame.sender), nodes[frame.mac]
-        crossed = False
+        # A node that really takes the address back probes for it first.
+        key = frame.sender, node
+        crossed = lost.get(key, 0.0) > max(asked.get(key, 0.0), at - CROSSING_S)
         if before is not None:
-            # A node that really takes the address back probes for it first.
-            crossed = before.previous == node and asked.get((frame.sender, node), 0.0) < before.at
-            crossed = crossed and at - before.at < CROSSING_S
             if before.owner == node or (crossed and _goes_on(before, record.frames[index:], nodes)):
                 continue
+            lost[frame.sender, before.owner] = at
         last[frame.sender] = WireMove(at, frame.sender, before.owner if before else None, node, crossed)
         moves.append(last[frame.sender])
     return moves

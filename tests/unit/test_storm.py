@@ -67,3 +67,9 @@ def test_the_takeover_of_another_address_changes_nothing():
 def test_where_the_timeline_shows_two_owners_it_may_name_either(former, expected):
     periods = [{"start": 0.5, "end": 1.02, "owners": ["n1", "n2"]}]
     assert problems([frame(1.002, "n1"), frame(1.05, "n3")], [move(1.05, former, "n3")], periods) == expected
+
+
+def test_a_crossing_frame_may_come_from_the_owner_before_last():
+    frames = [frame(1.02, "n3"), frame(1.03, "n1")]
+    assert problems([*frames, frame(1.12, "n3")], [move(1.02, "n2", "n3")]) == []
+    assert problems(frames, [move(1.02, "n2", "n3")]) == ["missing"]
