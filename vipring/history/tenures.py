@@ -109,9 +109,10 @@ def tenures(
             if _crosses(found, step, known):
                 continue
             if any(start + SAME_S < at < end - SAME_S for start, end in covered.get(node, ())):
-                # Its last frame before it gives way is a move too, unless the other owner answers it.
-                stands = _unanswered(found, step, known)
-                _reclaim(found, node, at, step.source, holds_s=0.0 if stands else SAME_S)
+                if found:
+                    _reclaim(found, node, at, step.source, holds_s=_min_hold_s(found[-1], step, known))
+                continue
+            if _dated_early(step, known):
                 continue
             breaks = [each.back - SAME_S for each in gone.get(node, ())] + [
                 each.at for each in known.vacancies
@@ -154,6 +155,17 @@ def _order_as_witnessed(known: Evidence) -> None:
             one.start, other.start = other.start, one.start
 
 
+def _dated_early(sighting: Report, known: Evidence) -> bool:
+    """Whether the owner's journal has this announcement too, and only the clocks put the sighting first."""
+    return any(
+        0
+        < each.start - sighting.at
+        <= min(SAME_S, sighting.source.uncertainty_s + each.report.source.uncertainty_s)
+        for each in known.own
+        if each.node == sighting.entry.node and each.report is not None
+    )
+
+
 def _add_reported(found: list[Tenure], tenure: Tenure) -> None:
     """Add a tenure from its owner's journal. A witness may have reported its start already."""
     last = found[-1] if found else None
@@ -188,11 +200,18 @@ def _crosses(found: Sequence[Tenure], report: Report, known: Evidence) -> bool:
     return _heard_next(last, report, known)
 
 
-def _unanswered(found: Sequence[Tenure], report: Report, known: Evidence) -> bool:
-    """Whether another node than the settled owner has announced, and the owner is not heard again."""
-    if not found or found[-1].node == report.entry.node or report.at - found[-1].start < SAME_S:
-        return False
-    return found[-1].confirmed < report.at + SAME_S and not _heard_next(found[-1], report, known)
+def _min_hold_s(owner: Tenure, report: Report, known: Evidence) -> float:
+    """How long an earlier owner must keep the address after the reported frame, for that frame to be a move.
+
+    Even its last frame before it gives way is a move, unless the present owner answers it.
+    """
+    remaining = owner.confirmed - report.at
+    if remaining <= 0 and owner.reason in _GAVE_WAY:
+        return 0.0
+    if report.at - owner.start < SAME_S or remaining >= SAME_S or _heard_next(owner, report, known):
+        return SAME_S
+    # The owner does not witness its own answer, so the one that withdraws last has the address.
+    return max(remaining, 0.0) if report.source.run.node == owner.node else 0.0
 
 
 def _heard_next(tenure: Tenure, report: Report, known: Evidence) -> bool:

@@ -19,8 +19,8 @@ def announced(at, node, previous=None, cause="unknown", reason=""):
     return AddressEntry(at, "announced", ADDRESS, node, reason, (), previous, cause, elected)
 
 
-def withdrawn(at, reason):
-    return AddressEntry(at, "withdrawn", ADDRESS, "n1", reason)
+def withdrawn(at, reason, node="n1"):
+    return AddressEntry(at, "withdrawn", ADDRESS, node, reason)
 
 
 def deaf(start, end):
@@ -217,3 +217,62 @@ def test_the_time_without_an_owner_is_unknown_across_an_unwitnessed_period():
     entries = OWNED_BY_N1, withdrawn(55.0, "notTaken"), announced(75.0, "n2", "n1", "nodeChanged")
     assert timeline_of(*entries).moves[-1].ownerless_s == pytest.approx(20.0, abs=0.05)
     assert timeline_of(*entries, local=deaf(60.0, 62.3)).moves[-1].ownerless_s is None
+
+
+def timeline_of_two(claims, sightings, since=50.0):
+    """The timeline by the journals of n1 and n2. Each has its own claims and the others' sightings."""
+    journals = Cluster(nodes=2, services=0).journals()
+    first = journals.runs[0]
+    runs = tuple(
+        replace(
+            first,
+            node=node,
+            claims=replace(first.claims, entries=tuple(each for each in claims if each.node == node)),
+            sightings=replace(
+                first.sightings, entries=tuple(each for each in sightings if each.node != node)
+            ),
+        )
+        for node in ("n1", "n2")
+    )
+    return merge(replace(journals, runs=runs), EPOCH + since)
+
+
+@pytest.mark.parametrize(
+    ("first", "last", "expected"),
+    [("n1", "n2", [(61.2, "n2", "n3")]), ("n2", "n1", [(61.0, "n2", "n1"), (61.2, "n1", "n3")])],
+)
+def test_of_two_owners_that_meet_just_before_a_handover_the_last_to_withdraw_hands_over(
+    first, last, expected
+):
+    claims = (
+        OWNED_BY_N1,
+        announced(60.0, "n2", "n1", "nodeDead", "silence"),
+        withdrawn(61.02, "otherAnnounces", first),
+        withdrawn(61.21, "takenOver", last),
+    )
+    timeline = timeline_of_two(
+        claims, [announced(61.0, "n1"), announced(61.2, "n3", last, "maintenanceOver")]
+    )
+    assert moves(timeline)[1:] == expected
+    assert all(period.owners for period in timeline.addresses[0].periods)
+
+
+def test_a_return_counts_however_short_if_the_successor_has_given_way():
+    claims = (
+        OWNED_BY_N1,
+        announced(60.0, "n2", "n1", "maintenance", "toldTo"),
+        withdrawn(60.02, "otherAnnounces", "n2"),
+        withdrawn(60.31, "takenOver"),
+    )
+    heard = announced(60.1, "n1"), announced(60.3, "n3", "n1", "maintenanceOver")
+    assert moves(timeline_of_two(claims, heard)) == [
+        (60.0, "n1", "n2"),
+        (60.1, "n2", "n1"),
+        (60.3, "n1", "n3"),
+    ]
+
+
+def test_a_new_speakers_announcement_counts_once_although_a_witness_dates_it_before_another():
+    claims = announced(0.1, "n1", reason="silence"), announced(0.102, "n2", reason="silence")
+    timeline = timeline_of_two(claims, [announced(0.099, "n2", "n3", "speakerJoined")], since=0.0)
+    assert [move.owner for move in timeline.moves] == ["n1", "n2"]
