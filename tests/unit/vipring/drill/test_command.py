@@ -67,8 +67,9 @@ def test_the_owner_must_run_vipring(tmp_path):
 
 
 TIDIES = """
-import sys, anyio
+import signal, sys, anyio
 from vipring.drill.command import end_as_interrupted
+signal.signal(signal.SIGHUP, signal.SIG_DFL)  # nohup would leave it ignored
 end_as_interrupted()
 async def main():
     try:
