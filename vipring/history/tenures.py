@@ -215,10 +215,14 @@ def _min_hold_s(owner: Tenure, report: Report, known: Evidence) -> float:
 
 
 def _heard_next(tenure: Tenure, report: Report, known: Evidence) -> bool:
-    """Whether the witness of a report hears a tenure's owner again within the pause between two repetitions."""
+    """Whether the witness of a report hears a tenure's owner again within the pause between two repetitions.
+
+    An announcement that follows a later election is no repetition.
+    """
     return any(
-        each.source is report.source and each.at < report.at + PAUSE_S
-        for each in _later(tenure, report, known)
+        entry.elected is None or min(at, source.started + entry.elected) < report.at + SAME_S
+        for at, entry, source in _later(tenure, report, known)
+        if source is report.source and at < report.at + PAUSE_S
     )
 
 

@@ -64,6 +64,17 @@ def test_a_quick_return_is_a_move_unless_the_successor_goes_on():
     ]
 
 
+def test_a_successor_that_is_elected_anew_has_not_gone_on():
+    turns = (
+        OWNED_BY_N2,
+        announced(60.0, "n3", "n2", "speakerJoined"),
+        announced(60.1, "n2", "n3", "maintenance"),
+    )
+    assert moves(timeline_of(*turns, announced(61.1, "n3"))) == [(60.0, "n2", "n3")]
+    again = timeline_of(*turns, announced(61.1, "n3", "n2", "maintenanceOver"))
+    assert moves(again) == [(60.0, "n2", "n3"), (60.1, "n3", "n2"), (61.1, "n2", "n3")]
+
+
 def test_a_crossing_frame_is_no_move_although_an_election_seems_to_explain_it():
     taken = announced(60.0, "n1", "n2", "maintenance", "toldTo")
     crossing = announced(60.04, "n2", "n1", "maintenanceOver")
