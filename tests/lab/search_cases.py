@@ -150,11 +150,13 @@ def a_dead_owners_connection_is_reset_although_closed_ones_had_its_port():
     net = Network()
     a, b, c = net.nodes
     net.group()
-    # Random ports, as with kube-proxy. A Pod that has the port in TIME_WAIT would send no reset.
-    for node in net.nodes:
-        rule = "kube-proxy postrouting ct status dnat masquerade fully-random"
-        node.nft("".join(f"insert rule {ip} {rule}\n" for ip in IP.values()))
     untouched, *opened = closed_then_open(net, a, b, c, send_to=net.move)
+    # Random ports, as with kube-proxy, but not the closed ones: a Pod that has the port in TIME_WAIT sends no reset.
+    for node in net.nodes:
+        rule = (
+            "kube-proxy postrouting meta l4proto tcp ct status dnat masquerade to :20000-60000 fully-random"
+        )
+        node.nft("".join(f"insert rule {ip} {rule}\n" for ip in IP.values()))
     c.ip("link set eth0 down")
     net.group(a, b)
     number(net)
