@@ -18,7 +18,7 @@ from announcer.layer2.messages import Exited
 from announcer.layer2.process.netlink import RouteSocket
 from announcer.layer2.process.pingsockets import PingSockets
 from announcer.layer2.process.protocol import COMMANDS, EVENTS, fit
-from announcer.layer2.process.sockets import FRAME_BYTES, open_socket
+from announcer.layer2.process.sockets import FRAME_BYTES, is_deleted, open_socket
 from announcer.layer2.responder import ResponderCore
 from announcer.layer2.segment.gateways import read_gateways
 from announcer.layer2.segment.interfaces import DEFAULT_EXCLUDE, InterfaceView, compile_exclude, has_ipv6
@@ -211,7 +211,9 @@ class _Loop:
         try:
             opened = open_socket(view, self._version)
         except OSError as error:
-            self._report_failure(view.name, f"no packet socket: {error}")
+            # The notice of a deletion may still be unread.
+            if not is_deleted(view.index):
+                self._report_failure(view.name, f"no packet socket: {error}")
             return False
         self._failed.pop(view.name, None)
         self._sockets[view.index] = opened

@@ -88,3 +88,12 @@ def _require_index(view: InterfaceView) -> None:
     """Sockets are bound by name: make sure that the name was still that of the interface meant. Raises OSError."""
     if socket.if_nametoindex(view.name) != view.index:
         raise OSError(errno.ENODEV, f"{view.name} is another interface by now")
+
+
+def is_deleted(index: int) -> bool:
+    """Whether the kernel says that no interface has this index."""
+    try:
+        socket.if_indextoname(index)
+    except OSError as error:
+        return error.errno in (errno.ENXIO, errno.ENODEV)
+    return False
