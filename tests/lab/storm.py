@@ -301,6 +301,15 @@ def without_dropped(
     return {**timeline, "moves": moves}, [each for each in wire if kept(each.address, each.at)], len(spans)
 
 
+def _fits_later(at: float, move: WireMove, wire: Sequence[WireMove]) -> bool:
+    """Whether a time is closer to a later move of the address to the same node."""
+    return any(
+        each.at > move.at and abs(each.at - at) < abs(move.at - at)
+        for each in wire
+        if (each.address, each.owner) == (move.address, move.owner)
+    )
+
+
 def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
     """Match the wire's moves one to one. The last 0.5 s are left out, since the speakers answered earlier."""
     until_at = timeline["until"] - 0.5
@@ -311,6 +320,9 @@ def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
     for move in wire:
         same = [each for each in told if (each["address"], each["to"]) == (move.address, move.owner)]
         best = min(same, key=lambda each, move=move: abs(each["at"] - move.at), default=None)
+        unwitnessed = any(start <= move.at <= end for start, end in blind)
+        if best is not None and unwitnessed and _fits_later(best["at"], move, wire):
+            best = None
         if best is not None and abs(best["at"] - move.at) <= WITHIN_S:
             told.remove(best)
             errors[move] = abs(best["at"] - move.at)
@@ -322,7 +334,7 @@ def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
             after_gap = any(each.address == move.address and each.owner == move.previous for each in excused)
             if best["from"] not in former and not after_gap:
                 problems.append(f"wrong former owner: {best}, on the wire {move}")
-        elif any(start <= move.at <= end for start, end in blind):
+        elif unwitnessed:
             excused.append(move)
         elif move.at < until_at and move not in ambiguous.values() and not _is_duel(move, wire, timeline):
             problems.append(f"missing: {move}")

@@ -17,13 +17,13 @@ def move(at, previous, owner, address=ADDRESS):
     return {"at": at, "address": address, "from": previous, "to": owner}
 
 
-def problems(frames, moves, periods=()):
+def problems(frames, moves, periods=(), unwitnessed=()):
     """Compare after n1 has handed the address over to n2 at 1 s."""
     record = FrameRecord((frame(0, "n1"), frame(1, "n2"), *frames))
     wire = wire_moves(record, {each.mac: each.mac for each in record.frames}, 0.0)
     moves = [move(0, None, "n1"), move(1, "n1", "n2"), *moves]
     addresses = [{"address": ADDRESS, "periods": periods}]
-    timeline = {"until": 10, "unwitnessed": [], "moves": moves, "addresses": addresses}
+    timeline = {"until": 10, "unwitnessed": unwitnessed, "moves": moves, "addresses": addresses}
     return [each.partition(":")[0] for each in compare(timeline, wire).problems]
 
 
@@ -73,3 +73,10 @@ def test_a_crossing_frame_may_come_from_the_owner_before_last():
     frames = [frame(1.02, "n3"), frame(1.03, "n1")]
     assert problems([*frames, frame(1.12, "n3")], [move(1.02, "n2", "n3")]) == []
     assert problems(frames, [move(1.02, "n2", "n3")]) == ["missing"]
+
+
+def test_an_unwitnessed_move_does_not_take_the_entry_of_a_later_one():
+    frames = [frame(5, "n3"), frame(5.085, "n4"), frame(5.09, "n3")]
+    moves = [move(5.085, "n2", "n4"), move(5.09, "n4", "n3")]
+    assert problems(frames, moves, unwitnessed=[{"start": 4, "end": 6, "node": None}]) == []
+    assert problems(frames, moves)
