@@ -109,7 +109,7 @@ def tenures(
             if _crosses(found, step, known):
                 continue
             if any(start + SAME_S < at < end - SAME_S for start, end in covered.get(node, ())):
-                if found:
+                if found and found[-1].node != node:
                     _reclaim(found, node, at, step.source, holds_s=_min_hold_s(found[-1], step, known))
                 continue
             if _dated_early(step, known):
