@@ -11,6 +11,7 @@ import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from itertools import pairwise, takewhile
+from operator import itemgetter
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -301,13 +302,28 @@ def without_dropped(
     return {**timeline, "moves": moves}, [each for each in wire if kept(each.address, each.at)], len(spans)
 
 
-def _fits_later(at: float, move: WireMove, wire: Sequence[WireMove]) -> bool:
-    """Whether a time is closer to a later move of the address to the same node."""
-    return any(
-        each.at > move.at and abs(each.at - at) < abs(move.at - at)
-        for each in wire
-        if (each.address, each.owner) == (move.address, move.owner)
-    )
+def _aligned(wire: Sequence[WireMove], told: Sequence[Any]) -> dict[WireMove, Any]:
+    """Pair two series in order: as many moves as possible, and then with the least error."""
+
+    def score(pairs):
+        return len(pairs), -sum(abs(entry["at"] - move.at) for move, entry in pairs.items())
+
+    best = [{} for _ in range(len(told) + 1)]  # by the number of entries considered
+    for move in wire:
+        before, best = best, [{}]
+        for index, entry in enumerate(told):
+            pair = {move: entry} if abs(entry["at"] - move.at) <= WITHIN_S else {}
+            best.append(max(before[index + 1], best[index], before[index] | pair, key=score))
+    return best[-1]
+
+
+def _entries(wire: Sequence[WireMove], told: Sequence[Any]) -> dict[WireMove, Any]:
+    """The timeline's entry for each move on the wire that has one."""
+    found = {}
+    for key in {(move.address, move.owner) for move in wire}:
+        same = sorted((each for each in told if (each["address"], each["to"]) == key), key=itemgetter("at"))
+        found |= _aligned([move for move in wire if (move.address, move.owner) == key], same)
+    return found
 
 
 def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
@@ -316,14 +332,9 @@ def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
     blind = [(gap["start"] - WITHIN_S, gap["end"]) for gap in timeline["unwitnessed"] if gap["node"] is None]
     told = [move for move in timeline["moves"] if move["to"] is not None]
     problems, errors, excused = [], {}, []
-    ambiguous = _ambiguous(wire)
+    ambiguous, entries = _ambiguous(wire), _entries(wire, told)
     for move in wire:
-        same = [each for each in told if (each["address"], each["to"]) == (move.address, move.owner)]
-        best = min(same, key=lambda each, move=move: abs(each["at"] - move.at), default=None)
-        unwitnessed = any(start <= move.at <= end for start, end in blind)
-        if best is not None and unwitnessed and _fits_later(best["at"], move, wire):
-            best = None
-        if best is not None and abs(best["at"] - move.at) <= WITHIN_S:
+        if best := entries.get(move):
             told.remove(best)
             errors[move] = abs(best["at"] - move.at)
             former = {move.previous}
@@ -334,7 +345,7 @@ def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
             after_gap = any(each.address == move.address and each.owner == move.previous for each in excused)
             if best["from"] not in former and not after_gap:
                 problems.append(f"wrong former owner: {best}, on the wire {move}")
-        elif unwitnessed:
+        elif any(start <= move.at <= end for start, end in blind):
             excused.append(move)
         elif move.at < until_at and move not in ambiguous.values() and not _is_duel(move, wire, timeline):
             problems.append(f"missing: {move}")

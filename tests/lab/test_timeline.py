@@ -17,6 +17,7 @@ HEARTBEAT_S = 0.1
 def check_deaths(storm: Storm, timeline) -> int:
     """The time without an owner begins at the last heartbeat before the power-off. Returns how many moves say so."""
     checked = 0
+    started = {each["node"]: each["started"] for each in timeline["speakers"]}
     for node, cut in storm.cuts:
         for move in timeline["moves"]:
             if (
@@ -27,7 +28,9 @@ def check_deaths(storm: Storm, timeline) -> int:
                 # A node that is elected for another reason just then finds the address free before the verdict.
                 phases = {phase["name"]: phase["at"] for phase in move["phases"]}
                 if abs(phases.get("elected", 0.0) - phases.get("declaredDead", -1.0)) < 0.02:
-                    assert move["cause"] == "nodeDead", move
+                    # A speaker that has just started may hold its first election before it hears the verdict.
+                    new = 0 < phases["elected"] - (started[move["to"]] or 0.0) < 1.0
+                    assert move["cause"] == "nodeDead" or (new and move["cause"] == "speakerJoined"), move
                 assert move["ownerless_s"] == pytest.approx(move["at"] - cut, abs=HEARTBEAT_S + WITHIN_S), (
                     move
                 )

@@ -80,3 +80,10 @@ def test_an_unwitnessed_move_does_not_take_the_entry_of_a_later_one():
     moves = [move(5.085, "n2", "n4"), move(5.09, "n4", "n3")]
     assert problems(frames, moves, unwitnessed=[{"start": 4, "end": 6, "node": None}]) == []
     assert problems(frames, moves)
+
+
+def test_entries_that_are_all_late_keep_their_order():
+    frames = [frame(5, "n3"), frame(5.04, "n4"), frame(5.05, "n3", "probe"), frame(5.08, "n3")]
+    moves = [move(5.045, "n2", "n3"), move(5.085, "n3", "n4"), move(5.125, "n4", "n3")]
+    assert problems(frames, moves, unwitnessed=[{"start": 4, "end": 6, "node": None}]) == []
+    assert "invented" in problems(frames, [*moves, moves[0]])
