@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from speaker.journal.causes import Cause
 from speaker.journal.entries import AddressEntry
 from vipring.history.members import Departure
-from vipring.history.sources import PAUSE_S, Source, Span
+from vipring.history.sources import PAUSE_S, Source, Span, deaf
 
 SAME_S: Final = 0.25
 """Reports that are this close concern the same moment. Frames that cross during a handover are closer."""
@@ -197,7 +197,9 @@ def _crosses(found: Sequence[Tenure], report: Report, known: Evidence) -> bool:
         return True
     if last.reason:
         return any(each.at <= last.confirmed for each in _later(last, report, known))
-    return _heard_next(last, report, known)
+    # Without an election, only the successor's silence shows a return, and a witness that misses frames cannot tell.
+    missed = any(start < at + SAME_S < end for start, end in deaf(report.source))
+    return (missed and report.entry.elected is None) or _heard_next(last, report, known)
 
 
 def _min_hold_s(owner: Tenure, report: Report, known: Evidence) -> float:
@@ -217,13 +219,13 @@ def _min_hold_s(owner: Tenure, report: Report, known: Evidence) -> float:
 def _heard_next(tenure: Tenure, report: Report, known: Evidence) -> bool:
     """Whether the witness of a report hears a tenure's owner again within the pause between two repetitions.
 
-    An announcement that follows a later election is no repetition.
+    Its next announcement is no repetition if the witness has elected it anew, `SAME_S` or more after the report.
     """
-    return any(
-        entry.elected is None or min(at, source.started + entry.elected) < report.at + SAME_S
-        for at, entry, source in _later(tenure, report, known)
-        if source is report.source and at < report.at + PAUSE_S
-    )
+    heard = next((each for each in _later(tenure, report, known) if each.source is report.source), None)
+    if heard is None or heard.at >= report.at + PAUSE_S:
+        return False
+    elected = heard.entry.elected
+    return elected is None or min(heard.at, heard.source.started + elected) < report.at + SAME_S
 
 
 def _later(tenure: Tenure, report: Report, known: Evidence) -> Iterator[Report]:

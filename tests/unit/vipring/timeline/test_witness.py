@@ -64,6 +64,12 @@ def test_a_quick_return_is_a_move_unless_the_successor_goes_on():
     ]
 
 
+def test_a_witness_that_misses_the_successors_repetitions_reports_no_return():
+    turns = OWNED_BY_N2, announced(60.0, "n3", "n2", "speakerJoined"), announced(60.1, "n2")
+    assert moves(timeline_of(*turns, announced(62.5, "n3"), local=deaf(59.8, 63.0))) == [(60.0, "n2", "n3")]
+    assert moves(timeline_of(*turns, local=deaf(62.0, 63.0))) == [(60.0, "n2", "n3"), (60.1, "n3", "n2")]
+
+
 def test_a_successor_that_is_elected_anew_has_not_gone_on():
     turns = (
         OWNED_BY_N2,
@@ -71,7 +77,7 @@ def test_a_successor_that_is_elected_anew_has_not_gone_on():
         announced(60.1, "n2", "n3", "maintenance"),
     )
     assert moves(timeline_of(*turns, announced(61.1, "n3"))) == [(60.0, "n2", "n3")]
-    again = timeline_of(*turns, announced(61.1, "n3", "n2", "maintenanceOver"))
+    again = timeline_of(*turns, announced(61.1, "n3", "n2", "maintenanceOver"), announced(61.2, "n3"))
     assert moves(again) == [(60.0, "n2", "n3"), (60.1, "n3", "n2"), (61.1, "n2", "n3")]
 
 
