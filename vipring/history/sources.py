@@ -11,6 +11,7 @@ from math import inf
 from statistics import median
 from typing import Final, NamedTuple, TypeVar
 
+from speaker.journal.entries import NodeEntry
 from vipring.history.journals import Copy, Journals, Run
 from vipring.history.model import Gap, MemberEvent, Witness
 
@@ -100,7 +101,10 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
             each.covers(
                 each.run.sightings, begins=max((each.run.joined or 0.0) + REPEATED_S, each.run.claims.since)
             ),
-            (Span(start, end + REPEATED_S) for start, end in (*cut_off.get(each.run.node, ()), *deaf(each))),
+            (
+                Span(start, end + REPEATED_S)
+                for start, end in (*cut_off.get(each.run.node, ()), *deaf(each), *_limited(each))
+            ),
         )
     ]
     complete = _uncovered(period, (Span(gap.start, gap.end) for gap in own)) if by_node else []
@@ -113,11 +117,21 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
 
 def deaf(source: Source) -> list[Span]:
     """The periods in which a witness says that it may have missed frames."""
+    return _own_spans(source, source.run.local, "deaf", "hearing")
+
+
+def _limited(source: Source) -> list[Span]:
+    """The periods in which a witness does not trust a link. If that link fails again meanwhile, there is no entry."""
+    return _own_spans(source, source.run.members, "limited", "restored")
+
+
+def _own_spans(source: Source, log: Copy[NodeEntry], begins: str, ends: str) -> list[Span]:
+    """The periods between two events that a speaker has recorded of itself."""
     spans: list[Span] = []
-    for entry in source.run.local.entries:
-        if entry.event == "deaf":
+    for entry in (each for each in log.entries if each.name == source.run.node):
+        if entry.event == begins:
             spans.append(Span(source.started + entry.at, inf))
-        elif entry.event == "hearing" and spans:
+        elif entry.event == ends and spans:
             spans[-1] = Span(spans[-1].start, source.started + entry.at)
     return spans
 

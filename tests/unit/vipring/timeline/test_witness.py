@@ -293,3 +293,11 @@ def test_a_new_speakers_announcement_counts_once_although_a_witness_dates_it_bef
     claims = announced(0.1, "n1", reason="silence"), announced(0.102, "n2", reason="silence")
     timeline = timeline_of_two(claims, [announced(0.099, "n2", "n3", "speakerJoined")], since=0.0)
     assert [move.owner for move in timeline.moves] == ["n1", "n2"]
+
+
+def test_a_node_with_a_flapping_link_is_no_witness_although_it_has_joined_again():
+    lost, restored = NodeEntry(60.0, "limited", "n1"), NodeEntry(72.0, "restored", "n1")
+    rejoined = NodeEntry(60.5, "dead", "n1"), NodeEntry(62.0, "joined", "n1")
+    timeline = timeline_of(OWNED_BY_N2, members=(lost, *rejoined, restored))
+    (gap,) = (each for each in timeline.unwitnessed if each.node is None)
+    assert (gap.start - EPOCH, gap.end - EPOCH) == pytest.approx((59.0, 77.0), abs=0.05)
