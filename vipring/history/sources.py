@@ -120,6 +120,12 @@ def deaf(source: Source) -> list[Span]:
     return _own_spans(source, source.run.local, "deaf", "hearing")
 
 
+def stalls(source: Source) -> list[Span]:
+    """The periods from each stall of a responder until it hears frames again."""
+    starts = [source.started + entry.at for entry in source.run.local.entries if entry.event == "stalled"]
+    return [Span(at, end) for start, end in deaf(source) for at in starts if start <= at < end]
+
+
 def _limited(source: Source) -> list[Span]:
     """The periods in which a witness does not trust a link. If that link fails again meanwhile, there is no entry."""
     return _own_spans(source, source.run.members, "limited", "restored")

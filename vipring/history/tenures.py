@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from speaker.journal.causes import Cause
 from speaker.journal.entries import AddressEntry
 from vipring.history.members import Departure
-from vipring.history.sources import PAUSE_S, Source, Span, deaf
+from vipring.history.sources import PAUSE_S, Source, Span, deaf, stalls
 
 SAME_S: Final = 0.25
 """Reports that are this close concern the same moment. Frames that cross during a handover are closer."""
@@ -70,6 +70,7 @@ def evidence(sources: Iterable[Source]) -> dict[str, Evidence]:
 
 def _add_own(found: Mapping[str, Evidence], source: Source) -> None:
     run, (since, until) = source.run, source.covers(source.run.claims)
+    stalled = stalls(source)
     last: dict[str, Tenure] = {}
     for entry in run.claims.entries:
         at = source.started + entry.at
@@ -81,6 +82,9 @@ def _add_own(found: Mapping[str, Evidence], source: Source) -> None:
                 last[entry.address] = Tenure(run.node, since, None, until)
                 found[entry.address].own.append(last[entry.address])
             tenure = last[entry.address]
+            if entry.reason in _GAVE_WAY:
+                # A responder that stalls during a handover reports the withdrawal only when it runs again.
+                at = next((start for start, end in stalled if tenure.start < start < at < end), at)
             tenure.confirmed, tenure.reason = max(at, tenure.start), entry.reason
     for address, services in run.held.items():
         found[address].services.update(services)
@@ -190,16 +194,28 @@ def _crosses(found: Sequence[Tenure], report: Report, known: Evidence) -> bool:
         return False
     if last.confirmed > at + SAME_S or (last.reason and last.reason not in _GAVE_WAY):
         return True
-    others = (each for each in known.sightings if each.source is not report.source)
-    heard = any(each.entry.node == last.node and abs(each.at - last.start) < SAME_S for each in others)
-    if heard and report.source.run.node == last.node:
+    witnesses = (
+        each.source
+        for each in known.sightings
+        if each.source is not report.source
+        and each.entry.node == last.node
+        and abs(each.at - last.start) < SAME_S
+    )
+    if report.source.run.node == last.node and any(_hears(each, at) for each in witnesses):
         # The successor may have read an earlier frame late. Its witnesses know the order.
         return True
     if last.reason:
-        return any(each.at <= last.confirmed for each in _later(last, report, known))
+        # The former owner, too, may have read an earlier frame late.
+        return any(
+            each.at <= last.confirmed for each in _later(last, report, known) if each.source.run.node != node
+        )
     # Without an election, only the successor's silence shows a return, and a witness that misses frames cannot tell.
-    missed = any(start < at + SAME_S < end for start, end in deaf(report.source))
-    return (missed and report.entry.elected is None) or _heard_next(last, report, known)
+    unsure = report.entry.elected is None and not _hears(report.source, at + SAME_S)
+    return unsure or _heard_next(last, report, known)
+
+
+def _hears(witness: Source, at: float) -> bool:
+    return not any(start < at < end for start, end in deaf(witness))
 
 
 def _min_hold_s(owner: Tenure, report: Report, known: Evidence) -> float:
@@ -208,12 +224,21 @@ def _min_hold_s(owner: Tenure, report: Report, known: Evidence) -> float:
     Even its last frame before it gives way is a move, unless the present owner answers it.
     """
     remaining = owner.confirmed - report.at
+    new = report.at - owner.start < SAME_S
     if remaining <= 0 and owner.reason in _GAVE_WAY:
         return 0.0
-    if report.at - owner.start < SAME_S or remaining >= SAME_S or _heard_next(owner, report, known):
+    if new and remaining < SAME_S and _gave_way_to(report.entry.node, owner, known):
+        return remaining
+    if new or remaining >= SAME_S or _heard_next(owner, report, known):
         return SAME_S
     # The owner does not witness its own answer, so the one that withdraws last has the address.
     return max(remaining, 0.0) if report.source.run.node == owner.node else 0.0
+
+
+def _gave_way_to(node: str, owner: Tenure, known: Evidence) -> bool:
+    """Whether an owner gave way, and no third node was heard during its tenure."""
+    heard = {each.entry.node for each in known.sightings if owner.start < each.at <= owner.confirmed}
+    return owner.reason in _GAVE_WAY and heard <= {node, owner.node}
 
 
 def _heard_next(tenure: Tenure, report: Report, known: Evidence) -> bool:
