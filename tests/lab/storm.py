@@ -290,8 +290,9 @@ def without_dropped(
         mine = [each for each in wire if each.address == move["address"]]
         if any(each.owner == move["to"] and abs(each.at - move["at"]) <= WITHIN_S for each in mine):
             continue
+        former = {move["from"], *[each.owner for each in mine if each.at < move["at"]][-1:]}
         for node, start, end in unplugged:
-            if node == move["to"] != move["from"] and start - WITHIN_S < move["at"] < end:
+            if node == move["to"] and former != {node} and start - WITHIN_S < move["at"] < end:
                 resumes = next((each.at for each in mine if each.at > end and each.owner != node), math.inf)
                 spans.append((move["address"], move["at"], resumes + WITHIN_S))
 
@@ -326,10 +327,16 @@ def _entries(wire: Sequence[WireMove], told: Sequence[Any]) -> dict[WireMove, An
     return found
 
 
+def _is_unwitnessed(move: WireMove, timeline: Mapping[str, Any]) -> bool:
+    """Whether no speaker was watching. After a crossed frame, only the successor knows whether it gave way."""
+    needed = (None, move.previous) if move.crossed else (None,)
+    gaps = (gap for gap in timeline["unwitnessed"] if gap["node"] in needed)
+    return any(gap["start"] - WITHIN_S <= move.at <= gap["end"] for gap in gaps)
+
+
 def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
     """Match the wire's moves one to one. The last 0.5 s are left out, since the speakers answered earlier."""
     until_at = timeline["until"] - 0.5
-    blind = [(gap["start"] - WITHIN_S, gap["end"]) for gap in timeline["unwitnessed"] if gap["node"] is None]
     told = [move for move in timeline["moves"] if move["to"] is not None]
     problems, errors, excused = [], {}, []
     ambiguous, entries = _ambiguous(wire), _entries(wire, told)
@@ -345,7 +352,7 @@ def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
             after_gap = any(each.address == move.address and each.owner == move.previous for each in excused)
             if best["from"] not in former and not after_gap:
                 problems.append(f"wrong former owner: {best}, on the wire {move}")
-        elif any(start <= move.at <= end for start, end in blind):
+        elif _is_unwitnessed(move, timeline):
             excused.append(move)
         elif move.at < until_at and move not in ambiguous.values() and not _is_duel(move, wire, timeline):
             problems.append(f"missing: {move}")
@@ -357,7 +364,9 @@ def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
         ends = min(
             (each.at for each in wire if each.address == move.address and each.at > move.at), default=math.inf
         )
-        late += (each for each in same if each["from"] is None and move.at < each["at"] < ends)
+        # After a crossed frame, the successor is named.
+        named = (None, move.previous) if move.crossed else (None,)
+        late += (each for each in same if each["from"] in named and move.at < each["at"] < ends)
         told = [each for each in told if each not in late[:1]]
     problems += (f"invented: {each}" for each in told if each["from"] != each["to"] and each["at"] < until_at)
     return Verdict(problems, list(errors.values()), len(excused))

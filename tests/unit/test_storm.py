@@ -14,7 +14,7 @@ def frame(at, node, kind="announcement", address=ADDRESS):
 
 
 def move(at, previous, owner, address=ADDRESS):
-    return {"at": at, "address": address, "from": previous, "to": owner}
+    return {"at": at, "address": address, "from": previous, "to": owner, "uncertainty_s": 0.01}
 
 
 def problems(frames, moves, periods=(), unwitnessed=()):
@@ -87,3 +87,13 @@ def test_entries_that_are_all_late_keep_their_order():
     moves = [move(5.045, "n2", "n3"), move(5.085, "n3", "n4"), move(5.125, "n4", "n3")]
     assert problems(frames, moves, unwitnessed=[{"start": 4, "end": 6, "node": None}]) == []
     assert "invented" in problems(frames, [*moves, moves[0]])
+
+
+def test_a_quick_return_may_be_missing_only_without_the_successors_journal():
+    def lost(node):
+        return [{"start": 0, "end": 6, "node": node}]
+
+    assert problems([frame(1.1, "n1")], [], unwitnessed=lost("n2")) == []
+    assert problems([frame(1.1, "n1")], [move(3, "n2", "n1")], unwitnessed=lost("n2")) == []
+    assert problems([frame(1.1, "n1")], [], unwitnessed=lost("n1")) == ["missing"]
+    assert problems([frame(1.3, "n1")], [], unwitnessed=lost("n2")) == ["missing"]
