@@ -70,14 +70,15 @@ def test_a_witness_that_misses_the_successors_repetitions_reports_no_return():
     assert moves(timeline_of(*turns, local=deaf(62.0, 63.0))) == [(60.0, "n2", "n3"), (60.1, "n3", "n2")]
 
 
-def test_a_successor_that_is_elected_anew_has_not_gone_on():
+@pytest.mark.parametrize("repetitions", [(), (announced(61.2, "n3"),)])
+def test_a_successor_that_is_elected_anew_has_not_gone_on(repetitions):
     turns = (
         OWNED_BY_N2,
         announced(60.0, "n3", "n2", "speakerJoined"),
         announced(60.1, "n2", "n3", "maintenance"),
     )
     assert moves(timeline_of(*turns, announced(61.1, "n3"))) == [(60.0, "n2", "n3")]
-    again = timeline_of(*turns, announced(61.1, "n3", "n2", "maintenanceOver"), announced(61.2, "n3"))
+    again = timeline_of(*turns, announced(61.1, "n3", "n2", "maintenanceOver"), *repetitions)
     assert moves(again) == [(60.0, "n2", "n3"), (60.1, "n3", "n2"), (61.1, "n2", "n3")]
 
 
@@ -301,3 +302,25 @@ def test_a_node_with_a_flapping_link_is_no_witness_although_it_has_joined_again(
     timeline = timeline_of(OWNED_BY_N2, members=(lost, *rejoined, restored))
     (gap,) = (each for each in timeline.unwitnessed if each.node is None)
     assert (gap.start - EPOCH, gap.end - EPOCH) == pytest.approx((59.0, 77.0), abs=0.05)
+
+
+def test_a_stall_during_a_handover_is_no_outage():
+    timeline = timeline_of(
+        OWNED_BY_N2,
+        announced(60.0, "n1", "n2", "nodeDead", "silence"),
+        announced(60.1, "n2", "n1", "speakerJoined"),
+        withdrawn(61.8, "takenOver"),
+        local=(NodeEntry(60.11, "stalled", "n1"), *deaf(59.71, 62.2)),
+    )
+    assert moves(timeline) == [(60.0, "n2", "n1"), (60.1, "n1", "n2")]
+
+
+def test_a_return_counts_although_the_former_owner_stalls_just_after_it():
+    claims = (
+        OWNED_BY_N1,
+        announced(60.0, "n2", "n1", "nodeDead", "silence"),
+        withdrawn(60.11, "otherAnnounces", "n2"),
+        withdrawn(60.2, "fenced"),
+    )
+    timeline = timeline_of_two(claims, [announced(60.1, "n1")])
+    assert moves(timeline)[:2] == [(60.0, "n1", "n2"), (60.1, "n2", "n1")]
