@@ -6,36 +6,11 @@ import copy
 
 import pytest
 
-from tests.lab.storm import WITHIN_S, WRONG_CLOCK_S, Storm, compare, stormy_lab
+from tests.lab.storm import WRONG_CLOCK_S, Storm, stormy_lab
+from tests.lab.storm_checks import WITHIN_S, check_deaths, compare
 from tests.seed import chosen_seed
 
 pytestmark = pytest.mark.alone
-
-HEARTBEAT_S = 0.1
-
-
-def check_deaths(storm: Storm, timeline) -> int:
-    """The time without an owner begins at the last heartbeat before the power-off. Returns how many moves say so."""
-    checked = 0
-    started = {each["node"]: each["started"] for each in timeline["speakers"]}
-    for node, cut in storm.cuts:
-        for move in timeline["moves"]:
-            if (
-                move["from"] == node != move["to"]
-                and cut + 0.2 < move["at"] < cut + 3.0
-                and move["ownerless_s"] is not None
-            ):
-                # A node that is elected for another reason just then finds the address free before the verdict.
-                phases = {phase["name"]: phase["at"] for phase in move["phases"]}
-                if abs(phases.get("elected", 0.0) - phases.get("declaredDead", -1.0)) < 0.02:
-                    # A speaker that has just started may hold its first election before it hears the verdict.
-                    new = 0 < phases["elected"] - (started[move["to"]] or 0.0) < 1.0
-                    assert move["cause"] == "nodeDead" or (new and move["cause"] == "speakerJoined"), move
-                assert move["ownerless_s"] == pytest.approx(move["at"] - cut, abs=HEARTBEAT_S + WITHIN_S), (
-                    move
-                )
-                checked += 1
-    return checked
 
 
 @pytest.mark.timeout(240)

@@ -3,7 +3,7 @@
 import pytest
 
 from chaos.instruments.recorder_figures import Frame, FrameRecord
-from tests.lab.storm import compare, wire_moves
+from tests.lab.storm_checks import compare, wire_moves
 
 ADDRESS = "198.18.1.15"
 WRONG = "wrong former owner"
