@@ -163,7 +163,7 @@ class MemberDoubtful:
     view: MemberView
     misses: int
     heard_at: float | None = field(default=None, compare=False)
-    """When the member last answered or asked this node, in monotonic seconds."""
+    """When the member last answered or asked this node, in monotonic seconds. None unless it was watched then."""
     delays: tuple[str, ...] = field(default=(), compare=False)
     """Why the usual number of misses is not enough: kernelAnswers, recentSilence, lateWatcher, noWire or watcherCutOff."""
 

@@ -164,12 +164,23 @@ class RingEventHandler:
             self._write(rejected_line(event, node, key_size=self._options.ring.key_size, left_out=left_out))
 
     def tick(self, now: float) -> None:
-        """Keep the report on the relay current, and log the unreachable speakers when that is due."""
+        """Keep the report on the relay and the journal current, and log the unreachable speakers when that is due."""
         self._report_relay(now)
+        self._end_doubts()
         peers, reach = self._state.peers, self._state.reach
         due = self.ring is not None and not self.leaving and reach.is_due(now)
         if due and (found := reach.report(peers.running(), now)) is not None:
             self._write(unreachable_line(found, lambda at: peers.node_at(at) or at))
+
+    def _end_doubts(self) -> None:
+        journal = self._state.journal
+        if self.ring is None or not (doubted := journal.doubted()):
+            return
+        # The ring's table counts, since a verdict may still wait among its events.
+        members = self.ring.members()
+        for name in doubted.difference(self.ring.doubts()):
+            if name in members and members[name].state.present:
+                journal.recovered(name)
 
     # Reports on the relay
 

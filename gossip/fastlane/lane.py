@@ -435,8 +435,9 @@ class FastLane:
 
     def _report(self, watch: Watch, member: Member, now: float) -> None:
         """Have the application probe the member on the wire."""
-        heard = self._verdicts.heard
-        heard_at = max(heard[watch.name], watch.heard_at) if watch.name in heard else None
+        heard = self._verdicts.heard.get(watch.name, watch.heard_at)
+        # Before a watch begins, a member is heard only now and then. That does not date its silence.
+        heard_at = max(heard, watch.heard_at) if watch.has_answered else None
         delays = self._timeouts.delays(watch, now)
         self._context.emit(MemberDoubtful(member.view(), max(1, watch.misses), heard_at, delays))
 

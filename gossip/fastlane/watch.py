@@ -87,6 +87,11 @@ class Watch:
         return self.heard_at < self.asked_at
 
     @property
+    def has_answered(self) -> bool:
+        """Whether any heartbeat of this watch was answered."""
+        return self.heard_at > _NEVER
+
+    @property
     def doubtful(self) -> bool:
         """Whether an answer was missed since the last sign of life."""
         return self.doubted_at is not None

@@ -110,6 +110,14 @@ class Journal:
             self._doubts[name], self._delays[name] = at, set()
         self._delays[name].update(delays)
 
+    def doubted(self) -> set[str]:
+        """The members whose last sign of life is kept."""
+        return set(self._doubts)
+
+    def recovered(self, name: str) -> None:
+        """A member misses no heartbeat any more. Its last sign of life would date a later death too early."""
+        self._doubts.pop(name, None)
+
     def member(self, name: str, event: str, by: str, now: float) -> None:
         """A membership event, by its name in the log. `by` is the accuser, if there is one."""
         self._causes.member(name, event)

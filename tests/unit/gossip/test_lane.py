@@ -328,6 +328,16 @@ def test_nobody_agrees_with_others_whose_own_link_is_gone_since_it_accused() -> 
     assert [event.by for event in of(MemberDead, outputs)] == ["me"], "the word of the other still counts"
 
 
+def test_a_doubt_dates_the_silence_only_of_a_member_that_was_watched_before() -> None:
+    names = set("abcdefg")
+    made = bench(*sorted(names))
+    watched = {name for name in names if "me" in made.node.watchers(name)}
+    live(made, 20.0, set())
+    died = made.now
+    heard = {each.view.name: each.heard_at for each in of(MemberDoubtful, live(made, 1.0, names))}
+    assert heard == dict.fromkeys(names) | dict.fromkeys(watched, pytest.approx(died, abs=PACE_S))
+
+
 def test_a_doubt_says_what_delays_the_verdict() -> None:
     def delays(made: Bench, silent: set[str], wire: WireAnswer | None = WireAnswer.SILENT) -> set[str]:
         return {

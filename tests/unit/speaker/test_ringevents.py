@@ -7,6 +7,7 @@ from ipaddress import ip_network
 from types import SimpleNamespace
 from typing import cast
 
+import msgspec
 import pytest
 from structlog.testing import capture_logs
 
@@ -14,11 +15,12 @@ from cluster.objects import Node, ObjectMeta
 from election.model import Reason
 from election.order import Order
 from gossip.errors import RejectReason
-from gossip.member import MemberView
+from gossip.member import MemberState, MemberView
 from gossip.meta import Meta
-from gossip.outputs import MemberLeft, MemberUpdated, PeerRejected, Refuted
+from gossip.outputs import MemberDead, MemberDoubtful, MemberLeft, MemberUpdated, PeerRejected, Refuted
 from gossip.wire.address import Endpoint
 from speaker.decide.views import EXCLUDE_LABEL
+from speaker.journal.entries import JournalPage
 from speaker.logevents import Line
 from speaker.options import RingOptions, SpeakerOptions
 from speaker.ring.shell import RingKeeper
@@ -37,6 +39,7 @@ class Stage:
 
     def __init__(self, order: str = "") -> None:
         self.members: dict[str, MemberView] = {"n1": view("n1", "198.18.0.11")}
+        self.doubts: dict[str, float] = {}
         self.orders: list[tuple[str, bool]] = []
         self.lines: list[Line] = []
         self.state = state()
@@ -49,6 +52,7 @@ class Stage:
                 eligible=True,
                 said=None,
                 members=lambda: self.members,
+                doubts=lambda: self.doubts,
                 set_order=lambda order, given: self.orders.append((order, given)),
             ),
         )
@@ -197,3 +201,21 @@ def test_the_exclude_label_counts_when_the_last_speaker_that_ignores_it_is_gone(
     stage.news.update_mode()
     stage.state.decider.take(3.0)
     assert "n1" not in stage.state.decider.election.eligible
+
+
+@pytest.mark.parametrize(
+    ("in_ring", "doubts", "signs"),
+    [
+        pytest.param(MemberState.ALIVE, {}, [], id="answers-again"),
+        pytest.param(MemberState.ALIVE, {"n2": 5.1}, [5.0], id="still-silent"),
+        pytest.param(MemberState.DEAD, {}, [5.0], id="verdict-not-yet-read"),
+    ],
+)
+def test_a_lost_heartbeat_does_not_date_a_later_death(in_ring, doubts, signs):
+    stage = Stage()
+    stage.members["n2"], stage.doubts = view("n2", "198.18.0.12", in_ring), doubts
+    stage.news.heard(MemberDoubtful(stage.members["n2"], 1, 5.0))
+    stage.news.tick(5.3)
+    stage.news.heard(MemberDead(view("n2", "198.18.0.12", MemberState.DEAD), "n3"))
+    page = msgspec.json.decode(stage.state.journal.page({}, "", 6.0, 6.0), type=JournalPage)
+    assert [each.at for each in page.local.entries if each.event == "lastHeard"] == signs
