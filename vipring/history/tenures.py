@@ -189,8 +189,8 @@ def _crosses(found: Sequence[Tenure], report: Report, known: Evidence) -> bool:
     if not found or found[-1].node == node or at - found[-1].start >= SAME_S:
         return False
     last = found[-1]
-    former = found[-2:][0].node, last.report.entry.previous if last.report is not None else None
-    if node not in former:
+    named = last.report.entry.previous if last.report is not None else None
+    if node != named and node not in _just_replaced(found, at):
         return False
     if last.confirmed > at + SAME_S or (last.reason and last.reason not in _GAVE_WAY):
         return True
@@ -212,6 +212,14 @@ def _crosses(found: Sequence[Tenure], report: Report, known: Evidence) -> bool:
     # Without an election, only the successor's silence shows a return, and a witness that misses frames cannot tell.
     unsure = report.entry.elected is None and not _hears(report.source, at + SAME_S)
     return unsure or _heard_next(last, report, known)
+
+
+def _just_replaced(found: Sequence[Tenure], at: float) -> Iterator[str]:
+    """The owners whose successors began less than `SAME_S` ago."""
+    for successor, former in pairwise(reversed(found)):
+        if at - successor.start >= SAME_S:
+            return
+        yield former.node
 
 
 def _hears(witness: Source, at: float) -> bool:
@@ -244,13 +252,15 @@ def _gave_way_to(node: str, owner: Tenure, known: Evidence) -> bool:
 def _heard_next(tenure: Tenure, report: Report, known: Evidence) -> bool:
     """Whether the witness of a report hears a tenure's owner again within the pause between two repetitions.
 
-    Its next announcement is no repetition if the witness has elected it anew, `SAME_S` or more after the report.
+    Its next announcement is no repetition if the witness has elected it anew, `SAME_S` or more after the report,
+    or if an election explains each of the two.
     """
     heard = next((each for each in _later(tenure, report, known) if each.source is report.source), None)
     if heard is None or heard.at >= report.at + PAUSE_S:
         return False
     elected = heard.entry.elected
-    return elected is None or min(heard.at, heard.source.started + elected) < report.at + SAME_S
+    apart_s = SAME_S if report.entry.elected is None else 0.0
+    return elected is None or min(heard.at, heard.source.started + elected) < report.at + apart_s
 
 
 def _later(tenure: Tenure, report: Report, known: Evidence) -> Iterator[Report]:

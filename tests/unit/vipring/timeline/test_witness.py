@@ -324,3 +324,20 @@ def test_a_return_counts_although_the_former_owner_stalls_just_after_it():
     )
     timeline = timeline_of_two(claims, [announced(60.1, "n1")])
     assert moves(timeline)[:2] == [(60.0, "n1", "n2"), (60.1, "n2", "n1")]
+
+
+def test_a_crossing_frame_of_the_owner_before_last_is_no_move():
+    turns = announced(60.0, "n3"), announced(60.1, "n1", "n3", "maintenanceOver", "toldTo")
+    expected = [(60.0, "n2", "n3"), (60.1, "n3", "n1")]
+    assert moves(timeline_of(OWNED_BY_N2, *turns, announced(60.11, "n2"))) == expected
+    assert (60.3, "n1", "n2") in moves(timeline_of(OWNED_BY_N2, *turns, announced(60.3, "n2")))
+
+
+def test_a_speaker_that_returns_and_shuts_down_at_once_has_had_the_address():
+    timeline = timeline_of(
+        OWNED_BY_N2,
+        announced(60.0, "n3", "n2", "nodeDead"),
+        announced(60.2, "n2", "n3", "speakerJoined"),
+        announced(60.3, "n3", "n2", "speakerLeft"),
+    )
+    assert moves(timeline) == [(60.0, "n2", "n3"), (60.2, "n3", "n2"), (60.3, "n2", "n3")]
