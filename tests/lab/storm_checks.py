@@ -8,8 +8,7 @@ from itertools import pairwise, takewhile
 from operator import itemgetter
 from typing import Any, NamedTuple
 
-import pytest
-
+from announcer.layer2.claims.holders import POLL_S
 from chaos.instruments.recorder_figures import FrameRecord
 
 WITHIN_S = 0.1
@@ -19,6 +18,8 @@ NEXT_FRAME_S = 1.25
 """A new owner repeats its announcement at least this often."""
 DUEL_S = 0.5
 HEARTBEAT_S = 0.1
+REJOIN_S = 0.25
+"""The ring pings a dead member this often."""
 
 
 class WireMove(NamedTuple):
@@ -216,8 +217,13 @@ def check_deaths(storm, timeline) -> int:
                     # A speaker that has just started may hold its first election before it hears the verdict.
                     new = 0 < phases["elected"] - (started[move["to"]] or 0.0) < 1.0
                     assert move["cause"] == "nodeDead" or (new and move["cause"] == "speakerJoined"), move
-                assert move["ownerless_s"] == pytest.approx(move["at"] - cut, abs=HEARTBEAT_S + WITHIN_S), (
-                    move
-                )
+                # A successor that was elected earlier polls the owner, and counts from the last reply.
+                interval_s = POLL_S if phases.get("elected", 0.0) < cut else HEARTBEAT_S
+                # A node that has no time to rejoin after a disconnection has been away since then.
+                away = [
+                    start for each, start, end in storm.unplugged if each == node and 0 < cut - end < REJOIN_S
+                ]
+                errors_s = [abs(move["at"] - move["ownerless_s"] - start) for start in (cut, *away)]
+                assert min(errors_s) <= interval_s + WITHIN_S, move
                 checked += 1
     return checked
