@@ -98,7 +98,7 @@ class History:
         if successor is not None and _handed_over(tenure, successor, departure):
             return _End(limit, True, departure)
         if departure is not None:
-            return _End(departure.at, departure.event == "left", departure)
+            return _End(min(departure.at, limit), departure.event == "left", departure)
         return _End(limit, known=False)
 
     def _vacancy(self, start: float, end: float) -> Report | None:
@@ -113,7 +113,7 @@ class History:
         during = [
             each
             for each in self._gone.get(tenure.node, ())
-            if tenure.start < each.at and (each.heard or each.at - SAME_S) < limit
+            if tenure.start < each.at and (each.heard or min(each.suspected or inf, each.at - SAME_S)) < limit
         ]
         return during[-1] if during and during[-1].back >= limit - DISAGREE_S else None
 
