@@ -217,13 +217,20 @@ def check_deaths(storm, timeline) -> int:
                     # A speaker that has just started may hold its first election before it hears the verdict.
                     new = 0 < phases["elected"] - (started[move["to"]] or 0.0) < 1.0
                     assert move["cause"] == "nodeDead" or (new and move["cause"] == "speakerJoined"), move
-                # A successor that was elected earlier polls the owner, and counts from the last reply.
+                # A successor that was elected earlier, or resumes without an election, counts from its last poll.
                 interval_s = POLL_S if phases.get("elected", 0.0) < cut else HEARTBEAT_S
-                # A node that has no time to rejoin after a disconnection has been away since then.
-                away = [
-                    start for each, start, end in storm.unplugged if each == node and 0 < cut - end < REJOIN_S
-                ]
-                errors_s = [abs(move["at"] - move["ownerless_s"] - start) for start in (cut, *away)]
-                assert min(errors_s) <= interval_s + WITHIN_S, move
+                starts = cut, *_away_since(node, cut, storm.unplugged, timeline["members"])
+                too_long = [move["ownerless_s"] - (move["at"] - start) for start in starts]
+                assert any(-HEARTBEAT_S - WITHIN_S <= each <= interval_s + WITHIN_S for each in too_long), (
+                    move
+                )
                 checked += 1
     return checked
+
+
+def _away_since(node, cut, unplugged, members):
+    """The start of a disconnection after which the node had no time to rejoin before its power-off."""
+    back = [each["at"] for each in members if each["node"] == node and each["event"] in ("joined", "alive")]
+    for name, start, end in unplugged:
+        if name == node and 0 < cut - end < REJOIN_S and not any(end < at < cut for at in back):
+            yield start
