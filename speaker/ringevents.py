@@ -174,11 +174,11 @@ class RingEventHandler:
 
     def _end_doubts(self) -> None:
         journal = self._state.journal
-        if self.ring is None or not (doubted := journal.doubted()):
+        if self.ring is None or not (ended := journal.doubted().difference(self.ring.doubts())):
             return
         # The ring's table counts, since a verdict may still wait among its events.
         members = self.ring.members()
-        for name in doubted.difference(self.ring.doubts()):
+        for name in ended:
             if name in members and members[name].state.present:
                 journal.recovered(name)
 

@@ -221,9 +221,8 @@ def check_deaths(storm, timeline) -> int:
                 interval_s = POLL_S if phases.get("elected", 0.0) < cut else HEARTBEAT_S
                 starts = cut, *_away_since(node, cut, storm.unplugged, timeline["members"])
                 too_long = [move["ownerless_s"] - (move["at"] - start) for start in starts]
-                assert any(-HEARTBEAT_S - WITHIN_S <= each <= interval_s + WITHIN_S for each in too_long), (
-                    move
-                )
+                least, most = -HEARTBEAT_S - WITHIN_S, interval_s + WITHIN_S
+                assert any(least <= each <= most for each in too_long), f"too long by {too_long} s: {move}"
                 checked += 1
     return checked
 
