@@ -102,6 +102,10 @@ class Causes:
         elif event == "memberJoined":
             self._gone.pop(name, None)
 
+    def is_gone(self, name: str) -> bool:
+        """Whether a member has died or left, and has not joined again."""
+        return name in self._gone
+
     def eligibility(self, name: str, *, full: bool) -> bool:
         """Whether a live member may own every address. Returns True if it has just lost or regained that."""
         changed = name in (self._limited if full else self._able)

@@ -89,7 +89,8 @@ class Journal:
         """What this node is elected for, and does not announce yet."""
         self._elsewhere: dict[Address, Arrival] = {}
         self._last_election = 0.0
-        self._unexplained: list[tuple[Address, str, float]] = []
+        self._unexplained: dict[Address, tuple[str, float]] = {}
+        """The node and time of an address's last sighting, while it waits for an election."""
         self._doubts: dict[str, float] = {}
         """The last sign of life of each member that is doubted, suspected or dead."""
         self._delays: dict[str, set[str]] = {}
@@ -111,8 +112,8 @@ class Journal:
         self._delays[name].update(delays)
 
     def doubted(self) -> set[str]:
-        """The members whose last sign of life is kept."""
-        return set(self._doubts)
+        """The members whose last sign of life is kept, and that are not declared dead."""
+        return {name for name in self._doubts if not self._causes.is_gone(name)}
 
     def recovered(self, name: str) -> None:
         """A member misses no heartbeat any more. Its last sign of life would date a later death too early."""
@@ -231,19 +232,22 @@ class Journal:
 
     def sighted(self, address: Address, node: str, at: float) -> None:
         """Another node has announced an address."""
-        if not self._explained(address, node, at):
-            self._unexplained.append((address, node, at))
+        if address in self._unexplained:
+            # Frames that were read at once have the same time, so only the log's order shows which came last.
+            self._add_sighting(address, *self._unexplained.pop(address))
+        if self._is_expected(address, node):
+            self._add_sighting(address, node, at)
+        else:
+            self._unexplained[address] = node, at
 
     def tick(self, now: float) -> None:
         """Record the sightings that have waited, and forget what explains nothing any more."""
-        waiting, self._unexplained = self._unexplained, []
-        for address, node, at in waiting:
-            if self._explained(address, node, at):
-                continue
-            if now - at < SIGHTING_WAITS_S:
-                self._unexplained.append((address, node, at))
-            elif self._decider.users(address):
-                self._arrived("sightings", address, Arrival(node, None, Cause.UNKNOWN), at)
+        waiting, self._unexplained = self._unexplained, {}
+        for address, (node, at) in waiting.items():
+            if self._is_expected(address, node) or now - at >= SIGHTING_WAITS_S:
+                self._add_sighting(address, node, at)
+            else:
+                self._unexplained[address] = node, at
         if self._last_election and now - self._last_election > ELECTION_KEPT_S:
             self._last_election = 0.0
             # A dictionary keeps the memory of its former entries.
@@ -285,14 +289,15 @@ class Journal:
             return change
         return replace(change, previous=due.previous, owned_before=due.cause is not Cause.ASSIGNED)
 
-    def _explained(self, address: Address, node: str, at: float) -> bool:
-        arrival = self._elsewhere.get(address)
-        if arrival is None or arrival.owner != node:
-            return False
-        del self._elsewhere[address]
+    def _is_expected(self, address: Address, node: str) -> bool:
+        """Whether an election explains this node's announcement."""
+        return address in self._elsewhere and self._elsewhere[address].owner == node
+
+    def _add_sighting(self, address: Address, node: str, at: float) -> None:
+        expected = self._is_expected(address, node)
+        arrival = self._elsewhere.pop(address) if expected else Arrival(node, None, Cause.UNKNOWN)
         if self._decider.users(address):
             self._arrived("sightings", address, arrival, at)
-        return True
 
     def _arrived(self, log: str, address: Address, arrival: Arrival, at: float) -> None:
         entry = AddressEntry(

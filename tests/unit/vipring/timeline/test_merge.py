@@ -297,3 +297,18 @@ def test_a_full_journal_takes_less_than_750_kb():
 def test_a_bad_parameter_gets_one_line():
     with pytest.raises(ValueError, match="claims is not an entry's number; allowed: 0 or more, or off"):
         Cluster(nodes=1).up["n1"].page({"claims": "-1"}, 0.0)
+
+
+def test_a_crossing_frame_that_is_read_with_the_successors_first_does_not_end_up_last():
+    cluster = Cluster(services=1)
+    address, owner = one_of(cluster)
+    for process in cluster.up.values():
+        process.decider.set_node(
+            Node(metadata=ObjectMeta(name=owner, labels={"vipring.io/maintenance": "true"}))
+        )
+        process.journal.decided(process.decider.take(cluster.now), process.boot + cluster.now)
+    heir = cluster.up[owner].decider.owner(address)
+    (witness,) = (process for name, process in cluster.up.items() if name not in (owner, heir))
+    for node in (owner, heir):
+        witness.journal.sighted(address, node, witness.boot + cluster.now)
+    assert told(cluster.timeline(old=[owner, heir])) == [(owner, heir, "maintenance")]
