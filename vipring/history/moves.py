@@ -284,7 +284,8 @@ def _handed_over(tenure: Tenure, successor: Report, departure: Departure | None)
         # The successor's own word. A leaving speaker's responder may have ended before it was asked.
         return entry.reason == "toldTo"
     died = departure is not None and departure.event == "dead"
-    return not died and entry.node != tenure.node and entry.cause in _HANDED_OVER
+    # A witness's cause says nothing about an owner that its election has missed.
+    return not died and entry.previous == tenure.node != entry.node and entry.cause in _HANDED_OVER
 
 
 def _phases(tenure: Tenure, end: _End) -> list[Phase]:

@@ -192,7 +192,7 @@ def _crosses(found: Sequence[Tenure], report: Report, known: Evidence) -> bool:
     named = last.report.entry.previous if last.report is not None else None
     if node != named and node not in _just_replaced(found, at):
         return False
-    if last.confirmed > at + SAME_S or (last.reason and last.reason not in _GAVE_WAY):
+    if last.confirmed > at + SAME_S or (last.confirmed > at and last.reason not in ("", *_GAVE_WAY)):
         return True
     witnesses = (
         each.source
@@ -250,17 +250,11 @@ def _gave_way_to(node: str, owner: Tenure, known: Evidence) -> bool:
 
 
 def _heard_next(tenure: Tenure, report: Report, known: Evidence) -> bool:
-    """Whether the witness of a report hears a tenure's owner again within the pause between two repetitions.
-
-    Its next announcement is no repetition if the witness has elected it anew, `SAME_S` or more after the report,
-    or if an election explains each of the two.
-    """
+    """Whether the witness of a report hears a tenure's owner again at once, and not because each was elected in turn."""
     heard = next((each for each in _later(tenure, report, known) if each.source is report.source), None)
-    if heard is None or heard.at >= report.at + PAUSE_S:
+    if heard is None or heard.at >= report.at + SAME_S:
         return False
-    elected = heard.entry.elected
-    apart_s = SAME_S if report.entry.elected is None else 0.0
-    return elected is None or min(heard.at, heard.source.started + elected) < report.at + apart_s
+    return heard.entry.elected is None or report.entry.elected is None
 
 
 def _later(tenure: Tenure, report: Report, known: Evidence) -> Iterator[Report]:

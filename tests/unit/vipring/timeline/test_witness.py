@@ -70,16 +70,11 @@ def test_a_witness_that_misses_the_successors_repetitions_reports_no_return():
     assert moves(timeline_of(*turns, local=deaf(62.0, 63.0))) == [(60.0, "n2", "n3"), (60.1, "n3", "n2")]
 
 
-@pytest.mark.parametrize("repetitions", [(), (announced(61.2, "n3"),)])
-def test_a_successor_that_is_elected_anew_has_not_gone_on(repetitions):
-    turns = (
-        OWNED_BY_N2,
-        announced(60.0, "n3", "n2", "speakerJoined"),
-        announced(60.1, "n2", "n3", "maintenance"),
-    )
-    assert moves(timeline_of(*turns, announced(61.1, "n3"))) == [(60.0, "n2", "n3")]
-    again = timeline_of(*turns, announced(61.1, "n3", "n2", "maintenanceOver"), *repetitions)
-    assert moves(again) == [(60.0, "n2", "n3"), (60.1, "n3", "n2"), (61.1, "n2", "n3")]
+@pytest.mark.parametrize("again", [announced(60.6, "n3"), announced(61.1, "n3", "n2", "maintenanceOver")])
+def test_a_return_is_a_move_unless_the_successor_answers_it_at_once(again):
+    turns = announced(60.0, "n3", "n2", "speakerJoined"), announced(60.1, "n2", "n3", "maintenance")
+    expected = [(60.0, "n2", "n3"), (60.1, "n3", "n2"), (again.at, "n2", "n3")]
+    assert moves(timeline_of(OWNED_BY_N2, *turns, again)) == expected
 
 
 def test_a_crossing_frame_is_no_move_although_an_election_seems_to_explain_it():
@@ -131,6 +126,14 @@ def test_a_crossing_frame_is_no_move_although_the_successor_stalls_at_once():
     taken = announced(60.0, "n1", "n2", "speakerJoined", "toldTo")
     timeline = timeline_of(OWNED_BY_N2, taken, announced(60.01, "n2"), withdrawn(60.02, "leaseExpired"))
     assert [move for move in moves(timeline) if move[2] is not None] == [(60.0, "n2", "n1")]
+
+
+def test_a_former_owner_that_announces_after_its_successor_has_stalled_has_the_address():
+    own = announced(60.0, "n1", "n2", "linkRestored", "silence"), withdrawn(60.03, "fenced")
+    back = announced(61.2, "n1", "n2", "stalled", "toldTo")
+    timeline = timeline_of(OWNED_BY_N2, *own, announced(60.2, "n2"), back)
+    assert moves(timeline) == [(60.0, "n2", "n1"), (60.2, "n1", "n2"), (61.2, "n2", "n1")]
+    assert timeline.moves[-1].ownerless_s == 0.0
 
 
 def test_where_two_announce_in_turn_the_return_follows_the_last_frame_of_the_one_that_gives_way():
@@ -349,3 +352,9 @@ def test_a_takeover_between_suspicion_and_verdict_is_no_handover(suspected, owne
     timeline = timeline_of(OWNED_BY_N2, announced(60.0, "n3", "n2", "speakerJoined"), members=members)
     assert [move.ownerless_s for move in timeline.moves] == [ownerless_s]
     assert [period.owners for period in timeline.addresses[0].periods] == [("n2",), ("n3",)]
+
+
+@pytest.mark.parametrize(("named", "ownerless_s"), [("n2", 0.0), ("n4", None)])
+def test_a_witness_knows_of_a_handover_only_from_the_owner_that_it_had_elected(named, ownerless_s):
+    (move,) = timeline_of(OWNED_BY_N2, announced(60.0, "n3", named, "maintenanceOver")).moves
+    assert (move.previous, move.ownerless_s) == ("n2", ownerless_s)
