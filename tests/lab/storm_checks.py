@@ -1,108 +1,59 @@
-"""Compares `vipring timeline` with the packets and faults of a storm."""
+"""Compares `vipring timeline` with the packets and faults of a storm.
+
+The packets show who announced, but not who gave way. So announcements in turn are compared by their result,
+and all other moves one to one. docs/timeline.md states the same limit.
+"""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
-from itertools import pairwise, takewhile
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from operator import itemgetter
 from typing import Any, NamedTuple
 
 from announcer.layer2.claims.holders import POLL_S
 from chaos.instruments.recorder_figures import FrameRecord
+from vipring.history.tenures import SAME_S
 
 WITHIN_S = 0.1
-CROSSING_S = 0.25
-"""A responder that waits for the processor may repeat a frame so long after its successor's first. Then it is fenced."""
-NEXT_FRAME_S = 1.25
-"""A new owner repeats its announcement at least this often."""
-DUEL_S = 0.5
+IN_TURN_S = SAME_S + WITHIN_S
+"""By the speakers' clocks, moves that are this close on the wire may be within the timeline's limit."""
+THIRD_FRAME_S = 0.25, 0.5
+"""A new owner repeats its announcement after 0.1 s and 0.3 s."""
 HEARTBEAT_S = 0.1
 REJOIN_S = 0.25
 """The ring pings a dead member this often."""
 
 
 class WireMove(NamedTuple):
-    """`crossed`: a former owner announced again, just after its successor and without a probe."""
+    """`owner` announced from `at` until `last`, after `previous` had. It `stayed` if it sent the third frame on time."""
 
     at: float
     address: str
     previous: str | None
     owner: str
-    crossed: bool = False
+    last: float
+    stayed: bool = False
 
 
 def wire_moves(record: FrameRecord, nodes: Mapping[str, str], ahead: float) -> list[WireMove]:
     """Each announcement of an address by another node than the one before, in wall time."""
     assert not record.lost
     moves: list[WireMove] = []
-    last: dict[str, WireMove] = {}
-    asked: dict[tuple[str, str], float] = {}
-    lost: dict[tuple[str, str], float] = {}
-    for index, frame in enumerate(record.frames):
-        at = frame.at + ahead
-        if frame.kind == "probe":
-            asked[frame.target, nodes.get(frame.mac, "")] = at
+    latest: dict[str, int] = {}
+    for frame in record.frames:
         if frame.kind != "announcement":
             continue
-        before, node = last.get(frame.sender), nodes[frame.mac]
-        # A node that really takes the address back probes for it first.
-        key = frame.sender, node
-        crossed = lost.get(key, 0.0) > max(asked.get(key, 0.0), at - CROSSING_S)
-        if before is not None:
-            if before.owner == node or (crossed and _goes_on(before, record.frames[index:], nodes)):
-                continue
-            lost[frame.sender, before.owner] = at
-        last[frame.sender] = WireMove(at, frame.sender, before.owner if before else None, node, crossed)
-        moves.append(last[frame.sender])
+        at, address, node = frame.at + ahead, frame.sender, nodes[frame.mac]
+        before = moves[latest[address]] if address in latest else None
+        if before is not None and before.owner == node:
+            stayed = before.stayed or THIRD_FRAME_S[0] < at - before.at < THIRD_FRAME_S[1]
+            moves[latest[address]] = before._replace(last=at, stayed=stayed)
+        else:
+            latest[address] = len(moves)
+            moves.append(WireMove(at, address, before.owner if before else None, node, at))
     return moves
-
-
-def _goes_on(move: WireMove, later: Sequence[Any], nodes: Mapping[str, str]) -> bool:
-    """Whether the new owner repeats its announcement without a probe. If not, it has given way to the former one."""
-    for frame in takewhile(lambda each: each.at - later[0].at < NEXT_FRAME_S, later):
-        if nodes.get(frame.mac) == move.owner:
-            if frame.kind == "announcement" and frame.sender == move.address:
-                return True
-            if frame.kind == "probe" and frame.target == move.address:
-                return False
-    return False
-
-
-class Verdict(NamedTuple):
-    """`excused` counts the wire's moves that are missing within a period that the timeline calls unwitnessed."""
-
-    problems: list[str]
-    errors_s: list[float]
-    excused: int
-
-
-def _is_duel(move: WireMove, wire: Sequence[WireMove], timeline: Mapping[str, Any]) -> bool:
-    """Whether two owners have met, and announced in turn for a moment. The timeline must then show both."""
-    back = (move.address, move.owner, move.previous)
-    undone = any(each[1:4] == back and abs(each.at - move.at) < DUEL_S for each in wire)
-    return undone and any(
-        set(period["owners"] or ()) >= {move.previous, move.owner}
-        and period["start"] < move.at < period["end"] + DUEL_S
-        for each in timeline["addresses"]
-        if each["address"] == move.address
-        for period in each["periods"]
-    )
-
-
-def _ambiguous(wire: Sequence[WireMove]) -> dict[WireMove, WireMove]:
-    """Each takeover by a third node just after two owners' frames have crossed, and that crossing.
-
-    The successor has no time to repeat its announcement, so the wire does not show which of the two gave way.
-    """
-    return {
-        takeover: move
-        for move, takeover in pairwise(sorted(wire, key=lambda each: each.address))
-        if move.crossed
-        and takeover.address == move.address
-        and takeover.owner != move.previous
-        and takeover.at - move.at < CROSSING_S
-    }
 
 
 def without_dropped(
@@ -147,57 +98,145 @@ def _aligned(wire: Sequence[WireMove], told: Sequence[Any]) -> dict[WireMove, An
 
 
 def _entries(wire: Sequence[WireMove], told: Sequence[Any]) -> dict[WireMove, Any]:
-    """The timeline's entry for each move on the wire that has one."""
+    """The timeline's entry for each of an address's moves that has one."""
     found = {}
-    for key in {(move.address, move.owner) for move in wire}:
-        same = sorted((each for each in told if (each["address"], each["to"]) == key), key=itemgetter("at"))
-        found |= _aligned([move for move in wire if (move.address, move.owner) == key], same)
+    for node in {move.owner for move in wire}:
+        same = [each for each in told if each["to"] == node]
+        found |= _aligned([move for move in wire if move.owner == node], same)
     return found
 
 
-def _is_unwitnessed(move: WireMove, timeline: Mapping[str, Any]) -> bool:
-    """Whether no speaker was watching. After a crossed frame, only the successor knows whether it gave way."""
-    needed = (None, move.previous) if move.crossed else (None,)
-    gaps = (gap for gap in timeline["unwitnessed"] if gap["node"] in needed)
-    return any(gap["start"] - WITHIN_S <= move.at <= gap["end"] for gap in gaps)
+class Verdict(NamedTuple):
+    """`errors_s` has the error of each move that has its own entry.
+
+    `excused` counts the moves that are missing in an unwitnessed period, and `in_turn` the witnessed ones of which
+    only the result is compared.
+    """
+
+    problems: list[str]
+    errors_s: list[float]
+    excused: int
+    in_turn: int
 
 
 def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
-    """Match the wire's moves one to one. The last 0.5 s are left out, since the speakers answered earlier."""
+    """Compare every address. The last 0.5 s are left out, since the speakers answered earlier."""
     until_at = timeline["until"] - 0.5
-    told = [move for move in timeline["moves"] if move["to"] is not None]
-    problems, errors, excused = [], {}, []
-    ambiguous, entries = _ambiguous(wire), _entries(wire, told)
+    blind = [gap for gap in timeline["unwitnessed"] if gap["node"] is None]
+    told = sorted((move for move in timeline["moves"] if move["to"] is not None), key=itemgetter("at"))
+    problems, errors, excused, in_turn = [], [], 0, 0
+    for address in sorted({move.address for move in wire} | {each["address"] for each in told}):
+        one = _Address([each for each in told if each["address"] == address], address, wire)
+        for series in _series(one.wire):
+            start, end = series[0].at, series[-1].at
+            if end >= until_at:
+                one.ignore(series)
+            elif any(gap["start"] - WITHIN_S <= end and start <= gap["end"] for gap in blind):
+                excused += one.unwitnessed(series)
+            elif len(series) > 1:
+                in_turn += len(series)
+                one.in_turn(series)
+            else:
+                one.single(series[0])
+        invented = (each for each in one.spare if each["from"] != each["to"] and each["at"] < until_at)
+        problems += (*one.problems, *(f"invented: {each}" for each in invented))
+        errors += (abs(entry["at"] - move.at) for move, entry in one.entries.items())
+    return Verdict(problems, errors, excused, in_turn)
+
+
+def _series(wire: Sequence[WireMove]) -> Iterator[list[WireMove]]:
+    """One address's moves in series. Within a series, each follows the one before within IN_TURN_S."""
+    series: list[WireMove] = []
     for move in wire:
-        if best := entries.get(move):
-            told.remove(best)
-            errors[move] = abs(best["at"] - move.at)
-            former = {move.previous}
-            if (crossing := ambiguous.get(move)) and _is_duel(crossing, wire, timeline):
-                former.add(crossing.previous)
-            elif crossing and crossing not in errors:
-                former = {crossing.previous}
-            after_gap = any(each.address == move.address and each.owner == move.previous for each in excused)
-            if best["from"] not in former and not after_gap:
-                problems.append(f"wrong former owner: {best}, on the wire {move}")
-        elif _is_unwitnessed(move, timeline):
-            excused.append(move)
-        elif move.at < until_at and move not in ambiguous.values() and not _is_duel(move, wire, timeline):
-            problems.append(f"missing: {move}")
-    for move in excused:
-        same = [each for each in told if (each["address"], each["to"]) == (move.address, move.owner)]
-        # A witness may have heard a repetition later, and then says how much earlier the move may have been.
-        late = [each for each in same if 0 < each["at"] - move.at <= each["uncertainty_s"]]
-        # A restarted owner announces again. If nobody witnessed how it got the address, no former owner is named.
-        ends = min(
-            (each.at for each in wire if each.address == move.address and each.at > move.at), default=math.inf
-        )
-        # After a crossed frame, the successor is named.
-        named = (None, move.previous) if move.crossed else (None,)
-        late += (each for each in same if each["from"] in named and move.at < each["at"] < ends)
-        told = [each for each in told if each not in late[:1]]
-    problems += (f"invented: {each}" for each in told if each["from"] != each["to"] and each["at"] < until_at)
-    return Verdict(problems, list(errors.values()), len(excused))
+        if series and move.at - series[-1].at >= IN_TURN_S:
+            yield series
+            series = []
+        series.append(move)
+    if series:
+        yield series
+
+
+class _Address:
+    """Follows one address through its series of moves. `spare` has the entries that nothing explains so far."""
+
+    def __init__(self, told: Sequence[Any], address: str, wire: Sequence[WireMove]) -> None:
+        self.told = told
+        self.wire = [move for move in wire if move.address == address]
+        self.entries = _entries(self.wire, told)
+        self.spare = [each for each in told if not any(each is paired for paired in self.entries.values())]
+        self.problems: list[str] = []
+        self._owners: set[str | None] = {None}
+        """The nodes that the timeline may take for the owner now. If it is empty, any."""
+
+    def single(self, move: WireMove) -> None:
+        """It needs its entry, unless it only settles announcements in turn as the timeline has them."""
+        settles = move.owner in self._owners and self._owner_at(move.at) == move.owner
+        if move not in self.entries and not settles:
+            self.problems.append(f"missing: {move}")
+        self._check_former([move])
+        self._check_result([move])
+
+    def in_turn(self, series: Sequence[WireMove]) -> None:
+        """Any of these moves may be missing or doubled."""
+        self._check_former(series)
+        self.ignore(series)
+        self._check_result(series)
+
+    def unwitnessed(self, series: Sequence[WireMove]) -> int:
+        """Returns how many of these moves are missing."""
+        self._check_former(series)
+        if len(series) > 1:
+            self.ignore(series)
+        missing = [move for move in series if move not in self.entries]
+        for move in missing:
+            self._accept_first(partial(_is_late, move))
+        self._owners = set() if missing else {move.owner for move in series}
+        return len(missing)
+
+    def ignore(self, series: Sequence[WireMove]) -> None:
+        """Accept further entries for these nodes, at about the time of their frames."""
+        for move in series:
+            start, end = move.at - WITHIN_S, min(move.last, series[-1].at) + SAME_S
+            self.spare = [
+                each for each in self.spare if each["to"] != move.owner or not start <= each["at"] <= end
+            ]
+
+    def _check_former(self, series: Sequence[WireMove]) -> None:
+        allowed = self._owners | ({move.owner for move in series} if len(series) > 1 else set())
+        for move in series:
+            if self._owners and move in self.entries and self.entries[move]["from"] not in allowed:
+                self.problems.append(f"wrong former owner: {self.entries[move]}, on the wire {move}")
+
+    def _check_result(self, series: Sequence[WireMove]) -> None:
+        """The last node is the owner if it repeats its announcement. If not, it may have given way to a crossing frame."""
+        last = series[-1]
+        rivals = [move for move in self.wire if move.at <= last.at and last.at - IN_TURN_S < move.last]
+        self._owners = {last.owner}
+        if not last.stayed:
+            self._owners |= {move.owner for move in (*series, *rivals)}
+            self.ignore(rivals)
+        shown = self._owner_at(last.at + SAME_S)
+        if shown not in self._owners:
+            self.problems.append(f"wrong result: {shown} after {series}")
+        elif shown != last.owner:
+            self._accept_first(
+                lambda each: each["to"] == last.owner and last.at < each["at"] <= last.last + WITHIN_S
+            )
+
+    def _accept_first(self, fits: Callable[[Mapping[str, Any]], bool]) -> None:
+        if (entry := next(filter(fits, self.spare), None)) is not None:
+            self.spare.remove(entry)
+
+    def _owner_at(self, at: float) -> str | None:
+        return next((each["to"] for each in reversed(self.told) if each["at"] < at), None)
+
+
+def _is_late(move: WireMove, entry: Mapping[str, Any]) -> bool:
+    """Whether an entry stands for an unwitnessed move, by a later announcement of its owner."""
+    late_s = entry["at"] - move.at
+    # A restarted owner announces again. If nobody witnessed how it got the address, no former owner is named.
+    restarted = entry["from"] is None and entry["at"] <= move.last + WITHIN_S
+    return entry["to"] == move.owner and late_s > 0 and (late_s <= entry["uncertainty_s"] or restarted)
 
 
 def check_deaths(storm, timeline) -> int:

@@ -63,7 +63,10 @@ async def test_after_a_long_storm_on_all_nodes_what_is_missing_is_said_to_be_unw
             await storm.play(storm.rng.choices(Storm.FAULTS, k=6), storm.stage.nodes)
             timeline, wire = await storm.both()
             verdict = compare(timeline, wire)
-            print(f"{len(wire)} moves: {len(verdict.errors_s)} match, {verdict.excused} unwitnessed")
+            print(
+                f"{len(wire)} moves: {len(verdict.errors_s)} match, {verdict.excused} unwitnessed, "
+                f"{verdict.in_turn} in turn"
+            )
             assert not verdict.problems, "\n".join(
                 [*verdict.problems, *storm.frames(verdict.problems), await storm.timeline("--since=1m")]
             )

@@ -6,7 +6,8 @@ from chaos.instruments.recorder_figures import Frame, FrameRecord
 from tests.lab.storm_checks import compare, wire_moves
 
 ADDRESS = "198.18.1.15"
-WRONG = "wrong former owner"
+WRONG, WRONG_RESULT = "wrong former owner", "wrong result"
+BLIND = [{"start": 4, "end": 6, "node": None}]
 
 
 def frame(at, node, kind="announcement", address=ADDRESS):
@@ -17,83 +18,78 @@ def move(at, previous, owner, address=ADDRESS):
     return {"at": at, "address": address, "from": previous, "to": owner, "uncertainty_s": 0.01}
 
 
-def problems(frames, moves, periods=(), unwitnessed=()):
+def stays(at, node):
+    """A new owner's first three frames."""
+    return frame(at, node), frame(at + 0.1, node), frame(at + 0.3, node)
+
+
+def problems(frames, moves, unwitnessed=()):
     """Compare after n1 has handed the address over to n2 at 1 s."""
-    record = FrameRecord((frame(0, "n1"), frame(1, "n2"), *frames))
+    record = FrameRecord((*stays(0, "n1"), *stays(1, "n2"), *frames))
     wire = wire_moves(record, {each.mac: each.mac for each in record.frames}, 0.0)
     moves = [move(0, None, "n1"), move(1, "n1", "n2"), *moves]
-    addresses = [{"address": ADDRESS, "periods": periods}]
-    timeline = {"until": 10, "unwitnessed": unwitnessed, "moves": moves, "addresses": addresses}
+    timeline = {"until": 10, "unwitnessed": unwitnessed, "moves": moves}
     return [each.partition(":")[0] for each in compare(timeline, wire).problems]
 
 
 @pytest.mark.parametrize(
     ("moves", "expected"),
     [
-        ([move(1.02, "n2", "n3")], []),
-        ([move(1.01, "n2", "n1"), move(1.02, "n1", "n3")], []),
-        ([move(1.02, "n4", "n3")], [WRONG]),
-        ([move(1.02, "n1", "n3")], [WRONG]),
-        ([move(1.01, "n2", "n1"), move(1.02, "n2", "n3")], [WRONG]),
-        ([], ["missing"]),
+        ([move(5.05, "n2", "n3")], []),
+        ([], ["missing", WRONG_RESULT]),
+        ([move(5.15, "n2", "n3")], ["missing", "invented"]),
+        ([move(5, "n1", "n3")], [WRONG]),
+        ([move(5, "n2", "n3"), move(5.01, "n2", "n3")], ["invented"]),
+        ([move(5, "n2", "n3"), move(7, "n3", "n4")], ["invented"]),
+        ([move(5, "n2", "n3"), move(7, None, "n3", "198.18.1.16")], ["invented"]),
     ],
 )
-def test_a_third_node_takes_over_from_either_owner_after_their_frames_have_crossed(moves, expected):
-    assert problems([frame(1.01, "n1"), frame(1.02, "n3")], moves) == expected
+def test_a_single_move_has_exactly_one_entry(moves, expected):
+    assert problems(stays(5, "n3"), moves) == expected
 
 
 @pytest.mark.parametrize(
-    "frames",
+    ("moves", "expected"),
     [
-        pytest.param([frame(1.005, "n1", "probe"), frame(1.01, "n1"), frame(1.02, "n3")], id="probed"),
-        pytest.param([frame(1.5, "n1"), frame(1.51, "n3")], id="late-return"),
-        pytest.param([frame(1.01, "n1"), frame(1.5, "n3")], id="late-takeover"),
-        pytest.param([frame(1.01, "n1"), frame(1.1, "n2", "probe"), frame(1.2, "n2")], id="no-third-node"),
+        ([move(5, "n2", "n3")], []),
+        ([move(5, "n2", "n3"), move(5.01, "n3", "n2"), move(5.1, "n2", "n3")], []),
+        ([], [WRONG_RESULT]),
+        ([move(5, "n2", "n3"), move(5.01, "n3", "n2")], [WRONG_RESULT]),
+        ([move(5, "n4", "n3")], [WRONG]),
+        ([move(5, "n2", "n3"), move(5.01, "n3", "n4"), move(5.1, "n2", "n3")], ["invented"]),
+        ([move(5, "n2", "n3"), move(6, "n3", "n2")], ["invented"]),
     ],
 )
-def test_any_other_return_to_the_former_owner_is_a_move(frames):
-    assert problems(frames, [move(frames[-1].at, "n2", frames[-1].mac)]) == ["missing", WRONG]
+def test_announcements_in_turn_must_end_with_the_node_that_stays(moves, expected):
+    assert problems([frame(5, "n3"), frame(5.01, "n2"), *stays(5.1, "n3")], moves) == expected
 
 
-def test_the_takeover_of_another_address_changes_nothing():
-    other = "198.18.1.16"
-    frames = [frame(1.01, "n1"), frame(1.02, "n3", address=other)]
-    moves = [move(1.02, None, "n3", other)]
-    assert problems(frames, moves) == ["missing"]
-    assert problems([*frames, frame(1.03, "n3")], [*moves, move(1.03, "n2", "n3")]) == []
+@pytest.mark.parametrize(("former", "expected"), [("n2", []), ("n3", []), ("n1", [WRONG])])
+def test_if_neither_stays_a_third_node_takes_over_from_either(former, expected):
+    frames = [frame(5, "n3"), frame(5.01, "n2"), *stays(7, "n4")]
+    assert problems(frames, [move(5, "n2", "n3"), move(7, former, "n4")]) == expected
 
 
-@pytest.mark.parametrize(("former", "expected"), [("n1", []), ("n2", []), ("n4", [WRONG])])
-def test_where_the_timeline_shows_two_owners_it_may_name_either(former, expected):
-    periods = [{"start": 0.5, "end": 1.02, "owners": ["n1", "n2"]}]
-    assert problems([frame(1.002, "n1"), frame(1.05, "n3")], [move(1.05, former, "n3")], periods) == expected
+def test_a_return_that_lasts_is_a_move():
+    frames = [frame(5, "n3"), *stays(5.2, "n2"), *stays(5.7, "n3")]
+    assert problems(frames, [move(5, "n2", "n3")]) == [WRONG_RESULT, "missing"]
 
 
-def test_a_crossing_frame_may_come_from_the_owner_before_last():
-    frames = [frame(1.02, "n3"), frame(1.03, "n1")]
-    assert problems([*frames, frame(1.12, "n3")], [move(1.02, "n2", "n3")]) == []
-    assert problems(frames, [move(1.02, "n2", "n3")]) == ["missing"]
+def test_a_successor_may_give_way_to_a_frame_that_it_reads_late():
+    moves = [move(5, "n2", "n3"), move(5.07, "n3", "n2"), move(5.9, "n2", "n3")]
+    assert problems([frame(4.99, "n2"), frame(5, "n3"), *stays(5.9, "n3")], moves) == []
+    assert "invented" in problems([frame(5, "n3"), *stays(5.9, "n3")], moves)
+    assert "invented" in problems([frame(4.99, "n2"), *stays(5, "n3"), frame(5.9, "n3")], moves)
+
+
+def test_an_unwitnessed_move_may_be_missing_or_late_but_not_invented():
+    assert problems(stays(5, "n3"), [], BLIND) == []
+    assert problems(stays(5, "n3"), [move(5.3, "n2", "n3") | {"uncertainty_s": 1.0}], BLIND) == []
+    assert problems(stays(5, "n3"), [move(5.3, "n2", "n3")], BLIND) == ["invented"]
+    assert problems(stays(5, "n3"), [move(5, "n2", "n4")], BLIND) == ["invented"]
+    assert "missing" in problems(stays(5, "n3"), [], [BLIND[0] | {"node": "n3"}])
 
 
 def test_an_unwitnessed_move_does_not_take_the_entry_of_a_later_one():
     frames = [frame(5, "n3"), frame(5.085, "n4"), frame(5.09, "n3")]
-    moves = [move(5.085, "n2", "n4"), move(5.09, "n4", "n3")]
-    assert problems(frames, moves, unwitnessed=[{"start": 4, "end": 6, "node": None}]) == []
-    assert problems(frames, moves)
-
-
-def test_entries_that_are_all_late_keep_their_order():
-    frames = [frame(5, "n3"), frame(5.04, "n4"), frame(5.05, "n3", "probe"), frame(5.08, "n3")]
-    moves = [move(5.045, "n2", "n3"), move(5.085, "n3", "n4"), move(5.125, "n4", "n3")]
-    assert problems(frames, moves, unwitnessed=[{"start": 4, "end": 6, "node": None}]) == []
-    assert "invented" in problems(frames, [*moves, moves[0]])
-
-
-def test_a_quick_return_may_be_missing_only_without_the_successors_journal():
-    def lost(node):
-        return [{"start": 0, "end": 6, "node": node}]
-
-    assert problems([frame(1.1, "n1")], [], unwitnessed=lost("n2")) == []
-    assert problems([frame(1.1, "n1")], [move(3, "n2", "n1")], unwitnessed=lost("n2")) == []
-    assert problems([frame(1.1, "n1")], [], unwitnessed=lost("n1")) == ["missing"]
-    assert problems([frame(1.3, "n1")], [], unwitnessed=lost("n2")) == ["missing"]
+    assert problems(frames, [move(5.085, "n2", "n4"), move(5.09, "n4", "n3")], BLIND) == []
