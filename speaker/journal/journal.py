@@ -89,8 +89,8 @@ class Journal:
         """What this node is elected for, and does not announce yet."""
         self._elsewhere: dict[Address, Arrival] = {}
         self._last_election = 0.0
-        self._unexplained: dict[Address, tuple[str, float]] = {}
-        """The node and time of an address's last sighting, while it waits for an election."""
+        self._unexplained: dict[Address, list[tuple[str, float]]] = {}
+        """The node and time of each sighting that waits for an election, in order."""
         self._doubts: dict[str, float] = {}
         """The last sign of life of each member that is doubted, suspected or dead."""
         self._delays: dict[str, set[str]] = {}
@@ -232,22 +232,23 @@ class Journal:
 
     def sighted(self, address: Address, node: str, at: float) -> None:
         """Another node has announced an address."""
-        if address in self._unexplained:
-            # Frames that were read at once have the same time, so only the log's order shows which came last.
-            self._add_sighting(address, *self._unexplained.pop(address))
-        if self._is_expected(address, node):
-            self._add_sighting(address, node, at)
-        else:
-            self._unexplained[address] = node, at
+        if not self._is_expected(address, node):
+            self._unexplained.setdefault(address, []).append((node, at))
+            return
+        # Frames that were read at once have the same time, so only the log's order shows which came last.
+        for sighting in (*self._unexplained.pop(address, ()), (node, at)):
+            self._add_sighting(address, *sighting)
 
     def tick(self, now: float) -> None:
         """Record the sightings that have waited, and forget what explains nothing any more."""
         waiting, self._unexplained = self._unexplained, {}
-        for address, (node, at) in waiting.items():
-            if self._is_expected(address, node) or now - at >= SIGHTING_WAITS_S:
-                self._add_sighting(address, node, at)
-            else:
-                self._unexplained[address] = node, at
+        for address, sightings in waiting.items():
+            for node, at in sightings:
+                ready = self._is_expected(address, node) or now - at >= SIGHTING_WAITS_S
+                if ready and address not in self._unexplained:
+                    self._add_sighting(address, node, at)
+                else:
+                    self._unexplained.setdefault(address, []).append((node, at))
         if self._last_election and now - self._last_election > ELECTION_KEPT_S:
             self._last_election = 0.0
             # A dictionary keeps the memory of its former entries.

@@ -299,16 +299,32 @@ def test_a_bad_parameter_gets_one_line():
         Cluster(nodes=1).up["n1"].page({"claims": "-1"}, 0.0)
 
 
-def test_a_crossing_frame_that_is_read_with_the_successors_first_does_not_end_up_last():
+@pytest.mark.parametrize("elects_late", [False, True])
+def test_a_witness_keeps_the_order_and_the_cause_of_frames_that_it_reads_at_once(elects_late):
     cluster = Cluster(services=1)
     address, owner = one_of(cluster)
-    for process in cluster.up.values():
-        process.decider.set_node(
-            Node(metadata=ObjectMeta(name=owner, labels={"vipring.io/maintenance": "true"}))
-        )
+
+    def elect(process):
+        labels = {"vipring.io/maintenance": "true"}
+        process.decider.set_node(Node(metadata=ObjectMeta(name=owner, labels=labels)))
         process.journal.decided(process.decider.take(cluster.now), process.boot + cluster.now)
-    heir = cluster.up[owner].decider.owner(address)
+        return process.decider.owner(address)
+
+    heir = elect(cluster.up[owner])
     (witness,) = (process for name, process in cluster.up.items() if name not in (owner, heir))
+    if not elects_late:
+        elect(witness)
     for node in (owner, heir):
         witness.journal.sighted(address, node, witness.boot + cluster.now)
+    if elects_late:
+        elect(witness)
+        witness.journal.tick(witness.boot + cluster.now + 0.1)
     assert told(cluster.timeline(old=[owner, heir])) == [(owner, heir, "maintenance")]
+
+
+def test_a_dead_member_is_no_longer_doubted():
+    journal = Cluster(nodes=1).up["n1"].journal
+    journal.heard("n2", 1.0)
+    assert journal.doubted() == {"n2"}
+    journal.member("n2", "memberDead", "", 1.5)
+    assert not journal.doubted()
