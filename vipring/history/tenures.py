@@ -11,10 +11,12 @@ from typing import Final, NamedTuple
 from speaker.journal.causes import Cause
 from speaker.journal.entries import AddressEntry
 from vipring.history.members import Departure
-from vipring.history.sources import PAUSE_S, Source, Span, deaf, stalls
+from vipring.history.sources import Source, Span, deaf, stalls
 
 SAME_S: Final = 0.25
 """Reports that are this close concern the same moment. Frames that cross during a handover are closer."""
+ANSWERED_S: Final = 0.35
+"""A new owner's next frame follows a crossing one within this time, even if one is lost. Its third is due at 0.3 s."""
 
 _ANSWER_S: Final = 0.002
 _GAVE_WAY: Final = ("otherAnnounces", "takenOver")
@@ -127,7 +129,7 @@ def tenures(
             _add_sighted(found, step, breaks)
             if step.entry.elected is None:
                 # An owner that hears a second one, and neither elects it nor gives way, announces again.
-                _reclaim(found, step.source.run.node, at + _ANSWER_S, step.source, holds_s=PAUSE_S)
+                _reclaim(found, step.source.run.node, at + _ANSWER_S, step.source)
         elif kind == 0:
             _add_reported(found, step)
         elif found and found[-1].node == step.node and found[-1].report is not None:
@@ -250,9 +252,12 @@ def _gave_way_to(node: str, owner: Tenure, known: Evidence) -> bool:
 
 
 def _heard_next(tenure: Tenure, report: Report, known: Evidence) -> bool:
-    """Whether the witness of a report hears a tenure's owner again at once, and not because each was elected in turn."""
+    """Whether the witness of a report hears a tenure's owner again within `ANSWERED_S`.
+
+    If an election explains each of the two frames, they are two moves.
+    """
     heard = next((each for each in _later(tenure, report, known) if each.source is report.source), None)
-    if heard is None or heard.at >= report.at + SAME_S:
+    if heard is None or heard.at >= report.at + ANSWERED_S:
         return False
     return heard.entry.elected is None or report.entry.elected is None
 

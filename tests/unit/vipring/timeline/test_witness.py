@@ -358,3 +358,13 @@ def test_a_takeover_between_suspicion_and_verdict_is_no_handover(suspected, owne
 def test_a_witness_knows_of_a_handover_only_from_the_owner_that_it_had_elected(named, ownerless_s):
     (move,) = timeline_of(OWNED_BY_N2, announced(60.0, "n3", named, "maintenanceOver")).moves
     assert (move.previous, move.ownerless_s) == ("n2", ownerless_s)
+
+
+def test_a_crossing_frame_is_no_move_although_the_successors_second_frame_is_lost():
+    turns = announced(60.0, "n3", "n2", "speakerJoined"), announced(60.01, "n2"), announced(60.3, "n3")
+    assert moves(timeline_of(OWNED_BY_N2, *turns)) == [(60.0, "n2", "n3")]
+
+
+def test_an_owner_that_outlasts_a_second_one_briefly_is_the_one_that_hands_over():
+    entries = announced(60.0, "n2"), announced(60.4, "n3", "n1", "maintenance"), withdrawn(60.41, "takenOver")
+    assert moves(timeline_of(OWNED_BY_N1, *entries))[-1] == (60.4, "n1", "n3")
