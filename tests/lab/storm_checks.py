@@ -1,40 +1,36 @@
 """Compares `vipring timeline` with the packets and faults of a storm.
 
-The packets show who announced, but not who gave way. So announcements in turn are compared by their result,
-and all other moves one to one. docs/timeline.md states the same limit.
+The packets show who announced, but not who gave way. So where several nodes announce an address within
+ANSWERED_S, only the result is compared. docs/timeline.md states that limit. Other moves are compared one to one.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
 from operator import itemgetter
 from typing import Any, NamedTuple
 
 from announcer.layer2.claims.holders import POLL_S
 from chaos.instruments.recorder_figures import FrameRecord
-from vipring.history.tenures import SAME_S
+from speaker.journal.causes import INTERRUPTED
+from vipring.history.tenures import ANSWERED_S, SAME_S
 
 WITHIN_S = 0.1
-IN_TURN_S = SAME_S + WITHIN_S
-"""By the speakers' clocks, moves that are this close on the wire may be within the timeline's limit."""
-THIRD_FRAME_S = 0.25, 0.5
-"""A new owner repeats its announcement after 0.1 s and 0.3 s."""
 HEARTBEAT_S = 0.1
 REJOIN_S = 0.25
 """The ring pings a dead member this often."""
 
 
 class WireMove(NamedTuple):
-    """`owner` announced from `at` until `last`, after `previous` had. It `stayed` if it sent the third frame on time."""
+    """`owner` announced from `at` until `last`, after `previous` had."""
 
     at: float
     address: str
     previous: str | None
     owner: str
     last: float
-    stayed: bool = False
 
 
 def wire_moves(record: FrameRecord, nodes: Mapping[str, str], ahead: float) -> list[WireMove]:
@@ -48,8 +44,7 @@ def wire_moves(record: FrameRecord, nodes: Mapping[str, str], ahead: float) -> l
         at, address, node = frame.at + ahead, frame.sender, nodes[frame.mac]
         before = moves[latest[address]] if address in latest else None
         if before is not None and before.owner == node:
-            stayed = before.stayed or THIRD_FRAME_S[0] < at - before.at < THIRD_FRAME_S[1]
-            moves[latest[address]] = before._replace(last=at, stayed=stayed)
+            moves[latest[address]] = before._replace(last=at)
         else:
             latest[address] = len(moves)
             moves.append(WireMove(at, address, before.owner if before else None, node, at))
@@ -107,48 +102,55 @@ def _entries(wire: Sequence[WireMove], told: Sequence[Any]) -> dict[WireMove, An
 
 
 class Verdict(NamedTuple):
-    """`errors_s` has the error of each move that has its own entry.
+    """`errors_s` has the error of each witnessed move that is compared one to one.
 
-    `excused` counts the moves that are missing in an unwitnessed period, and `in_turn` the witnessed ones of which
-    only the result is compared.
+    `excused` counts the moves that are missing in an unwitnessed period, and `contested` the other ones of which only
+    the result is compared.
     """
 
     problems: list[str]
     errors_s: list[float]
     excused: int
-    in_turn: int
+    contested: int
 
 
 def compare(timeline: Mapping[str, Any], wire: Sequence[WireMove]) -> Verdict:
     """Compare every address. The last 0.5 s are left out, since the speakers answered earlier."""
     until_at = timeline["until"] - 0.5
     blind = [gap for gap in timeline["unwitnessed"] if gap["node"] is None]
+    unwitnessed = {
+        move for move in wire if any(gap["start"] - WITHIN_S <= move.at <= gap["end"] for gap in blind)
+    }
     told = sorted((move for move in timeline["moves"] if move["to"] is not None), key=itemgetter("at"))
-    problems, errors, excused, in_turn = [], [], 0, 0
+    problems, errors, excused, contested = [], [], 0, 0
     for address in sorted({move.address for move in wire} | {each["address"] for each in told}):
-        one = _Address([each for each in told if each["address"] == address], address, wire)
-        for series in _series(one.wire):
-            start, end = series[0].at, series[-1].at
-            if end >= until_at:
-                one.ignore(series)
-            elif any(gap["start"] - WITHIN_S <= end and start <= gap["end"] for gap in blind):
-                excused += one.unwitnessed(series)
-            elif len(series) > 1:
-                in_turn += len(series)
-                one.in_turn(series)
+        moves = [move for move in wire if move.address == address]
+        one = _Address([each for each in told if each["address"] == address], moves, unwitnessed)
+        ends = until_at
+        for series in _series(moves):
+            if series[-1].at >= until_at:
+                ends = min(until_at, series[0].at - WITHIN_S)
+                break
+            problems += one.follow(series)
+            excused += sum(move in unwitnessed and move not in one.entries for move in series)
+            witnessed = [move for move in series if move not in unwitnessed]
+            if len(series) > 1:
+                contested += len(witnessed)
             else:
-                one.single(series[0])
-        invented = (each for each in one.spare if each["from"] != each["to"] and each["at"] < until_at)
-        problems += (*one.problems, *(f"invented: {each}" for each in invented))
-        errors += (abs(entry["at"] - move.at) for move, entry in one.entries.items())
-    return Verdict(problems, errors, excused, in_turn)
+                errors += (
+                    abs(one.entries[move]["at"] - move.at) for move in witnessed if move in one.entries
+                )
+        problems += (
+            f"invented: {each}" for each in one.spare if each["from"] != each["to"] and each["at"] < ends
+        )
+    return Verdict(problems, errors, excused, contested)
 
 
 def _series(wire: Sequence[WireMove]) -> Iterator[list[WireMove]]:
-    """One address's moves in series. Within a series, each follows the one before within IN_TURN_S."""
+    """One address's moves in series. Within a series, each follows the one before within ANSWERED_S."""
     series: list[WireMove] = []
     for move in wire:
-        if series and move.at - series[-1].at >= IN_TURN_S:
+        if series and move.at - series[-1].at >= ANSWERED_S:
             yield series
             series = []
         series.append(move)
@@ -159,84 +161,84 @@ def _series(wire: Sequence[WireMove]) -> Iterator[list[WireMove]]:
 class _Address:
     """Follows one address through its series of moves. `spare` has the entries that nothing explains so far."""
 
-    def __init__(self, told: Sequence[Any], address: str, wire: Sequence[WireMove]) -> None:
-        self.told = told
-        self.wire = [move for move in wire if move.address == address]
-        self.entries = _entries(self.wire, told)
+    def __init__(
+        self, told: Sequence[Any], wire: Sequence[WireMove], unwitnessed: Collection[WireMove]
+    ) -> None:
+        self.entries = _entries(wire, told)
         self.spare = [each for each in told if not any(each is paired for paired in self.entries.values())]
-        self.problems: list[str] = []
+        self._told, self._wire, self._unwitnessed = told, wire, unwitnessed
         self._owners: set[str | None] = {None}
-        """The nodes that the timeline may take for the owner now. If it is empty, any."""
+        """The nodes that the timeline may take for the owner now."""
 
-    def single(self, move: WireMove) -> None:
-        """It needs its entry, unless it only settles announcements in turn as the timeline has them."""
-        settles = move.owner in self._owners and self._owner_at(move.at) == move.owner
-        if move not in self.entries and not settles:
-            self.problems.append(f"missing: {move}")
-        self._check_former([move])
-        self._check_result([move])
-
-    def in_turn(self, series: Sequence[WireMove]) -> None:
-        """Any of these moves may be missing or doubled."""
-        self._check_former(series)
-        self.ignore(series)
-        self._check_result(series)
-
-    def unwitnessed(self, series: Sequence[WireMove]) -> int:
-        """Returns how many of these moves are missing."""
-        self._check_former(series)
+    def follow(self, series: Sequence[WireMove]) -> Iterator[str]:
+        """The problems of the next series."""
+        first, last = series[0], series[-1]
+        # A frame from just before the series may have been read after its first.
+        rivals = [move for move in self._wire if move.at <= last.at and first.at - SAME_S < move.last]
+        missed = [move for move in series if move in self._unwitnessed and move not in self.entries]
+        former = self._owners | {move.previous for move in series}
         if len(series) > 1:
-            self.ignore(series)
-        missing = [move for move in series if move not in self.entries]
-        for move in missing:
-            self._accept_first(partial(_is_late, move))
-        self._owners = set() if missing else {move.owner for move in series}
-        return len(missing)
-
-    def ignore(self, series: Sequence[WireMove]) -> None:
-        """Accept further entries for these nodes, at about the time of their frames."""
+            former.add(last.owner)
+        elif first not in self.entries and not missed and not self._shows_already(first):
+            yield f"missing: {first}"
         for move in series:
-            start, end = move.at - WITHIN_S, min(move.last, series[-1].at) + SAME_S
-            self.spare = [
-                each for each in self.spare if each["to"] != move.owner or not start <= each["at"] <= end
-            ]
+            if move in self.entries and self.entries[move]["from"] not in former:
+                yield f"wrong former owner: {self.entries[move]}, on the wire {move}"
+        for move in missed:
+            self._accept(partial(_is_late, move))
+        for move in rivals if len(series) > 1 else rivals[:-1]:
+            self._accept(partial(_is_crossing, move, series, former | {first.owner}))
+        if last in missed:
+            self._owners = former | {last.owner, None}
+        else:
+            yield from self._result(last, {move.owner for move in rivals})
 
-    def _check_former(self, series: Sequence[WireMove]) -> None:
-        allowed = self._owners | ({move.owner for move in series} if len(series) > 1 else set())
-        for move in series:
-            if self._owners and move in self.entries and self.entries[move]["from"] not in allowed:
-                self.problems.append(f"wrong former owner: {self.entries[move]}, on the wire {move}")
-
-    def _check_result(self, series: Sequence[WireMove]) -> None:
-        """The last node is the owner if it repeats its announcement. If not, it may have given way to a crossing frame."""
-        last = series[-1]
-        rivals = [move for move in self.wire if move.at <= last.at and last.at - IN_TURN_S < move.last]
-        self._owners = {last.owner}
-        if not last.stayed:
-            self._owners |= {move.owner for move in (*series, *rivals)}
-            self.ignore(rivals)
+    def _result(self, last: WireMove, rivals: set[str | None]) -> Iterator[str]:
+        """The last node is the owner if it goes on announcing. Otherwise any of the rivals may be."""
+        goes_on = last.last - last.at >= SAME_S
+        self._owners = {last.owner} if goes_on else rivals
         shown = self._owner_at(last.at + SAME_S)
-        if shown not in self._owners:
-            self.problems.append(f"wrong result: {shown} after {series}")
-        elif shown != last.owner:
-            self._accept_first(
-                lambda each: each["to"] == last.owner and last.at < each["at"] <= last.last + WITHIN_S
-            )
+        if shown in self._owners:
+            return
+        # It may have given way to a frame that it read late, and then have taken the address again.
+        if shown not in rivals or not self._accept(partial(_is_return, last, shown)):
+            yield f"wrong result: {shown} after {last}"
 
-    def _accept_first(self, fits: Callable[[Mapping[str, Any]], bool]) -> None:
+    def _accept(self, fits: Callable[[Mapping[str, Any]], bool]) -> bool:
+        """Explain one spare entry, if any fits."""
         if (entry := next(filter(fits, self.spare), None)) is not None:
             self.spare.remove(entry)
+        return entry is not None
+
+    def _shows_already(self, move: WireMove) -> bool:
+        """Whether the timeline has this owner before the move, from a contest or an unwitnessed period."""
+        return move.owner in self._owners and self._owner_at(move.at) == move.owner
 
     def _owner_at(self, at: float) -> str | None:
-        return next((each["to"] for each in reversed(self.told) if each["at"] < at), None)
+        return next((each["to"] for each in reversed(self._told) if each["at"] < at), None)
+
+
+def _is_crossing(
+    move: WireMove, series: Sequence[WireMove], former: Collection[str | None], entry: Mapping[str, Any]
+) -> bool:
+    """Whether an entry stands for a further frame of this move's owner, during a series."""
+    start, end = max(move.at, series[0].at) - WITHIN_S, min(move.last, series[-1].at) + SAME_S
+    return entry["to"] == move.owner and entry["from"] in former and start <= entry["at"] <= end
+
+
+def _is_return(move: WireMove, rival: str | None, entry: Mapping[str, Any]) -> bool:
+    return (entry["from"], entry["to"]) == (rival, move.owner) and move.at < entry[
+        "at"
+    ] <= move.last + WITHIN_S
 
 
 def _is_late(move: WireMove, entry: Mapping[str, Any]) -> bool:
     """Whether an entry stands for an unwitnessed move, by a later announcement of its owner."""
     late_s = entry["at"] - move.at
-    # A restarted owner announces again. If nobody witnessed how it got the address, no former owner is named.
-    restarted = entry["from"] is None and entry["at"] <= move.last + WITHIN_S
-    return entry["to"] == move.owner and late_s > 0 and (late_s <= entry["uncertainty_s"] or restarted)
+    # An owner announces again when it restarts or resumes. Nobody has witnessed how it got the address before.
+    anew = entry["from"] is None or entry["cause"] in INTERRUPTED.values()
+    again = anew and entry["at"] <= move.last + WITHIN_S
+    return entry["to"] == move.owner and late_s > 0 and (late_s <= entry["uncertainty_s"] or again)
 
 
 def check_deaths(storm, timeline) -> int:

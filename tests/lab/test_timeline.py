@@ -41,8 +41,8 @@ async def test_after_a_short_storm_no_move_is_missing_or_invented():
         f'taken over from "{others[0]}": {others[0]} stopped answering' in each["message"] for each in events
     )
 
-    # The comparison can fail.
-    index = next(index for index, move in enumerate(timeline["moves"]) if move["cause"] == "nodeDead")
+    # The comparison can fail. No other move is near an address's first one.
+    index = next(index for index, move in enumerate(timeline["moves"]) if move["to"] is not None)
     for word, spoil in (
         ("missing", lambda moves: moves.pop(index)),
         ("invented", lambda moves: moves.append(moves[index])),
@@ -58,22 +58,23 @@ async def test_after_a_short_storm_no_move_is_missing_or_invented():
 @pytest.mark.timeout(900)
 async def test_after_a_long_storm_on_all_nodes_what_is_missing_is_said_to_be_unwitnessed():
     async with stormy_lab(nodes=5, services=30, seed=chosen_seed()) as storm:
-        matched, deaths = [], 0
+        matched, contested, deaths = [], 0, 0
         for _ in range(8):
             await storm.play(storm.rng.choices(Storm.FAULTS, k=6), storm.stage.nodes)
             timeline, wire = await storm.both()
             verdict = compare(timeline, wire)
             print(
                 f"{len(wire)} moves: {len(verdict.errors_s)} match, {verdict.excused} unwitnessed, "
-                f"{verdict.in_turn} in turn"
+                f"{verdict.contested} contested"
             )
             assert not verdict.problems, "\n".join(
                 [*verdict.problems, *storm.frames(verdict.problems), await storm.timeline("--since=1m")]
             )
             matched += verdict.errors_s
+            contested += verdict.contested
             deaths += check_deaths(storm, timeline)
     print(f"off by at most {max(matched) * 1000:.1f} ms; {deaths} times without an owner checked")
-    assert len(matched) > 300
+    assert len(matched) > max(300, contested), "too few moves were compared one to one"
 
 
 @pytest.mark.slow(seconds=30)

@@ -15,7 +15,14 @@ def frame(at, node, kind="announcement", address=ADDRESS):
 
 
 def move(at, previous, owner, address=ADDRESS):
-    return {"at": at, "address": address, "from": previous, "to": owner, "uncertainty_s": 0.01}
+    return {
+        "at": at,
+        "address": address,
+        "from": previous,
+        "to": owner,
+        "uncertainty_s": 0.01,
+        "cause": "unknown",
+    }
 
 
 def stays(at, node):
@@ -58,14 +65,16 @@ def test_a_single_move_has_exactly_one_entry(moves, expected):
         ([move(5, "n4", "n3")], [WRONG]),
         ([move(5, "n2", "n3"), move(5.01, "n3", "n4"), move(5.1, "n2", "n3")], ["invented"]),
         ([move(5, "n2", "n3"), move(6, "n3", "n2")], ["invented"]),
+        ([move(5, "n2", "n3"), move(5.2, "n4", "n3")], ["invented"]),
+        ([move(5, "n2", "n3") for _ in range(5)], ["invented"]),
     ],
 )
-def test_announcements_in_turn_must_end_with_the_node_that_stays(moves, expected):
+def test_a_contest_ends_with_the_node_that_goes_on_announcing(moves, expected):
     assert problems([frame(5, "n3"), frame(5.01, "n2"), *stays(5.1, "n3")], moves) == expected
 
 
 @pytest.mark.parametrize(("former", "expected"), [("n2", []), ("n3", []), ("n1", [WRONG])])
-def test_if_neither_stays_a_third_node_takes_over_from_either(former, expected):
+def test_if_neither_goes_on_a_third_node_takes_over_from_either(former, expected):
     frames = [frame(5, "n3"), frame(5.01, "n2"), *stays(7, "n4")]
     assert problems(frames, [move(5, "n2", "n3"), move(7, former, "n4")]) == expected
 
@@ -79,7 +88,7 @@ def test_a_successor_may_give_way_to_a_frame_that_it_reads_late():
     moves = [move(5, "n2", "n3"), move(5.07, "n3", "n2"), move(5.9, "n2", "n3")]
     assert problems([frame(4.99, "n2"), frame(5, "n3"), *stays(5.9, "n3")], moves) == []
     assert "invented" in problems([frame(5, "n3"), *stays(5.9, "n3")], moves)
-    assert "invented" in problems([frame(4.99, "n2"), *stays(5, "n3"), frame(5.9, "n3")], moves)
+    assert problems([frame(4.99, "n2"), frame(5, "n3"), *stays(5.9, "n3")], moves[:2]) == [WRONG_RESULT]
 
 
 def test_an_unwitnessed_move_may_be_missing_or_late_but_not_invented():
@@ -88,6 +97,15 @@ def test_an_unwitnessed_move_may_be_missing_or_late_but_not_invented():
     assert problems(stays(5, "n3"), [move(5.3, "n2", "n3")], BLIND) == ["invented"]
     assert problems(stays(5, "n3"), [move(5, "n2", "n4")], BLIND) == ["invented"]
     assert "missing" in problems(stays(5, "n3"), [], [BLIND[0] | {"node": "n3"}])
+
+
+@pytest.mark.parametrize(("former", "expected"), [("n2", []), ("n3", []), (None, []), ("n1", [WRONG])])
+def test_after_an_unwitnessed_move_the_former_owner_may_be_the_one_before(former, expected):
+    assert problems([*stays(5, "n3"), *stays(8, "n4")], [move(8, former, "n4")], BLIND) == expected
+
+
+def test_a_series_that_outlasts_an_unwitnessed_period_needs_its_result():
+    assert problems([frame(5.9, "n3"), *stays(6.2, "n4")], [], BLIND) == [WRONG_RESULT]
 
 
 def test_an_unwitnessed_move_does_not_take_the_entry_of_a_later_one():
