@@ -20,7 +20,7 @@ T = TypeVar("T")
 REPEATED_S: Final = 5.0
 """For how long a new owner repeats its announcement. A witness that starts or returns cannot tell a move from that."""
 PAUSE_S: Final = 1.25
-"""The longest pause between these repetitions, with some room for a late timer."""
+"""The longest pause between these repetitions, with some room for a late timer. Kept for programs that import it."""
 NOTICED_S: Final = 1.0
 """A lost link is noticed within this time."""
 
