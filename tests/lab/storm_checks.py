@@ -165,7 +165,9 @@ class _Address:
         self, told: Sequence[Any], wire: Sequence[WireMove], unwitnessed: Collection[WireMove]
     ) -> None:
         self.entries = _entries(wire, told)
-        self.spare = [each for each in told if not any(each is paired for paired in self.entries.values())]
+        self.spare = list(told)
+        for entry in self.entries.values():
+            self.spare.remove(entry)
         self._told, self._wire, self._unwitnessed = told, wire, unwitnessed
         self._owners: set[str | None] = {None}
         """The nodes that the timeline may take for the owner now."""

@@ -47,6 +47,7 @@ def problems(frames, moves, unwitnessed=()):
         ([move(5.15, "n2", "n3")], ["missing", "invented"]),
         ([move(5, "n1", "n3")], [WRONG]),
         ([move(5, "n2", "n3"), move(5.01, "n2", "n3")], ["invented"]),
+        ([move(5, "n2", "n3")] * 2, ["invented"]),
         ([move(5, "n2", "n3"), move(7, "n3", "n4")], ["invented"]),
         ([move(5, "n2", "n3"), move(7, None, "n3", "198.18.1.16")], ["invented"]),
     ],
@@ -66,7 +67,7 @@ def test_a_single_move_has_exactly_one_entry(moves, expected):
         ([move(5, "n2", "n3"), move(5.01, "n3", "n4"), move(5.1, "n2", "n3")], ["invented"]),
         ([move(5, "n2", "n3"), move(6, "n3", "n2")], ["invented"]),
         ([move(5, "n2", "n3"), move(5.2, "n4", "n3")], ["invented"]),
-        ([move(5, "n2", "n3") for _ in range(5)], ["invented"]),
+        ([move(5, "n2", "n3")] * 5, ["invented"]),
     ],
 )
 def test_a_contest_ends_with_the_node_that_goes_on_announcing(moves, expected):
