@@ -16,6 +16,8 @@ from vipring.times import NEWS_S
 
 SUSPICION_S: Final = 60.0
 """A suspicion or a last sign of life explains a death for this long."""
+BACKLOG_S: Final = 0.5
+"""A watcher that hears again may take this long to read the packets that were queued meanwhile. A margin."""
 
 
 class Departure(NamedTuple):
@@ -71,7 +73,7 @@ def departures(sources: Iterable[Source], events: Iterable[MemberEvent]) -> dict
             if entry.event == "lastHeard":
                 at = source.started + entry.at
                 # A watcher that is deaf before the verdict may have missed a later sign, or read this one late.
-                valid_until = min((span.start for span in spans if span.end > at), default=inf)
+                valid_until = min((span.start for span in spans if span.end + BACKLOG_S > at), default=inf)
                 signs.setdefault(entry.name, []).append((at, valid_until))
     found: dict[str, list[Departure]] = {}
     suspected: dict[str, float] = {}

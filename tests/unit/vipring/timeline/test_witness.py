@@ -203,7 +203,7 @@ def test_a_reporter_that_has_missed_the_last_move_does_not_name_the_former_owner
 
 @pytest.mark.parametrize(
     ("start", "end", "ownerless_s"),
-    [(52.0, 53.0, 3.06), (59.0, 60.2, None), (60.5, 62.0, None), (64.0, 65.0, 3.06)],
+    [(52.0, 53.0, 3.06), (58.0, 59.9, None), (59.0, 60.2, None), (60.5, 62.0, None), (64.0, 65.0, 3.06)],
 )
 def test_the_last_sign_of_life_counts_only_if_its_watcher_heard_until_the_verdict(start, end, ownerless_s):
     timeline = timeline_of(
