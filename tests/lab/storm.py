@@ -46,7 +46,8 @@ main()
 class Storm:
     """Faults on random nodes, two at a time. `cuts` has the node and wall time of each power-off.
 
-    `unplugged` has node, start and end of each time that the switch dropped a running node's frames.
+    `unplugged` has node, start and end of each time that the switch dropped a running node's frames, and
+    `frozen` those of each time that its speaker did not run.
     """
 
     FAULTS = ("power_off", "kill", "restart", "maintenance", "link_down", "disconnect", "ring_cut", "freeze")
@@ -55,6 +56,7 @@ class Storm:
         self.stage, self.lab, self.recorder, self.rng = stage, stage.lab, recorder, rng
         self.cuts: list[tuple[str, float]] = []
         self.unplugged: list[tuple[str, float, float]] = []
+        self.frozen: list[tuple[str, float, float]] = []
         self.ahead = time.time() - time.monotonic()
 
     async def play(self, faults: Sequence[str], nodes: Sequence[str]) -> None:
@@ -130,7 +132,8 @@ class Storm:
         await ringport.unblock(self.stage, node)
 
     async def freeze(self, node: str, seconds: float) -> None:
-        await self.lab.throttle(node, "speaker", seconds, stop_s=seconds)
+        start = await self.lab.throttle(node, "speaker", seconds, stop_s=seconds)
+        self.frozen.append((node, start + self.ahead, time.time()))
 
     async def timeline(self, *arguments: str) -> str:
         command = [sys.executable, "-m", "vipring", "timeline", "--kubeconfig", str(self.lab.kubeconfig)]

@@ -12,12 +12,15 @@ from functools import partial
 from operator import itemgetter
 from typing import Any, NamedTuple
 
+from announcer.layer2.claims.book import REANNOUNCE_S
 from announcer.layer2.claims.holders import POLL_S
 from chaos.instruments.recorder_figures import FrameRecord
 from speaker.journal.causes import INTERRUPTED
 from vipring.history.tenures import ANSWERED_S, SAME_S
 
 WITHIN_S = 0.1
+GAVE_WAY_S = REANNOUNCE_S + 0.25
+"""One of two owners may give way to a reply. The other's announcement is rate-limited, and may wait for the CPU."""
 HEARTBEAT_S = 0.1
 REJOIN_S = 0.25
 """The ring pings a dead member this often."""
@@ -87,7 +90,8 @@ def _aligned(wire: Sequence[WireMove], told: Sequence[Any]) -> dict[WireMove, An
     for move in wire:
         before, best = best, [{}]
         for index, entry in enumerate(told):
-            pair = {move: entry} if abs(entry["at"] - move.at) <= WITHIN_S else {}
+            early_s = GAVE_WAY_S if entry["cause"] == "twoOwners" else WITHIN_S
+            pair = {move: entry} if -WITHIN_S <= move.at - entry["at"] <= early_s else {}
             best.append(max(before[index + 1], best[index], before[index] | pair, key=score))
     return best[-1]
 
@@ -262,7 +266,7 @@ def check_deaths(storm, timeline) -> int:
                     assert move["cause"] == "nodeDead" or (new and move["cause"] == "speakerJoined"), move
                 # A successor that was elected earlier, or resumes without an election, counts from its last poll.
                 interval_s = POLL_S if phases.get("elected", 0.0) < cut else HEARTBEAT_S
-                starts = cut, *_away_since(node, cut, storm.unplugged, timeline["members"])
+                starts = cut, *_away_since(node, cut, storm.unplugged + storm.frozen, timeline["members"])
                 too_long = [move["ownerless_s"] - (move["at"] - start) for start in starts]
                 least, most = -HEARTBEAT_S - WITHIN_S, interval_s + WITHIN_S
                 assert any(least <= each <= most for each in too_long), f"too long by {too_long} s: {move}"
@@ -270,9 +274,9 @@ def check_deaths(storm, timeline) -> int:
     return checked
 
 
-def _away_since(node, cut, unplugged, members):
-    """The start of a disconnection after which the node had no time to rejoin before its power-off."""
+def _away_since(node, cut, absences, members):
+    """The start of a disconnection or stall after which the node had no time to rejoin before its power-off."""
     back = [each["at"] for each in members if each["node"] == node and each["event"] in ("joined", "alive")]
-    for name, start, end in unplugged:
+    for name, start, end in absences:
         if name == node and 0 < cut - end < REJOIN_S and not any(end < at < cut for at in back):
             yield start

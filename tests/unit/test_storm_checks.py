@@ -80,6 +80,11 @@ def test_if_neither_goes_on_a_third_node_takes_over_from_either(former, expected
     assert problems(frames, [move(5, "n2", "n3"), move(7, former, "n4")]) == expected
 
 
+@pytest.mark.parametrize(("at", "expected"), [(4.6, []), (4.4, ["missing", "invented"])])
+def test_one_of_two_owners_may_give_way_shortly_before_the_other_announces(at, expected):
+    assert problems(stays(5, "n3"), [move(at, "n2", "n3") | {"cause": "twoOwners"}]) == expected
+
+
 def test_a_return_that_lasts_is_a_move():
     frames = [frame(5, "n3"), *stays(5.2, "n2"), *stays(5.7, "n3")]
     assert problems(frames, [move(5, "n2", "n3")]) == [WRONG_RESULT, "missing"]
