@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from speaker.journal.causes import INTERRUPTED, OF_PREVIOUS, Cause
 from vipring.history.members import Departure
 from vipring.history.model import Move, Period, Phase
-from vipring.history.sources import REPEATED_S, Span
+from vipring.history.sources import NOTICED_S, REPEATED_S, Span
 from vipring.history.tenures import SAME_S, Evidence, Report, Tenure
 
 TAKEOVER_S: Final = 1.5
@@ -113,7 +113,7 @@ class History:
         during = [
             each
             for each in self._gone.get(tenure.node, ())
-            if tenure.start < each.at and (each.heard or min(each.suspected or inf, each.at - SAME_S)) < limit
+            if tenure.start < each.at and _gone_since(each) < limit
         ]
         return during[-1] if during and during[-1].back >= limit - DISAGREE_S else None
 
@@ -265,6 +265,12 @@ def _from_cut_off(vacancy: Report, gone: Mapping[str, Sequence[Departure]]) -> b
     own = gone.get(vacancy.source.run.node, ())
     cut_off = any(each.event == "dead" and each.at - DISAGREE_S < vacancy.at < each.back for each in own)
     return cut_off and vacancy.entry.cause == Cause.NODE_DEAD
+
+
+def _gone_since(departure: Departure) -> float:
+    """When a member may have stopped answering. Without a last sign of life, that was before anybody noticed."""
+    ahead_s = NOTICED_S if departure.event == "dead" else SAME_S
+    return departure.heard or min(departure.suspected or inf, departure.at) - ahead_s
 
 
 def _silent(tenure: Tenure, report: Report | None, departure: Departure | None) -> float | None:

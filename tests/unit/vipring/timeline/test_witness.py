@@ -346,9 +346,9 @@ def test_a_speaker_that_returns_and_shuts_down_at_once_has_had_the_address():
     assert moves(timeline) == [(60.0, "n2", "n3"), (60.2, "n3", "n2"), (60.3, "n2", "n3")]
 
 
-@pytest.mark.parametrize(("suspected", "ownerless_s"), [(59.8, None), (60.3, 0.0)])
-def test_a_takeover_between_suspicion_and_verdict_is_no_handover(suspected, ownerless_s):
-    members = NodeEntry(suspected, "suspect", "n2"), NodeEntry(60.4, "dead", "n2")
+@pytest.mark.parametrize(("suspected", "ownerless_s"), [(59.8, None), (60.3, None), (61.3, 0.0)])
+def test_a_takeover_just_before_or_after_a_suspicion_is_no_handover(suspected, ownerless_s):
+    members = NodeEntry(suspected, "suspect", "n2"), NodeEntry(suspected + 1.0, "dead", "n2")
     timeline = timeline_of(OWNED_BY_N2, announced(60.0, "n3", "n2", "speakerJoined"), members=members)
     assert [move.ownerless_s for move in timeline.moves] == [ownerless_s]
     assert [period.owners for period in timeline.addresses[0].periods] == [("n2",), ("n3",)]
