@@ -200,16 +200,15 @@ def headline(found: Found) -> list[str]:
         seen = series.figures(found, [variant], case, "connections")
         return str(max(one.failed for one in seen)) if seen else _UNKNOWN
 
-    def hung(variant: Variant) -> str:
-        counts = [one.hung for one in series.figures(found, [variant], "owner-dies", "connections")]
+    def hung(variant: Variant, case: str) -> str:
+        counts = [one.hung for one in series.figures(found, [variant], case, "connections")]
         return str(max(counts)) if counts and None not in counts else _UNKNOWN
 
-    rows = [
-        [words, "requests fail for", failing(MAIN, case), failing(OFF, case)]
-        for case, words in _DEATHS.items()
-    ]
-    if hung(MAIN) != _UNKNOWN:
-        rows.insert(1, [_DEATHS["owner-dies"], "connections that hang, of 100", hung(MAIN), hung(OFF)])
+    rows = []
+    for case, words in _DEATHS.items():
+        rows.append([words, "requests fail for", failing(MAIN, case), failing(OFF, case)])
+        if hung(MAIN, case) != _UNKNOWN:
+            rows.append([words, "connections that hang, of 100", hung(MAIN, case), hung(OFF, case)])
     rows += [
         [words, "broken connections, of 100", broken(MAIN, case), broken(OFF, case)]
         for case, words in _MOVES.items()

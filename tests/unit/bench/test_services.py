@@ -164,6 +164,11 @@ def test_hung_and_reset_connections_are_shown_apart():
     assert page.headline(counted)[3].endswith("| connections that hang, of 100 | 4 | not measured |")
 
 
+def test_the_readme_also_shows_hangs_after_another_node_dies():
+    lines = page.headline(found(MAIN, "other-dies", failed=25, hung=10))
+    assert "| another node loses power | connections that hang, of 100 | 10 | not measured |" in lines
+
+
 @pytest.mark.parametrize("case", ["owner-dies", "filtered-maintenance"])
 @pytest.mark.parametrize(
     ("announce", "hung", "kept"),
