@@ -51,8 +51,8 @@ async def _run(args: argparse.Namespace) -> None:
                     out.write(msgspec.json.encode(result) + b"\n")
 
 
-def main() -> int:
-    """Exit with 0 if all cases could be played, whatever their figures."""
+def parse(argv: list[str] | None = None) -> argparse.Namespace:
+    """The arguments. Exits with 2 if they are invalid."""
     parser = argparse.ArgumentParser(
         prog="python -m chaos.relay",
         description="Count failed requests and broken connections, through Kubernetes' own kube-proxy.",
@@ -89,7 +89,7 @@ def main() -> int:
     )
     parser.add_argument("--runs", type=int, default=1)
     parser.add_argument("--json", type=Path, metavar="FILE", help="append a line for each run")
-    args = parser.parse_args()
+    args = parser.parse_args(argv)
     if unknown := [name for name in args.cases if name not in _CASES]:
         parser.error(f"unknown case {unknown[0]}; --help lists the cases")
     if not args.helm and (needy := [name for name in args.cases if name not in cases.CASES | spread.CASES]):
@@ -100,8 +100,13 @@ def main() -> int:
         parser.error("BGP needs the nodes' addresses; use --second-network=unlisted")
     if args.speakers == "released" and (args.helm or args.relay == "off"):
         parser.error("--speakers=released works without --helm and --relay=off")
+    return args
+
+
+def main() -> int:
+    """Exit with 0 if all cases could be played, whatever their figures."""
     try:
-        anyio.run(_run, args)
+        anyio.run(_run, parse())
     except (ChaosError, LabError, ClusterError) as error:
         print(f"failed: {error}", file=sys.stderr)
         return 1

@@ -16,9 +16,11 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
+from bench import services, spread
+from chaos.relay.__main__ import parse as parse_relay
 from tests.chart.helm import CHART, Helm
 from tests.contract.kubectl import Kubectl
-from tests.unit.test_docs import FIGURES, PAGES, ROOT, name
+from tests.unit.test_docs import PAGES, ROOT, name
 from tests.unit.test_reference import PARSERS, ROOT_COMMAND
 from vipring.cli import app
 
@@ -53,7 +55,6 @@ class Block(NamedTuple):
 BLOCKS = [
     Block(name(page), language, textwrap.dedent(text))
     for page in PAGES
-    if FIGURES not in page.parents
     for language, text in BLOCK.findall(page.read_text())
     if language not in NO_EXAMPLES
 ]
@@ -131,6 +132,28 @@ def test_make_has_the_targets_and_variables(called: list[list[str]]) -> None:
     for word in (word for arguments in called for word in arguments):
         variable, assigned, _ = word.partition("=")
         assert (f"$({variable})" if assigned else f"\n{word}:") in makefile
+
+
+@pytest.mark.parametrize(("target", "bench"), [("test-relay", services), ("test-spread", spread)])
+def test_a_bench_takes_the_arguments_of_its_make_target(target: str, bench, monkeypatch) -> None:
+    monkeypatch.setattr(services.Command, "run", lambda *_, **__: 0)
+    values = [
+        word.removeprefix("ARGS=")
+        for page in calls("make")
+        for first, *words in page.values[0]
+        if first == target
+        for word in words
+    ]
+    assert values
+    for value in values:
+        bench.main(shlex.split(value))
+
+
+@pytest.mark.parametrize("called", calls("python"))
+def test_chaos_takes_the_flags_and_cases(called: list[list[str]]) -> None:
+    for flag, module, *arguments in called:
+        assert (flag, module) == ("-m", "chaos.relay")
+        parse_relay([word for word in arguments if word != "--help"])
 
 
 @pytest.fixture(scope="module")
