@@ -237,7 +237,7 @@ def limits(
             for what, found, most in memory
         ),
         Limit(
-            f"{'all' if ndp else 'both'}, share of a core, {name} services",
+            f"CPU use, Services: {name}",
             median(shares(speakers, responders, ndp)),
             CORE,
             "of a core",

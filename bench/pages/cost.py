@@ -36,8 +36,12 @@ def extremes(values: Iterable[float], form: str = "{:.1f}") -> str:
 
 
 def exceeded(limits: Iterable[Limit]) -> list[str]:
-    """A line that names the exceeded limits, if there are any."""
-    broken = "; ".join(one.what for one in limits if not one.kept)
+    """A line that names the exceeded limits and their figures, if there are any."""
+    broken = "; ".join(
+        f"{one.what} ({one.found:.4g} instead of {one.bound:g} {one.unit}".rstrip() + ")"
+        for one in limits
+        if not one.kept
+    )
     return [f"Limits exceeded: {broken}."] if broken else []
 
 

@@ -60,7 +60,7 @@ def test_another_result_changes_the_page(tmp_path: Path, monkeypatch: pytest.Mon
     text = marks.filled(page, {"bench.arp": cost.TABLES["bench.arp"]})
     assert "| speaker, 10 addresses | 2000 | 2000 | 200 | 300 | 400 | 500 |\n" in text
     assert "Commit 0123456, load average unknown. " in text
-    assert "\nLimits exceeded: p50.\n" in text
+    assert "\nLimits exceeded: p50 (200 instead of 150 us).\n" in text
     assert "old" not in text
     assert text.startswith("before\n")
     assert text.endswith("after\n")
