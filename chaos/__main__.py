@@ -57,7 +57,7 @@ def _family(text: str) -> Family:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="python -m chaos",
-        description=f"Break a cluster in a box on purpose, and measure the outage.\n\n{RELAY_CASES}",
+        description=f"Inject a fault into a local test cluster, and measure the outage.\n\n{RELAY_CASES}",
         epilog=EXAMPLES,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )

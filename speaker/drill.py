@@ -37,10 +37,8 @@ class Drill:
 
 
 def end(value: str, processes: Iterable[int]) -> None:
-    """End at once with these processes, without a goodbye to anybody."""
-    log.warning(
-        "drill", value=value[:100], msg="told by an annotation to end without a goodbye, as in a crash"
-    )
+    """Exit at once with these processes, without a graceful shutdown."""
+    log.warning("drill", value=value[:100], msg="an annotation requests a simulated crash; exiting at once")
     for pid in processes:
         with suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)

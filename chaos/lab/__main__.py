@@ -1,4 +1,4 @@
-"""`python -m chaos.lab` and `vipring lab`: a cluster in a box, left running until Ctrl-C."""
+"""`python -m chaos.lab` and `vipring lab`: a local test cluster, left running until Ctrl-C."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The handle of a lab: start a cluster in a box, break it, and find nothing left of it at the end.
+"""The handle of a lab: start a local test cluster, break it, and find nothing left of it at the end.
 
     async with Lab(nodes=3, say=print) as lab:
         await lab.apply(Path("manifests/namespace.yaml"))

@@ -1,4 +1,4 @@
-"""The cluster in a box: containers run as their objects say."""
+"""The local test cluster: containers run as their objects say."""
 
 from __future__ import annotations
 

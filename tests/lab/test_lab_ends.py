@@ -1,4 +1,4 @@
-"""The cluster in a box: nothing is left of it however it ends, and it needs no root."""
+"""The local test cluster: nothing is left of it however it ends, and it needs no root."""
 
 from __future__ import annotations
 

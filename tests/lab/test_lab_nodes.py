@@ -1,4 +1,4 @@
-"""The cluster in a box: nodes die, are cut off, and come back."""
+"""The local test cluster: nodes die, are cut off, and come back."""
 
 from __future__ import annotations
 

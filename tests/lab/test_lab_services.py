@@ -1,4 +1,4 @@
-"""The cluster in a box: DaemonSets cover the nodes, and Services reach their Pods."""
+"""The local test cluster: DaemonSets cover the nodes, and Services reach their Pods."""
 
 from __future__ import annotations
 
