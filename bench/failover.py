@@ -43,6 +43,7 @@ LABS_BESIDE: Final = 2
 """Labs in which scenarios that mostly wait are played while another is measured: each is busy for a tenth of two cores."""
 
 
+_KNOWN: Final = dict.fromkeys((*CASES, *ROUTED, *IN_IPV6, *ON_THREE))
 _LEEWAY: Final = 1.1
 """Those that wait begin when the others need so many times their time: they may turn out quicker than planned."""
 
@@ -142,8 +143,8 @@ def measure_all(
     return failed, left
 
 
-def main(argv: list[str] | None = None) -> int:
-    """Measure the chosen cases, and print the results unless that was quick; 0 when every command ended well and every promise was kept."""
+def parse(argv: list[str] | None = None) -> argparse.Namespace:
+    """The arguments. Exits with 2 if they are invalid."""
     parser = argparse.ArgumentParser(prog="python -m bench.failover", description=__doc__.splitlines()[0])
     parser.add_argument(
         "names",
@@ -172,11 +173,16 @@ def main(argv: list[str] | None = None) -> int:
         parser.error(
             f"--three, --bgp and --ipv6 measure all: name single cases, on three nodes as SCENARIO:{FEWER_NODES}"
         )
-    known = dict.fromkeys((*CASES, *ROUTED, *IN_IPV6, *ON_THREE))
     for name in args.names:
-        if name not in known:
+        if name not in _KNOWN:
             allowed = ", ".join((*CASES, *ROUTED, *IN_IPV6))
             parser.error(f"{name}: allowed are {allowed}, and others with :{FEWER_NODES}")
+    return args
+
+
+def main(argv: list[str] | None = None) -> int:
+    """Measure the chosen cases, and print the results unless that was quick; 0 when every command ended well and every promise was kept."""
+    args = parse(argv)
     failed: list[str] = []
     left: list[str] = []
     names: list[str] = []
@@ -186,7 +192,7 @@ def main(argv: list[str] | None = None) -> int:
         failed, left = measure_all(names, quick=args.quick, seed=args.seed, budget_s=60 * args.budget)
     measured = [name for name in names if name not in left and file_of(name, quick=args.quick).exists()]
     if args.render or not args.quick:
-        print("\n".join(page.figures(results(names or known))))
+        print("\n".join(page.figures(results(names or _KNOWN))))
     broken = [name for name in measured if found_of(name, quick=args.quick).kept is False]
     for what, cases in (("failed", failed), ("left out", left), ("not kept", broken)):
         if cases:

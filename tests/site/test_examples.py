@@ -1,5 +1,6 @@
 """Every block of code in the manual is checked here, or by the test that `ELSEWHERE` names.
 
+So are the commands of vipring, make, kubectl and Helm within sentences and tables.
 No command is carried out. The shell parses each block, and each program parses its arguments.
 """
 
@@ -8,7 +9,7 @@ import shlex
 import socket
 import subprocess
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -16,7 +17,8 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from bench import services, spread
+from bench import failover, services, spread
+from bench.__main__ import main as every_bench
 from chaos.relay.__main__ import parse as parse_relay
 from tests.chart.helm import CHART, Helm
 from tests.contract.kubectl import Kubectl
@@ -44,6 +46,7 @@ SIMULATION, MONITORING = "docs/internals/simulation.md", "manifests/monitoring/R
 NO_EXAMPLES = ("text", "mermaid")
 SHELL = ("", "sh", "console")
 BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.DOTALL | re.MULTILINE)
+INLINE = re.compile(r"(?<!`)`((?:vipring|make|kubectl(?! vipring)|helm) [^`\n]+)`")
 
 
 class Block(NamedTuple):
@@ -58,6 +61,7 @@ BLOCKS = [
     for language, text in BLOCK.findall(page.read_text())
     if language not in NO_EXAMPLES
 ]
+INLINED = [Block(name(page), "sh", text) for page in PAGES for text in INLINE.findall(page.read_text())]
 
 
 def script(block: Block) -> str:
@@ -82,16 +86,23 @@ def commands(text: str) -> Iterator[list[str]]:
                 command.append(word)
 
 
-def calls(program: str) -> list:
+def calls(program: str, blocks: Sequence[Block] = (*BLOCKS, *INLINED)) -> list:
     """The arguments of all calls of a program, by page."""
     found: dict[str, list[list[str]]] = {}
-    for block in BLOCKS:
+    for block in blocks:
         if block.language in SHELL:
             for first, *arguments in commands(script(block)):
                 if first == program:
                     found.setdefault(block.page, []).append(arguments)
     assert found
     return [pytest.param(each, id=page) for page, each in found.items()]
+
+
+def flags_of(command: str | None = None) -> set[str]:
+    if command in PARSERS:
+        return set(re.findall(r"(?<![\w-])--?[\w-]+", PARSERS[command]().format_usage()))
+    found = ROOT_COMMAND.commands[command] if command else ROOT_COMMAND
+    return {"--help", *(flag for each in found.params for flag in (*each.opts, *each.secondary_opts))}
 
 
 def only(page: str, language: str) -> str:
@@ -117,13 +128,22 @@ def test_the_shell_parses_every_block_and_its_files_exist() -> None:
             assert (ROOT / file).exists(), block
 
 
-@pytest.mark.parametrize("called", calls("vipring"))
+@pytest.mark.parametrize("called", calls("vipring", BLOCKS))
 def test_vipring_takes_the_arguments(called: list[list[str]]) -> None:
     for command, *arguments in called:
         if command in PARSERS:
             PARSERS[command]().parse_args(arguments)
         else:
             ROOT_COMMAND.commands[command].make_context(command, arguments).close()
+
+
+@pytest.mark.parametrize("called", calls("vipring", INLINED))
+def test_vipring_has_the_commands_and_flags_in_sentences(called: list[list[str]]) -> None:
+    """A sentence may leave out required arguments, so the command is not parsed as a whole."""
+    for words in called:
+        command = [] if words[0].startswith("-") else words[:1]
+        flags = {word.partition("=")[0] for word in words if word.startswith("-")}
+        assert flags <= flags_of(*command), words
 
 
 @pytest.mark.parametrize("called", calls("make"))
@@ -134,8 +154,16 @@ def test_make_has_the_targets_and_variables(called: list[list[str]]) -> None:
         assert (f"$({variable})" if assigned else f"\n{word}:") in makefile
 
 
-@pytest.mark.parametrize(("target", "bench"), [("test-relay", services), ("test-spread", spread)])
-def test_a_bench_takes_the_arguments_of_its_make_target(target: str, bench, monkeypatch) -> None:
+@pytest.mark.parametrize(
+    ("target", "parse"),
+    [
+        ("test-relay", services.main),
+        ("test-spread", spread.main),
+        ("bench-failover", failover.parse),
+        ("bench", lambda arguments: every_bench(["--list", *arguments])),
+    ],
+)
+def test_a_bench_takes_the_arguments_of_its_make_target(target: str, parse, monkeypatch) -> None:
     monkeypatch.setattr(services.Command, "run", lambda *_, **__: 0)
     values = [
         word.removeprefix("ARGS=")
@@ -146,7 +174,7 @@ def test_a_bench_takes_the_arguments_of_its_make_target(target: str, bench, monk
     ]
     assert values
     for value in values:
-        bench.main(shlex.split(value))
+        parse(shlex.split(value))
 
 
 @pytest.mark.parametrize("called", calls("python"))
@@ -182,7 +210,8 @@ def helm(tmp_path_factory: pytest.TempPathFactory) -> Helm:
 @pytest.mark.parametrize("called", calls("kubectl"))
 def test_kubectl_takes_the_flags(called: list[list[str]], kubectl: Kubectl) -> None:
     for arguments in called:
-        kubectl(*arguments, "--help")
+        # A sentence may end a command with a flag that needs a value, which then takes the first --help.
+        kubectl(*arguments, "--help", "--help")
 
 
 @pytest.mark.system
