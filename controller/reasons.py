@@ -68,7 +68,7 @@ def unknown_pool(asked: str, pools: Sequence[str]) -> str:
     if not pools:
         return f'unknown pool "{shown(asked)}": the configuration has no address pools'
     names = ", ".join(pools[:MOST]) + (f" and {len(pools) - MOST} more" if len(pools) > MOST else "")
-    return f'unknown pool "{shown(asked)}": there is {names}'
+    return f'unknown pool "{shown(asked)}": choose from {names}'
 
 
 def nothing_left(

@@ -47,7 +47,7 @@ def test_auto_assign_false_is_used_on_request_only() -> None:
     with pytest.raises(AllocationError, match=r"^no available IPs$"):
         take(made, "b")
     assert take(made, "b", pool_name="p") == ["198.18.1.0"]
-    with pytest.raises(AllocationError, match=r'^unknown pool "x": there is p, q$'):
+    with pytest.raises(AllocationError, match=r'^unknown pool "x": choose from p, q$'):
         take(made, "c", pool_name="x")
 
 

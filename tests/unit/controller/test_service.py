@@ -130,7 +130,10 @@ def test_an_address_that_does_not_fit_is_replaced(
             {"loadBalancerIP": "2001:2::101"},
             'requested spec.loadBalancerIP "2001:2::101" does not match the ipFamily of the service',
         ),
-        ({"annotations": {"metallb.universe.tf/address-pool": "x"}}, 'unknown pool "x": there is p, q, six'),
+        (
+            {"annotations": {"metallb.universe.tf/address-pool": "x"}},
+            'unknown pool "x": choose from p, q, six',
+        ),
         (
             {"clusterIP": "::1", "annotations": {"metallb.io/address-pool": "p"}},
             'no available IPs in pool "p": it has no IPv6 addresses',
