@@ -10,6 +10,7 @@ import msgspec
 from bench import facts
 from bench.fastlane import Facts
 from bench.pages import marks
+from chaos.released import VERSIONS
 
 PAGE: Final = facts.ROOT / "docs" / "figures" / "ring.md"
 
@@ -53,8 +54,9 @@ def whole_speakers() -> list[str]:
         ]
         for case, own in cases.items()
     ]
+    head = ["case", *(VERSIONS.get(each, each) for each in subjects), "load average"]
     return [
-        *marks.table(["case", *subjects, "load average"], rows),
+        *marks.table(head, rows),
         "",
         f"Commit {', '.join(sorted({marks.short(row['commit']) for row in found['rows']}))}.",
     ]
