@@ -88,7 +88,7 @@ async def _standby_dies(site: Site) -> float:
 async def _roll_pods(site: Site) -> None:
     """Each node's Pods are replaced by new ones on the next node. So the owner has only terminating ones for a while.
 
-    Every second old Pod then exits. The others serve until the case ends.
+    Every second old Pod exits once it gets no new connections, as after a preStop hook. The others serve until the case ends.
     """
     nodes = list(_pods(site, _UNEVEN))
     old = {node: site.pods_on(node) for node in nodes}
@@ -99,6 +99,7 @@ async def _roll_pods(site: Site) -> None:
             await site.remove_pod(name, grace_s=_GRACE_S)
         await site.settled()
     await surveys.caught_up(site)
+    await surveys.terminating_pods_unused(site)
     for name in list(itertools.chain(*old.values()))[::2]:
         await site.remove_pod(name)
 

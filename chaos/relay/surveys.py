@@ -21,7 +21,8 @@ from chaos.instruments import backend, census, downloads
 from chaos.lab.network import awkward
 from chaos.lab.network.switch import SWITCH
 from chaos.lab.plan import CLIENT
-from chaos.relay.site import CLUSTER, LOCAL, PORT_SHIFT, TRIAL_BLOCK, Site
+from chaos.relay.site import CLUSTER, LOCAL, PORT_SHIFT, TRIAL_BLOCK, WITHIN_S, Site
+from chaos.stage import until
 
 LINK_MBIT_S: Final = 50
 SMALL_MTU: Final = 1300
@@ -34,6 +35,8 @@ _CLIENT_NETWORKS: Final[Mapping[Family, IPv4Network | IPv6Network]] = {
 _client_numbers: Final = itertools.cycle(range(1, 4095))
 _CATCH_UP_S: Final = 5.0
 """kube-proxy is up to a second behind the API, and more on a busy machine."""
+_CLEAN_TRIALS: Final = 3
+"""One trial misses a terminating Pod one time in eight, if one of six nodes still picks it among twelve."""
 
 
 class Shares(msgspec.Struct, frozen=True, tag="shares"):
@@ -241,6 +244,22 @@ async def caught_up(site: Site) -> None:
             found = await shares(site, service, count=TRIAL_BLOCK, spread=site.spread, trial=True)
             if found.counts.keys() == found.expected.keys() and not found.failed:
                 break
+
+
+async def terminating_pods_unused(site: Site) -> None:
+    """Wait until no node's kube-proxy picks a terminating Pod under Cluster. Raises ChaosError if one keeps doing so.
+
+    `caught_up` cannot tell, because it counts only nodes under Cluster.
+    """
+
+    async def unused() -> bool:
+        for _ in range(_CLEAN_TRIALS):
+            answers, _failed = await _census(site, CLUSTER, TRIAL_BLOCK, trial=True)
+            if any(one.pod not in site.pods for one in answers):
+                return False
+        return True
+
+    await until("terminating Pods still get new connections", unused, WITHIN_S)
 
 
 async def _more_clients(site: Site) -> list[str]:
