@@ -1,7 +1,7 @@
 """Services by BGP as clusters have them: pods in a VXLAN, pods that move, an ingress controller."""
 
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -49,18 +49,36 @@ async def test_a_download_reaches_a_pod_through_vxlan(lab: Lab) -> None:
     vip = await address(lab, "big")
     await announced_by(lab, vip, *lab.nodes)
     [node] = await Stage(lab).ready_nodes("big")
-    seen = set()
+    url = f"http://{vip}/big"
+
+    def source(headers: str) -> str:
+        return next((line.split()[1] for line in headers.splitlines() if line.startswith("X-From")), "")
+
+    async def head() -> str:
+        return source(await fetch(lab, url, "--head"))
 
     async def download() -> str:
-        got = await fetch(lab, f"http://{vip}/big", "-D", "-", "-o", "/dev/null", "-w", "%{size_download}")
+        # Packets that are too big never arrive. The limit only has to tell that from a busy machine.
+        options = "--max-time", "15", "-D", "-", "-o", "/dev/null", "-w", "%{size_download}"
+        code, got = await lab.run(FAR_CLIENT.name, ["curl", "-sS", *options, url])
+        assert code == 0, got
         assert got.endswith(str(BIG_BYTES)), got
-        return next(line.split()[1] for line in got.splitlines() if line.startswith("X-From"))
+        return source(got)
 
-    async def through_all() -> bool:
-        seen.add(await download())
-        return {str(lab.plan.node(other).pod_network[0]) for other in lab.nodes if other != node} < seen
+    async def through_all(request: Callable[[], Awaitable[str]]) -> None:
+        seen = set()
 
-    await lab.wait(through_all, SOON_S, "downloads come in at the nodes without the pod")
+        async def complete() -> bool:
+            seen.add(await request())
+            return {
+                str(lab.plan.node(other).pod_network[0]) for other in lab.nodes if other != node
+            } < seen - {""}
+
+        await lab.wait(complete, SOON_S, f"each node passes a {request.__name__} on to the pod")
+
+    # A speaker can advertise the route before its node has the Service's rules.
+    await through_all(head)
+    await through_all(download)
     await policy(lab, "big", "Local")
     await announced_by(lab, vip, node)
     assert await download() == str(FAR_CLIENT.address)
