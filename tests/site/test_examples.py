@@ -1,9 +1,10 @@
 """Every block of code in the manual is checked here, or by the test that `ELSEWHERE` names.
 
-So are the commands of vipring, make, kubectl and Helm within sentences and tables.
+So are the commands of vipring, make, Python, kubectl and Helm within sentences and tables.
 No command is carried out. The shell parses each block, and each program parses its arguments.
 """
 
+import importlib.util
 import re
 import shlex
 import socket
@@ -46,7 +47,7 @@ SIMULATION, MONITORING = "docs/internals/simulation.md", "manifests/monitoring/R
 NO_EXAMPLES = ("text", "mermaid")
 SHELL = ("", "sh", "console")
 BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.DOTALL | re.MULTILINE)
-INLINE = re.compile(r"(?<!`)`((?:vipring|make|kubectl(?! vipring)|helm) [^`\n]+)`")
+INLINE = re.compile(r"(?<!`)`((?:vipring|make|python|kubectl(?! vipring)|helm) [^`\n]+)`")
 
 
 class Block(NamedTuple):
@@ -177,7 +178,14 @@ def test_a_bench_takes_the_arguments_of_its_make_target(target: str, parse, monk
         parse(shlex.split(value))
 
 
-@pytest.mark.parametrize("called", calls("python"))
+@pytest.mark.parametrize("called", calls("python", INLINED))
+def test_the_modules_in_sentences_exist(called: list[list[str]]) -> None:
+    for flag, module, *_ in called:
+        assert flag == "-m"
+        assert importlib.util.find_spec(module), module
+
+
+@pytest.mark.parametrize("called", calls("python", BLOCKS))
 def test_chaos_takes_the_flags_and_cases(called: list[list[str]]) -> None:
     for flag, module, *arguments in called:
         assert (flag, module) == ("-m", "chaos.relay")
