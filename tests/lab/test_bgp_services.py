@@ -63,6 +63,7 @@ async def test_a_download_reaches_a_pod_through_vxlan(lab: Lab) -> None:
         code, got = await lab.run(FAR_CLIENT.name, ["curl", "-sS", *options, url])
         assert code == 0, got
         assert got.endswith(str(BIG_BYTES)), got
+        assert source(got), got
         return source(got)
 
     async def through_all(request: Callable[[], Awaitable[str]]) -> None:
