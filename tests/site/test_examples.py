@@ -47,7 +47,7 @@ SIMULATION, MONITORING = "docs/internals/simulation.md", "manifests/monitoring/R
 NO_EXAMPLES = ("text", "mermaid")
 SHELL = ("", "sh", "console")
 BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.DOTALL | re.MULTILINE)
-INLINE = re.compile(r"(?<!`)`((?:vipring|make|python|kubectl(?! vipring)|helm) [^`\n]+)`")
+INLINE = re.compile(r"(?<!`)`(?:\.venv/bin/)?((?:vipring|make|python|kubectl(?! vipring)|helm) [^`\n]+)`")
 
 
 class Block(NamedTuple):
