@@ -40,6 +40,7 @@ async def policy(lab: Lab, name: str, value: str) -> None:
     await lab.api.patch(path, {"spec": {"externalTrafficPolicy": value}}, msgspec.Raw)
 
 
+@pytest.mark.timeout(210)
 async def test_a_download_reaches_a_pod_through_vxlan(lab: Lab) -> None:
     """Under policy Cluster it comes in at nodes without a pod too, and goes on in packets with less room."""
     site = "server { listen 80; root /tmp; add_header X-From $remote_addr; }"
@@ -66,7 +67,7 @@ async def test_a_download_reaches_a_pod_through_vxlan(lab: Lab) -> None:
         assert source(got), got
         return source(got)
 
-    async def through_all(request: Callable[[], Awaitable[str]]) -> None:
+    async def through_all(request: Callable[[], Awaitable[str]], within_s: float) -> None:
         seen = set()
 
         async def complete() -> bool:
@@ -75,11 +76,12 @@ async def test_a_download_reaches_a_pod_through_vxlan(lab: Lab) -> None:
                 str(lab.plan.node(other).pod_network[0]) for other in lab.nodes if other != node
             } < seen - {""}
 
-        await lab.wait(complete, SOON_S, f"each node passes a {request.__name__} on to the pod")
+        await lab.wait(complete, within_s, f"each node passes a {request.__name__} on to the pod")
 
     # A speaker can advertise the route before its node has the Service's rules.
-    await through_all(head)
-    await through_all(download)
+    await through_all(head, SOON_S)
+    # The router's hash picks the node, so it takes five or six downloads on average to see all three.
+    await through_all(download, 90)
     await policy(lab, "big", "Local")
     await announced_by(lab, vip, node)
     assert await download() == str(FAR_CLIENT.address)
