@@ -11,8 +11,6 @@ from announcer.relay import probes, ttl
 from announcer.relay.messages import (
     Applied,
     Avoided,
-    Connections,
-    CountConnections,
     Counters,
     DeleteFlows,
     Dropped,
@@ -522,14 +520,11 @@ def conntrack():
         a.child.send(*(DeleteFlows(packed(node.endpoint[version]), udp) for version in VERSIONS))
         return a.event(FlowsDeleted)
 
-    def count() -> int:
-        a.child.send(CountConnections())
-        return a.event(Connections).established
-
-    assert count() == 2
+    # The first request may load a kernel module. If that slowed a count, the next would wait ten times as long.
     assert delete(b, udp=True) == (0, 0)
+    assert a.established() == 2
     a.commit(*(ServiceAddress(packed(vip), present=False) for vip in VIP.values()))
-    assert (delete(c, udp=True), count()) == ((0, 0), 0)
+    assert (delete(c, udp=True), a.established()) == ((0, 0), 0)
     a.commit(*a.state(b))
     assert delete(c, udp=False) == (2, 0)
     assert [net.datagram(flow) for flow in flows] == [c, c]
@@ -546,10 +541,10 @@ def conntrack():
     assert all(each.works() for each in established)
     accepted = [net.accept(client) for client in waiting]
     assert [each.node for each in accepted] == [b, b]
-    assert count() == 4
+    assert a.established() == 4
     for each in established:
         each.client.close()
-    wait("the end of two connections", lambda: count() == 2)
+    wait("the end of two connections", lambda: a.established() == 2)
 
 
 if __name__ == "__main__":

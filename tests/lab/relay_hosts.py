@@ -26,6 +26,8 @@ from announcer.relay.messages import (
     Applied,
     Available,
     Commit,
+    Connections,
+    CountConnections,
     Counters,
     NextHop,
     ReadCounters,
@@ -198,8 +200,8 @@ class Node(Host):
         saved = self.nft("list ruleset")
         return re.sub(r"dup to [\da-f.:]+ drop", "", saved) if os.environ.get(TEE) == "kernel" else saved
 
-    def event(self, kind: type, **fields: object):
-        """Take the oldest event of this kind with these fields."""
+    def event(self, kind: type, *requests, **fields: object):
+        """Take the oldest event of this kind with these fields. The requests are repeated until it comes."""
         deadline = time.monotonic() + PATIENCE_S
         while True:
             for event in self.events:
@@ -207,6 +209,7 @@ class Node(Host):
                     self.events = [other for other in self.events if other is not event]
                     return event
             assert time.monotonic() < deadline, f"no {kind.__name__} {fields} among {self.events}"
+            self.child.send(*requests)
             readable([self.child], 0.1 if self.child.flush() else 0.001)
             self.events += map(self._as_with_dup, self.child.receive())
 
@@ -234,6 +237,11 @@ class Node(Host):
     def counters(self) -> Counters:
         self.child.send(ReadCounters())
         return self.event(Counters)
+
+    def established(self) -> int:
+        """After a slow count the process skips requests. So this asks again, as the speaker does."""
+        serial = next(self._serials)
+        return self.event(Connections, CountConnections(serial), serial=serial).established
 
     def answered(
         self, other: "Node", version: int, kind: Kind = Kind.PROOF, port: int = 0, *, source: str = ""
