@@ -1,6 +1,6 @@
 """Every block of code in the manual is checked here, or by the test that `ELSEWHERE` names.
 
-So are the commands of vipring, make, Python, kubectl and Helm within sentences and tables.
+So are the commands of vipring, make, Python, kubectl, Helm and Flux within sentences and tables.
 No command is carried out. The shell parses each block, and each program parses its arguments.
 """
 
@@ -47,7 +47,9 @@ SIMULATION, MONITORING = "docs/internals/simulation.md", "manifests/monitoring/R
 NO_EXAMPLES = ("text", "mermaid")
 SHELL = ("", "sh", "console")
 BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.DOTALL | re.MULTILINE)
-INLINE = re.compile(r"(?<!`)`(?:\.venv/bin/)?((?:vipring|make|python|kubectl(?! vipring)|helm) [^`\n]+)`")
+INLINE = re.compile(
+    r"(?<!`)`(?:\.venv/bin/)?((?:vipring|make|python|kubectl(?! vipring)|helm|flux) [^`\n]+)`"
+)
 
 
 class Block(NamedTuple):
@@ -190,6 +192,15 @@ def test_chaos_takes_the_flags_and_cases(called: list[list[str]]) -> None:
     for flag, module, *arguments in called:
         assert (flag, module) == ("-m", "chaos.relay")
         parse_relay([word for word in arguments if word != "--help"])
+
+
+@pytest.mark.parametrize("called", calls("flux"))
+def test_flux_names_the_release_of_the_example(called: list[list[str]]) -> None:
+    """Flux is not installed, so its other flags are not checked."""
+    objects = yaml.safe_load_all((ROOT / "manifests/gitops/flux.yaml").read_text())
+    (release,) = [each["metadata"] for each in objects if each["kind"] == "HelmRelease"]
+    for words in called:
+        assert words[:5] == ["reconcile", "helmrelease", release["name"], "-n", release["namespace"]]
 
 
 @pytest.fixture(scope="module")
