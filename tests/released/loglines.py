@@ -11,7 +11,7 @@ import vipring
 from speaker.logevents import MemberEvent
 
 ROOT = Path(vipring.__file__).resolve().parent.parent
-RESIDENT = ("gossip", "election", "announcer", "speaker", "controller", "cluster", "vipring")
+RESIDENT = ("gossip", "election", "announcer", "speaker", "controller", "reporter", "cluster", "vipring")
 
 
 class Module(NamedTuple):

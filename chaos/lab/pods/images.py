@@ -17,7 +17,17 @@ from chaos.lab.errors import LabError
 from chaos.lab.settings import Program
 from chaos.lab.tools import has_ipv6
 
-_PACKAGES = ("vipring", "speaker", "controller", "cluster", "announcer", "election", "gossip", "chaos")
+_PACKAGES = (
+    "vipring",
+    "speaker",
+    "controller",
+    "reporter",
+    "cluster",
+    "announcer",
+    "election",
+    "gossip",
+    "chaos",
+)
 _OWN = ("registry.invalid/vipring:*", "vipring/vipring", "vipring/vipring:*")
 """The manifests' image, and the name that it had until 0.1.0."""
 _ECHO = ("vipring/echo", "vipring/echo:*")

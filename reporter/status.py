@@ -1,0 +1,90 @@
+"""The JSON document of a reporter's `GET /status`. Times are RFC 3339, by the reporter's clock."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+import msgspec
+
+
+class Obstacle(StrEnum):
+    """Why a reporter would not mark the Pods of a node that dies now."""
+
+    API = "api"
+    """It cannot list or watch something."""
+    POLICY = "policy"
+    """The admission policy did not refuse the forbidden dry run."""
+    WRITES_REFUSED = "writesRefused"
+    """The API server refused its last write."""
+    NO_SPEAKERS = "noSpeakers"
+    """Too few speakers answer it. They may be older than 0.4.0, or behind a firewall or --status-from."""
+    NO_QUORUM = "noQuorum"
+    """Half of the nodes or more seem dead. With two nodes, one does, and the other does not reach its gateway."""
+    NODE_UNREACHABLE = "nodeUnreachable"
+    """These `nodes` do not answer its probes although they are alive, so their silence would prove nothing."""
+    PODS_UNREACHABLE = "podsUnreachable"
+    """The same for all Pods of these `nodes`."""
+
+
+class ObstacleStatus(msgspec.Struct, frozen=True):
+    """One `Obstacle`, with a sentence for people. It concerns all nodes unless it names `nodes`."""
+
+    code: str
+    message: str
+    nodes: tuple[str, ...] = ()
+
+
+class Ending(StrEnum):
+    """How a report ended."""
+
+    RETURNED = "returned"
+    """The node answered again from the same boot, so the marks are removed."""
+    REBOOTED = "rebooted"
+    """It answered from another boot, so its kubelet decides."""
+    CONFIRMED = "confirmed"
+    """Kubernetes calls the Node not ready too, or the Node was deleted."""
+    OVERRULED = "overruled"
+    """The other replica removed a mark, or marked a Pod on a node that this one takes for alive."""
+
+
+class ReportStatus(msgspec.Struct, frozen=True):
+    """One node that this reporter found dead `at`.
+
+    `marked` Pods got a mark from either replica, the first at `marked_at`, which is empty if none did. `spared` counts the
+    node's other ready endpoints by `Spared` reason. `ending` is an `Ending`, and empty while the report holds.
+    """
+
+    node: str
+    at: str
+    marked: int = 0
+    marked_at: str = ""
+    spared: dict[str, int] = {}
+    ending: str = ""
+    ended_at: str = ""
+
+
+class Spared(StrEnum):
+    """Why a ready endpoint on a dead node gets no mark."""
+
+    OPTED_OUT = "optedOut"
+    NO_REPLICA_SET = "noReplicaSet"
+    VOLUME = "volume"
+    """It has a volume claim or a writable host path."""
+    LAST_ENDPOINT = "lastEndpoint"
+    """One of its Services has no ready endpoint on a living node."""
+
+
+class ReporterStatus(msgspec.Struct, frozen=True):
+    """The document. `node` is where this replica runs, and `asked` are the nodes whose speakers it follows.
+
+    `marked` has the Pods (namespace/name) that have a mark now, by node. `reports` are the last 100, oldest first.
+    """
+
+    version: str
+    node: str
+    ready: bool
+    now: str
+    obstacles: tuple[ObstacleStatus, ...] = ()
+    asked: tuple[str, ...] = ()
+    marked: dict[str, tuple[str, ...]] = {}
+    reports: tuple[ReportStatus, ...] = ()
