@@ -37,9 +37,9 @@ from chaos.relay.site import CLUSTER, Variant
 from chaos.results import to_json
 
 NODES: Final = 5
-BASELINE, DEFAULT, QUICK, KEEPALIVED = released.LATEST, "default", "quick", "keepalived"
+BASELINE, DEFAULT, QUICK, KEEPALIVED = released.THIRD, "default", "quick", "keepalived"
 SUBJECTS: Final[dict[str, Callable[[int], Group]]] = {
-    BASELINE: partial(Speakers, release=released.LATEST),
+    BASELINE: partial(Speakers, release=released.THIRD),
     DEFAULT: Speakers,
     QUICK: partial(Speakers, flags=["--failure-detection=quick"]),
     KEEPALIVED: Keepalived,

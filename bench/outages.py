@@ -20,7 +20,7 @@ from chaos.scenarios import SCENARIOS
 
 PUBLISHED: Final = (
     "power-off", "power-off:3", "power-off:ipv6", "power-off-half", "power-off-200", "kill-speaker", "hang", "hang-responder", "hang-both",
-    "link-down", "link-down-data", "dead-data-path", "rolling-restart", "upgrade-latest", "node-returns", "partition",
+    "link-down", "link-down-data", "dead-data-path", "rolling-restart", "upgrade-third", "node-returns", "partition",
     "ring-cut", "api-down", "whole-restart", "bgp-power-off", "bgp-power-off-bird", "bgp-power-off-bfd",
     "bgp-power-off-hold", "bgp-rolling-restart", "bgp-reset",
 )  # fmt: skip

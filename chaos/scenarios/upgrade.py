@@ -51,6 +51,7 @@ def _from(commit: str, name: str, *, only_ipv4: str = "", in_tests: bool = False
 
 
 FROM_LATEST = _from(released.LATEST, "upgrade-latest", in_tests=True)
+FROM_THIRD = _from(released.THIRD, "upgrade-third")
 SCENARIO = _from(released.SECOND, "upgrade")
 FROM_FIRST = _from(
     released.COMMIT, "upgrade-first", only_ipv4=f"speakers of {released.COMMIT} announce no IPv6 address"

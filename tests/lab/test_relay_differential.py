@@ -36,7 +36,7 @@ def test_no_flow_fares_worse_with_the_relay():
 
 
 def test_it_finds_the_faults_of_an_earlier_release():
-    done = played(f"--release={released.LATEST}", *(str(seed) for seed, _ in FAULTS_OF_THE_RELEASE.values()))
+    done = played(f"--release={released.THIRD}", *(str(seed) for seed, _ in FAULTS_OF_THE_RELEASE.values()))
     assert done.returncode == 1, done.stdout + done.stderr
     for fault, (seed, line) in FAULTS_OF_THE_RELEASE.items():
         assert f"{line}; Situation(seed={seed}," in done.stdout, f"{fault}\n{done.stdout}{done.stderr}"

@@ -53,9 +53,10 @@ def printed(commit: str) -> set[str]:
     [
         (released.COMMIT, set()),
         (released.SECOND, {"docs/migration-configmap.md", "docs/resources-fields.md"}),
-        (released.LATEST, {"docs/helm.md", "docs/trouble.md#bfddown", "docs/trouble.md#strictarpoff"}),
+        (released.THIRD, {"docs/helm.md", "docs/trouble.md#bfddown", "docs/trouble.md#strictarpoff"}),
+        (released.LATEST, {"docs/helm.md", "docs/trouble.md#otherproxy"}),
     ],
-    ids=[released.COMMIT, released.SECOND, released.LATEST],
+    ids=list(released.VERSIONS),
 )
 def test_every_printed_link_leads_to_its_section(commit: str, among: set[str]) -> None:
     links = printed(commit)
