@@ -1,7 +1,7 @@
 # A key that MetalLB's chart also has means the same here. README.md lists the exceptions.
 # files/defaults.yaml repeats these defaults, because `helm upgrade --reuse-values` does not read this file.
 
-# The one image of speakers, controller and hook. speaker.image and controller.image are ignored.
+# The one image of speakers, controller, reporter and hook. speaker.image and controller.image are ignored.
 image:
   repository: registry.invalid/vipring
   # Empty: the chart's appVersion. A digest may follow the tag: v1.2.3@sha256:…
@@ -108,7 +108,7 @@ controller:
   # Empty: none.
   priorityClassName: ""
   runtimeClassName: ""
-  # The Pod's, and the hook's. null removes one key, or all of them, as OpenShift needs.
+  # For the Pods of controller, reporter and hook. null removes one key, or all of them, as OpenShift needs.
   securityContext:
     runAsNonRoot: true
     runAsUser: 65534
@@ -119,6 +119,32 @@ controller:
   labels: {}
   podAnnotations: {}
   extraContainers: []
+
+# Marks the Pods of a dead node as not ready, so that all Services drop them at once (docs/website.md).
+# Keys without a comment are as for the speaker.
+reporter:
+  # It writes to Pods and EndpointSlices of all namespaces. Its admission policies need Kubernetes 1.30 or later.
+  enabled: false
+  # All of them act. They share a node only if no other is usable.
+  replicas: 2
+  logLevel: info
+  extraArgs: []
+  # Empty: requests of 50m and 100Mi, and a limit of 512Mi. A lower memory limit is raised to that.
+  resources: {}
+  # No other Pod may use this account. The policies confine it, also if rbac.create is false.
+  serviceAccount:
+    create: true
+    name: ""
+    annotations: {}
+  tolerateMaster: true
+  tolerations: []
+  nodeSelector: {}
+  affinity: {}
+  # Empty: none.
+  priorityClassName: ""
+  runtimeClassName: ""
+  labels: {}
+  podAnnotations: {}
 
 # The Job that runs before each installation and upgrade. It is scheduled as the controller is.
 hook:
@@ -153,6 +179,9 @@ prometheus:
       additionalLabels: {}
       annotations: {}
     controller:
+      additionalLabels: {}
+      annotations: {}
+    reporter:
       additionalLabels: {}
       annotations: {}
     jobLabel: app.kubernetes.io/name
@@ -208,7 +237,7 @@ prometheus:
       grafana_dashboard: "1"
     annotations: {}
 
-# For the controller. Speakers use the host's network, where no policy applies.
+# For controller and reporter. Speakers use the host's network, where no policy applies.
 networkpolicies:
   enabled: false
   # Also deny all other traffic of the namespace's Pods.

@@ -74,6 +74,24 @@ controller:
   labels: {}
   podAnnotations: {}
   extraContainers: []
+reporter:
+  enabled: false
+  replicas: 2
+  logLevel: info
+  extraArgs: []
+  resources: {}
+  serviceAccount:
+    create: true
+    name: ""
+    annotations: {}
+  tolerateMaster: true
+  tolerations: []
+  nodeSelector: {}
+  affinity: {}
+  priorityClassName: ""
+  runtimeClassName: ""
+  labels: {}
+  podAnnotations: {}
 hook:
   args: []
 prometheus:
@@ -97,6 +115,9 @@ prometheus:
       additionalLabels: {}
       annotations: {}
     controller:
+      additionalLabels: {}
+      annotations: {}
+    reporter:
       additionalLabels: {}
       annotations: {}
     jobLabel: app.kubernetes.io/name

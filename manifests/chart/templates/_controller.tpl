@@ -42,31 +42,7 @@ spec:
         {{- range $controller.extraArgs }}
         - {{ quote . }}
         {{- end }}
-        ports:
-        - {name: monitoring, containerPort: {{ $v.prometheus.metricsPort }}}
-        startupProbe:
-          httpGet: {path: /healthz, port: monitoring}
-          periodSeconds: 1
-          timeoutSeconds: 2
-          failureThreshold: 180
-        livenessProbe:
-          httpGet: {path: /healthz, port: monitoring}
-          initialDelaySeconds: 10
-          periodSeconds: 10
-          timeoutSeconds: 2
-          failureThreshold: 3
-        readinessProbe:
-          httpGet: {path: /readyz, port: monitoring}
-          initialDelaySeconds: 1
-          periodSeconds: 5
-          timeoutSeconds: 2
-          failureThreshold: 3
-        resources: {{- include "vipring.resources" $part | nindent 10 }}
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
+        {{- include "vipring.deploymentContainer" $part | nindent 8 }}
       {{- with $controller.extraContainers }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
@@ -82,11 +58,7 @@ spec:
   {{- $shared = and $shared (include "vipring.requiresLease" $args) -}}
 {{- end -}}
 {{- if $shared -}}
-type: RollingUpdate
-rollingUpdate:
-  maxSurge: 100%
-  {{- /* A required anti-affinity may leave no node for a new Pod until an old one has gone. */}}
-  maxUnavailable: {{ if ($controller.affinity.podAntiAffinity).requiredDuringSchedulingIgnoredDuringExecution }}1{{ else }}0{{ end }}
+{{ include "vipring.surge" $controller }}
 {{- else -}}
 type: Recreate
 {{- end -}}

@@ -33,6 +33,11 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: vipring-{{ .Chart.Version | replace "+" "_" }}
 {{- end -}}
 
+{{/* By these labels, speakers and reporters find the speakers. */}}
+{{- define "vipring.speakerLabels" -}}
+app.kubernetes.io/name={{ include "vipring.name" . }},app.kubernetes.io/component=speaker
+{{- end -}}
+
 {{/* Whose speakers run now: "ours", "other", or empty where there are none or `lookup` does not work. */}}
 {{- define "vipring.liveSpeakers" -}}
 {{- with lookup "apps/v1" "DaemonSet" .Release.Namespace (print (include "vipring.fullname" .) "-speaker") -}}
@@ -40,7 +45,7 @@ helm.sh/chart: vipring-{{ .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- end -}}
 
-{{/* The templates below take (list $ PART), where PART is "speaker" or "controller". */}}
+{{/* The templates below take (list $ PART), where PART is "speaker", "controller" or "reporter". */}}
 
 {{- define "vipring.selector" -}}
 app.kubernetes.io/name: {{ include "vipring.name" (first .) | quote }}

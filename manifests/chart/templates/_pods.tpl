@@ -1,4 +1,4 @@
-{{/* What the Pods of speaker and controller share. Each template takes (list $ PART), unless it says otherwise. */}}
+{{/* What the Pods of speaker, controller and reporter share. Each template takes (list $ PART), unless it says otherwise. */}}
 
 {{/* An upgrade relies on the label part-of, so the user's value of it goes only to the Pods. */}}
 {{- define "vipring.workloadMetadata" -}}
@@ -47,7 +47,7 @@ imagePullSecrets: {{- toYaml . | nindent 2 }}
 {{- with $part.runtimeClassName }}
 runtimeClassName: {{ quote . }}
 {{- end }}
-{{- with $part.securityContext }}
+{{- with (eq (last .) "speaker" | ternary $v.speaker $v.controller).securityContext }}
 securityContext: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
@@ -66,11 +66,50 @@ securityContext: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
+{{/* Port, probes, resources and privileges of a controller's or reporter's container. */}}
+{{- define "vipring.deploymentContainer" -}}
+ports:
+- {name: monitoring, containerPort: {{ (include "vipring.values" (first .) | fromJson).prometheus.metricsPort }}}
+startupProbe:
+  httpGet: {path: /healthz, port: monitoring}
+  periodSeconds: 1
+  timeoutSeconds: 2
+  failureThreshold: 180
+livenessProbe:
+  httpGet: {path: /healthz, port: monitoring}
+  initialDelaySeconds: 10
+  periodSeconds: 10
+  timeoutSeconds: 2
+  failureThreshold: 3
+readinessProbe:
+  httpGet: {path: /readyz, port: monitoring}
+  initialDelaySeconds: 1
+  periodSeconds: 5
+  timeoutSeconds: 2
+  failureThreshold: 3
+resources: {{- include "vipring.resources" . | nindent 2 }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end -}}
+
+{{/* Takes a part's values. The strategy of a Deployment whose old Pods stay until new ones are ready. */}}
+{{- define "vipring.surge" -}}
+type: RollingUpdate
+rollingUpdate:
+  maxSurge: 100%
+  {{- /* A required anti-affinity may leave no node for a new Pod until an old one has gone. */}}
+  maxUnavailable: {{ if (.affinity.podAntiAffinity).requiredDuringSchedulingIgnoredDuringExecution }}1{{ else }}0{{ end }}
+{{- end -}}
+
 {{/* The container's resources, by the rules of `vipring migrate`. */}}
 {{- define "vipring.resources" -}}
 {{- $shipped := index (dict
   "speaker" (dict "requests" (dict "cpu" "50m" "memory" "100Mi") "limits" (dict "memory" "256Mi"))
   "controller" (dict "requests" (dict "cpu" "20m" "memory" "80Mi") "limits" (dict "memory" "512Mi"))
+  "reporter" (dict "requests" (dict "cpu" "50m" "memory" "100Mi") "limits" (dict "memory" "512Mi"))
 ) (last .) -}}
 {{- $resources := (index (include "vipring.values" (first .) | fromJson) (last .)).resources | default $shipped -}}
 {{- with $limits := $resources.limits -}}

@@ -10,6 +10,9 @@ configInline: this chart does not write a configuration, and the upgrade would d
 {{- if $v.speaker.enabled }}
 {{- include "vipring.refusals.speaker" . }}
 {{- end }}
+{{- if $v.reporter.enabled }}
+{{- include "vipring.refusals.reporter" . }}
+{{- end }}
 {{- if and $prometheus.podMonitor.enabled $prometheus.serviceMonitor.enabled }}
 prometheus.podMonitor.enabled: with prometheus.serviceMonitor.enabled, each Pod would be scraped twice. Set one of them to false.
 {{- end }}
@@ -76,6 +79,21 @@ speaker.extraArgs: with --host on loopback, the probes would fail. Remove the fl
 {{- end }}
 {{- if and (or (eq (include "vipring.relay" .) "on") (contains " -relay=on " $flags)) (not $speaker.netAdmin) }}
 speaker.relay: with `on`, no speaker becomes ready without NET_ADMIN. Set speaker.netAdmin=true, or speaker.relay=auto.
+{{- end }}
+{{- end -}}
+
+{{/* Values and clusters under which the reporter cannot work, or cannot be confined. */}}
+{{- define "vipring.refusals.reporter" -}}
+{{- $v := include "vipring.values" . | fromJson -}}
+{{- if semverCompare "<1.30.0-0" .Capabilities.KubeVersion.Version }}
+reporter.enabled: its admission policies need Kubernetes 1.30 or later, and this is {{ .Capabilities.KubeVersion.Version }}. Set it to false. With `helm template`, name your version with --kube-version.
+{{- end }}
+{{- if not (and $v.speaker.enabled $v.speaker.memberlist.enabled) }}
+reporter.enabled: only the speakers' ring finds a dead node. Set speaker.enabled and speaker.memberlist.enabled to true, or this key to false.
+{{- end }}
+{{- $account := include "vipring.serviceAccount" (list . "reporter") }}
+{{- if has $account (list "default" (include "vipring.serviceAccount" (list . "speaker")) (include "vipring.serviceAccount" (list . "controller"))) }}
+reporter.serviceAccount.name: other Pods use the account {{ $account }}, and would get the reporter's rights and policies. Name an account of its own.
 {{- end }}
 {{- end -}}
 

@@ -1,5 +1,5 @@
 {{/*
-The rules of each role, named vipring.rules.KIND.PART. They grant what the roles of manifests/vipring.yaml and viewer.yaml grant.
+The rules of each role, named vipring.rules.KIND.PART. They grant what the roles of manifests/vipring.yaml, reporter.yaml and viewer.yaml grant.
 Helm writes the roles before it replaces the first speaker, so MetalLB's speakers keep the right to read what they watch.
 */}}
 
@@ -38,6 +38,21 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
 - apiGroups: [frrk8s.metallb.io]
   resources: [frrconfigurations]
   verbs: [list, watch]
+{{- end -}}
+
+{{- define "vipring.rules.ClusterRole.reporter" -}}
+- apiGroups: [""]
+  resources: [nodes, pods, services]
+  verbs: [list, watch]
+- apiGroups: [""]
+  resources: [pods/status]
+  verbs: [patch]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list, watch, patch]
+- apiGroups: [""]
+  resources: [events]
+  verbs: [create, patch]
 {{- end -}}
 
 {{- define "vipring.rules.configuration" -}}

@@ -70,7 +70,7 @@ spec:
           value: {{ quote $ring.mlBindPort }}
         {{- /* MetalLB's Pods have these labels too, so both programs form one ring during the move. */}}
         - name: METALLB_ML_LABELS
-          value: app.kubernetes.io/name={{ include "vipring.name" . }},app.kubernetes.io/component=speaker
+          value: {{ include "vipring.speakerLabels" . }}
         - name: METALLB_ML_NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
         - name: METALLB_ML_SECRET_KEY_PATH

@@ -1,7 +1,7 @@
 {{- $v := include "vipring.values" . | fromJson }}
 {{- $prometheus := $v.prometheus }}
 {{- $fullname := include "vipring.fullname" . }}
-{{- range $part := list "speaker" "controller" }}
+{{- range $part := list "speaker" "controller" "reporter" }}
 {{- if (index $v $part).enabled }}
 
 {{- if $prometheus.podMonitor.enabled }}

@@ -21,4 +21,19 @@ spec:
   - ports: [{protocol: TCP, port: monitoring}]
   egress:
   - ports: [{protocol: TCP, port: {{ $v.networkpolicies.apiPort }}}]
+{{- if $v.reporter.enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {{- include "vipring.metadata" (list . "reporter" "reporter" nil nil) | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "vipring.selector" (list . "reporter") | nindent 6 }}
+  policyTypes: [Ingress, Egress]
+  ingress:
+  - ports: [{protocol: TCP, port: monitoring}]
+  # Besides the API server and the speakers, it probes the Pods of any Service on their own ports.
+  egress:
+  - ports: [{protocol: TCP}]
+{{- end }}
 {{- end }}

@@ -2,6 +2,7 @@
 {{- $suffixes := dict
   "speaker" (dict "ClusterRole" ":speaker" "Role" "-pod-lister")
   "controller" (dict "ClusterRole" ":controller" "Role" "-controller")
+  "reporter" (dict "ClusterRole" ":reporter")
 }}
 {{- range $part, $roles := $suffixes }}
 {{- if and $v.rbac.create (index $v $part).enabled }}

@@ -1,5 +1,5 @@
 {{- $v := include "vipring.values" . | fromJson }}
-{{- range $name := list "speaker" "controller" }}
+{{- range $name := list "speaker" "controller" "reporter" }}
 {{- $part := index $v $name }}
 {{- if $part.enabled }}
 {{- if $part.serviceAccount.create }}

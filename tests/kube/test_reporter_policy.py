@@ -1,0 +1,428 @@
+"""What the account of manifests/reporter.yaml may write, on a real API server. No controller runs, so the objects stay as made."""
+
+import itertools
+import json
+from copy import deepcopy
+
+import pytest
+
+from chaos.lab.kubernetes.plane import ControlPlane
+from reporter.marks import DEAD, LABEL, MANAGED_BY, POLICY_PREFIX, RETURNED, Mark
+from tests.contract.client import APPLY, JSON_PATCH, MERGE, STRATEGIC, Api, eventually
+from tests.contract.server import Endpoint
+from tests.kube.conftest import MANIFESTS, NAMESPACE
+
+PODS = "/api/v1/namespaces/default/pods"
+SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
+EVENTS = "/api/v1/namespaces/default/events"
+NAMES = (f"thing-{number}" for number in itertools.count())
+THEN, NOW = "2020-01-01T00:00:00Z", "2020-01-02T00:00:00Z"
+OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "1", "controller": True}
+MARK = {
+    "type": "Ready",
+    "status": "False",
+    "reason": DEAD,
+    "message": Mark("boot", THEN, THEN).message(),
+    "lastTransitionTime": NOW,
+}
+REMOVAL = {"type": "Ready", "status": "True", "reason": RETURNED, "message": None, "lastTransitionTime": THEN}
+CLAIM = {"persistentVolumeClaim": {"claimName": "data"}}
+SIZE = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+EPHEMERAL = {"ephemeral": {"volumeClaimTemplate": {"spec": SIZE}}}
+HOST_PATH = {"hostPath": {"path": "/data"}}
+
+
+@pytest.fixture(scope="module")
+def plane(tmp_path_factory):
+    with ControlPlane(tmp_path_factory.mktemp("plane"), controllers=()) as found:
+        yield found
+
+
+class Account:
+    """Makes objects as an administrator, and writes as the reporter. A write returns `allowed`, `RBAC` or the policy's message."""
+
+    def __init__(self, admin, own):
+        self.admin, self.own = admin, own
+
+    def write(self, method, path, body=None, media="application/json", **params):
+        answer = self.own.call(method, path, body, media=media, expect=(200, 201, 403, 422), **params)
+        if answer.get("status") != "Failure":
+            return "allowed"
+        if "cannot" in answer["message"] and answer["code"] == 403:
+            return "RBAC"
+        # Any other text would be an invalid request of this test, or an error in an expression.
+        _, prefix, message = answer["message"].partition(f"denied request: {POLICY_PREFIX} ")
+        assert prefix, answer["message"]
+        return message
+
+    def pod(self, *conditions, labels=None, owner=OWNER, **spec):
+        """A running Pod. The conditions change those of a ready one."""
+        labels = {"app": "web", **(labels or {})}
+        metadata = {"name": next(NAMES), "labels": labels, "ownerReferences": [owner] if owner else []}
+        spec = {"nodeName": "n1", "containers": [container()], **spec}
+        self.admin.post(PODS, {"metadata": metadata, "spec": spec})
+        kinds = ("Initialized", "Ready", "ContainersReady", "PodScheduled")
+        known = {kind: {"type": kind, "status": "True", "lastTransitionTime": THEN} for kind in kinds}
+        running = {"image": "web", "imageID": "", "ready": True, "restartCount": 0, "state": {"running": {}}}
+        status = {
+            "phase": "Running",
+            "podIP": "198.19.0.1",
+            "podIPs": [{"ip": "198.19.0.1"}],
+            "conditions": list((known | {each["type"]: each for each in conditions}).values()),
+            "containerStatuses": [{"name": each["name"], **running} for each in spec["containers"]],
+        }
+        return self.admin.patch(f"{PODS}/{metadata['name']}/status", {"status": status})
+
+    def status(self, pod, body, media=STRATEGIC):
+        return self.write("PATCH", f"{PODS}/{pod['metadata']['name']}/status", body, media)
+
+    def mark(self, pod):
+        return self.status(pod, conditions(MARK))
+
+    def unmark(self, pod):
+        return self.status(pod, conditions(REMOVAL))
+
+    def slice(self, size=3, *, labels=None, name=None):
+        labels = dict([MANAGED_BY.split("=")]) if labels is None else labels
+        endpoints = [
+            {
+                "addresses": [f"198.19.{number // 250}.{number % 250 + 1}"],
+                "conditions": {"ready": True, "serving": True, "terminating": False},
+                "hostname": f"web-{number}",
+                "nodeName": "n1",
+                "zone": "a",
+                "hints": {"forZones": [{"name": "a"}]},
+                "targetRef": {"kind": "Pod", "namespace": "default", "name": f"web-{number}", "uid": "1"},
+            }
+            for number in range(size)
+        ]
+        metadata = {
+            "name": name or next(NAMES),
+            "labels": {"kubernetes.io/service-name": "web", **labels},
+            "ownerReferences": [OWNER | {"apiVersion": "v1", "kind": "Service"}],
+        }
+        body = {"metadata": metadata, "addressType": "IPv4", "ports": [{"port": 80}], "endpoints": endpoints}
+        return self.admin.post(SLICES, body)
+
+    def edit(self, tree, *operations):
+        return self.write("PATCH", f"{SLICES}/{tree['metadata']['name']}", operations, JSON_PATCH)
+
+    def set_ready(self, tree, indexes, ready):
+        paths = [f"/endpoints/{index}/conditions/{key}" for index in indexes for key in ("ready", "serving")]
+        return self.edit(tree, *(add(path, ready) for path in paths))
+
+
+def container(name="web", *mounts, **more):
+    mounted = [{"name": volume, "mountPath": f"/{volume}", **more} for volume in mounts]
+    return {"name": name, "image": "web", "volumeMounts": mounted}
+
+
+def conditions(*items, metadata=None, **status):
+    return {"metadata": metadata or {}, "status": {"conditions": items, **status}}
+
+
+def add(path, value):
+    return {"op": "add", "path": path, "value": value}
+
+
+def remove(path):
+    return {"op": "remove", "path": path}
+
+
+def event(**changes):
+    return {
+        "metadata": {"name": next(NAMES)},
+        "involvedObject": {"kind": "Node", "name": "n1"},
+        "type": "Warning",
+        "reason": DEAD,
+        "source": {"component": "vipring-reporter"},
+        **changes,
+    }
+
+
+@pytest.fixture(scope="module")
+def account(plane, api, kubectl):
+    kubectl("apply", *(f"--filename={MANIFESTS / name}.yaml" for name in ("namespace", "reporter")))
+    own = Api(Endpoint(plane.url, plane.token_of(NAMESPACE, "reporter"), plane.ca_pem, plane.kubeconfig))
+    with own.http:
+        found = Account(api, own)
+        pod, foreign = found.pod(), found.slice(labels={})
+
+        def in_force():
+            answers = (
+                found.status(pod, {}),
+                found.edit(foreign),
+                found.write("POST", EVENTS, event(reason="X")),
+            )
+            return not {"allowed", "RBAC"} & set(answers)
+
+        eventually("the policies refuse", in_force)
+        yield found
+
+
+def test_a_pod_is_marked_unmarked_and_marked_again(account, api):
+    pod = account.pod()
+    path = f"{PODS}/{pod['metadata']['name']}"
+    for write, wanted in [(account.mark, MARK), (account.unmark, REMOVAL), (account.mark, MARK)]:
+        assert write(pod) == "allowed"
+        pod = api.get(path)
+        (ready,) = (each for each in pod["status"]["conditions"] if each["type"] == "Ready")
+        assert (ready["status"], ready["reason"]) == (wanted["status"], wanted["reason"])
+
+
+FORBIDDEN = {
+    "a new label": ("metadata", {"metadata": {"labels": {"x": "y"}}}),
+    "a changed label": ("metadata", {"metadata": {"labels": {"app": "other"}}}),
+    "no labels": ("metadata", {"metadata": {"labels": None}}),
+    "the opt-in": ("metadata", {"metadata": {"labels": {LABEL: "true"}}}),
+    "an annotation": ("metadata", {"metadata": {"annotations": {"x": "y"}}}),
+    "a finalizer": ("metadata", {"metadata": {"finalizers": ["example.com/x"]}}),
+    "the address": (
+        "status",
+        {"podIP": "198.19.0.2", "podIPs": [{"ip": "198.19.0.2"}, {"$patch": "replace"}]},
+    ),
+    "the phase": ("status", {"phase": "Failed"}),
+    "a new field": ("status", {"message": "x"}),
+    "a field less": ("status", {"containerStatuses": None}),
+}
+
+
+@pytest.mark.parametrize("what", FORBIDDEN)
+@pytest.mark.parametrize(("before", "write"), [((), MARK), ((MARK,), REMOVAL)], ids=["mark", "removal"])
+def test_nothing_else_of_a_pod_changes_with_an_allowed_write(account, what, before, write):
+    part, change = FORBIDDEN[what]
+    assert f"a Pod's {part}" in account.status(account.pod(*before), conditions(write, **change))
+
+
+NOT_READY = {"type": "Ready", "status": "False", "reason": "ContainersNotReady"}
+UNREADY_CONTAINERS = {"type": "ContainersReady", "status": "False"}
+TRANSITIONS = {
+    "another condition": ([], [MARK, UNREADY_CONTAINERS], "only the condition Ready"),
+    "a new condition": (
+        [],
+        [MARK, {"type": "DisruptionTarget", "status": "True"}],
+        "only the condition Ready",
+    ),
+    "a condition less": ([], [MARK, {"type": "Initialized", "$patch": "delete"}], "only the condition Ready"),
+    "Ready deleted": ([], [{"type": "Ready", "$patch": "delete"}], "of the condition Ready"),
+    "the time of the probe": ([], [MARK | {"lastProbeTime": NOW}], "of the condition Ready"),
+    "another reason": ([], [MARK | {"reason": "Other"}], "Ready may only go"),
+    "no reason": ([], [MARK | {"reason": None}], "Ready may only go"),
+    "Unknown": ([], [MARK | {"status": "Unknown"}], "Ready may only go"),
+    "a long message": ([], [MARK | {"message": "x" * 1025}], "Ready may only go"),
+    "a mark on an unready Pod": ([NOT_READY], [MARK], "Ready may only go"),
+    "a changed mark": ([MARK], [MARK | {"message": "other"}], "Ready may only go"),
+    "a removal from a ready Pod": ([], [REMOVAL], "Ready may only go"),
+    "a removal of the kubelet's verdict": ([NOT_READY], [REMOVAL], "Ready may only go"),
+    "a removal without a reason": ([MARK], [REMOVAL | {"reason": None}], "Ready may only go"),
+    "a removal with a message": ([MARK], [REMOVAL | {"message": "x"}], "Ready may only go"),
+    "a removal with unready containers": ([MARK, UNREADY_CONTAINERS], [REMOVAL], "ContainersReady"),
+}
+
+
+@pytest.mark.parametrize("what", TRANSITIONS)
+def test_other_changes_of_conditions_are_refused(account, what):
+    before, written, message = TRANSITIONS[what]
+    assert message in account.status(account.pod(*before), conditions(*written))
+
+
+def test_other_kinds_of_patch_are_confined_too(account):
+    pod = account.pod()
+    assert "of the condition Ready" in account.status(pod, [add("/status/conditions/-", MARK)], JSON_PATCH)
+    assert "only the condition Ready" in account.status(pod, conditions(MARK), MERGE)
+    assert "only the condition Ready" in account.status(pod, {"status": {"conditions": None}}, MERGE)
+    applied = {"apiVersion": "v1", "kind": "Pod", "status": {"phase": "Failed"}}
+    path = f"{PODS}/{pod['metadata']['name']}/status"
+    assert "a Pod's status" in account.write("PATCH", path, applied, APPLY, fieldManager="x", force="true")
+
+
+def with_volume(source, **mount):
+    return {"volumes": [{"name": "data", **source}], "containers": [container("web", "data", **mount)]}
+
+
+SPARED = {
+    "no owner": ({"owner": None}, "without a ReplicaSet"),
+    "DaemonSet": ({"owner": OWNER | {"kind": "DaemonSet"}}, "without a ReplicaSet"),
+    "StatefulSet": ({"owner": OWNER | {"kind": "StatefulSet"}}, "without a ReplicaSet"),
+    "foreign ReplicaSet": ({"owner": OWNER | {"apiVersion": "example.com/v1"}}, "without a ReplicaSet"),
+    "no controller": ({"owner": OWNER | {"controller": None}}, "without a ReplicaSet"),
+    "claim": (with_volume(CLAIM), "volume claim"),
+    "read-only claim": (with_volume(CLAIM, readOnly=True), "volume claim"),
+    "generic ephemeral volume": (with_volume(EPHEMERAL), "volume claim"),
+    "host path": (with_volume(HOST_PATH), "writable host path"),
+    "host path of an init container": (
+        with_volume(HOST_PATH, readOnly=True) | {"initContainers": [container("init", "data")]},
+        "writable host path",
+    ),
+}
+MARKED = {
+    "no volume": {},
+    "emptyDir": with_volume({"emptyDir": {}}),
+    "ConfigMap": with_volume({"configMap": {"name": "web"}}),
+    "read-only host path": with_volume(HOST_PATH, readOnly=True),
+    "unmounted host path": with_volume(HOST_PATH) | {"containers": [container()]},
+}
+
+
+@pytest.mark.parametrize("what", SPARED)
+def test_some_pods_are_marked_only_with_the_label(account, what):
+    pod, message = SPARED[what]
+    assert message in account.mark(account.pod(**pod))
+    assert message in account.mark(account.pod(labels={LABEL: "yes"}, **pod))
+    assert account.mark(account.pod(labels={LABEL: "true"}, **pod)) == "allowed"
+    assert account.unmark(account.pod(MARK, **pod)) == "allowed"
+
+
+@pytest.mark.parametrize("what", MARKED)
+def test_the_others_are_marked_unless_they_opt_out(account, what):
+    pod = MARKED[what]
+    assert account.mark(account.pod(**pod)) == "allowed"
+    assert f"{LABEL}=false" in account.mark(account.pod(labels={LABEL: "false"}, **pod))
+    assert account.unmark(account.pod(MARK, labels={LABEL: "false"}, **pod)) == "allowed"
+
+
+def test_a_large_pod_is_within_the_cost_limit(account, api):
+    paths, scratch = ([f"{kind}-{number}" for number in range(100)] for kind in ("path", "scratch"))
+    volumes = [{"name": name, **HOST_PATH} for name in paths] + [
+        {"name": name, "emptyDir": {}} for name in scratch
+    ]
+    mounts = container("", *paths, readOnly=True)["volumeMounts"] + container("", *scratch)["volumeMounts"]
+    containers = [container(f"web-{number}") | {"volumeMounts": mounts} for number in range(40)]
+    pod = account.pod(volumes=volumes, containers=containers[:30], initContainers=containers[30:])
+    assert account.mark(pod) == "allowed"
+    assert account.unmark(api.get(f"{PODS}/{pod['metadata']['name']}")) == "allowed"
+
+
+@pytest.mark.parametrize("size", [1, 100, 1000])
+def test_all_endpoints_of_a_slice_may_change_at_once(account, api, size):
+    tree = account.slice(size)
+    for ready in (False, True):
+        assert account.set_ready(tree, range(size), ready) == "allowed"
+        tree = api.get(f"{SLICES}/{tree['metadata']['name']}")
+        wanted = {"ready": ready, "serving": ready, "terminating": False}
+        assert [each["conditions"] for each in tree["endpoints"]] == [wanted] * size
+
+
+@pytest.mark.parametrize(("size", "index"), [(10, 9), (11, 10), (101, 100), (1000, 567), (1000, 999)])
+def test_every_endpoint_is_compared(account, size, index):
+    assert "of an endpoint" in account.edit(account.slice(size), add(f"/endpoints/{index}/nodeName", "n2"))
+
+
+EDITS = {
+    "terminating": (add("/endpoints/0/conditions/terminating", True), "of an endpoint"),
+    "no terminating": (remove("/endpoints/0/conditions/terminating"), "of an endpoint"),
+    "an address": (add("/endpoints/0/addresses", ["198.19.9.9"]), "of an endpoint"),
+    "hints": (add("/endpoints/0/hints/forZones/0/name", "b"), "of an endpoint"),
+    "no targetRef": (remove("/endpoints/0/targetRef"), "of an endpoint"),
+    "a new endpoint": (add("/endpoints/-", {"addresses": ["198.19.9.9"]}), "of an endpoint"),
+    "an endpoint less": (remove("/endpoints/2"), "of an endpoint"),
+    "no endpoints": (remove("/endpoints"), "of an endpoint"),
+    "the order": ({"op": "move", "from": "/endpoints/0", "path": "/endpoints/2"}, "of an endpoint"),
+    "a port": (add("/ports/0/port", 1), "only the endpoints"),
+    "no ports": (remove("/ports"), "only the endpoints"),
+    "its Service": (add("/metadata/labels/kubernetes.io~1service-name", "other"), "only the endpoints"),
+    "an annotation": (add("/metadata/annotations", {"x": "y"}), "only the endpoints"),
+    "a finalizer": (add("/metadata/finalizers", ["example.com/x"]), "only the endpoints"),
+    "no owner": (remove("/metadata/ownerReferences"), "only the endpoints"),
+}
+
+
+@pytest.mark.parametrize("what", EDITS)
+def test_nothing_else_of_a_slice_changes(account, what):
+    operation, message = EDITS[what]
+    assert message in account.edit(account.slice(), add("/endpoints/1/conditions/ready", False), operation)
+
+
+def test_an_empty_slice_gets_no_endpoint(account):
+    assert "of an endpoint" in account.edit(
+        account.slice(0), add("/endpoints", [{"addresses": ["198.19.9.9"]}])
+    )
+
+
+@pytest.mark.parametrize("manager", [None, "endpointslicemirroring-controller.k8s.io"])
+def test_the_slices_of_others_do_not_change(account, manager):
+    key, ours = MANAGED_BY.split("=")
+    tree = account.slice(labels={key: manager} if manager else {})
+    assert "own controller" in account.set_ready(tree, [0], False)
+    assert "own controller" in account.edit(tree, add(f"/metadata/labels/{key.replace('/', '~1')}", ours))
+
+
+@pytest.mark.parametrize(("kind", "reason"), [("Warning", DEAD), ("Normal", RETURNED)])
+def test_the_two_events_are_created_and_counted(account, kind, reason):
+    body = event(type=kind, reason=reason)
+    path = f"{EVENTS}/{body['metadata']['name']}"
+    assert account.write("POST", EVENTS, body) == "allowed"
+    assert account.write("PATCH", path, {"count": 2, "lastTimestamp": NOW}, MERGE) == "allowed"
+    assert "an Event must" in account.write("PATCH", path, {"reason": "Other"}, MERGE)
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"reason": "NodeNotReady"},
+        {"reason": None},
+        {"type": "Normal"},
+        {"source": {"component": "kubelet"}},
+        {"source": None},
+        {"involvedObject": {"kind": "Pod", "namespace": "default", "name": "web"}},
+    ],
+    ids=json.dumps,
+)
+def test_other_events_are_neither_created_nor_taken_over(account, api, change):
+    foreign = event(**change)
+    assert "an Event must" in account.write("POST", EVENTS, foreign)
+    api.post(EVENTS, foreign)
+    ours = event(metadata={})
+    assert "an Event must" in account.write("PATCH", f"{EVENTS}/{foreign['metadata']['name']}", ours, MERGE)
+
+
+def test_events_stay_in_the_namespace_default(account):
+    body = event(involvedObject={"kind": "Node", "name": "n1", "namespace": "kube-system"})
+    assert "an Event must" in account.write("POST", EVENTS.replace("default", "kube-system"), body)
+
+
+def test_both_dry_runs_are_refused_with_the_prefix(account):
+    shipped = account.admin.get(f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/reporter")["spec"][
+        "template"
+    ]
+    own = deepcopy(shipped) | {"metadata": shipped["metadata"] | {"name": "reporter-a"}}
+    account.admin.post(f"/api/v1/namespaces/{NAMESPACE}/pods", own)
+    account.slice(labels={}, name="kubernetes")
+    body = {"metadata": {"labels": {"vipring.io/dry-run": "true"}}}
+    paths = (f"/api/v1/namespaces/{NAMESPACE}/pods/reporter-a/status", f"{SLICES}/kubernetes")
+    pod, endpoints = (account.write("PATCH", path, body, MERGE, dryRun="All") for path in paths)
+    assert ("metadata" in pod, "own controller" in endpoints) == (True, True)
+
+
+def test_the_account_has_no_other_right(account):
+    review = {"spec": {"namespace": NAMESPACE}}
+    rules = account.own.post("/apis/authorization.k8s.io/v1/selfsubjectrulesreviews", review)["status"]
+    granted = {
+        (resource, verb)
+        for rule in rules["resourceRules"]
+        for resource, verb in itertools.product(rule["resources"], rule["verbs"])
+        if not resource.startswith(("selfsubject", "clustertrustbundles"))
+    }
+    assert granted == {
+        *itertools.product(["nodes", "pods", "services", "endpointslices"], ["list", "watch"]),
+        *itertools.product(["pods/status", "endpointslices", "events"], ["patch"]),
+        ("events", "create"),
+    }
+
+
+def test_other_verbs_and_resources_are_refused(account):
+    pod, tree = account.pod(), account.slice()
+    pod_path, slice_path = f"{PODS}/{pod['metadata']['name']}", f"{SLICES}/{tree['metadata']['name']}"
+    new = {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4"}
+    answers = {
+        account.write("PATCH", pod_path, {}, MERGE),
+        account.write("PUT", f"{pod_path}/status", pod),
+        account.write("POST", f"{pod_path}/eviction", {}),
+        account.write("DELETE", pod_path),
+        account.write("PUT", slice_path, tree),
+        account.write("DELETE", slice_path),
+        account.write("PATCH", f"{SLICES}/new", new | {"metadata": {"name": "new"}}, APPLY, fieldManager="x"),
+        account.write("PATCH", "/api/v1/nodes/n1/status", {}, MERGE),
+        account.write("POST", "/apis/events.k8s.io/v1/namespaces/default/events", {}),
+    }
+    assert answers == {"RBAC"}
