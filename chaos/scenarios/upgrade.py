@@ -34,7 +34,7 @@ async def _there_and_back(commit: str, stage: Stage, node: str) -> float:
     return started
 
 
-def _from(commit: str, name: str, *, only_ipv4: str = "", in_tests: bool = False) -> Scenario:
+def _from(commit: str, name: str, *, only_ipv4: str = "") -> Scenario:
     return Scenario(
         name=name,
         summary=f"an upgrade from {released.VERSIONS[commit]}, and its rollback: speakers of both versions share the ring",
@@ -46,11 +46,11 @@ def _from(commit: str, name: str, *, only_ipv4: str = "", in_tests: bool = False
         only_ipv4=only_ipv4,
         rate=1000.0,
         promise={**ALWAYS, "lost": 0, "no_owner_s": 0.1},
-        in_tests=in_tests,
+        in_tests=True,
     )
 
 
-FROM_LATEST = _from(released.LATEST, "upgrade-latest", in_tests=True)
+FROM_LATEST = _from(released.LATEST, "upgrade-latest")
 FROM_THIRD = _from(released.THIRD, "upgrade-third")
 SCENARIO = _from(released.SECOND, "upgrade")
 FROM_FIRST = _from(

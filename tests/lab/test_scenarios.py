@@ -26,6 +26,9 @@ SLOW_S = {
     "cleared-padding": 30,
     "dead-data-path-restart": 70,
     "drain": 30,
+    "upgrade": 100,
+    "upgrade-first": 70,
+    "upgrade-third": 100,
 }
 """The scenarios that are marked slow, and about how long each takes."""
 

@@ -1,34 +1,47 @@
-"""A bundle that 47aa9022 wrote still opens, and says what it said then.
+"""The bundles that releases wrote still open, and say what they said then.
 
-The lab had two nodes and three Services. A drill had crashed the speaker on n1, and a fourth Service named an unknown pool.
+Each lab had two nodes and three Services. A drill had crashed the speaker on n1, and a fourth Service named an unknown pool.
 """
 
 import json
+from pathlib import Path
 
 import pytest
 from typer.testing import CliRunner
 
+from chaos import released
 from tests.lab.test_page_command import overview, running
-from tests.released.exits import BUNDLE
 from vipring.cli import app
 from vipring.health import bundle
 
+PHASES = {
+    "47aa9022": {"lastHeard": -0.467, "suspected": -0.068, "declaredDead": -0.067, "elected": -0.067},
+    "6c15b58c": {"lastHeard": -0.468, "suspected": -0.065, "declaredDead": -0.064, "elected": -0.064},
+}
+"""For each release with a bundle, the seconds from the announcement after the crash."""
 
-def read(*words, status):
-    done = CliRunner().invoke(app, [*words, "--from", str(BUNDLE)], catch_exceptions=False)
+pytestmark = pytest.mark.parametrize("commit", sorted({*PHASES, released.LATEST}))
+
+
+def path(commit):
+    return Path(__file__).with_name(f"bundle-{commit}.json.gz")
+
+
+def read(commit, *words, status):
+    done = CliRunner().invoke(app, [*words, "--from", str(path(commit))], catch_exceptions=False)
     assert done.exit_code == status, done.output
     return done.stdout
 
 
-def test_it_has_all_parts():
-    saved = bundle.read(BUNDLE)
-    assert (saved.written_by, saved.left_out) == ("0.2.0", {})
+def test_it_has_all_parts(commit):
+    saved = bundle.read(path(commit))
+    assert (saved.written_by, saved.left_out) == (released.VERSIONS[commit], {})
     assert {"ConfigMap", "Pod", "Service"} <= {each["kind"] for each in saved.objects}
     assert any(saved.logs.values())
 
 
-def test_doctor_finds_the_fault():
-    found = json.loads(read("doctor", "--json", status=1))
+def test_doctor_finds_the_fault(commit):
+    found = json.loads(read(commit, "doctor", "--json", status=1))
     faults = [(each["id"], each["services"]) for each in found["findings"] if each["severity"] != "note"]
     assert (found["verdict"], faults) == ("affected", [("UnknownPool", ["default/lost"])])
     assert [(each["address"], each["owner"], each["outcome"]) for each in found["connections"]] == [
@@ -36,26 +49,26 @@ def test_doctor_finds_the_fault():
         ("198.18.1.1", "n2", "connected"),
         ("198.18.1.2", "n2", "connected"),
     ]
-    assert "UnknownPool" in read("doctor", status=1)
+    assert "UnknownPool" in read(commit, "doctor", status=1)
 
 
-def test_timeline_finds_the_crash_and_the_return():
-    away, back = json.loads(read("timeline", "echo-1", "--json", status=0))["moves"]
+def test_timeline_finds_the_crash_and_the_return(commit):
+    away, back = json.loads(read(commit, "timeline", "echo-1", "--json", status=0))["moves"]
     assert [(each["from"], each["to"], each["cause"]) for each in (away, back)] == [
         ("n1", "n2", "nodeDead"),
         ("n2", "n1", "speakerJoined"),
     ]
     assert {each["name"]: each["at"] - away["at"] for each in away["phases"]} == pytest.approx(
-        {"lastHeard": -0.467, "suspected": -0.068, "declaredDead": -0.067, "elected": -0.067, "announced": 0},
+        {**PHASES[commit], "announced": 0},
         abs=0.001,
     )
-    assert "198.18.1.0" in read("timeline", status=0)
+    assert "198.18.1.0" in read(commit, "timeline", status=0)
 
 
 @pytest.mark.system
 @pytest.mark.timeout(60)
-def test_the_page_shows_it():
-    with running("ui", "--port", "0", "--from", str(BUNDLE)) as (_, url):
+def test_the_page_shows_it(commit):
+    with running("ui", "--port", "0", "--from", str(path(commit))) as (_, url):
         shown = overview(url)
     assert shown["verdict"] == "affected"
     assert [(each["node"], each["state"]) for each in shown["speakers"]] == [("n1", "ready"), ("n2", "ready")]
