@@ -39,18 +39,25 @@ class Measured:
 
 
 @asynccontextmanager
-async def drilled_lab(nodes: int = 3) -> AsyncIterator[tuple[Lab, str]]:
-    """A lab with vipring and one echo Service; the lab and the Service's address."""
+async def drilled_lab(nodes: int = 3, *, website: bool = False) -> AsyncIterator[tuple[Lab, str]]:
+    """A lab with vipring and one echo Service; the lab and the Service's address.
+
+    With `website`, the Pods run nginx, and no relay avoids those of a dead node.
+    """
     async with Lab(nodes, settings=SETTINGS) as lab:
         stage = Stage(lab)
         await lab.apply(install.manifest("namespace.yaml"))
-        await lab.apply(install.documents(install.vipring()))
+        await lab.apply(install.documents(install.vipring(["--relay=off"] * website)))
         await lab.apply([install.secret(install.random_key())])
         await lab.apply(install.documents(install.pool_config()))
         objects = install.echo_objects(stage.nodes, {SERVICE: (), "echo-2": (), "echo-3": ()})
         for service in objects[-3:]:
             (udp,) = service["spec"]["ports"]
             service["spec"]["ports"] = [udp, {**udp, "name": "echo-tcp", "protocol": "TCP"}]
+            if website:
+                service["spec"]["ports"] = [{"name": "http", "port": 80, "protocol": "TCP"}]
+        for pod in objects[:-3] if website else ():
+            pod["spec"]["containers"] = [{"name": "nginx", "image": "nginx"}]
         await lab.apply(objects)
         await stage.ring_is(stage.nodes, 90)
         vip = (await stage.external_ips([SERVICE], 60))[SERVICE]
@@ -59,7 +66,11 @@ async def drilled_lab(nodes: int = 3) -> AsyncIterator[tuple[Lab, str]]:
             relays = [view.relay for view in (await stage.statuses(stage.nodes)).values()]
             return all(one.decided for one in relays)
 
+        async def all_serve() -> bool:
+            return len(await stage.ready_nodes(SERVICE)) == nodes
+
         await until("the relay does not find its neighbours", relays_decided, 30)
+        await until("not all Pods are ready", all_serve, 30)
         yield lab, vip
 
 

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import signal
+import time
 
+import anyio
 import pytest
 
 from chaos import install
@@ -72,3 +75,48 @@ async def test_a_drill_measures_what_the_lab_measures_and_cleans_up():
         assert dead.said.gap_ms == pytest.approx(dead.recorded_ms, abs=AGREES_MS)
         assert dead.said.heir == said.heir
         assert 0 < dead.said.noticed_ms < dead.said.gap_ms + AGREES_MS
+
+
+@pytest.mark.timeout(240)
+async def test_a_drill_watches_for_as_long_as_a_third_of_the_requests_fail():
+    """Two drills watch one power cut. The dead Pod stays an endpoint until the impatient one has given up."""
+    async with drilled_lab(website=True) as (lab, vip):
+        stage = Stage(lab)
+        owner = next(each.owner for each in (await stage.status("n1")).vips if each.address == vip)
+        by_hand, watching, times = ["--yes", "--json", "--by-hand"], anyio.Event(), {}
+
+        code, _, told = await drill(lab, ["--yes", "--url", "http://shop.test/missing"])
+        assert code == 1
+        assert "HTTP 404): nothing was touched" in told
+
+        async def pull_the_plug(_process) -> None:
+            await watching.wait()
+            await lab.power_off(owner)
+            times["cut"] = time.monotonic()
+
+        async def watches(_process) -> None:
+            watching.set()
+
+        async def impatient() -> None:
+            code, out, told = await drill(
+                lab, [*by_hand, "--timeout=10s"], once="pull the", act=pull_the_plug
+            )
+            await stage.label(f"echo-{owner}", {install.BACKEND_LABEL: "no"})
+            times["withdrawn"] = time.monotonic()
+            assert (code, json.loads(out)["recovered"]) == (1, False), told
+            assert "still fail" in told.splitlines()[-1]
+
+        async with anyio.create_task_group() as group:
+            group.start_soon(impatient)
+            code, out, told = await drill(
+                lab, [*by_hand, "--url=http://shop.test/"], once="pull the", act=watches
+            )
+        print(told, out)
+        said = json.loads(out)
+        assert (code, said["recovered"], said["url"]) == (0, True, "http://shop.test/")
+        assert said["failing_ms"] / 1000 == pytest.approx(times["withdrawn"] - times["cut"], abs=3)
+        assert said["gap_ms"] < said["failing_ms"] / 4
+        assert 0.2 < said["lost"] / said["failing_requests"] < 0.55
+        assert said["heir"] in set(stage.nodes) - {owner}
+        assert (said["connections_survived"], said["connections_broken"]) == (0, 5)
+        assert told.count("some requests have failed for") >= 2

@@ -1,45 +1,60 @@
-"""A client that asks through an address at a steady rate, in a thread of its own."""
+"""A client that sends requests to an address at a steady rate, in a thread of its own."""
 
 from __future__ import annotations
 
 import contextlib
 import errno
 import itertools
+import os
 import selectors
 import socket
 import struct
 import threading
 import time
+from dataclasses import dataclass
 from types import TracebackType
 from typing import Final, Self
 
+from vipring.drill.errors import DrillError
+from vipring.drill.exchange import Exchange, Failure, Response
 from vipring.drill.neighbour import Neighbour
-from vipring.drill.replies import Answers
+from vipring.drill.replies import TIMEOUT, Answers
 from vipring.drill.target import Door
 
-TIMEOUT_S: Final = 1.0
-"""An answer that comes later is none: by then the kernel has asked a second time."""
 LATE_S: Final = 0.02
 """From which delay on this process counts as held up."""
 _RESET: Final = struct.pack("ii", 1, 0)
+_READ_BYTES: Final = 65536
+
+
+@dataclass(slots=True)
+class _Request:
+    sock: socket.socket
+    deadline: float
+    exchange: Exchange | None = None
 
 
 class Client:
-    """Opens a connection at each tick and ends it at once, or sends a question by UDP and awaits the answer.
+    """At each tick it opens a connection and ends it, asks a website on a new connection, or sends a question by UDP.
 
     With `forget` it deletes its own machine's neighbour entry of the address again and again, as far as it may: `forgets` says
     whether it does. So it is served like a client that has to ask who has the address.
+
+    Every request that was sent before `settled` has been answered or has failed. `failure` and `response` are the latest ones.
     """
 
-    def __init__(self, address: str, way_in: Door, *, rate: float, forget: bool) -> None:
+    def __init__(self, address: str, way_in: Door, *, rate: float, forget: bool, timeout_s: float) -> None:
         self.answers = Answers(1 / rate)
         self.forgets = False
-        self.refused = ""
+        self.failure: Failure | None = None
+        self.response: Response | None = None
+        self.settled = time.monotonic()
         self._target = (address, way_in.port)
         self._door = way_in
+        self._timeout_s = timeout_s
         self._family = socket.AF_INET6 if ":" in address else socket.AF_INET
         self._selector = selectors.DefaultSelector()
-        self._open: dict[int, tuple[socket.socket, float]] = {}
+        self._open: dict[int, _Request] = {}
         self._neighbour = Neighbour(address) if forget else None
         self._over = threading.Event()
         self._thread = threading.Thread(target=self._run, name="drill-client", daemon=True)
@@ -54,25 +69,29 @@ class Client:
         self._over.set()
         self._thread.join(2.0)
 
-    def steady(self, seconds: float) -> bool:
-        """Whether no answer was missing for longer than noise during the last `seconds`."""
-        now = time.monotonic()
-        return self.snapshot().steady(now - seconds, now)
-
     def snapshot(self) -> Answers:
-        """What it knows so far."""
+        """What it knows so far. Read `settled` first. Raises DrillError if the client has ended by itself."""
+        if self._thread.ident and not self._thread.is_alive() and not self._over.is_set():
+            raise DrillError("the drill's client has crashed, so nothing more is measured")
         found = self.answers
-        return Answers(found.interval_s, found.sent.copy(), found.answered.copy(), found.held_up.copy())
+        return Answers(
+            found.interval_s,
+            found.sent.copy(),
+            found.answered.copy(),
+            found.held_up.copy(),
+            found.reasons.copy(),
+        )
 
     def _run(self) -> None:
         due = time.monotonic()
         for number in itertools.count():
+            self._take(0)
             while (now := time.monotonic()) < due:
                 self._take(due - now)
             if self._over.is_set():
                 break
             if now - due > LATE_S:
-                self.answers.held_up.append((now, now - due))
+                self._held_up(now, now - due)
                 due = now
             due += self.answers.interval_s
             self._give_up(now)
@@ -81,42 +100,77 @@ class Client:
             self._close(number)
         self._selector.close()
 
+    def _held_up(self, now: float, seconds: float) -> None:
+        """A request must not time out because this process did not run."""
+        self.answers.held_up.append((now, seconds))
+        for request in self._open.values():
+            request.deadline += seconds
+
     def _ask(self, number: int, now: float) -> None:
         udp = self._door.protocol == "UDP"
-        sock = socket.socket(self._family, socket.SOCK_DGRAM if udp else socket.SOCK_STREAM)
-        sock.setblocking(False)
         self.answers.sent[number] = now
-        self._open[number] = sock, now
-        error = sock.connect_ex(self._target)
-        if udp and not error:
-            with contextlib.suppress(OSError):
+        try:
+            sock = socket.socket(self._family, socket.SOCK_DGRAM if udp else socket.SOCK_STREAM)
+            self._open[number] = _Request(sock, now + self._timeout_s)
+            sock.setblocking(False)
+            with contextlib.suppress(BlockingIOError):
+                sock.connect(self._target)
+            if udp:
                 sock.send(self._door.question)
-        if error not in (0, errno.EINPROGRESS):
-            self.refused = errno.errorcode.get(error, str(error))
-            self._close(number)
-            return
-        self._selector.register(sock, selectors.EVENT_READ if udp else selectors.EVENT_WRITE, number)
+            self._selector.register(sock, selectors.EVENT_READ if udp else selectors.EVENT_WRITE, number)
+        except OSError as error:
+            self._fail(number, _failure(error))
 
     def _take(self, seconds: float) -> None:
         for key, _ in self._selector.select(seconds):
             number: int = key.data
-            sock = self._open[number][0]
-            error, now = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR), time.monotonic()
+            try:
+                self._advance(number, self._open[number])
+            except OSError as error:
+                self._fail(number, _failure(error))
+
+    def _advance(self, number: int, request: _Request) -> None:
+        """The request's socket is ready. Raises OSError."""
+        sock = request.sock
+        if request.exchange is not None:
+            request.exchange.receive(sock.recv(_READ_BYTES))
+        elif error := sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            raise OSError(error, os.strerror(error))
+        elif self._door.website is None:
+            self._answer(number)
+            return
+        else:
+            request.exchange = Exchange(self._door.website)
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self._selector.modify(sock, selectors.EVENT_READ, number)
+        result = request.exchange.result
+        if isinstance(result, Failure):
+            self._fail(number, result)
+        elif result is not None:
+            self.response = result
+            self._answer(number)
+        elif output := request.exchange.take_output():
+            sock.sendall(output)
+
+    def _answer(self, number: int) -> None:
+        self.answers.answered[number] = now = time.monotonic()
+        self._close(number)
+        # Right after an answer: a gap that begins here begins for other programs of this machine at the same time.
+        if self._neighbour is not None and self._neighbour.forget(now):
+            self.forgets = True
+
+    def _fail(self, number: int, failure: Failure) -> None:
+        self.failure, self.answers.reasons[number] = failure, failure.code
+        if number in self._open:
             self._close(number)
-            if error:
-                self.refused = errno.errorcode.get(error, str(error))
-                continue
-            self.answers.answered[number] = now
-            # Right after an answer: a gap that begins here begins for other programs of this machine at the same time.
-            if self._neighbour is not None and self._neighbour.forget(now):
-                self.forgets = True
 
     def _give_up(self, now: float) -> None:
-        for number in [number for number, (_, since) in self._open.items() if now - since >= TIMEOUT_S]:
-            self._close(number)
+        for number in [number for number, request in self._open.items() if now >= request.deadline]:
+            self._fail(number, Failure(TIMEOUT))
+        self.settled = self.answers.sent[min(self._open)] if self._open else now
 
     def _close(self, number: int) -> None:
-        sock, _ = self._open.pop(number)
+        sock = self._open.pop(number).sock
         with contextlib.suppress(KeyError, ValueError):
             self._selector.unregister(sock)
         if self._door.protocol == "TCP":
@@ -124,3 +178,7 @@ class Client:
             with contextlib.suppress(OSError):
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
         sock.close()
+
+
+def _failure(error: OSError) -> Failure:
+    return Failure(errno.errorcode.get(error.errno or 0, type(error).__name__))

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING, Annotated
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
@@ -13,6 +14,7 @@ from vipring.terminal import (
     Json,
     Kubeconfig,
     console,
+    duration_option,
     end_as_interrupted,
     examples,
     fail,
@@ -24,15 +26,23 @@ from vipring.terminal import (
 if TYPE_CHECKING:
     from vipring.drill.run import How, Played
     from vipring.drill.target import Target
+    from vipring.drill.website import Website
     from vipring.kube.client import Where
 
 EXAMPLES = examples(
     "vipring drill default/nginx",
     "vipring drill svc/web -n shop --yes -o json # in a script",
     "vipring drill default/nginx --by-hand       # you power off the node",
+    "# A website, through its ingress controller's Service:",
+    "vipring drill traefik/traefik --by-hand --url https://shop.example.com/",
     "# As root, to measure a client without an ARP entry:",
     'sudo "$(command -v vipring)" drill default/nginx --kubeconfig ~/.kube/config',
 )
+RATE: Final = 100
+WEBSITE_RATE: Final = 20
+"""Lower, because each request costs the website a handshake and a page."""
+MOST_OPEN: Final = 500
+"""So many requests may wait for an answer at once. Each needs a file descriptor."""
 
 
 def drill(
@@ -46,9 +56,38 @@ def drill(
     by_hand: Annotated[
         bool, typer.Option("--by-hand", help="Power off the owner's node yourself; changes nothing.")
     ] = False,
+    url: Annotated[
+        str | None,
+        typer.Option(
+            "--url", metavar="URL", help="Request this page from the Service's address, as in curl --resolve."
+        ),
+    ] = None,
+    cacert: Annotated[
+        Path | None,
+        typer.Option("--cacert", metavar="FILE", help="Verify the website with these CAs, not the system's."),
+    ] = None,
+    insecure: Annotated[
+        bool, typer.Option("--insecure", "-k", help="Accept any certificate from the website.")
+    ] = False,
     rate: Annotated[
-        int, typer.Option("--rate", min=10, max=500, metavar="N", help="Connections a second.")
-    ] = 100,
+        int | None,
+        typer.Option(
+            "--rate",
+            min=10,
+            max=500,
+            metavar="N",
+            help=f"Requests a second (default: {RATE}, with --url {WEBSITE_RATE}).",
+        ),
+    ] = None,
+    request_timeout: Annotated[
+        float, duration_option("--request-timeout", "A request that takes longer has failed.", least=0.1)
+    ] = 1,
+    timeout: Annotated[
+        float, duration_option("--timeout", "Give up if requests still fail this long after the failover.")
+    ] = 120,
+    max_outage: Annotated[
+        float | None, duration_option("--max-outage", "Exit 1 if the outage is longer, such as 2s.")
+    ] = None,
     warm: Annotated[
         bool,
         typer.Option("--warm", help="As root: keep this machine's neighbour entry, as busy clients do."),
@@ -61,11 +100,11 @@ def drill(
 ) -> None:
     """Practise a failover of a Service's address, and measure what clients notice.
 
-    Run it where your clients are. It keeps connecting to the address, crashes the speaker that announces it, and waits for
-    recovery. First it lists every other address that will move, and asks.
+    Run it where your clients are. It keeps connecting to the address, crashes the speaker that announces it, and watches
+    until no request fails any more. First it lists every other address that will move, and asks.
 
     Needs `get` on services, and in the speakers' namespace `list` and `patch` on pods, `get` on pods/proxy and pods/log.
-    Exit 1 if the drill was refused, or the cluster did not recover.
+    Exit 1 if the drill was refused, the cluster did not recover, or the outage was longer than --max-outage.
     """
     from vipring.drill.run import How
     from vipring.kube import lab
@@ -73,7 +112,20 @@ def drill(
     from vipring.kube.installation import locate_service
 
     service_key(service)
-    how = How(rate=rate, question=udp_question.encode() if udp_question else None, warm=warm, by_hand=by_hand)
+    if url is not None and udp_question is not None:
+        fail("--url and --udp-question exclude each other", 2)
+    rate = rate or (RATE if url is None else WEBSITE_RATE)
+    if rate * request_timeout > MOST_OPEN:
+        fail(f"--request-timeout is too long for --rate {rate}; allowed: at most {MOST_OPEN / rate:g}s", 2)
+    how = How(
+        rate=rate,
+        question=udp_question.encode() if udp_question else None,
+        warm=warm,
+        by_hand=by_hand,
+        website=_website(url, cacert, insecure=insecure),
+        request_timeout_s=request_timeout,
+        served_within_s=timeout,
+    )
     where = Where(kubeconfig=kubeconfig, context=context)
     if refusal := lab.refusal(where):
         fail(refusal)
@@ -87,7 +139,21 @@ def drill(
         fail(str(error))
     except KeyboardInterrupt:
         fail("interrupted; the speaker's pod is as it was", 130)
-    _tell(where, aim, played, as_json=as_json)
+    _tell(where, aim, played, max_outage, as_json=as_json)
+
+
+def _website(url: str | None, cacert: Path | None, *, insecure: bool) -> Website | None:
+    from vipring.drill.errors import DrillError
+    from vipring.drill.website import website
+
+    if url is None:
+        if cacert or insecure:
+            fail("--cacert and --insecure need --url", 2)
+        return None
+    try:
+        return website(url, cacert=cacert, insecure=insecure)
+    except DrillError as error:
+        fail(str(error), 2)
 
 
 def _drill(where: Where, key: str, how: How, *, yes: bool) -> tuple[Target, Played]:
@@ -112,10 +178,10 @@ def _drill(where: Where, key: str, how: How, *, yes: bool) -> tuple[Target, Play
         fail(where.advice(str(error)))
 
 
-def _tell(where: Where, aim: Target, played: Played, *, as_json: bool) -> None:
+def _tell(where: Where, aim: Target, played: Played, max_outage_s: float | None, *, as_json: bool) -> None:
     from vipring.drill.report import after, document
 
-    found = document(aim, played)
+    found = document(aim, played, max_outage_s)
     if as_json:
         print_json(found)
     else:

@@ -14,6 +14,8 @@ from vipring.drill.target import Door
 COUNT: Final = 5
 """Few, because some servers limit their idle connections."""
 KEEPALIVE_S: Final = 1
+JUDGED_AFTER_S: Final = 3 * KEEPALIVE_S + 1.0
+"""So long after a fault, three keepalives have had time for an answer. Earlier, a connection that hangs looks alive."""
 MAX_UNANSWERED: Final = 1
 """A connection with more unanswered keepalives than this is broken."""
 _CONNECT_S: Final = 1.0
@@ -53,7 +55,7 @@ class OpenConnections(ExitStack):
                 self._sockets.append(held)
 
     def outcome(self) -> Outcome:
-        """What has become of the connections so far."""
+        """What has become of the connections so far. Ask no sooner than JUDGED_AFTER_S after the fault."""
         found = Counter(map(_fate, self._sockets))
         return Outcome(found["survived"], found["broken"])
 

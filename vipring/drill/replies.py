@@ -1,15 +1,19 @@
-"""When a client's questions were answered, and the longest time in which none was. Pure."""
+"""When a client's requests were answered: the longest time in which none was, and the times in which some failed. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import pairwise
+from typing import Final
+
+TIMEOUT: Final = "timeout"
 
 
 @dataclass(frozen=True, slots=True)
 class Gap:
-    """No answer came between `start` and `end`, both in seconds of the client's monotonic clock."""
+    """The time from `start` to `end`, both in seconds of the client's monotonic clock."""
 
     start: float
     end: float
@@ -25,12 +29,14 @@ class Answers:
     """The questions of one client, `interval_s` apart, by the times at which they were sent and answered.
 
     `held_up` are times at which the client itself did not run, with their lengths: a gap there is not the cluster's.
+    `reasons` has a code for each request that failed. Periods include their start and exclude their end.
     """
 
     interval_s: float
     sent: dict[int, float] = field(default_factory=dict)
     answered: dict[int, float] = field(default_factory=dict)
     held_up: list[tuple[float, float]] = field(default_factory=list)
+    reasons: dict[int, str] = field(default_factory=dict)
 
     @property
     def noise_s(self) -> float:
@@ -45,15 +51,33 @@ class Answers:
         gaps = [Gap(before, after) for before, after in pairwise(arrivals) if after > since]
         return max(gaps, key=lambda gap: gap.seconds, default=None)
 
+    def count(self, since: float, until: float) -> int:
+        """How many requests were sent between two times."""
+        return sum(since <= at < until for at in self.sent.values())
+
     def lost(self, since: float, until: float) -> int:
-        """How many questions sent between two times were never answered."""
-        return sum(since <= at <= until and number not in self.answered for number, at in self.sent.items())
+        """How many of them were never answered."""
+        return len(self._failed(since, until))
+
+    def failures(self, since: float, until: float) -> dict[str, int]:
+        """The same by reason, the most frequent first."""
+        reasons = Counter(self.reasons.get(number, TIMEOUT) for number in self._failed(since, until))
+        return dict(reasons.most_common())
 
     def steady(self, since: float, until: float) -> bool:
-        """Whether between two times no answer was missing for longer than noise."""
-        return _steady(
-            [at for at in self.answered.values() if since <= at <= until], since, until, self.noise_s
-        )
+        """Whether requests were sent between two times, and every one was answered."""
+        return not self.lost(since, until) and self.count(since, until) > 0
+
+    def failing(self, since: float, until: float, apart_s: float) -> list[Gap]:
+        """The periods in which some requests failed, by when those were sent. `apart_s` without a failure ends a period."""
+        periods: list[Gap] = []
+        for at in sorted(self.sent[number] for number in self._failed(since, until)):
+            start = periods.pop().start if periods and at - periods[-1].end < apart_s else at
+            periods.append(Gap(start, at + self.interval_s))
+        return periods
+
+    def _failed(self, since: float, until: float) -> list[int]:
+        return [n for n, at in self.sent.items() if since <= at < until and n not in self.answered]
 
     def held_up_s(self, gap: Gap) -> float:
         """For how long the client itself did not run at an edge of the gap: so much too long it may be."""
@@ -64,5 +88,11 @@ class Answers:
         )
 
 
-def _steady(arrivals: Sequence[float], since: float, until: float, noise_s: float) -> bool:
-    return all(after - before <= noise_s for before, after in pairwise([since, *sorted(arrivals), until]))
+def onset(gap: Gap, failing: Iterable[Gap]) -> float:
+    """When the trouble began that a gap belongs to. While some requests fail, the longest gap may come late by chance."""
+    return min([gap.start, *(each.start for each in failing if each.end > gap.start)])
+
+
+def counted(failures: Mapping[str, int]) -> str:
+    """`timeout: 30, HTTP 502: 3`."""
+    return ", ".join(f"{reason}: {count}" for reason, count in failures.items())

@@ -6,11 +6,14 @@ from typing import Final
 
 import msgspec
 
+from vipring.drill.replies import counted, onset
 from vipring.drill.run import Played
 from vipring.drill.target import Target
 
 BEGINS_MS: Final = 150.0
 """So long after the death of the speaker a client's gap may begin: until then it remembers who had the address."""
+LINGERS_MS: Final = 3000.0
+"""If requests fail for so much longer than the gap, the move of the address does not explain it."""
 
 
 class DrillDocument(msgspec.Struct, frozen=True):
@@ -21,6 +24,9 @@ class DrillDocument(msgspec.Struct, frozen=True):
     node's clock; `served_ms` is when this machine was served again, null where it noticed no gap. `asked_anew`: this machine had to ask
     who has the address, as new clients do. `problem` says what is not as it was. `connections_survived` and
     `connections_broken` count the TCP connections that were open throughout.
+
+    `failing_ms` is for how long some requests failed, summed over `failing_periods`. In those, `lost` of `failing_requests`
+    failed, and `failures` counts them by reason. `recovered` is false if requests still failed at the end.
     """
 
     service: str
@@ -38,10 +44,16 @@ class DrillDocument(msgspec.Struct, frozen=True):
     notes: tuple[str, ...] = ()
     connections_survived: int = 0
     connections_broken: int = 0
+    url: str | None = None
+    failing_ms: float = 0.0
+    failing_periods: int = 0
+    failing_requests: int = 0
+    failures: dict[str, int] = {}
+    recovered: bool = True
 
 
-def document(aim: Target, played: Played) -> DrillDocument:
-    """The facts."""
+def document(aim: Target, played: Played, max_outage_s: float | None = None) -> DrillDocument:
+    """The facts. An outage of more than `max_outage_s` is a problem."""
     heir, notes = played.takeover, list(played.notes)
     noticed, announced, served = _phases(played)
     if heir is not None and announced is None:
@@ -49,23 +61,49 @@ def document(aim: Target, played: Played) -> DrillDocument:
     gap = played.gap
     if gap is not None and (held_up := played.answers.held_up_s(gap)):
         notes.append(f"this machine was busy: the gap may be up to {_ms(held_up * 1000)} too long")
+    # The request after a period is sent at about its end.
+    half = played.answers.interval_s / 2
+    gap_ms = None if gap is None else round(gap.seconds * 1000, 1)
+    failing_ms = round(sum(each.seconds for each in played.failing) * 1000, 1)
+    if gap_ms is not None and failing_ms > gap_ms + LINGERS_MS:
+        notes.append(
+            "some requests failed while the address answered others, as when they go to a dead node's Pods: "
+            "see `vipring help docs/website.md`"
+        )
     return DrillDocument(
         service=aim.service,
         address=aim.address,
         owner=aim.owner,
         heir=heir.heir if heir else None,
-        gap_ms=None if gap is None else round(gap.seconds * 1000, 1),
+        gap_ms=gap_ms,
         interval_ms=round(played.answers.interval_s * 1000, 1),
-        lost=played.answers.lost(played.since, played.until - 1.0),
+        lost=played.answers.lost(played.since, played.until),
         asked_anew=played.forgot,
         noticed_ms=noticed,
         announced_ms=announced,
         served_ms=served,
-        problem=played.problem,
+        problem=played.problem or _problem(aim, played, max(failing_ms, gap_ms or 0), max_outage_s),
         notes=tuple(notes),
         connections_survived=played.connections.survived,
         connections_broken=played.connections.broken,
+        url=aim.door.website.url if aim.door.website else None,
+        failing_ms=failing_ms,
+        failing_periods=len(played.failing),
+        failing_requests=sum(played.answers.count(each.start, each.end - half) for each in played.failing),
+        failures=played.answers.failures(played.since, played.until),
+        recovered=played.recovered,
     )
+
+
+def _problem(aim: Target, played: Played, outage_ms: float, max_outage_s: float | None) -> str | None:
+    if not played.recovered:
+        return (
+            f"requests to {aim.address} still fail: see `vipring status` and `vipring explain {aim.service}`; "
+            "--timeout lets a drill watch for longer"
+        )
+    if max_outage_s is not None and outage_ms > max_outage_s * 1000:
+        return f"the outage of {_ms(outage_ms)} is longer than --max-outage ({_ms(max_outage_s * 1000)})"
+    return None
 
 
 def before(aim: Target, *, by_hand: bool) -> list[str]:
@@ -79,6 +117,8 @@ def before(aim: Target, *, by_hand: bool) -> list[str]:
     for other in aim.moving:
         to = f"to {other.heir}" if other.heir else f"NOWHERE: silent until {aim.owner} is back"
         lines.append(f"  {other.address}  {to}  ({', '.join(other.services)})")
+    if aim.door.website is not None:
+        lines.append(f"requests for {aim.door.website.url} go to {aim.address} port {aim.door.port}")
     what = (
         f"you break {aim.owner}, and mend it afterwards"
         if by_hand
@@ -90,13 +130,12 @@ def before(aim: Target, *, by_hand: bool) -> list[str]:
 
 def after(found: DrillDocument, *, near: bool, noise_ms: float) -> list[str]:
     """What came of it."""
-    lines = []
+    lines = [_failing(found)]
     if found.gap_ms is None:
         lines.append(f"{found.address} has not answered since")
     else:
         lines.append(
-            f"longest time without an answer: {_ms(found.gap_ms)} (asked every {_ms(found.interval_ms)}"
-            + (f"; {found.lost} questions were never answered)" if found.lost else ")")
+            f"longest time without an answer: {_ms(found.gap_ms)} (asked every {_ms(found.interval_ms)})"
         )
     if found.connections_survived or found.connections_broken:
         lines.append(
@@ -110,9 +149,19 @@ def after(found: DrillDocument, *, near: bool, noise_ms: float) -> list[str]:
     ]
     told = sorted((at, what) for at, what in phases if at is not None)
     lines += [f"  {_ms(at):>8}  {what}" for at, what in told]
-    if found.gap_ms is not None and found.gap_ms <= noise_ms:
+    if found.gap_ms is not None and found.gap_ms <= noise_ms and not found.lost:
         lines += _unnoticed(found, near=near)
     return [*lines, *found.notes]
+
+
+def _failing(found: DrillDocument) -> str:
+    if not found.lost:
+        return "no request failed"
+    periods = f", in {found.failing_periods} periods" if found.failing_periods > 1 else ""
+    return (
+        f"requests failed for {'' if found.recovered else 'at least '}{_ms(found.failing_ms)}{periods}: "
+        f"{found.lost} of {found.failing_requests} in that time ({counted(found.failures)})"
+    )
 
 
 def _unnoticed(found: DrillDocument, *, near: bool) -> list[str]:
@@ -139,6 +188,8 @@ def _phases(played: Played) -> tuple[float | None, float | None, float | None]:
     began = played.died
     if began is None and gap is not None:
         began = gap.start + played.wall_s
+        if heir is not None and heir.announced < began:
+            began = onset(gap, played.failing) + played.wall_s
     noticed = _after(began, heir.noticed if heir else None)
     announced = _after(began, heir.announced if heir else None)
     served = _after(began, gap.end + played.wall_s if gap else None)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
@@ -19,44 +18,46 @@ from vipring.drill.connections import NO_CONNECTIONS, OpenConnections, Outcome
 from vipring.drill.errors import DrillError
 from vipring.drill.neighbour import on_segment
 from vipring.drill.phases import Takeover, death, entries, takeover
-from vipring.drill.replies import Answers, Gap
+from vipring.drill.replies import Answers, Gap, onset
 from vipring.drill.target import Target, door, owned, target
+from vipring.drill.watch import STEADY_S, Tell, baseline, progress, recovery, steady_s, within
+from vipring.drill.website import Website
 from vipring.health.announcements import announcement
 from vipring.kube.pods import RunningPod
 
-STEADY_S: Final = 1.0
-"""For so long the client has to be served without a break before anything is broken, and at the end."""
-STEADY_WITHIN_S: Final = 5.0
 ENDS_WITHIN_S: Final = 20.0
 """The speaker obeys at once; its node tells the API server some seconds later."""
 BACK_WITHIN_S: Final = 360.0
 """Kubernetes waits for up to five minutes before it starts a container again that has ended several times."""
-SERVED_WITHIN_S: Final = 120.0
 PULLED_WITHIN_S: Final = 600.0
-POLL_S: Final = 0.25
 HEIRS_HEARD: Final = 3
 CLOCKS_S: Final = 5.0
 """So much more of the logs is read than the drill lasted."""
 SKEW_S: Final = 0.5
 """So far the clocks of this machine and a node, and of two nodes, may be apart."""
 
-Tell = Callable[[str], None]
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class How:
-    """`question` makes a UDP port answer; `warm` keeps this machine's neighbour entry; by hand the user pulls the plug."""
+    """`question` makes a UDP port answer; `warm` keeps this machine's neighbour entry; by hand the user pulls the plug.
 
-    rate: float = 100.0
+    Requests may go on failing for `served_within_s` after the address has moved, or after the crashed speaker is back.
+    """
+
+    rate: float
     question: bytes | None = None
     warm: bool = False
     by_hand: bool = False
+    website: Website | None = None
+    request_timeout_s: float
+    served_within_s: float
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Played:
     """What came of a drill. `died` is when the speaker ended, in seconds of its node's clock; `wall_s` added to a time of this
-    machine's monotonic clock gives its wall clock; `problem` is what is not as it was; `forgot` whether this machine had to ask anew who has the address, `near` whether it is on the address's segment."""
+    machine's monotonic clock gives its wall clock; `problem` is what is not as it was; `forgot` whether this machine had to ask anew who has the address, `near` whether it is on the address's segment.
+    `failing` are the periods in which some requests failed, and `recovered` says whether the last one has ended."""
 
     answers: Answers
     since: float
@@ -70,15 +71,17 @@ class Played:
     problem: str | None
     notes: tuple[str, ...]
     connections: Outcome = NO_CONNECTIONS
+    failing: tuple[Gap, ...] = ()
+    recovered: bool = True
 
 
 async def prepare(cluster: Cluster, key: str, how: How) -> Target:
     """What would happen. Raises DrillError where the drill would hurt."""
     service = await cluster.service(key)
-    way_in = door(service, how.question)
+    way_in = door(service, how.question, how.website)
     pods = await cluster.speakers()
     seen = await cluster.status(list(pods.values()), key)
-    vip = owned(key, seen)
+    vip = owned(key, seen, how.website.host if how.website else None)
     versions = {member.name: member.version for member in seen.ring.members}
     if vip.owner not in pods or (seen.ring.enabled and not versions.get(vip.owner)):
         raise DrillError(f"{vip.owner}, which owns {vip.address}, runs no speaker of vipring")
@@ -91,29 +94,32 @@ async def play(cluster: Cluster, aim: Target, how: How, tell: Tell) -> Played:
 
     Raises DrillError where nothing was broken, or nobody can tell what came of it.
     """
-    with (
-        Client(aim.address, aim.door, rate=how.rate, forget=not how.warm) as client,
-        OpenConnections(aim.address, aim.door) as held,
-    ):
-        if not await _within(STEADY_WITHIN_S, _now(lambda: client.steady(STEADY_S))):
-            raise DrillError(
-                f"{aim.address} port {aim.door.port} ({aim.door.protocol}) does not answer this machine steadily "
-                f"({client.refused or 'no answer'}): nothing was touched"
-            )
+    client = Client(
+        aim.address, aim.door, rate=how.rate, forget=not how.warm, timeout_s=how.request_timeout_s
+    )
+    with client, OpenConnections(aim.address, aim.door) as held:
+        doubts = await baseline(client, aim)
+        for doubt in doubts:
+            tell(doubt)
         await anyio.to_thread.run_sync(held.open)
         near = on_segment(aim.address)
         since, value = time.monotonic(), f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
         problem = None
-        if how.by_hand:
-            await _pulled(cluster, aim, client, tell)
-        else:
-            problem = await _crashed(cluster, aim, value, tell)
-        await _within(STEADY_WITHIN_S, _now(lambda: client.steady(STEADY_S)))
-        until, connections = time.monotonic(), held.outcome()
+        async with progress(client, tell):
+            if how.by_hand:
+                await _pulled(cluster, aim, tell)
+            else:
+                problem = await _crashed(cluster, aim, value, tell)
+            judged = anyio.current_time() + STEADY_S
+            recovered = await recovery(client, how.served_within_s, tell)
+            await anyio.sleep_until(judged)
+        until, connections = client.settled, held.outcome()
     answers = client.snapshot()
     gap, wall_s = answers.longest_gap(since), time.time() - time.monotonic()
-    began = (since if gap is None else gap.start) + wall_s
-    died, heir, notes = await _logged(cluster, aim, "" if how.by_hand else value, began, until - since)
+    failing = tuple(answers.failing(since, until, steady_s(answers.interval_s)))
+    began = (since if gap is None else onset(gap, failing)) + wall_s
+    seconds = time.monotonic() - since
+    died, heir, notes = await _logged(cluster, aim, "" if how.by_hand else value, began, seconds)
     return Played(
         answers=answers,
         since=since,
@@ -125,8 +131,10 @@ async def play(cluster: Cluster, aim: Target, how: How, tell: Tell) -> Played:
         died=died,
         takeover=heir,
         problem=problem,
-        notes=notes,
+        notes=(*doubts, *notes),
         connections=connections,
+        failing=failing,
+        recovered=recovered,
     )
 
 
@@ -150,7 +158,7 @@ async def _crashed(cluster: Cluster, aim: Target, value: str, tell: Tell) -> str
     try:
         await cluster.annotate(name, value)
         tell(f"the speaker on {aim.owner} ({name}) was told to exit abruptly")
-        if not await _within(ENDS_WITHIN_S, ended):
+        if not await within(ENDS_WITHIN_S, ended):
             raise DrillError(
                 f"the speaker on {aim.owner} did not end within {ENDS_WITHIN_S:g} s: it must run this version of vipring, "
                 f"with the ring on"
@@ -159,7 +167,7 @@ async def _crashed(cluster: Cluster, aim: Target, value: str, tell: Tell) -> str
         with anyio.CancelScope(shield=True):
             await _tidied(cluster, pod, tell)
     tell(f"waiting until the speaker on {aim.owner} is ready again")
-    if await _within(BACK_WITHIN_S, back):
+    if await within(BACK_WITHIN_S, back):
         return None
     return (
         f"the speaker on {aim.owner} is not ready after {BACK_WITHIN_S:g} s, or nobody announces {aim.address}: see "
@@ -185,7 +193,7 @@ async def _tidied(cluster: Cluster, pod: RunningPod, tell: Tell) -> None:
         )
 
 
-async def _pulled(cluster: Cluster, aim: Target, client: Client, tell: Tell) -> None:
+async def _pulled(cluster: Cluster, aim: Target, tell: Tell) -> None:
     """Wait until the user has broken the owner, and another node announces the address."""
     pods = await cluster.speakers()
     heirs = [pods[name] for name in aim.heirs if name in pods]
@@ -196,16 +204,16 @@ async def _pulled(cluster: Cluster, aim: Target, client: Client, tell: Tell) -> 
         return aim.owner not in owners and await _announced(cluster, aim)
 
     tell(f"pull the plug of {aim.owner} now; Ctrl-C ends the drill")
-    if not await _within(PULLED_WITHIN_S, moved):
+    if not await within(PULLED_WITHIN_S, moved):
         raise DrillError(f"{aim.address} is still with {aim.owner} after {PULLED_WITHIN_S / 60:g} minutes")
-    await _within(SERVED_WITHIN_S, _now(lambda: client.steady(STEADY_S)))
+    tell(f"{aim.address} has moved")
 
 
 async def _announced(cluster: Cluster, aim: Target) -> bool:
     """Whether the address has an owner that announces it."""
     pods = await cluster.speakers()
     others = [pod for node, pod in pods.items() if node != aim.owner]
-    vip = owned(aim.service, await cluster.status(others, aim.service))
+    vip = owned(aim.service, await cluster.status(others, aim.service), aim.address)
     if vip.owner not in pods:
         return False
     return announcement(vip, await cluster.status([pods[vip.owner]], aim.service)).announcing is True
@@ -233,23 +241,3 @@ async def _logged(
         return died, takeover(logs, aim.owner, aim.address, since), ()
     except DrillError as error:
         return died, None, (f"the speakers' logs cannot be read: {error}",)
-
-
-def _now(condition: Callable[[], bool]) -> Callable[[], Awaitable[bool]]:
-    async def holds() -> bool:
-        return condition()
-
-    return holds
-
-
-async def _within(seconds: float, condition: Callable[[], Awaitable[bool]]) -> bool:
-    """Wait until something holds; False when it does not in time. An API server that does not answer says nothing."""
-    with anyio.move_on_after(seconds):
-        while True:
-            try:
-                if await condition():
-                    return True
-            except DrillError:
-                pass
-            await anyio.sleep(POLL_S)
-    return False

@@ -8,6 +8,7 @@ from cluster.objects import Service
 from cluster.text import shown
 from speaker.status import SpeakerStatus, VipStatus
 from vipring.drill.errors import DrillError
+from vipring.drill.website import Website
 from vipring.health.announcements import announcement
 
 DNS_PORT = 53
@@ -17,11 +18,12 @@ DNS_QUESTION = b"vr\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\x01"
 
 @dataclass(frozen=True, slots=True)
 class Door:
-    """Where a client asks. `question` is what makes a UDP port answer; a TCP port answers a connection."""
+    """Where a client asks. `question` is what makes a UDP port answer; a TCP port answers a connection, or for a `website`."""
 
     port: int
     protocol: str
     question: bytes = b""
+    website: Website | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,9 +47,17 @@ class Target:
     moving: tuple[Moving, ...]
 
 
-def door(service: Service, question: bytes | None) -> Door:
-    """The port to ask: the first TCP port, else a UDP port that a question is known for. Raises DrillError."""
+def door(service: Service, question: bytes | None, website: Website | None = None) -> Door:
+    """The port to ask: the website's, else the first TCP port, else a UDP port that a question is known for. Raises DrillError."""
     ports = service.spec.ports
+    if website is not None:
+        tcp = [port.port for port in ports if port.protocol == "TCP"]
+        if website.port not in tcp:
+            raise DrillError(
+                f"{service.metadata.key} has no TCP port {website.port}, which --url asks for; "
+                f"its TCP ports: {', '.join(map(str, tcp)) or 'none'}"
+            )
+        return Door(website.port, "TCP", website=website)
     if question is None:
         for port in ports:
             if port.protocol == "TCP":
@@ -62,8 +72,8 @@ def door(service: Service, question: bytes | None) -> Door:
     )
 
 
-def owned(key: str, seen: SpeakerStatus) -> VipStatus:
-    """The Service's first address that has an owner, as some speaker sees it. Raises DrillError."""
+def owned(key: str, seen: SpeakerStatus, preferred: str | None = None) -> VipStatus:
+    """An address of the Service that has an owner, as some speaker sees it: `preferred`, else the first. Raises DrillError."""
     found = [vip for vip in seen.vips if key in vip.services and vip.owner is not None]
     if not found:
         if any(key in route.services for route in seen.routes):
@@ -71,7 +81,7 @@ def owned(key: str, seen: SpeakerStatus) -> VipStatus:
                 f"{key} is announced by BGP, by every node that can: a drill practises how one owner follows another"
             )
         raise DrillError(f"nobody announces {key}: `vipring explain {key}` says why")
-    return found[0]
+    return next((vip for vip in found if vip.address == preferred), found[0])
 
 
 def target(

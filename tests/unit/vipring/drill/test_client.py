@@ -19,7 +19,7 @@ pytestmark = pytest.mark.system
 
 def asked_once(way_in):
     """A client after its first question."""
-    client = Client("127.0.0.1", way_in, rate=100, forget=False)
+    client = Client("127.0.0.1", way_in, rate=100, forget=False, timeout_s=1)
     client._ask(0, time.monotonic())
     return client
 
@@ -28,7 +28,7 @@ def test_a_connection_is_an_answer():
     with socket.create_server(("127.0.0.1", 0)) as listener:
         client = asked_once(Door(listener.getsockname()[1], "TCP"))
         client._take(10.0)
-    assert (client.refused, list(client.answers.answered), client._open) == ("", [0], {})
+    assert (client.failure, list(client.answers.answered), client._open) == (None, [0], {})
 
 
 def test_a_datagram_that_comes_back_is_an_answer():
@@ -48,13 +48,27 @@ def test_a_port_that_refuses_is_no_answer():
         closed.bind(("127.0.0.1", 0))
         client = asked_once(Door(closed.getsockname()[1], "TCP"))
         client._take(10.0)
-    assert (client.refused, client.answers.answered, client._open) == ("ECONNREFUSED", {}, {})
+    assert (client.answers.reasons, client.answers.answered, client._open) == ({0: "ECONNREFUSED"}, {}, {})
+
+
+def test_a_request_times_out_but_not_while_the_client_is_held_up():
+    with socket.socket(type=socket.SOCK_DGRAM) as silent:
+        silent.bind(("127.0.0.1", 0))
+        client = asked_once(Door(silent.getsockname()[1], "UDP", b"hello"))
+        sent = client.answers.sent[0]
+        client._held_up(sent + 2, 2)
+        client._give_up(sent + 2.5)
+        assert (client.answers.reasons, client.settled) == ({}, sent)
+        client._give_up(sent + 3.5)
+    assert (client.answers.reasons, client.settled) == ({0: "timeout"}, sent + 3.5)
 
 
 def test_it_asks_until_it_is_told_to_end():
     with socket.create_server(("127.0.0.1", 0), backlog=512) as listener:
         listener.settimeout(10)
-        with Client("127.0.0.1", Door(listener.getsockname()[1], "TCP"), rate=200, forget=False) as client:
+        with Client(
+            "127.0.0.1", Door(listener.getsockname()[1], "TCP"), rate=200, forget=False, timeout_s=1
+        ) as client:
             for _ in range(5):
                 listener.accept()[0].close()
     assert not client._thread.is_alive()

@@ -99,3 +99,28 @@ def test_it_cleans_up_however_often_it_is_told_to_end(number):
         finally:
             process.kill()
     assert (process.returncode, out.split()) == (130, ["tidied", "all"])
+
+
+@pytest.mark.parametrize(
+    ("typed", "said"),
+    [
+        ("--url shop.test", "allowed: http[s]://HOST[:PORT][/PATH]"),
+        ("--url http://shop.test --udp-question a", "exclude each other"),
+        ("--insecure", "need --url"),
+        ("--rate 500 --request-timeout 2s", "allowed: at most 1s"),
+        ("--max-outage soon", "is no duration"),
+    ],
+)
+def test_a_mistake_gets_one_line(tmp_path, typed, said):
+    done = CliRunner().invoke(app, ["drill", "web", "--yes", f"--kubeconfig={tmp_path}/none", *typed.split()])
+    assert (done.exit_code, done.stdout, done.stderr.count("\n")) == (2, "", 1)
+    assert said in done.stderr
+
+
+@pytest.mark.system
+def test_the_port_of_the_url_must_be_one_of_the_service(tmp_path):
+    assert drill(tmp_path, "--yes", "--url", "https://shop.test") == (
+        1,
+        "",
+        "vipring: default/other has no TCP port 443, which --url asks for; its TCP ports: 80\n",
+    )

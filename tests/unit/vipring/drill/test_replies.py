@@ -36,12 +36,32 @@ def test_lost_are_those_that_were_never_answered():
     assert (found.lost(0.0, 5.0), found.lost(2.5, 5.0)) == (2, 1)
 
 
-def test_steady_is_a_second_without_a_hole():
-    every = [at / 100 for at in range(201)]
-    assert answers(*every).steady(1.0, 2.0)
-    assert not answers(*every).steady(1.0, 2.1)
-    assert not answers(*(at for at in every if not 1.4 < at < 1.5)).steady(1.0, 2.0)
+def failing(*numbers, count=2000):
+    """100 requests a second, of which these fail."""
+    sent = {number: number / 100 for number in range(count)}
+    return Answers(0.01, sent, {number: at for number, at in sent.items() if number not in numbers})
+
+
+def test_one_failed_request_is_not_steady():
+    found = failing(150)
+    assert (found.steady(0, 1.5), found.steady(1, 2), found.steady(1.51, 20)) == (True, False, True)
     assert not answers().steady(1.0, 2.0)
+
+
+def test_a_partial_outage_lasts_from_its_first_failure_to_its_last():
+    found = failing(*range(100, 1000, 3))
+    assert found.longest_gap(0).seconds < found.noise_s
+    assert found.failing(0, 20, 5) == [Gap(1.0, pytest.approx(9.98))]
+
+
+def test_failures_far_apart_are_separate_periods():
+    assert [each.seconds for each in failing(100, 149, 1500).failing(0, 20, 5)] == pytest.approx([0.5, 0.01])
+
+
+def test_failures_are_counted_by_reason():
+    found = failing(1, 2, 3, 1000)
+    found.reasons |= {1: "timeout", 2: "HTTP 502", 3: "HTTP 502", 1000: "ECONNRESET"}
+    assert list(found.failures(0, 10).items()) == [("HTTP 502", 2), ("timeout", 1)]
 
 
 def test_a_client_that_did_not_run_at_an_edge_says_how_wrong_it_may_be():

@@ -8,7 +8,7 @@ import pytest
 
 from vipring.drill.connections import Outcome
 from vipring.drill.phases import Takeover
-from vipring.drill.replies import Answers
+from vipring.drill.replies import Answers, Gap
 from vipring.drill.report import after, before, document
 from vipring.drill.run import Played
 from vipring.drill.target import Door, Moving, Target
@@ -57,6 +57,7 @@ def test_a_gap_and_its_phases():
     found = document(AIM, played([0.9, 1.0, 1.5, 1.51]))
     assert (found.gap_ms, found.heir, found.noticed_ms, found.announced_ms) == (500.0, "n2", 430.0, 490.0)
     assert after(found, near=True, noise_ms=50.0) == [
+        "no request failed",
         "longest time without an answer: 500 ms (asked every 10 ms)",
         "took over: n2",
         "    430 ms  n2 knew that the speaker on n1 is dead",
@@ -104,6 +105,7 @@ def test_an_address_that_never_came_back():
     found = document(AIM, played([0.9, 1.0], takeover=None, died=None, problem="mend it"))
     assert (found.gap_ms, found.heir, found.problem) == (None, None, "mend it")
     assert after(found, near=True, noise_ms=50.0) == [
+        "no request failed",
         "198.18.1.0 has not answered since",
         "took over: nobody that is known",
     ]
@@ -116,3 +118,47 @@ def test_open_connections_are_reported_only_if_there_were_any():
 
     assert lines() == []
     assert lines(connections=Outcome(3, 2)) == ["open TCP connections: 3 survived, 2 broke"]
+
+
+def partial_outage(**changed):
+    """Nothing is answered for half a second from 2 s on, and then two requests of three until 51 s."""
+    sent = {number: number / 100 for number in range(6000)}
+    failed = {*range(200, 250), *range(251, 5100, 3)}
+    answers = Answers(0.01, sent, {number: at for number, at in sent.items() if number not in failed})
+    facts = {"gap": answers.longest_gap(1.0), "failing": tuple(answers.failing(1, 60, 5)), **changed}
+    return played([], answers=answers, until=60.0, **facts)
+
+
+def test_a_partial_outage_is_reported_with_its_length():
+    found = document(AIM, partial_outage())
+    assert (found.gap_ms, found.failing_ms, found.recovered, found.problem) == (510.0, 49000.0, True, None)
+    assert (found.lost, found.failing_requests, found.failures) == (1667, 4900, {"timeout": 1667})
+    lines = after(found, near=True, noise_ms=50.0)
+    assert lines[0] == "requests failed for 49.00 s: 1667 of 4900 in that time (timeout: 1667)"
+    assert "a dead node's Pods" in lines[-1]
+
+
+def test_requests_that_still_fail_are_a_problem():
+    found = document(AIM, partial_outage(recovered=False))
+    assert found.problem.startswith("requests to 198.18.1.0 still fail")
+    assert after(found, near=True, noise_ms=50.0)[0].startswith("requests failed for at least 49.00 s")
+
+
+def test_the_limit_holds_for_failures_and_for_the_gap():
+    assert document(AIM, partial_outage(), 49).problem is None
+    assert (
+        document(AIM, partial_outage(), 2).problem
+        == "the outage of 49.00 s is longer than --max-outage (2.00 s)"
+    )
+    assert "the outage of 500 ms" in document(AIM, played([0.9, 1.0, 1.5]), 0.4).problem
+
+
+def test_failures_without_a_gap_are_not_called_unnoticed():
+    found = document(AIM, partial_outage(gap=Gap(3.0, 3.02)))
+    assert not [line for line in after(found, near=True, noise_ms=50.0) if "no gap" in line]
+
+
+def test_the_phases_count_from_the_first_failure_if_the_longest_gap_came_later():
+    late = partial_outage(gap=Gap(30.0, 30.6), died=None, takeover=Takeover("n2", 101.41, 101.51))
+    found = document(AIM, late)
+    assert (found.noticed_ms, found.announced_ms, found.served_ms) == (400.0, 500.0, None)

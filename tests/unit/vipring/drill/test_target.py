@@ -94,3 +94,9 @@ def test_the_port_to_ask():
         door(service(udp), None)
     with pytest.raises(DrillError, match="has no UDP port"):
         door(service(tcp), b"hello")
+
+
+def test_a_url_may_choose_one_of_two_addresses():
+    seen = status(vips=[vip("198.18.1.2", "n1", ["n1"]), vip("2001:2::2", "n2", ["n2"])])
+    chosen = [owned("default/s2", seen, host).address for host in (None, "shop.test", "2001:2::2")]
+    assert chosen == ["198.18.1.2", "198.18.1.2", "2001:2::2"]

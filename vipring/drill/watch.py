@@ -1,0 +1,128 @@
+"""Waiting on a drill's client: until the address works, and until no request fails any more."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager, suppress
+from http import HTTPStatus
+from typing import Final
+
+import anyio
+
+from cluster.text import shown
+from vipring.drill.client import Client
+from vipring.drill.connections import JUDGED_AFTER_S
+from vipring.drill.errors import DrillError
+from vipring.drill.exchange import CERTIFICATE, Failure
+from vipring.drill.replies import TIMEOUT, counted
+from vipring.drill.target import Target
+
+STEADY_S: Final = JUDGED_AFTER_S + 1.0
+"""A drill ends when no request has failed for at least so long. Open connections can be judged by then."""
+STEADY_REQUESTS: Final = 300
+"""It also needs so many answers in a row. If one Pod in 50 is dead, that happens by chance once in 400 tries."""
+BASELINE_REQUESTS: Final = 100
+"""So many answers in a row are needed before anything is broken."""
+BASELINE_WITHIN_S: Final = 5.0
+"""For so long the first requests may fail, as while caches fill."""
+PROGRESS_S: Final = 5.0
+POLL_S: Final = 0.25
+
+_ADVICE: Final = {
+    CERTIFICATE: "--cacert names its CA, and --insecure accepts any certificate",
+    TIMEOUT: "--request-timeout allows slower answers",
+    "HTTP 404": "check the URL's host and path",
+    "HTTP 429": "lower --rate",
+}
+
+Tell = Callable[[str], None]
+
+
+def steady_s(interval_s: float) -> float:
+    """For how long no request may fail at the end. Failures that are closer together belong to one period."""
+    return max(STEADY_S, STEADY_REQUESTS * interval_s)
+
+
+async def baseline(client: Client, aim: Target) -> tuple[str, ...]:
+    """Wait until the address works; returns what makes the measurement doubtful. Raises DrillError if it does not work."""
+    site, began = aim.door.website, time.monotonic()
+    seconds = BASELINE_REQUESTS * client.answers.interval_s
+    if not await _steady(client, seconds, BASELINE_WITHIN_S):
+        what = f"{aim.address} port {aim.door.port} ({site.url if site else aim.door.protocol})"
+        answers, until = client.snapshot(), client.settled
+        failure = client.failure or Failure(TIMEOUT)
+        why = f"{failure.code}: {shown(failure.detail, 200)}" if failure.detail else failure.code
+        advice = f"; {_ADVICE[failure.code]}" if site and failure.code in _ADVICE else ""
+        raise DrillError(
+            f"{what} does not answer this machine steadily ({answers.lost(began, until)} of "
+            f"{answers.count(began, until)} requests failed; {why}): nothing was touched{advice}"
+        )
+    if site is None or client.response is None or client.response.status < HTTPStatus.MULTIPLE_CHOICES:
+        return ()
+    status, location = client.response
+    if secure := site.upgraded(location):
+        raise DrillError(
+            f"{site.url} only redirects to https: nothing was touched; use --url {shown(secure, 200)}"
+        )
+    to = f" to {shown(location, 200)}, which is not followed" if location else ""
+    return (
+        f"{site.url} answers with HTTP {status}{to}. "
+        "If an ingress controller sends that itself, the application's Pods are not measured",
+    )
+
+
+async def recovery(client: Client, within_s: float, tell: Tell) -> bool:
+    """Watch until no request fails any more; False if some still do after `within_s`."""
+    seconds = steady_s(client.answers.interval_s)
+    tell(f"watching until no request has failed for {seconds:.0f} s")
+    return await _steady(client, seconds, within_s)
+
+
+async def _steady(client: Client, seconds: float, within_s: float) -> bool:
+    """Wait for a time without failures, of `seconds`, that begins between now and `within_s` from now."""
+    began = time.monotonic()
+    while True:
+        until, answers = client.settled, client.snapshot()
+        if until - seconds >= began and answers.steady(until - seconds, until):
+            return True
+        if answers.lost(began + within_s, until):
+            return False
+        await anyio.sleep(POLL_S)
+
+
+@asynccontextmanager
+async def progress(client: Client, tell: Tell) -> AsyncIterator[None]:
+    """While the block runs, tell of failed requests every few seconds."""
+
+    async def run() -> None:
+        began = told = client.settled
+        while True:
+            await anyio.sleep(PROGRESS_S)
+            until, answers = client.settled, client.snapshot()
+            if reasons := answers.failures(told, until):
+                period = answers.failing(began, until, steady_s(answers.interval_s))[-1]
+                tell(
+                    f"some requests have failed for {period.seconds:.1f} s so far: {sum(reasons.values())} of the last "
+                    f"{answers.count(told, until)} ({counted(reasons)})"
+                )
+            told = until
+
+    try:
+        async with anyio.create_task_group() as group:
+            group.start_soon(run)
+            yield
+            group.cancel_scope.cancel()
+    except ExceptionGroup as errors:
+        raise errors.exceptions[0] from None
+
+
+async def within(seconds: float, condition: Callable[[], Awaitable[bool]]) -> bool:
+    """Wait until something holds; False when it does not in time. An API server that does not answer says nothing."""
+    with anyio.move_on_after(seconds):
+        while True:
+            with suppress(DrillError):
+                if await condition():
+                    return True
+            await anyio.sleep(POLL_S)
+    return False
