@@ -3,7 +3,7 @@
 #
 # kubectl creates and deletes in this file's order. The policies stand between the role and its binding,
 # so the account gets its rights after them, and loses its rights before them.
-# The policies name the account and its namespace. For another namespace, use `vipring manifests --reporter -n NAMESPACE`.
+# The policies name the account and its namespace. For another namespace, replace the name everywhere in this file.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

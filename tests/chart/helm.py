@@ -31,7 +31,8 @@ def of_kind(found: dict[str, dict], kind: str) -> dict[str, dict]:
 
 
 def workload(found: dict[str, dict], part: str) -> dict:
-    (only,) = of_kind(found, "DaemonSet" if part == "speaker" else "Deployment").values()
+    named = of_kind(found, "DaemonSet" if part == "speaker" else "Deployment")
+    (only,) = (each for name, each in named.items() if name.endswith(part))
     return only
 
 

@@ -1,0 +1,195 @@
+"""The value `reporter.enabled`. tests/kube/test_reporter_install.py installs what it renders."""
+
+import shutil
+
+import pytest
+
+from chaos import released
+from reporter.marks import LABEL, POLICY_PREFIX
+from tests.chart.helm import CHART, MANIFESTS, container, objects, of_kind, pod, workload
+from tests.chart.test_manifests import rights, with_plain_labels
+from tests.chart.test_monitoring import job_of
+
+BEFORE = "6c15b58c"
+"""The last release without a reporter."""
+PLAIN = objects((MANIFESTS / "reporter.yaml").read_text())
+POLICY, BINDING = "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"
+MONITORED = {"serviceAccount": "prometheus", "namespace": "monitoring"}
+
+
+def on(**values):
+    return {"reporter": {"enabled": True, **values}}
+
+
+@pytest.fixture(scope="module")
+def like_plain(helm):
+    values = on(logLevel="", serviceAccount={"name": "reporter"})
+    return helm.render(
+        values | {"fullnameOverride": "metallb-system", "prometheus": {"scrapeAnnotations": True}}
+    )
+
+
+def test_the_deployment_and_the_rights_are_those_of_the_manifest(like_plain):
+    assert with_plain_labels(workload(like_plain, "reporter")["spec"]) == workload(PLAIN, "reporter")["spec"]
+    assert rights(like_plain, "reporter") == rights(PLAIN, "reporter") != set()
+    assert container(PLAIN, "reporter")["image"] == container(like_plain, "speaker")["image"]
+
+
+@pytest.mark.parametrize("kind", [POLICY, BINDING])
+def test_the_policies_are_those_of_the_manifest(like_plain, kind):
+    chart, plain = (
+        {name: each["spec"] for name, each in of_kind(found, kind).items()} for found in (like_plain, PLAIN)
+    )
+    assert chart == plain, (
+        "copy the policies of manifests/reporter.yaml to manifests/chart/files/policies.yaml"
+    )
+
+
+def test_every_refusal_of_a_policy_has_the_prefix():
+    messages = [
+        each["message"] for one in of_kind(PLAIN, POLICY).values() for each in one["spec"]["validations"]
+    ]
+    assert {message.split()[0] for message in messages} == {POLICY_PREFIX}
+
+
+def test_the_policies_follow_release_namespace_and_account(each_helm):
+    values = on(serviceAccount={"create": False, "name": "own"}) | {"rbac": {"create": False}}
+    found = objects(each_helm("template", "lb", CHART, "--namespace=edge", values=values))
+    policies = of_kind(found, POLICY)
+    assert policies.keys() == {f"lb-metallb-reporter-{each}" for each in ("pods", "endpointslices", "events")}
+    assert policies.keys() == {each["spec"]["policyName"] for each in of_kind(found, BINDING).values()}
+    assert {one["expression"] for each in policies.values() for one in each["spec"]["matchConditions"]} == {
+        "request.userInfo.username == 'system:serviceaccount:edge:own'"
+    }
+    assert pod(found, "reporter")["serviceAccountName"] == "own"
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        {},
+        {
+            "rbac": {"viewers": [{"kind": "Group", "name": "ops"}]},
+            "networkpolicies": {"enabled": True},
+            "prometheus": MONITORED | {"serviceMonitor": {"enabled": True}},
+        },
+    ],
+    ids=["defaults", "all roles"],
+)
+def test_off_it_adds_no_object_and_no_right(helm, values):
+    def summary(chart):
+        found = objects(helm("template", "metallb", chart, values=values))
+        return {
+            name: [each.get(key) for key in ("rules", "roleRef", "subjects")]
+            + [each.get("spec", {}).get("replicas")]
+            for name, each in found.items()
+        }
+
+    assert summary(CHART) == summary(released.sources(BEFORE) / "manifests/chart")
+
+
+def test_on_it_changes_no_other_object(helm, default):
+    found = helm.render(on())
+    assert {name: found[name] for name in default} == default
+    added = [each for name, each in found.items() if name not in default]
+    assert {each["metadata"]["labels"]["app.kubernetes.io/component"] for each in added} == {"reporter"}
+    assert sorted(each["kind"] for each in added) == sorted(each["kind"] for each in PLAIN.values())
+
+
+@pytest.mark.parametrize("values", [{}, on()], ids=["off", "on"])
+def test_the_defaults_of_the_release_before_change_nothing(each_helm, tmp_path, values):
+    # This is what `helm upgrade --reuse-values` does.
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    shutil.copy(released.sources(BEFORE) / "manifests/chart/values.yaml", chart)
+    assert each_helm.render(values, chart=chart) == each_helm.render(values)
+
+
+def test_the_values_reach_its_pods(helm):
+    apart = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "zone"}]}}
+    same = {
+        "tolerations": [{"key": "edge", "operator": "Exists"}],
+        "affinity": apart,
+        "priorityClassName": "high",
+        "runtimeClassName": "runc",
+    }
+    values = on(
+        **same,
+        replicas=3,
+        tolerateMaster=False,
+        nodeSelector={"edge": "true"},
+        logLevel="debug",
+        extraArgs=["--status-from=198.18.0.0/24"],
+        resources={"limits": {"memory": "64Mi"}},
+        labels={"team": "net", LABEL: "true"},
+    )
+    others = {
+        "nameOverride": "lb",
+        "prometheus": {"metricsPort": 7500},
+        "controller": {"securityContext": None},
+    }
+    found = helm.render(values | others)
+    spec, own = workload(found, "reporter")["spec"], container(found, "reporter")
+    assert (spec["replicas"], spec["strategy"]["rollingUpdate"]["maxUnavailable"]) == (3, 1)
+    assert spec["template"]["metadata"]["labels"].items() >= {"team": "net", LABEL: "false"}.items()
+    assert {key: pod(found, "reporter")[key] for key in same} == same
+    assert pod(found, "reporter")["nodeSelector"]["edge"] == "true"
+    assert "securityContext" not in pod(found, "reporter")
+    assert own["resources"] == {"limits": {"memory": "512Mi"}}
+    assert own["args"] == [
+        "reporter",
+        "--port=7500",
+        "--speaker-port=7500",
+        "--log-level=debug",
+        "--status-from=198.18.0.0/24",
+    ]
+    (selector,) = (each["value"] for each in own["env"] if each["name"] == "METALLB_ML_LABELS")
+    wanted = {tuple(each.split("=")) for each in selector.split(",")}
+    selected = [
+        part
+        for part in ("speaker", "controller", "reporter")
+        if wanted <= workload(found, part)["spec"]["template"]["metadata"]["labels"].items()
+    ]
+    assert selected == ["speaker"]
+
+
+@pytest.mark.parametrize("monitor", ["podMonitor", "serviceMonitor"])
+def test_a_monitor_finds_its_pods(helm, monitor):
+    labels = {"additionalLabels": {"release": "prometheus"}}
+    drop = {"action": "drop", "sourceLabels": ["__name__"], "regex": "python_.*"}
+    settings = {"enabled": True, "interval": "15s", "metricRelabelings": [drop]}
+    settings |= labels if monitor == "podMonitor" else {"reporter": labels}
+    found = helm.render(on() | {"prometheus": MONITORED | {monitor: settings}})
+    own = found.get("PodMonitor/metallb-reporter") or found["ServiceMonitor/metallb-reporter-monitor"]
+    assert job_of(own, found).startswith("metallb")
+
+
+def test_its_network_policy_lets_it_probe_any_tcp_port(helm):
+    found = helm.render(on() | {"networkpolicies": {"enabled": True, "defaultDeny": True}})
+    spec = found["NetworkPolicy/reporter"]["spec"]
+    assert spec["podSelector"] == workload(found, "reporter")["spec"]["selector"]
+    assert spec["egress"] == [{"ports": [{"protocol": "TCP"}]}]
+    assert spec["ingress"] == [{"ports": [{"protocol": "TCP", "port": "monitoring"}]}]
+
+
+def test_it_needs_kubernetes_1_30(each_helm):
+    said = each_helm("template", CHART, "--kube-version=v1.29.9", values=on(), fails=True)
+    assert (
+        "reporter.enabled: its admission policies need Kubernetes 1.30 or later, and this is v1.29.9" in said
+    )
+    assert POLICY in each_helm("template", CHART, "--kube-version=v1.30.0-eks-1", values=on())
+    assert POLICY not in each_helm("template", CHART, "--kube-version=v1.25.0")
+
+
+@pytest.mark.parametrize(
+    ("values", "said"),
+    [
+        (on(serviceAccount={"create": False}), "other Pods use the account default"),
+        (on(serviceAccount={"name": "metallb-speaker"}), "other Pods use the account metallb-speaker"),
+        (on(serviceAccount={"name": "metallb-controller"}), "other Pods use the account metallb-controller"),
+        (on() | {"speaker": {"enabled": False}}, "only the speakers' ring finds a dead node"),
+        (on() | {"speaker": {"memberlist": {"enabled": False}}}, "only the speakers' ring finds a dead node"),
+        ({"reporter": {"enabled": "yes"}}, "/reporter/enabled"),
+    ],
+)
+def test_values_under_which_it_cannot_work_or_be_confined_are_refused(helm, values, said):
+    assert said in helm("template", "metallb", CHART, values=values, fails=True)
