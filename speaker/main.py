@@ -35,6 +35,7 @@ from cluster.errors import ApiError, ClusterError
 from cluster.events import EventRecorder
 from cluster.recall import contested_addresses
 from election.order import Order
+from gossip.outputs import MembershipEvent
 from speaker.announcements import ServiceAnnounced, ServiceWithdrawn
 from speaker.announcer import (
     AddressClaimed,
@@ -55,13 +56,14 @@ from speaker.bgp.announcer import Bgp
 from speaker.bgp.events import SessionEvents
 from speaker.bgp.scrape import SessionScraper
 from speaker.bgp.startup import StartupCheck, own_sessions
-from speaker.boot.shell import BootKeeper
+from speaker.boot.shell import BootKeeper, boot_id
 from speaker.decide.changes import Decisions, Offer
 from speaker.decide.decider import Decider
 from speaker.decide.lastaddresses import overwritten
 from speaker.decide.protocols import ANYCAST
 from speaker.journal.journal import Arrival
 from speaker.layer2.announcer import Layer2
+from speaker.liveness import WAIT_S, Liveness
 from speaker.logevents import (
     Line,
     notice_line,
@@ -154,6 +156,8 @@ class Speaker:
         record, excluded = self._events.record_on_node, options.excluded_interfaces
         announcers += (self._bgp, Relay(options.relay, relay, decider, loop, record, excluded=excluded))
         self._gate = StartGate()
+        self._liveness = Liveness(node, boot_id())
+        self._members_changed = anyio.Event()
         pods = SpeakerPods(own_address=ring.bind_address if ring is not None else "")
         reach = Reachability(ring.port if ring is not None else DEFAULT_RING_PORT)
         keeper = self._ring = self._keeper(ring, decider, pods, reach) if ring is not None else None
@@ -216,6 +220,17 @@ class Speaker:
     async def journal(self, params: Mapping[str, str]) -> bytes:
         """The body of /journal. Raises ValueError for a bad parameter."""
         return self.state.journal.page(params, self._instance, time.monotonic(), time.time())
+
+    async def members(self, params: Mapping[str, str]) -> bytes:
+        """The body of /members. With the parameter `after`, it waits for another revision, or for WAIT_S."""
+        table = self.state.members or dict
+        if (view := self._liveness.to_probe(table(), time.monotonic())) is not None:
+            for prober in self.state.probers():
+                prober.probe(view)
+        with anyio.move_on_after(WAIT_S):
+            while self._liveness.document(table()).revision == params.get("after"):
+                await self._members_changed.wait()
+        return msgspec.json.encode(self._liveness.document(table()))
 
     # Start and shutdown
 
@@ -317,7 +332,7 @@ class Speaker:
             options=options,
             peers=pods,
             rng=self._rng,
-            on_event=lambda event: self._put(partial(self._ring_events.heard, event)),
+            on_event=lambda event: self._put(partial(self._heard, event)),
             on_joined=lambda: self._put(self._ring_events.joined),
             on_keys=self._new_keys,
             others=decider.others_may_own,
@@ -333,6 +348,12 @@ class Speaker:
         self._put(self._ring_events.joined)
 
     # Between the announcers, the ring and the Decider
+
+    def _heard(self, event: MembershipEvent) -> None:
+        self._ring_events.heard(event)
+        self._liveness.heard(event)
+        self._members_changed.set()
+        self._members_changed = anyio.Event()
 
     def _apply(self, outputs: Iterable[Output]) -> None:
         """Apply what announcers report. They change the Decider and the ring in no other way."""
@@ -352,6 +373,7 @@ class Speaker:
                 case Witnessed():
                     output.write(self.state.journal)
                 case MemberProbed():
+                    self._liveness.probed(link_proven=output.link_proven)
                     if self._ring is not None:
                         self._ring.wire_evidence(output.name, output.answer, proven=output.link_proven)
                 case LinksChanged():

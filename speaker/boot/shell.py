@@ -29,6 +29,7 @@ BOOT_S: Final = 900.0
 """With a longer uptime, a node has not just booted."""
 _MARK: Final = 253
 """An ICMP type for experiments (RFC 4727). The kernel counts the sent messages of each type until it boots again."""
+_SO_NETNS_COOKIE: Final = 71
 
 
 def has_just_booted() -> bool:
@@ -38,6 +39,18 @@ def has_just_booted() -> bool:
     except OSError:
         counters = []
     return time.clock_gettime(time.CLOCK_BOOTTIME) < BOOT_S and f"OutType{_MARK}" not in counters
+
+
+def boot_id() -> str:
+    """A text that differs after each boot of this node. Empty if the kernel does not tell.
+
+    Nodes in containers share one kernel, so the identity of the network namespace is added (Linux 5.14 and later).
+    """
+    found = ""
+    with suppress(OSError), socket.socket(socket.AF_UNIX) as probe:
+        found = Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()
+        found += "." + probe.getsockopt(socket.SOL_SOCKET, _SO_NETNS_COOKIE, 8).hex().rstrip("0")
+    return found
 
 
 def mark_started() -> None:

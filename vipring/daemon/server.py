@@ -1,4 +1,4 @@
-"""The HTTP server of the resident processes: /metrics, /healthz, /readyz, /status, and a speaker's /journal."""
+"""The HTTP server of the resident processes: /metrics, /healthz, /readyz, /status, and a speaker's /journal and /members."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from typing_extensions import override
 from vipring import __version__
 from vipring.daemon.connections import IDLE_S, Connection, Network, address, may_read
 from vipring.daemon.listener import ProbeListener
-from vipring.serve import BRIEF, HEALTHZ, JOURNAL, METRICS, NOT_SHOWN, READYZ, STATUS
+from vipring.serve import BRIEF, HEALTHZ, JOURNAL, MEMBERS, METRICS, NOT_SHOWN, READYZ, STATUS
 
 KEPT_S: Final = 1.0
 """How long a built page is shown."""
@@ -54,7 +54,8 @@ class Pages:
 
     `status` gets those of the query parameters that are in STATUS_PARAMS and returns the body of /status as JSON.
     `status_from` are the networks that may read it beside the node itself, None means all. The same limit holds for
-    `journal`, which returns the body of /journal, or raises ValueError for a bad parameter.
+    `journal`, which returns the body of /journal, or raises ValueError for a bad parameter. It also holds for
+    `members`, which returns the body of /members, and may wait for a change first.
     """
 
     registry: CollectorRegistry
@@ -63,6 +64,7 @@ class Pages:
     status: Callable[[Mapping[str, str]], Awaitable[bytes]] | None = None
     status_from: Collection[Network] | None = None
     journal: Callable[[Mapping[str, str]], Awaitable[bytes]] | None = None
+    members: Callable[[Mapping[str, str]], Awaitable[bytes]] | None = None
 
 
 class _BuildInfo(Collector):
@@ -127,7 +129,21 @@ def application(pages: Pages) -> Starlette:
             return _Page(body, media_type="application/json")
 
         routes.append(Route(JOURNAL, journal))
+    if pages.members is not None:
+        routes.append(_members(pages.members, pages.status_from))
     return Starlette(routes=routes)
+
+
+def _members(
+    build: Callable[[Mapping[str, str]], Awaitable[bytes]], allowed: Collection[Network] | None
+) -> Route:
+    """It is small and tells of a death, so it is never kept and waits behind no other page."""
+
+    async def members(request: Request) -> Response:
+        refusal = _not_shown(request, MEMBERS, allowed)
+        return refusal or Response(await build(request.query_params), media_type="application/json")
+
+    return Route(MEMBERS, members)
 
 
 def _probes(pages: Pages) -> list[Route]:
