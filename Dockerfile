@@ -1,4 +1,4 @@
-# The image of both processes. Entry point: vipring; the manifests pass "speaker …" or "controller …".
+# The image of all processes. Entry point: vipring; the manifests pass "speaker …", "controller …" or "reporter …".
 # Only the stage `build` runs programs, and those are the host's. So no platform needs emulation (docs/decisions/051-images.md).
 # Keep bookworm: sets that a newer libnftables writes crash the nft of kube-proxy (docs/decisions/049-relay.md).
 ARG BASE=python:3.11-slim-bookworm
@@ -28,7 +28,7 @@ RUN /build/bin/python -m hatchling build -t wheel \
  && /build/bin/pip --python /venv/bin/python install --no-cache-dir --no-compile --no-deps dist/*.whl \
  && rm -r /venv/lib/python3.11/site-packages/chaos \
  && /venv/bin/python -m compileall -q -j0 --invalidation-mode checked-hash /venv/lib \
- && if [ $TARGETARCH = $BUILDARCH ]; then for command in speaker controller members explain peers plan convert drill migrate helm-hook manifests simulate; do \
+ && if [ $TARGETARCH = $BUILDARCH ]; then for command in speaker controller reporter members explain peers plan convert drill migrate helm-hook manifests simulate; do \
       /venv/bin/vipring $command --help >/dev/null || exit 1; done; fi
 # The base has no compiled modules, and nobody could keep them later: the root is read-only.
 RUN --mount=type=bind,from=base,target=/base \

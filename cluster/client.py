@@ -58,6 +58,13 @@ def without_password(url: str) -> str:
     return re.sub(r"//[^/@]*@", "//", url)
 
 
+def process_access(kubeconfig: str | None, environ: Mapping[str, str]) -> Access:
+    """The access by this file, else $KUBECONFIG, a Pod's service account, or ~/.kube/config. Raises CredentialsError."""
+    if kubeconfig is None and not environ.get("KUBECONFIG") and environ.get("KUBERNETES_SERVICE_HOST"):
+        return in_cluster_access(environ)
+    return kubeconfig_access(kubeconfig_paths(kubeconfig, environ), None, environ)
+
+
 class ApiClient:
     """A connection pool to one API server; use it as an async context manager.
 
@@ -113,9 +120,7 @@ class ApiClient:
     @classmethod
     def from_env(cls) -> Self:
         """$KUBECONFIG when set, the service account inside a pod, ~/.kube/config otherwise."""
-        if not os.environ.get("KUBECONFIG") and os.environ.get("KUBERNETES_SERVICE_HOST"):
-            return cls.in_cluster()
-        return cls.from_kubeconfig()
+        return cls(process_access(None, os.environ))
 
     async def __aenter__(self) -> Self:
         await self._http.__aenter__()

@@ -6,7 +6,7 @@ decoding, so that a watch of 10,000 objects holds only what is used. Every Struc
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
@@ -166,6 +166,12 @@ class NodeAddress(Object, frozen=True):
     address: str = ""
 
 
+def host_ip_of(addresses: Sequence[NodeAddress]) -> str:
+    """Which of a Node's addresses its Pods have as `status.hostIP`; empty if none."""
+    usual = ("InternalIP", "ExternalIP")
+    return next((each.address for kind in usual for each in addresses if each.type == kind), "")
+
+
 class NodeStatus(Object, frozen=True):
     """Node.status."""
 
@@ -194,10 +200,7 @@ class Node(Object, frozen=True):
     @property
     def host_ip(self) -> str:
         """The address that its Pods have as `status.hostIP`; empty if it has none."""
-        usual = ("InternalIP", "ExternalIP")
-        return next(
-            (each.address for kind in usual for each in self.status.addresses if each.type == kind), ""
-        )
+        return host_ip_of(self.status.addresses)
 
 
 class Namespace(Object, frozen=True):
@@ -245,10 +248,9 @@ class Container(Object, frozen=True):
 
     @property
     def role(self) -> str:
-        """`speaker` or `controller` if that is its subcommand, as with vipring. Otherwise it is empty."""
-        return next(
-            (word for word in [*self.command, *self.args][:2] if word in ("speaker", "controller")), ""
-        )
+        """`speaker`, `controller` or `reporter` if that is its subcommand, as with vipring. Otherwise it is empty."""
+        roles = ("speaker", "controller", "reporter")
+        return next((word for word in [*self.command, *self.args][:2] if word in roles), "")
 
     def variable(self, name: str) -> str:
         """The literal value of a variable; empty if absent."""

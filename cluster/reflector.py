@@ -27,9 +27,9 @@ from cluster.watch import (
     Trouble,
     Upserted,
 )
-from cluster.wire import KubeObject
+from cluster.wire import Watchable
 
-T = TypeVar("T", bound=KubeObject)
+T = TypeVar("T", bound=Watchable)
 
 # A first list of thousands of objects must not hold the loop until the last handler has run.
 _CHANGES_PER_TURN = 200
@@ -83,10 +83,14 @@ class Reflector(Generic[T]):
         """
         return self._core.store
 
-    async def run(self, handler: Callable[[Change[T]], None]) -> Never:
-        """Run until cancelled. `handler` is called in this task, in order, and must not block."""
+    async def run(self, handler: Callable[[Change[T]], None], client: ApiClient | None = None) -> Never:
+        """Run until cancelled. `handler` is called in this task, in order, and must not block.
+
+        Another call goes on where the last one was cancelled, with the new `client` if one is given.
+        """
         self._handler = handler
-        self._core.start()
+        self._client = client or self._client
+        self._core.resume()
         while True:
             await self._drain()
             request, self._request = self._request, None
@@ -116,7 +120,8 @@ class Reflector(Generic[T]):
                 case _:
                     assert_never(output)
             if count % _CHANGES_PER_TURN == 0:
-                await anyio.lowlevel.checkpoint()
+                # The machine has already stored the rest, so a cancellation would lose it.
+                await anyio.lowlevel.cancel_shielded_checkpoint()
 
     async def _fetch(self, request: RequestPage) -> None:
         try:

@@ -25,16 +25,16 @@ from cluster.errors import ApiError, BadResponseError, ClusterError
 from cluster.wire import (
     MAX_PAGES,
     WATCH_EVENT,
-    KubeObject,
     Page,
     Status,
+    Watchable,
     decoded,
     decoded_by,
     metadata_of,
     one_line,
 )
 
-T = TypeVar("T", bound=KubeObject)
+T = TypeVar("T", bound=Watchable)
 
 # The API server refuses objects over 3 MiB on the wire; a longer line is not one event.
 MAX_LINE_BYTES = 4 * 2**20
@@ -191,6 +191,10 @@ class ListWatch(Generic[T]):
         """Begin with a list."""
         if self._state is _State.IDLE:
             self._proceed()
+
+    def resume(self) -> None:
+        """The shell has abandoned its request or pause: go on from the same page or version. At first, as `start`."""
+        self._proceed()
 
     def take_outputs(self) -> list[Output[T]]:
         """What to do and what happened since the last call, in order."""

@@ -22,6 +22,30 @@ class KubeObject(Protocol):
         ...
 
 
+class Identity(Protocol):
+    """What a watch reads of an object's metadata."""
+
+    @property
+    def key(self) -> str:
+        """`namespace/name`."""
+
+    @property
+    def uid(self) -> str:
+        """Differs for a new object of the same name."""
+
+    @property
+    def resource_version(self) -> str:
+        """Differs after each write."""
+
+
+class Watchable(Protocol):
+    """Anything that a watch can keep, also with less than a whole `ObjectMeta`."""
+
+    @property
+    def metadata(self) -> Identity:
+        """metadata of the object."""
+
+
 T = TypeVar("T")
 # A million objects at 250 a page: a list that goes on longer never ends.
 MAX_PAGES = 4000

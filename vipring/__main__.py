@@ -16,14 +16,10 @@ import sys
 def main() -> None:
     """Run the command line."""
     argv = sys.argv[1:]
-    if argv[:1] == ["speaker"]:
-        from vipring.daemon.entry import speaker
+    if argv[:1] in (["speaker"], ["controller"], ["reporter"]):
+        from vipring.daemon import entry
 
-        sys.exit(speaker(argv[1:]))
-    if argv[:1] == ["controller"]:
-        from vipring.daemon.entry import controller
-
-        sys.exit(controller(argv[1:]))
+        sys.exit(getattr(entry, argv[0])(argv[1:]))
     # Imports make no garbage, and looking for some takes a tenth of a short command's time.
     gc.disable()
     from vipring.group import command_first

@@ -249,6 +249,14 @@ def controller(context: typer.Context) -> None:
     raise typer.Exit(run(context.args))
 
 
+@app.command(context_settings=PASS_THROUGH, rich_help_panel=_PODS)
+def reporter(context: typer.Context) -> None:
+    """Run the optional process that marks a dead node's Pods as not ready."""
+    from vipring.daemon.entry import reporter as run
+
+    raise typer.Exit(run(context.args))
+
+
 @app.command(
     "help",
     short_help="Explain a command or a finding, or print a page of the manual.",

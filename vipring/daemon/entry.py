@@ -1,4 +1,4 @@
-"""The resident processes: `vipring speaker` and `vipring controller`.
+"""The resident processes: `vipring speaker`, `vipring controller` and `vipring reporter`.
 
 Imports next to nothing at module level: the speaker's responder is forked while the process is still small.
 """
@@ -131,6 +131,7 @@ def _speaker(
             healthy=made.healthy,
             status=made.status,
             journal=made.journal,
+            members=made.members,
             status_from=options.status_from,
         )
         await _live(pages, listeners, made.run, made.stop)
@@ -171,6 +172,37 @@ def _controller(options: ControllerOptions, process: ProcessOptions) -> int:
         await _live(pages, listeners, made.run, made.stop)
 
     return _run("controller", options.http_host, options.http_port, main, process)
+
+
+def reporter(argv: Sequence[str]) -> int:
+    """Run a reporter until SIGTERM or SIGINT; the exit status."""
+    _end_on_sigterm()
+
+    from vipring.daemon.flags import FlagError, parse_process, parse_reporter, reporter_parser
+    from vipring.daemon.logs import configure
+
+    try:
+        options = parse_reporter(argv, os.environ)
+        process = parse_process(reporter_parser(), argv, os.environ)
+    except FlagError as error:
+        return fail("reporter", str(error), error.status)
+    configure(least=process.log_level, node=options.node_name)
+    from reporter.main import Reporter
+    from reporter.metrics import registry
+    from vipring.daemon.server import Pages, with_build_info
+
+    async def main(listeners: Sequence[socket.socket]) -> None:
+        made = Reporter(options)
+        pages = Pages(
+            registry=with_build_info(registry(made.core)),
+            ready=made.ready,
+            healthy=made.healthy,
+            status=made.status,
+            status_from=options.status_from,
+        )
+        await _live(pages, listeners, made.run, made.stop)
+
+    return _run("reporter", options.http_host, options.http_port, main, process)
 
 
 def _run(

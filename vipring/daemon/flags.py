@@ -1,4 +1,4 @@
-"""Flags and environment of the two resident processes (MetalLB's names, plus vipring's own).
+"""Flags and environment of the resident processes (MetalLB's names, plus vipring's own).
 
 Standard library only: the speaker checks its flags before it forks the responder, and nothing heavy may be
 imported by then.
@@ -24,6 +24,7 @@ from gossip.fastconfig import (
     PACE_ALLOWED_S,
     FastLaneConfig,
 )
+from reporter.options import DEFAULT_SPEAKER_LABELS, ReporterOptions
 from speaker.options import (
     ALWAYS,
     CORDON_FLAG,
@@ -97,7 +98,7 @@ HOW_TO_CREATE = (
 
 @dataclass(frozen=True, slots=True)
 class ProcessOptions:
-    """What concerns the process around a speaker or controller.
+    """What concerns the process around a speaker, controller or reporter.
 
     `log_level` is a level of the module `logging`. `probe_port` is a second port for /healthz and /readyz, None for none.
     `without_effect` are the flags and variables of MetalLB that were given, and change nothing.
@@ -109,11 +110,25 @@ class ProcessOptions:
 
 
 def _parser(program: str, description: str, example: str) -> argparse.ArgumentParser:
-    """A parser with the flags that both processes have."""
+    """A parser with the flags that speaker and controller have."""
+    parser = _process_parser(program, description, example, namespace_of="the configuration")
+    parser.add_argument("--config", metavar="NAME", help="name of the ConfigMap (default: config)")
+    parser.add_argument(
+        "--lb-class",
+        metavar="CLASS",
+        help="serve only Services with this loadBalancerClass (default: those without one)",
+    )
+    _without_effect(parser, *_IDLE)
+    return parser
+
+
+def _process_parser(
+    program: str, description: str, example: str, *, namespace_of: str
+) -> argparse.ArgumentParser:
+    """A parser with the flags that all processes have."""
     parser = argparse.ArgumentParser(
         f"vipring {program}", description=description, epilog=example, exit_on_error=False, allow_abbrev=False
     )
-    parser.add_argument("--config", metavar="NAME", help="name of the ConfigMap (default: config)")
     parser.add_argument(
         "--port", metavar="PORT", help=f"HTTP port of metrics, health and status ({DEFAULT_HTTP_PORT})"
     )
@@ -127,14 +142,9 @@ def _parser(program: str, description: str, example: str) -> argparse.ArgumentPa
     parser.add_argument(
         "--namespace",
         metavar="NS",
-        help="namespace of the configuration (METALLB_NAMESPACE; default: the pod's own)",
+        help=f"namespace of {namespace_of} (METALLB_NAMESPACE; default: the pod's own)",
     )
     parser.add_argument("--kubeconfig", metavar="FILE", help="run outside the cluster with this kubeconfig")
-    parser.add_argument(
-        "--lb-class",
-        metavar="CLASS",
-        help="serve only Services with this loadBalancerClass (default: those without one)",
-    )
     parser.add_argument("--pod-name", metavar="NAME", help="name of this pod (METALLB_POD_NAME)")
     parser.add_argument("--log-level", metavar="LEVEL", nargs="?", help=f"{', '.join(LOG_LEVELS)} (info)")
     parser.add_argument(
@@ -142,7 +152,6 @@ def _parser(program: str, description: str, example: str) -> argparse.ArgumentPa
         metavar="PORT",
         help="a second port for /healthz and /readyz, of a speaker on 127.0.0.1 (default: none)",
     )
-    _without_effect(parser, *_IDLE)
     return parser
 
 
@@ -290,6 +299,29 @@ def controller_parser() -> argparse.ArgumentParser:
     return parser
 
 
+def reporter_parser() -> argparse.ArgumentParser:
+    """The parser of `vipring reporter`; --help prints it."""
+    parser = _process_parser(
+        "reporter",
+        "The optional process that marks the Pods of a dead node as not ready, so that they leave all Services at once.",
+        "example: vipring reporter --port=7472   (with METALLB_NODE_NAME and METALLB_POD_NAME, as in "
+        "manifests/reporter.yaml)",
+        namespace_of="this pod and the speakers",
+    )
+    parser.add_argument(
+        "--node-name", metavar="NAME", help="Kubernetes node name (METALLB_NODE_NAME); mandatory"
+    )
+    parser.add_argument(
+        "--speaker-labels",
+        metavar="SELECTOR",
+        help=f"labels of the speaker pods (METALLB_ML_LABELS; {DEFAULT_SPEAKER_LABELS})",
+    )
+    parser.add_argument(
+        "--speaker-port", metavar="PORT", help=f"the speakers' HTTP port ({DEFAULT_HTTP_PORT})"
+    )
+    return parser
+
+
 def _parse(parser: argparse.ArgumentParser, argv: Sequence[str]) -> argparse.Namespace:
     try:
         flags, unknown = parser.parse_known_args(list(argv))
@@ -305,11 +337,7 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
     """Options of a speaker. Raises FlagError; SystemExit 0 after --help."""
     flags = _parse(speaker_parser(), argv)
     source = Source(flags, env)
-    node_name, _ = source.text("node-name", "METALLB_NODE_NAME")
-    if not node_name:
-        raise FlagError(
-            "no node name: give --node-name or METALLB_NODE_NAME (in a pod: spec.nodeName)", status=1
-        )
+    node_name = _name(source, "node", "spec.nodeName")
     if not source.text("ml-namespace", "METALLB_ML_NAMESPACE")[0]:
         # MetalLB 0.13 dropped the flag: its ring is in the pod's namespace.
         flags.ml_namespace = _own_namespace(source)
@@ -356,10 +384,37 @@ def parse_controller(argv: Sequence[str], env: Mapping[str, str]) -> ControllerO
     )
 
 
+def parse_reporter(argv: Sequence[str], env: Mapping[str, str]) -> ReporterOptions:
+    """Options of a reporter. Raises FlagError; SystemExit 0 after --help."""
+    source = Source(_parse(reporter_parser(), argv), env)
+    labels, _ = source.text("speaker-labels", "METALLB_ML_LABELS")
+    return ReporterOptions(
+        node_name=_name(source, "node", "spec.nodeName"),
+        pod_name=_name(source, "pod", "metadata.name"),
+        speaker_labels=labels or DEFAULT_SPEAKER_LABELS,
+        speaker_port=source.port("speaker-port", "", DEFAULT_HTTP_PORT),
+        http_host=_host(source),
+        http_port=source.port("port", "", DEFAULT_HTTP_PORT),
+        status_from=source.networks("status-from", "VIPRING_STATUS_FROM"),
+        namespace=source.text("namespace", "METALLB_NAMESPACE")[0] or None,
+        kubeconfig=source.text("kubeconfig")[0] or None,
+        version=__version__,
+    )
+
+
+def _name(source: Source, kind: str, field: str) -> str:
+    """The mandatory name of this process's node or pod."""
+    variable = {"node": "METALLB_NODE_NAME", "pod": "METALLB_POD_NAME"}[kind]
+    name, _ = source.text(f"{kind}-name", variable)
+    if not name:
+        raise FlagError(f"no {kind} name: give --{kind}-name or {variable} (in a pod: {field})", status=1)
+    return name
+
+
 def parse_process(
     parser: argparse.ArgumentParser, argv: Sequence[str], env: Mapping[str, str]
 ) -> ProcessOptions:
-    """Options of either process, by its parser. Raises FlagError."""
+    """Options of any process, by its parser. Raises FlagError."""
     flags = _parse(parser, argv)
     given = {name.replace("_", "-") for name, value in vars(flags).items() if value is not None}
     idle = [f"--{name}" for name in (*_IDLE, *_IDLE_OF_SPEAKER, *_IDLE_OF_CONTROLLER) if name in given]

@@ -47,7 +47,7 @@ def installed(pods: Iterable[Pod]) -> Installed:
             )
             for pod in pods
             for each in pod.spec.containers
-            if each.role
+            if each.role in _PARTS
         ),
         key=lambda each: each[:4],
     )

@@ -1,0 +1,355 @@
+"""The reporter's decisions: objects, speakers' opinions and answers to probes in; requests, writes and news out. Sans-IO.
+
+Writes are pulled with `take_write` by a connection that is ready to send, so none waits in a queue past its verdict.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+import zlib
+from collections import Counter, deque
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass
+from functools import partial
+from http import HTTPStatus
+from typing import Final, TypeAlias
+
+from reporter import obstacles, planner, writes
+from reporter.detector import FAST_S, Detector, Request, Verdicts
+from reporter.marks import RETURNED
+from reporter.objects import Node, Pod, Service, Slice
+from reporter.probes import Probe
+from reporter.reports import Report
+from reporter.selection import spared
+from reporter.speakers import Ask, Opinion
+from reporter.status import Ending, Obstacle, ObstacleStatus, ReportStatus
+from reporter.throttle import NO_ANSWER, STALE, Throttle
+from reporter.view import ClusterView
+from reporter.writes import Write
+
+IDLE_S: Final = 1.0
+"""The interval of the timer while no node is suspected."""
+QUIET_S: Final = 1.0
+"""How long marks must have stopped coming before one log line sums them up."""
+REFUSAL_SHOWN_S: Final = 3600.0
+"""How long a refused write is an obstacle, unless a later one of its kind succeeds."""
+KEPT_REPORTS: Final = 100
+
+
+@dataclass(frozen=True, slots=True)
+class Reported:
+    """A node is found dead. `pods` of its `endpoints` ready Pods behind Services qualify for a mark."""
+
+    report: Report
+    pods: int
+    endpoints: int
+
+
+@dataclass(frozen=True, slots=True)
+class Marked:
+    """So many Pods have got a mark in this report, the last one `after_s` after it began."""
+
+    node: str
+    pods: int
+    after_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class Ended:
+    """A report is over."""
+
+    node: str
+    ending: Ending
+
+
+@dataclass(frozen=True, slots=True)
+class Unmarked:
+    """A node has no marks any more, and this replica has removed those of `pods` Pods."""
+
+    node: str
+    pods: int
+
+
+@dataclass(frozen=True, slots=True)
+class Refused:
+    """The API server has refused a write, for another reason than the last one of its kind."""
+
+    path: str
+    error: str
+
+
+@dataclass(frozen=True, slots=True)
+class ObstacleGone:
+    """The obstacle with this code no longer holds. A new one is an `ObstacleStatus`."""
+
+    code: str
+
+
+News: TypeAlias = Reported | Marked | Ended | Unmarked | Refused | ObstacleStatus | ObstacleGone
+
+
+class ReporterCore:
+    """One replica, on `node`. Times are monotonic seconds, which `wall` turns into RFC 3339.
+
+    It asks nobody before `start`, and writes nothing before `set_policy` has cleared it.
+    """
+
+    def __init__(self, node: str, *, port: int, rng: random.Random, wall: Callable[[float], str]) -> None:
+        self.view: Final = ClusterView()
+        self.detector: Final = Detector(self.view, own_node=node, port=port, rng=rng)
+        self.obstacles: Final = obstacles.Obstacles()
+        self.report_count = 0
+        self.write_counts: Final[Counter[tuple[str, str]]] = Counter()
+        """By kind and result."""
+        self.api_error = ""
+        """Why the view may be stale. The shell sets it."""
+        self._wall = wall
+        self._order = rng.getrandbits(32)
+        self._throttle = Throttle()
+        self._verdicts = Verdicts(frozenset(), {}, frozenset())
+        self._reports: dict[str, Report] = {}
+        self._history: deque[Report] = deque(maxlen=KEPT_REPORTS)
+        self._removed: Counter[str] = Counter()
+        self._refusals: dict[str, tuple[float, str]] = {}
+        self._policy_fault: str | None = None
+        self._news: list[News] = []
+        self._started = False
+        self._due = -math.inf
+
+    # Inputs
+
+    def start(self, now: float) -> None:
+        """All kinds of objects have been listed."""
+        self._started, self._due = True, now
+
+    def set_policy(self, fault: str, now: float) -> None:
+        """The dry runs have ended. `fault` is empty if the admission policy refused them, and else says what happened."""
+        self._policy_fault = fault
+        self._wake(now)
+
+    def set_node(self, new: Node | None, old: Node | None, now: float) -> None:
+        """A Node was added (`old` is None), changed, or deleted (`new` is None)."""
+        self.view.set_node(new, old)
+        self._wake_if_busy(now)
+
+    def set_speaker(self, new: Pod | None, old: Pod | None, now: float) -> None:
+        """The same for a speaker's Pod."""
+        self.view.set_speaker(new, old)
+        self._wake_if_busy(now)
+
+    def set_service(self, new: Service | None, old: Service | None, _now: float) -> None:
+        """The same for a Service."""
+        self.view.set_service(new, old)
+
+    def set_slice(self, new: Slice | None, old: Slice | None, _now: float) -> None:
+        """The same for an EndpointSlice."""
+        self.view.set_slice(new, old)
+        after, before = (
+            {
+                (each.node_name, each.target_ref.uid, each.conditions.terminating)
+                for each in piece.endpoints or ()
+            }
+            for piece in (new or Slice(), old or Slice())
+        )
+        for node, _, _ in after ^ before:
+            self.detector.probes.pods_changed(node)
+
+    def set_pod(self, new: Pod | None, old: Pod | None, now: float) -> None:
+        """The same for a running Pod."""
+        self.view.set_pod(new, old)
+        if new is None:
+            return
+        node, uid, was_marked = new.spec.node_name, new.metadata.uid, old is not None and old.mark is not None
+        report = self._reports.get(node)
+        if old is None and self.view.memberships(uid):
+            self.detector.probes.pods_changed(node)
+        if new.mark is not None and not was_marked:
+            # The verdicts are older than this mark.
+            self._verdicts.returned.pop(node, None)
+            self.detector.mark_seen(node, now)
+            self._wake(now)
+            if report is not None:
+                report.mark_seen(uid, now)
+        elif was_marked and new.ready and report is not None:
+            if new.status.condition().reason == RETURNED and uid in report.marked:
+                report.overrule(now)
+            report.mark_removed(uid, now)
+
+    def receive_opinion(self, ask: Ask, opinion: Opinion, now: float) -> None:
+        """A speaker has answered."""
+        self.detector.receive_opinion(ask, opinion, now)
+        self._wake(now)
+
+    def ask_failed(self, ask: Ask, error: str, now: float) -> None:
+        """A request to a speaker has got no valid answer."""
+        self.detector.speakers.failed(ask, error, now)
+        self._wake_if_busy(now)
+
+    def receive_answer(self, probe: Probe, now: float) -> None:
+        """A probe's connection was accepted or refused."""
+        self.detector.receive_answer(probe, now)
+        self._wake_if_busy(now)
+
+    def write_ended(
+        self, write: Write, status: int, now: float, *, error: str = "", retry_after_s: float = 0
+    ) -> None:
+        """A write has got this HTTP status, or 0 for no answer."""
+        self._throttle.ended(write, status, retry_after_s, now)
+        if status == HTTPStatus.OK:
+            result = "ok"
+            self._refusals.pop(write.kind, None)
+            if write.kind == "pod" and write.ready:
+                self._removed[write.node] += 1
+        elif status in STALE:
+            result = "conflict"
+        elif status == HTTPStatus.TOO_MANY_REQUESTS:
+            result = "throttled"
+        elif status == NO_ANSWER or status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            result = "failed"
+        else:
+            result = "refused"
+            if write.kind not in self._refusals:
+                self._news.append(Refused(write.path, error))
+            self._refusals[write.kind] = now, error
+        self.write_counts[write.kind, result] += 1
+
+    # Time and outputs
+
+    def next_deadline(self) -> float:
+        """When `handle_timer` is due."""
+        return self._due
+
+    def handle_timer(self, now: float) -> None:
+        """Send what is due, and bring verdicts, reports and obstacles up to date. An early call does nothing."""
+        if now < self._due:
+            return
+        if self._started:
+            self._verdicts = self.detector.step({*self._reports, *self.view.marked}, now)
+        for node in sorted(self._verdicts.dead - self._reports.keys()):
+            self._begin(node, now)
+        for report in list(self._reports.values()):
+            self._follow(report, now)
+        for node in [node for node in self._removed if node not in self.view.marked]:
+            self._news.append(Unmarked(node, self._removed.pop(node)))
+        if not self.detector.busy:
+            self._throttle.clear()
+        new, gone = self.obstacles.update(list(self._find_obstacles(now)), now)
+        self._news += [*new, *map(ObstacleGone, gone)]
+        self._due = min(self.detector.next_deadline(), now + (FAST_S if self.detector.busy else IDLE_S))
+
+    def take_outputs(self) -> list[Request | News]:
+        """What to send and to tell since the last call, in order."""
+        outputs: list[Request | News] = [*self.detector.requests, *self._news]
+        self.detector.requests, self._news = [], []
+        return outputs
+
+    def take_write(self, now: float) -> Write | None:
+        """The next write, which the caller sends at once and reports to `write_ended`.
+
+        After None, ask again after the next input or timer.
+        """
+        self.handle_timer(now)
+        if not self.confined or not self._throttle.is_open(now):
+            return None
+        write = next((each for each in self._wanted(now) if self._throttle.allows(each, now)), None)
+        if write is not None:
+            self._throttle.sent(write, now)
+        return write
+
+    @property
+    def confined(self) -> bool:
+        """Whether the admission policy has refused the last dry runs."""
+        return self._policy_fault == ""
+
+    def reports(self) -> tuple[ReportStatus, ...]:
+        """The last reports, for /status."""
+        return tuple(
+            ReportStatus(
+                node=each.node,
+                at=self._wall(each.at),
+                marked=len(each.marked),
+                marked_at=self._wall(each.first_mark_at) if each.first_mark_at is not None else "",
+                spared={str(reason): count for reason, count in each.spared.items()},
+                ending=each.ending or "",
+                ended_at=self._wall(each.ended_at) if each.ended_at is not None else "",
+            )
+            for each in self._history
+        )
+
+    def _wake(self, now: float) -> None:
+        self._due = min(self._due, now)
+
+    def _wake_if_busy(self, now: float) -> None:
+        if self.detector.busy:
+            self._wake(now)
+
+    # Reports
+
+    def _begin(self, node: str, now: float) -> None:
+        pods = self.view.pods_on(node)
+        serving = [pod for uid, pod in pods.items() if (pod.ready or pod.mark) and self.view.memberships(uid)]
+        reasons = Counter(filter(None, (spared(self.view, pod, self._verdicts.doubted) for pod in serving)))
+        report = self._reports[node] = Report(node, now, self.detector.speakers.boot(node) or "", reasons)
+        for uid in self.view.marked.get(node, ()):
+            report.mark_seen(uid, now)
+        self._history.append(report)
+        self._throttle.forget(node)
+        self.report_count += 1
+        self._news.append(Reported(report, len(serving) - reasons.total(), len(serving)))
+
+    def _follow(self, report: Report, now: float) -> None:
+        node, speakers = report.node, self.detector.speakers
+        if len(speakers) == 2 and any(other != node and other in speakers for other in self.view.marked):
+            # Only a reporter on the other side can have marked this side's Pods.
+            report.overrule(now)
+        ending = None
+        if (boot := self._verdicts.returned.get(node)) is not None:
+            ending = Ending.RETURNED if boot == report.boot else Ending.REBOOTED
+        elif node not in speakers or self.view.ready_since(node) is None:
+            ending = Ending.CONFIRMED
+        if report.last_mark_at is not None and (ending or now - report.last_mark_at >= QUIET_S):
+            self._news.append(Marked(node, len(report.marked), report.last_mark_at - report.at))
+            report.last_mark_at = None
+        if ending is not None:
+            del self._reports[node]
+            self._throttle.forget(node)
+        elif report.overruled_at is not None and now - report.overruled_at >= QUIET_S:
+            # It stays open, so that the same verdict begins no new one.
+            ending = Ending.OVERRULED
+        if ending is not None and report.ending is None:
+            report.ending, report.ended_at = ending, now
+            self._news.append(Ended(node, ending))
+
+    def _wanted(self, now: float) -> Iterator[Write]:
+        for node in sorted(self._verdicts.dead):
+            report, node_since = self._reports[node], self.view.ready_since(node)
+            if report.overruled_at is None and node_since is not None:
+                pods = [pod for uid, pod in self.view.pods_on(node).items() if report.may_mark(uid, now)]
+                boot = self.detector.speakers.boot(node) or ""
+                mark = partial(writes.mark, boot=boot, node_since=node_since, wall=self._wall(now))
+                two_nodes = len(self.detector.speakers) == 2
+                yield from planner.for_dead(
+                    self.view, self._shuffled(pods), mark, self._verdicts.doubted, two_nodes=two_nodes
+                )
+        for node, boot in self._verdicts.returned.items():
+            yield from planner.for_returned(
+                self.view, self._shuffled(self.view.marked.get(node, {}).values()), boot
+            )
+
+    def _shuffled(self, pods: Collection[Pod]) -> list[Pod]:
+        """Each replica has its own order, so that they share the work instead of repeating it."""
+        return sorted(pods, key=lambda pod: zlib.crc32(pod.metadata.uid.encode()) * (self._order | 1) % 2**32)
+
+    def _find_obstacles(self, now: float) -> Iterator[ObstacleStatus]:
+        if self.api_error:
+            yield ObstacleStatus(Obstacle.API, self.api_error)
+        if self._policy_fault:
+            yield ObstacleStatus(Obstacle.POLICY, self._policy_fault)
+        self._refusals = {
+            kind: each for kind, each in self._refusals.items() if now - each[0] < REFUSAL_SHOWN_S
+        }
+        if self._refusals:
+            yield ObstacleStatus(Obstacle.WRITES_REFUSED, max(self._refusals.values())[1])
+        if self._started:
+            yield from obstacles.of_detector(self.detector)

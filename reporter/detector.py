@@ -1,0 +1,204 @@
+"""Whether a node is dead, or has returned, by the speakers' word and the reporter's own probes. Sans-IO.
+
+A node is dead while all of this holds:
+
+* A majority of the followed speakers calls it dead.
+* Neither the node nor its Pods answer, although both have done so before.
+* More than half of all nodes have answered since it fell silent. The ring's verdicts come one by one, so the smaller side
+  of a partition cannot tell from them alone that it is the smaller one.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Final, NamedTuple, TypeAlias
+
+from reporter.probes import Probe, Probes
+from reporter.speakers import Ask, Opinion, Speakers
+from reporter.view import ClusterView
+
+FAST_S: Final = 0.1
+"""The interval between rounds of probes and requests when a node has just fallen silent. A verdict takes three rounds."""
+SLOW_S: Final = 0.5
+"""The interval for a suspect that answers, or has been silent for longer than PROMPT_S."""
+PROMPT_S: Final = 1.5
+"""If the evidence takes longer than this after the silence began, the reporter may have been cut off itself."""
+SETTLE_S: Final = 2.0
+"""The evidence must then hold for this long. After a cut, the kernel needs up to 1 s to resolve each neighbour again."""
+FRESH_S: Final = 1.5
+"""How long a speaker's answer counts. It must exceed SLOW_S, or no verdict would last."""
+HEARD_S: Final = 5.0
+"""How long a node's answer counts towards the majority of all nodes. They are all probed about this often."""
+
+
+@dataclass(frozen=True, slots=True)
+class Reconnect:
+    """Replace the connections to the API server, which may have led to the silent node."""
+
+
+Request: TypeAlias = Probe | Ask | Reconnect
+
+
+class Verdicts(NamedTuple):
+    """`returned` has the boot of each node that answers again. `doubted` are the nodes that some speaker calls dead."""
+
+    dead: frozenset[str]
+    returned: dict[str, str]
+    doubted: frozenset[str]
+
+
+@dataclass(slots=True)
+class _Suspect:
+    return_after: float
+    """Only evidence from this time on shows a return: it was last dead then, or got a mark."""
+    round_at: float = -math.inf
+    next_round: float = -math.inf
+    silent_since: float | None = None
+    """When the first probe was sent that is still unanswered."""
+    supported_since: float | None = None
+    """Since when all conditions of a death hold."""
+
+
+class Detector:
+    """Times are monotonic seconds. The caller drains `requests`."""
+
+    def __init__(self, view: ClusterView, *, own_node: str, port: int, rng: random.Random) -> None:
+        self.speakers: Final = Speakers(own_node)
+        self.probes: Final = Probes(view, port, rng)
+        self.requests: list[Request] = []
+        self._view = view
+        self._addresses: dict[str, str] = {}
+        self._suspects: dict[str, _Suspect] = {}
+        self._reconnected = -math.inf
+        self._called = -math.inf
+
+    @property
+    def busy(self) -> bool:
+        """Whether any node is suspected."""
+        return bool(self._suspects)
+
+    def receive_opinion(self, ask: Ask, opinion: Opinion, now: float) -> None:
+        """A speaker has answered."""
+        before = self.speakers.receive_opinion(ask, opinion, now)
+        if before is None or ask.node not in self.speakers.followed:
+            return
+        for node in opinion.alive - before.alive:
+            self.probes.recheck(node)
+        for node in (opinion.alive ^ before.alive) & self._suspects.keys():
+            suspect = self._suspects[node]
+            suspect.next_round = min(suspect.next_round, suspect.round_at + FAST_S)
+
+    def receive_answer(self, probe: Probe, now: float) -> None:
+        """A probe was answered."""
+        self.probes.receive_answer(probe, now)
+        if (suspect := self._suspects.get(probe.node)) is not None:
+            was_long = suspect.silent_since is not None and suspect.silent_since < suspect.round_at
+            suspect.silent_since = suspect.supported_since = None
+            suspect.next_round = suspect.round_at + (0.0 if was_long else SLOW_S)
+
+    def mark_seen(self, node: str, now: float) -> None:
+        """A Pod has got a mark, perhaps from a replica that knows more than this one."""
+        if (suspect := self._suspects.get(node)) is not None:
+            suspect.return_after = now
+
+    def next_deadline(self) -> float:
+        """When `step` has a request to send, apart from routine probes."""
+        return min([self.speakers.next_poll(), *(each.next_round for each in self._suspects.values())])
+
+    def step(self, reported: Collection[str], now: float) -> Verdicts:
+        """Send what is due, and judge the suspects. The `reported` nodes are watched for their return."""
+        if (addresses := self._view.speakers()) != self._addresses:
+            self._addresses = addresses
+            self.speakers.set_nodes(addresses)
+            self.probes.set_nodes(addresses)
+        self.requests += self.speakers.follow(now)
+        doubted = frozenset(self.speakers.accused())
+        down = {node for node in addresses if self._view.ready_since(node) is None}
+        self._suspects = {
+            node: self._suspects.get(node) or _Suspect(now)
+            for node in sorted({*doubted, *reported})
+            if node in addresses and node not in down
+        }
+        routine = self.probes.routine({*down, *self._suspects}, now)
+        self.requests += [*routine, *self.speakers.ask((each.node for each in routine if not each.pod), now)]
+        dead = frozenset(
+            node for node, suspect in self._suspects.items() if self._is_dead(node, suspect, now)
+        )
+        boots = {
+            node: self._boot(node, now) for node in reported if node in self._suspects and node not in dead
+        }
+        for node, suspect in self._suspects.items():
+            if now >= suspect.next_round:
+                self._round(node, suspect, now, reported=node in reported)
+        return Verdicts(dead, {node: boot for node, boot in boots.items() if boot is not None}, doubted)
+
+    def unreachable(self) -> tuple[list[str], list[str]]:
+        """As `Probes.unreachable`, without the nodes that seem dead."""
+        nodes, pods = (
+            [
+                node
+                for node in found
+                if node not in self._suspects and self._view.ready_since(node) is not None
+            ]
+            for found in self.probes.unreachable()
+        )
+        return sorted(nodes), sorted(pods)
+
+    def _round(self, node: str, suspect: _Suspect, now: float, *, reported: bool) -> None:
+        silent_since, first = suspect.silent_since, suspect.round_at == -math.inf
+        suspect.silent_since = began = now if silent_since is None else silent_since
+        suspect.round_at, suspect.next_round = now, now + (FAST_S if now - began < PROMPT_S else SLOW_S)
+        self.requests += self.probes.of_suspect(node)
+        asked = [name for name in self.speakers.followed if name != node]
+        if reported and self.probes.heard(node) >= max(suspect.return_after, now - FRESH_S):
+            asked.append(node)
+            self._call_all(suspect.return_after, now)
+        if silent_since is not None:
+            self._call_all(silent_since, now)
+        if (first or silent_since is not None) and self._reconnected < began:
+            self._reconnected = now
+            self.requests.append(Reconnect())
+        self.requests += self.speakers.ask(asked, now)
+
+    def _call_all(self, since: float, now: float) -> None:
+        """Probe all nodes, unless a majority has answered `since` and recently."""
+        since = max(since, now - HEARD_S + 2 * SLOW_S)
+        if not self._hears_majority(since) and (self._called < since or now - self._called >= SLOW_S):
+            self._called = now
+            self.requests += self.probes.of_unheard(since, but=self._suspects)
+
+    def _hears_majority(self, since: float) -> bool:
+        """Of two nodes one is enough, because its speaker is credible only while it reaches the gateway."""
+        heard, nodes = self.probes.count_heard(since), len(self._addresses)
+        return 2 * heard > nodes or (heard, nodes) == (1, 2)
+
+    def _is_dead(self, node: str, suspect: _Suspect, now: float) -> bool:
+        silent_since = suspect.silent_since
+        if (
+            silent_since is None
+            or not self.probes.has_answered(node)
+            or not self.speakers.call_dead(node, max(silent_since, now - FRESH_S))
+            or not self._hears_majority(max(silent_since, now - HEARD_S))
+        ):
+            suspect.supported_since = None
+            return False
+        if suspect.supported_since is None:
+            suspect.supported_since = now
+        # A later round must agree, so that the node has had its turn to answer over a network that works.
+        wait_s = FAST_S / 2 if suspect.supported_since - silent_since < PROMPT_S else SETTLE_S
+        if not self.speakers.call_dead(
+            node, max(suspect.supported_since + wait_s, silent_since + 1.5 * FAST_S)
+        ):
+            return False
+        suspect.return_after = now
+        return True
+
+    def _boot(self, node: str, now: float) -> str | None:
+        """The boot from which a node answers, if it has returned."""
+        after = self._suspects[node].return_after
+        since = max(after, now - FRESH_S)
+        agreed = self.speakers.call_alive(node, since) and self._hears_majority(max(after, now - HEARD_S))
+        return self.speakers.boot(node, since) if agreed else None

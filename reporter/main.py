@@ -1,0 +1,291 @@
+"""The reporter process: the shell around `ReporterCore`, with its watches, probes and writes."""
+
+from __future__ import annotations
+
+import os
+import random
+import time
+from collections.abc import Callable, Mapping
+from datetime import UTC, datetime
+from functools import partial
+from http import HTTPStatus
+from typing import Final, TypeVar
+
+import anyio
+import httpx2
+import msgspec
+import structlog
+from anyio.abc import TaskGroup
+
+from cluster.backoff import Backoff
+from cluster.client import ApiClient, process_access
+from cluster.errorlog import ErrorLogFilter
+from cluster.errors import ClusterError
+from cluster.events import EventRecorder
+from cluster.reflector import Reflector
+from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
+from reporter import network, news
+from reporter.connections import Connections
+from reporter.core import ReporterCore
+from reporter.detector import Reconnect
+from reporter.marks import MANAGED_BY
+from reporter.objects import Node, Pod, Service, Slice
+from reporter.options import ReporterOptions
+from reporter.policy import policy_fault
+from reporter.probes import Probe
+from reporter.speakers import Ask
+from reporter.status import Obstacle, ReporterStatus
+from reporter.throttle import NO_ANSWER
+
+log = structlog.get_logger()
+
+T = TypeVar("T", Node, Pod, Service, Slice)
+
+WRITERS: Final = 4
+"""Writes under way at once, each on its own connection."""
+WRITE_TIMEOUT_S: Final = 3.0
+"""After this long a write is given up, and so is its connection."""
+DEAD_PEER_S: Final = 10
+"""After this long the kernel gives up any other connection to a dead API server."""
+POLICY_S: Final = 30.0
+"""The interval between dry runs. The reporter may go on writing for this long after the policy is deleted."""
+POLICY_RETRY_S: Final = 2.0
+"""Their interval until the policy refuses them. The API server needs about a second to enforce a new policy."""
+STALLED_S: Final = 10.0
+_KINDS: Final = ("nodes", "speakers", "services", "pods", "endpointslices")
+
+
+class Reporter:
+    """A reporter from start to SIGTERM. `run` it once; `stop` makes `run` return."""
+
+    def __init__(self, options: ReporterOptions, *, rng: random.Random | None = None) -> None:
+        self._options = options
+        self._rng = rng or random.Random()  # noqa: S311  (jitter)
+        self.core: Final = ReporterCore(
+            options.node_name, port=options.speaker_port, rng=self._rng, wall=_wall
+        )
+        self._unlisted = list(_KINDS)
+        self._errors: dict[str, str] = {}
+        self._troubles = ErrorLogFilter()
+        self._stop = anyio.Event()
+        self._input = anyio.Event()
+        self._turned = anyio.Event()
+        self._last_turn = time.monotonic()
+
+    # For vipring/daemon/server.py
+
+    def ready(self) -> str | None:
+        """None once everything is listed and the admission policy is known to work, else what is missing."""
+        if self._unlisted:
+            return f"waiting for the first list of {', '.join(self._unlisted)}"
+        if not self.core.confined:
+            found = self.core.obstacles.shown.get(Obstacle.POLICY)
+            return f"the admission policy is not confirmed: {found.message if found else 'no dry run has ended yet'}"
+        return None
+
+    def healthy(self) -> str | None:
+        """None while the main loop runs."""
+        silent_s = time.monotonic() - self._last_turn
+        return f"the main loop has not run for {silent_s:.1f} s" if silent_s > STALLED_S else None
+
+    async def status(self, _params: Mapping[str, str]) -> bytes:
+        """The body of /status."""
+        core = self.core
+        marked = {
+            node: tuple(sorted(pod.metadata.key for pod in pods.values()))
+            for node, pods in sorted(core.view.marked.items())
+        }
+        document = ReporterStatus(
+            version=self._options.version,
+            node=self._options.node_name,
+            ready=self.ready() is None,
+            now=_wall(time.monotonic()),
+            obstacles=tuple(core.obstacles.shown.values()),
+            asked=tuple(sorted(core.detector.speakers.followed)),
+            marked=marked,
+            reports=core.reports(),
+        )
+        return msgspec.json.encode(document)
+
+    # Life
+
+    def stop(self) -> None:
+        """End `run`. Marks stay for the other replica, or for the kubelet."""
+        self._stop.set()
+
+    async def run(self) -> None:
+        """Run until `stop`. Raises ClusterError for credentials that cannot be used."""
+        access = process_access(self._options.kubeconfig, os.environ)
+        namespace = self._options.namespace or access.namespace
+        new_client = partial(ApiClient, access, user_agent="vipring-reporter", dead_peer_s=DEAD_PEER_S)
+        urgent = Connections(new_client, partial(self._set_error, "connection"))
+        # Without idle connections, no request of this client finds one that died with a node.
+        async with new_client(kept_idle=0) as client, anyio.create_task_group() as tasks:
+            events = EventRecorder(
+                client, component="vipring-reporter", host=self._options.node_name, rng=self._rng
+            )
+            tasks.start_soon(events.run)
+            self._start_watches(tasks, client, urgent, namespace)
+            tasks.start_soon(self._check_policy, client, namespace)
+            for _ in range(WRITERS):
+                tasks.start_soon(urgent.run, self._write)
+            tasks.start_soon(self._loop, urgent, events)
+            await self._stop.wait()
+            await events.flush(1.0)
+            tasks.cancel_scope.cancel()
+        events.give_up()
+
+    async def _loop(self, urgent: Connections, events: EventRecorder) -> None:
+        core, prober = self.core, network.Prober(self._answered)
+        try:
+            async with network.speaker_client() as http, anyio.create_task_group() as asks:
+                while True:
+                    self._input, self._last_turn = anyio.Event(), time.monotonic()
+                    core.handle_timer(self._last_turn)
+                    for output in core.take_outputs():
+                        match output:
+                            case Probe():
+                                prober.send(output)
+                            case Ask():
+                                asks.start_soon(self._ask, http, output)
+                            case Reconnect():
+                                urgent.renew()
+                            case _:
+                                news.tell(output, events)
+                    self._turned.set()
+                    self._turned = anyio.Event()
+                    with anyio.move_on_after(core.next_deadline() - time.monotonic()):
+                        await self._input.wait()
+        finally:
+            prober.close()
+
+    # Speakers and probes
+
+    def _answered(self, probe: Probe) -> None:
+        self.core.receive_answer(probe, time.monotonic())
+        self._input.set()
+
+    async def _ask(self, http: httpx2.AsyncClient, ask: Ask) -> None:
+        found = await network.fetch(http, ask, self._options.speaker_port)
+        if isinstance(found, str):
+            self.core.ask_failed(ask, found, time.monotonic())
+        else:
+            self.core.receive_opinion(ask, found, time.monotonic())
+        self._input.set()
+
+    # The API server
+
+    async def _write(self, client: ApiClient) -> None:
+        """Send the core's writes, until one gets no answer."""
+        while True:
+            write = self.core.take_write(time.monotonic())
+            if write is None:
+                await self._turned.wait()
+                continue
+            status, text, retry_after_s = NO_ANSWER, "", 0.0
+            try:
+                with anyio.move_on_after(WRITE_TIMEOUT_S):
+                    await client.patch(write.path, write.body, msgspec.Raw, write.content_type)
+                    status = HTTPStatus.OK
+            except ClusterError as error:
+                status, text, retry_after_s = error.status, str(error), error.wait_s
+            finally:
+                self.core.write_ended(
+                    write, status, time.monotonic(), error=text, retry_after_s=retry_after_s
+                )
+                self._input.set()
+            if status == NO_ANSWER:
+                return
+
+    async def _check_policy(self, client: ApiClient, namespace: str) -> None:
+        """While the API server gives no verdict, the last one stays."""
+        while True:
+            try:
+                self.core.set_policy(
+                    await policy_fault(client, namespace, self._options.pod_name), time.monotonic()
+                )
+            except ClusterError as error:
+                self._set_error("dry run", str(error))
+            else:
+                self._set_error("dry run", "")
+            self._input.set()
+            settled = self.core.confined and "dry run" not in self._errors
+            await anyio.sleep(POLICY_S if settled else POLICY_RETRY_S)
+
+    def _start_watches(
+        self, tasks: TaskGroup, client: ApiClient, urgent: Connections, namespace: str
+    ) -> None:
+        """Each write waits for the watch to show the one before, so Pods and slices are watched on urgent connections."""
+        core = self.core
+
+        def watch(
+            kind: str,
+            path: str,
+            item: type[T],
+            apply: Callable[[T | None, T | None, float], None],
+            **selectors: str,
+        ) -> None:
+            reflector = Reflector(
+                client,
+                path,
+                item,
+                label_selector=selectors.get("labels", ""),
+                field_selector=selectors.get("fields", ""),
+                rng=self._rng,
+                backoff=Backoff(self._rng, cap_s=5.0),
+                on_trouble=partial(self._trouble, kind),
+            )
+
+            def handle(change: Change[T]) -> None:
+                match change:
+                    case Upserted():
+                        apply(change.obj, change.old, time.monotonic())
+                    case Deleted():
+                        apply(None, change.obj, time.monotonic())
+                    case Synced():
+                        self._unlisted.remove(kind)
+                        if not self._unlisted:
+                            core.start(time.monotonic())
+                if not self._unlisted:
+                    self._input.set()
+
+            if kind in ("pods", "endpointslices"):
+                tasks.start_soon(urgent.run, partial(reflector.run, handle))
+            else:
+                tasks.start_soon(reflector.run, handle)
+
+        speakers = f"/api/v1/namespaces/{namespace}/pods"
+        watch("nodes", "/api/v1/nodes", Node, core.set_node)
+        watch("speakers", speakers, Pod, core.set_speaker, labels=self._options.speaker_labels)
+        watch("services", "/api/v1/services", Service, core.set_service)
+        watch("pods", "/api/v1/pods", Pod, core.set_pod, fields="status.phase=Running")
+        watch(
+            "endpointslices",
+            "/apis/discovery.k8s.io/v1/endpointslices",
+            Slice,
+            core.set_slice,
+            labels=MANAGED_BY,
+        )
+
+    def _trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
+        if isinstance(trouble, ObjectSkipped):
+            log.warning("objectSkipped", kind=kind, error=trouble.error)
+        else:
+            self._set_error(kind, trouble.error if isinstance(trouble, Trouble) else "")
+
+    def _set_error(self, kind: str, error: str) -> None:
+        """An empty `error` ends the last one."""
+        if error:
+            self._errors[kind] = error
+            if self._troubles.is_new(kind, error, time.monotonic()):
+                log.warning("apiTrouble", kind=kind, error=error)
+        elif self._errors.pop(kind, None) is not None:
+            self._troubles.over(kind)
+            log.info("apiRecovered", kind=kind)
+        self.core.api_error = next((f"{name}: {text}" for name, text in sorted(self._errors.items())), "")
+
+
+def _wall(moment: float) -> str:
+    """A monotonic time as RFC 3339."""
+    wall = datetime.fromtimestamp(time.time() - time.monotonic() + moment, UTC)
+    return wall.isoformat(timespec="milliseconds").replace("+00:00", "Z")

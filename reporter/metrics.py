@@ -1,0 +1,46 @@
+"""Prometheus metrics of a reporter, read from its core at each scrape."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from prometheus_client import CollectorRegistry, PlatformCollector, ProcessCollector
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
+from typing_extensions import override
+
+from reporter.core import ReporterCore
+from reporter.status import Obstacle
+
+
+class _Collector(Collector):
+    def __init__(self, core: ReporterCore) -> None:
+        self._core = core
+
+    @override
+    def collect(self) -> Iterator[Metric]:
+        core = self._core
+        marked = GaugeMetricFamily("vipring_reporter_marked_pods", "Pods that have a mark.", labels=["node"])
+        for node, pods in core.view.marked.items():
+            marked.add_metric([node], len(pods))
+        writes = CounterMetricFamily(
+            "vipring_reporter_writes", "Writes to Pods and EndpointSlices.", labels=["kind", "result"]
+        )
+        for labels, count in core.write_counts.items():
+            writes.add_metric(labels, count)
+        obstacle = GaugeMetricFamily(
+            "vipring_reporter_obstacle", "1 while this keeps the reporter from acting.", labels=["code"]
+        )
+        for code in Obstacle:
+            obstacle.add_metric([code.value], int(code in core.obstacles.shown))
+        yield from (marked, writes, obstacle)
+        yield CounterMetricFamily("vipring_reporter_reports", "Nodes found dead.", value=core.report_count)
+
+
+def registry(core: ReporterCore) -> CollectorRegistry:
+    """All collectors of a reporter process."""
+    made = CollectorRegistry()
+    made.register(_Collector(core))
+    ProcessCollector(registry=made)
+    PlatformCollector(registry=made)
+    return made

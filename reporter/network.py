@@ -1,0 +1,103 @@
+"""Sends the reporter's probes, and its requests to speakers."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import socket
+import ssl
+import struct
+from collections.abc import Callable
+from contextlib import suppress
+from http import HTTPStatus
+from typing import Final
+
+import anyio
+import httpx2
+import msgspec
+
+from reporter.probes import Probe
+from reporter.speakers import ASK_TIMEOUT_S, POLL_TIMEOUT_S, Ask, Opinion
+
+PROBE_TIMEOUT_S: Final = 0.9
+"""Below the kernel's first repeat of a SYN, so that each probe is one packet."""
+MAX_PROBES: Final = 600
+"""Open at once. More would exceed the usual limit of 1024 files."""
+MAX_OPINION_BYTES: Final = 2**20
+_RESET_ON_CLOSE: Final = struct.pack("ii", 1, 0)
+_MEANINGS: Final = {
+    HTTPStatus.NOT_FOUND: "it has no /members, so it is older than 0.4.0",
+    HTTPStatus.FORBIDDEN: "its --status-from does not include the reporter's address",
+}
+
+
+class Prober:
+    """Calls `on_answer` for each probe that is accepted or refused. Use it inside the event loop."""
+
+    def __init__(self, on_answer: Callable[[Probe], None]) -> None:
+        self._on_answer = on_answer
+        self._open: dict[socket.socket, asyncio.TimerHandle] = {}
+
+    def send(self, probe: Probe) -> None:
+        """A probe that cannot be sent stays unanswered."""
+        if len(self._open) >= MAX_PROBES:
+            self._close(next(iter(self._open)))
+        loop = asyncio.get_running_loop()
+        with suppress(OSError):
+            sock = socket.socket(socket.AF_INET6 if ":" in probe.address else socket.AF_INET)
+            self._open[sock] = loop.call_later(PROBE_TIMEOUT_S, self._close, sock)
+            sock.setblocking(False)
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
+            result = sock.connect_ex((probe.address, probe.port))
+            if result == errno.EINPROGRESS:
+                loop.add_writer(sock, self._ended, sock, probe)
+            elif result in (0, errno.ECONNREFUSED):
+                loop.call_soon(self._on_answer, probe)
+
+    def close(self) -> None:
+        """Give up all probes."""
+        for sock in list(self._open):
+            self._close(sock)
+
+    def _ended(self, sock: socket.socket, probe: Probe) -> None:
+        result = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+        self._close(sock)
+        if result in (0, errno.ECONNREFUSED, errno.ECONNRESET, errno.EPIPE):
+            self._on_answer(probe)
+
+    def _close(self, sock: socket.socket) -> None:
+        self._open.pop(sock).cancel()
+        asyncio.get_running_loop().remove_writer(sock)
+        sock.close()
+
+
+def speaker_client() -> httpx2.AsyncClient:
+    """A client for `fetch`. Speakers serve plain HTTP, and close a connection after 10 idle seconds."""
+    limits = httpx2.Limits(max_connections=None, max_keepalive_connections=20, keepalive_expiry=8)
+    # Without a context httpx2 would load every CA of the system.
+    unused = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    return httpx2.AsyncClient(limits=limits, timeout=None, trust_env=False, verify=unused)
+
+
+async def fetch(client: httpx2.AsyncClient, ask: Ask, port: int) -> Opinion | str:
+    """A speaker's opinion, or why there is none."""
+    host = f"[{ask.address}]" if ":" in ask.address else ask.address
+    params, body = {"after": ask.after} if ask.after else {}, bytearray()
+    try:
+        with anyio.fail_after(POLL_TIMEOUT_S if ask.after else ASK_TIMEOUT_S):
+            async with client.stream("GET", f"http://{host}:{port}/members", params=params) as response:
+                if (status := response.status_code) != HTTPStatus.OK:
+                    return next(
+                        (text for code, text in _MEANINGS.items() if code == status), f"HTTP {status}"
+                    )
+                async for chunk in response.aiter_raw():
+                    body += chunk
+                    if len(body) > MAX_OPINION_BYTES:
+                        return f"its answer is larger than {MAX_OPINION_BYTES} bytes"
+        return msgspec.json.decode(body, type=Opinion)
+    except TimeoutError:
+        return f"no answer from {host}:{port}"
+    except (httpx2.HTTPError, httpx2.InvalidURL, OSError) as error:
+        return f"{host}:{port}: {type(error).__name__}"
+    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+        return "its answer is not that of a speaker"

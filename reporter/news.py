@@ -1,0 +1,50 @@
+"""Turns the core's news into log lines, and into Events on the Node."""
+
+from __future__ import annotations
+
+from typing import assert_never
+
+import structlog
+
+from cluster.events import EventRecorder, ObjectReference
+from reporter.core import Ended, Marked, News, ObstacleGone, Refused, Reported, Unmarked
+from reporter.marks import DEAD, RETURNED
+from reporter.status import ObstacleStatus
+
+log = structlog.get_logger()
+
+
+def tell(news: News, events: EventRecorder) -> None:
+    """Log one piece of news. A report, and the removal of its marks, also get an Event."""
+    match news:
+        case Reported(report=report):
+            spared = {str(reason): count for reason, count in report.spared.items()}
+            log.warning("nodeReported", member=report.node, pods=news.pods, spared=spared)
+            message = (
+                "The speakers call this node dead, and it answers no probe. "
+                f"Of its {news.endpoints} Pods behind Services, {news.pods} qualify for a mark as not ready."
+            )
+            events.event(_node(report.node), "Warning", DEAD, message)
+        case Marked():
+            log.info("podsMarked", member=news.node, pods=news.pods, seconds=round(news.after_s, 3))
+        case Ended():
+            log.info("reportEnded", member=news.node, ending=str(news.ending))
+        case Unmarked():
+            log.info("marksRemoved", member=news.node, pods=news.pods)
+            message = (
+                f"This node answers again from the same boot. Marks removed by this replica: {news.pods}."
+            )
+            events.event(_node(news.node), "Normal", RETURNED, message)
+        case Refused():
+            log.warning("writeRefused", path=news.path, error=news.error)
+        case ObstacleStatus():
+            log.warning("obstacleFound", code=str(news.code), msg=news.message, nodes=list(news.nodes))
+        case ObstacleGone():
+            log.info("obstacleGone", code=str(news.code))
+        case _:
+            assert_never(news)
+
+
+def _node(name: str) -> ObjectReference:
+    # By this uid `kubectl describe node` finds Events.
+    return ObjectReference("Node", name, uid=name)

@@ -1,0 +1,78 @@
+"""The reporter's requests to the API server. Each names the version that it was decided on, so a stale one fails. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Final, Literal
+
+from reporter.marks import DEAD, RETURNED, Mark
+from reporter.objects import Meta, Pod, Slice
+
+STRATEGIC_PATCH: Final = "application/strategic-merge-patch+json"
+JSON_PATCH: Final = "application/json-patch+json"
+FORBIDDEN: Final = {"metadata": {"labels": {"vipring.io/dry-run": "true"}}}
+"""A merge patch that the admission policy must refuse. Without the policy, the account could move Pods between Services."""
+
+
+@dataclass(frozen=True, slots=True)
+class Write:
+    """One PATCH, which makes `pods` (uids) on `node` ready or not."""
+
+    kind: Literal["pod", "slice"]
+    path: str
+    content_type: str
+    body: object
+    version: str
+    node: str
+    pods: frozenset[str]
+    ready: bool
+
+
+def pod_path(namespace: str, name: str) -> str:
+    """The path of a Pod's status."""
+    return f"/api/v1/namespaces/{namespace}/pods/{name}/status"
+
+
+def slice_path(namespace: str, name: str) -> str:
+    """The path of an EndpointSlice."""
+    return f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices/{name}"
+
+
+def mark(pod: Pod, *, boot: str, node_since: str, wall: str) -> Write:
+    """Mark a ready Pod. `wall` is the time in RFC 3339."""
+    message = Mark(boot, pod.status.condition().last_transition_time or "", node_since).message()
+    return _pod(pod, {"status": "False", "reason": DEAD, "message": message, "lastTransitionTime": wall})
+
+
+def unmark(pod: Pod) -> Write:
+    """Remove a Pod's mark. The earlier time keeps minReadySeconds from starting again."""
+    since = (pod.mark or Mark()).pod_since or None
+    return _pod(pod, {"status": "True", "reason": RETURNED, "message": None, "lastTransitionTime": since})
+
+
+def _pod(pod: Pod, ready: dict[str, str | None]) -> Write:
+    meta: Meta = pod.metadata
+    body = {
+        "metadata": {"resourceVersion": meta.resource_version},
+        "status": {"conditions": [{"type": "Ready", **ready}]},
+    }
+    path, pods = pod_path(meta.namespace, meta.name), frozenset({meta.uid})
+    node, up = pod.spec.node_name, ready["status"] == "True"
+    return Write("pod", path, STRATEGIC_PATCH, body, meta.resource_version, node, pods, up)
+
+
+def set_endpoints(piece: Slice, node: str, pods: Collection[str], *, ready: bool) -> Write:
+    """Write for these Pods (uids) what the EndpointSlice controller would."""
+    meta = piece.metadata
+    steps: list[dict[str, object]] = [
+        {"op": "replace", "path": "/metadata/resourceVersion", "value": meta.resource_version}
+    ]
+    steps += (
+        {"op": "add", "path": f"/endpoints/{index}/conditions/{name}", "value": ready}
+        for index, endpoint in enumerate(piece.endpoints or ())
+        if endpoint.target_ref.uid in pods
+        for name in ("ready", "serving")
+    )
+    path = slice_path(meta.namespace, meta.name)
+    return Write("slice", path, JSON_PATCH, steps, meta.resource_version, node, frozenset(pods), ready)
