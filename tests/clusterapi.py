@@ -28,10 +28,11 @@ BALLAST = {
 
 
 class ClusterApi(ThreadingHTTPServer):
-    """`cluster` may be replaced at any time. The speakers of its dead nodes hang.
+    """`cluster` may be replaced at any time. The speakers and reporters of its dead nodes hang.
 
     `refused` has an HTTP status for the last part of a path. `asked` counts requests by that part, or by node and view.
     `delay_s` is a round trip, of which a new connection takes four. `edit` may change each status before it is sent.
+    Each Service has a ready endpoint on each node in `serving`.
     """
 
     request_queue_size = 512
@@ -51,6 +52,7 @@ class ClusterApi(ThreadingHTTPServer):
         self.asked: Counter[str | tuple[str, str]] = Counter()
         self.delay_s = 0.0
         self.knows_views = True
+        self.serving: tuple[str, ...] = ()
         self.edit = lambda status: status
         self.over = threading.Event()
 
@@ -69,6 +71,8 @@ class ClusterApi(ThreadingHTTPServer):
         component, _, node = path.split("/")[6].partition(":")[0].partition("-")
         if component == "controller":
             return cluster.controller()
+        if component == "reporter":
+            return None if node in cluster.dead else cluster.reporter(node)
         self.asked[node, query.get("view", "")] += 1
         if node in cluster.dead:
             return None
@@ -95,7 +99,11 @@ class ClusterApi(ThreadingHTTPServer):
 
     def _pods(self, query):
         component = query["labelSelector"].partition("app=metallb,component=")[2]
-        nodes = {"speaker": self.cluster.nodes, "controller": self.cluster.alive[:1]}.get(component, ())
+        nodes = {
+            "speaker": self.cluster.nodes,
+            "controller": self.cluster.alive[:1],
+            "reporter": self.cluster.reporters,
+        }.get(component, ())
         return [
             {
                 "metadata": self._meta(f"metallb-system/{component}-{node}"),
@@ -113,6 +121,19 @@ class ClusterApi(ThreadingHTTPServer):
         count = len(self.cluster.nodes)
         status = {"desiredNumberScheduled": count, "currentNumberScheduled": count}
         return [{"metadata": self._meta("metallb-system/speaker"), "status": status}]
+
+    def _endpointslices(self, _query):
+        keys = (row.services[0].partition("/") for row in self.cluster.rows)
+        return [
+            {
+                "metadata": self._meta(f"{namespace}/{name}", labels={"kubernetes.io/service-name": name}),
+                "endpoints": [
+                    {"nodeName": node, "targetRef": {"namespace": namespace, "name": f"{name}-{node}"}}
+                    for node in self.serving
+                ],
+            }
+            for namespace, _, name in keys
+        ]
 
     def _services(self, _query):
         return [

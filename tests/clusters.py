@@ -1,4 +1,4 @@
-"""Generated clusters of any size: what their speakers and controllers answer, and the snapshot of that."""
+"""Generated clusters of any size: what their speakers, controllers and reporters answer, and the snapshot of that."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 from ipaddress import IPv4Address
 
 from controller import status as controller
+from reporter.status import ReporterStatus, ReportStatus
 from speaker.status import (
     BRIEF,
     RANKED,
@@ -30,6 +31,7 @@ from vipring.health.snapshot import (
     NodeFacts,
     PodFacts,
     PortFacts,
+    Reporter,
     ServiceFacts,
     Snapshot,
     Speaker,
@@ -43,10 +45,12 @@ ROUTER = "198.18.0.1:179"
 class Cluster:
     """Nodes n1, n2, …, and a Service for each address. Every `routed`-th address goes by BGP; 0 for none.
 
-    The nodes in `dead` lost power 20 s before `now`, and their addresses have moved.
+    The nodes in `dead` lost power 20 s before `now`, and their addresses have moved. `reporters` are the nodes with
+    a replica of the reporter, which has marked each Service's Pod on the dead nodes.
     """
 
-    def __init__(self, nodes=3, addresses=4, *, routed=0, dead: Collection[str] = (), now=NOW):
+    def __init__(self, nodes=3, addresses=4, *, routed=0, dead: Collection[str] = (), now=NOW, reporters=()):
+        self.reporters = reporters
         self.now, self.routed, self.dead = now, routed, set(dead)
         self.nodes = {
             f"n{number}": str(IPv4Address("198.18.0.10") + number) for number in range(1, nodes + 1)
@@ -145,6 +149,14 @@ class Cluster:
             holder=f"controller-{self.alive[0]}",
         )
 
+    def reporter(self, node):
+        """What the reporter on a live node answers."""
+        marked = {dead: tuple(f"{row.services[0]}-{dead}" for row in self.rows) for dead in sorted(self.dead)}
+        reports = (
+            ReportStatus(dead, self.ago(19.9), len(pods), self.ago(19.8)) for dead, pods in marked.items()
+        )
+        return ReporterStatus(VERSION, node, True, self.ago(), marked=marked, reports=tuple(reports))
+
     def pod(self, component, node):
         return PodFacts(
             name=f"{component}-{node}",
@@ -173,6 +185,12 @@ class Cluster:
             table=self.status(self.alive[0], TABLE),
             table_answered=self.ago(),
             controllers=(Controller(pod=self.pod("controller", self.alive[0]), status=self.controller()),),
+            reporters=tuple(
+                Reporter(pod=self.pod("reporter", node), silence="nothing within 1.5 s")
+                if node in self.dead
+                else Reporter(pod=self.pod("reporter", node), status=self.reporter(node))
+                for node in self.reporters
+            ),
             nodes=tuple(
                 NodeFacts(name=name, address=address, ready="True") for name, address in self.nodes.items()
             ),

@@ -57,6 +57,7 @@ class _Reader:
         self._client = client
         self._namespace = snapshot.namespace
         pods = [each.pod for each in snapshot.speakers] + [each.pod for each in snapshot.controllers]
+        pods += (each.pod for each in snapshot.reporters)
         self._pods = {pod.name for pod in pods if pod is not None}
         self.objects: list[Tree] = []
         self.logs: dict[str, str] = {}

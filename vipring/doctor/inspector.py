@@ -15,7 +15,7 @@ from vipring.doctor import facts
 from vipring.health.environment import BALANCERS, STRICT_ARP, WEBHOOKS_CHECK
 from vipring.health.inspection import Balancer, Inspection, Webhook
 from vipring.health.snapshot import Snapshot
-from vipring.kube.client import if_there
+from vipring.kube.client import if_allowed, if_there
 from vipring.kube.fanout import AT_ONCE, side_by_side
 from vipring.kube.objects import CRD, WEBHOOKS, Ref, Tree, of_kubernetes
 from vipring.kube.pods import RunningPod
@@ -29,6 +29,10 @@ WAIT_S: Final = 30.0
 """How long the API server may take over the data of one check."""
 _SYSTEM: Final = "kube-system"
 _PROXY_LABELS: Final = ("k8s-app=kube-proxy", "component=kube-proxy")
+_CLASSES: Final = (
+    ("IngressClass", "/apis/networking.k8s.io/v1/ingressclasses"),
+    ("GatewayClass", "/apis/gateway.networking.k8s.io/v1/gatewayclasses"),
+)
 
 
 async def inspect(
@@ -48,6 +52,8 @@ async def inspect(
         reads["Services on a single node"] = lambda: reader.endpoints(
             {each.key for each in snapshot.services}
         )
+        if not snapshot.reporters:
+            reads["ingress controllers"] = reader.ingress_classes
     unchecked = await failures_of(reads)
     return replace(reader.seen, unchecked=dict(sorted(unchecked.items())))
 
@@ -114,6 +120,13 @@ class _Reader:
 
     def _add_webhooks(self, *found: Webhook) -> None:
         self.seen = replace(self.seen, webhooks=(*self.seen.webhooks, *found))
+
+    async def ingress_classes(self) -> None:
+        """They only lead to a suggestion, so a missing right is no gap."""
+        for kind, path in _CLASSES:
+            if listed := await if_allowed(if_there(self._client.list(path, Tree))):
+                found = (f"{kind} {each['metadata']['name']}" for each in listed[0])
+                self.seen = replace(self.seen, ingress_classes=(*self.seen.ingress_classes, *found))
 
     async def endpoints(self, services: set[str]) -> None:
         slices, _ = await self._client.list(Ref("EndpointSlice").path, EndpointSlice, limit=1000)

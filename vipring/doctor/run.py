@@ -95,9 +95,14 @@ async def examine(where: Where, wanted: Wanted, progress: Progress) -> tuple[Sna
 
 
 async def _journals(where: Where, opened: Collector, snapshot: Snapshot) -> Journals:
-    """A speaker that was silent is not waited for again."""
+    """A speaker or reporter that was silent is not waited for again."""
     reader, heard = timeline.Collector(where), snapshot.heard()
-    await reader.poll(opened.client, (pod for pod in opened.pods if pod.spec.node_name in heard))
+    answering = {each.pod.name for each in snapshot.reporters if each.status is not None}
+    await reader.poll(
+        opened.client,
+        (pod for pod in opened.pods if pod.spec.node_name in heard),
+        (pod for pod in opened.reporters if pod.metadata.name in answering),
+    )
     return reader.journals()
 
 

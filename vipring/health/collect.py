@@ -1,4 +1,4 @@
-"""Fills snapshots: asks the API server, and through it every speaker and controller. A shell.
+"""Fills snapshots: asks the API server, and through it every speaker, controller and reporter. A shell.
 
 Each question runs as a task of its own and leaves its answer behind. A snapshot starts the questions that are due, waits
 a moment for them, and takes whatever answers there are. So a question that hangs holds up no later snapshot.
@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from cluster.errors import ClusterError
 from controller.status import ControllerStatus
+from reporter.status import ReporterStatus
 from speaker.status import BRIEF, TABLE, SpeakerStatus
 from vipring.health import objects
 from vipring.health.answers import as_brief, as_table, current_pods, has_changed, teller
@@ -28,13 +29,16 @@ from vipring.health.resources import read_resources
 from vipring.health.snapshot import (
     RESOURCES,
     Controller,
+    EndpointFacts,
     NodeFacts,
     PodFacts,
+    Reporter,
     ResourceFacts,
     ServiceFacts,
     Snapshot,
     Speaker,
 )
+from vipring.health.speakers import down_nodes
 from vipring.kube import pods
 from vipring.kube.client import FORBIDDEN, NO_SERVICE, SourceError, Where, fetch_status, proxied
 from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, Silence
@@ -61,6 +65,7 @@ OBJECTS_S: Final = 15.0
 """How long lists are kept: of the Pods, and of the other objects."""
 REST: Final = 10.0
 """A list is also kept this many times as long as it took."""
+_ENDPOINTS: Final = "endpointslices"
 
 
 @dataclass(slots=True)
@@ -73,12 +78,13 @@ class _Question:
 
 
 class Collector:
-    """Takes one snapshot after the other. `pods` are the speakers' Pods as last listed."""
+    """Takes one snapshot after the other. `pods` are the speakers' Pods as last listed, and `reporters` the reporter's."""
 
     def __init__(self, where: Where, client: ApiClient, tasks: TaskGroup, wait_s: float = WAIT_S) -> None:
         self._wait_s = wait_s
         self.client = client
         self.pods: list[pods.RunningPod] = []
+        self.reporters: list[pods.RunningPod] = []
         self._where = where
         self._tasks = tasks
         self._fanout = Fanout(client)
@@ -87,8 +93,12 @@ class Collector:
         self._failure = ""
         self._unread: dict[str, str] = {}
         self._speakers: dict[str, Speaker] = {}
-        self._controllers: dict[str, Controller] = {}
+        self._replicas: dict[str, Controller | Reporter] = {}
         """Both by the name of the Pod."""
+        self._down: set[str] = set()
+        self._endpoints: tuple[EndpointFacts, ...] = ()
+        """Those on the nodes in `_down`."""
+        self._endpoints_listed = ""
         self._one_heard = anyio.Event()
         self._table: SpeakerStatus | None = None
         self._changed = False
@@ -118,7 +128,7 @@ class Collector:
             self._first = bool(self._failure)
         else:
             with anyio.move_on_after(LATER_S):
-                await _all([*self._ask_pods(), *self._ask_table()])
+                await _all([*self._ask_pods(), *self._ask_table(), *self._ask_endpoints()])
         return self._assembled()
 
     async def _first_answers(self, lists: list[anyio.Event]) -> None:
@@ -134,7 +144,9 @@ class Collector:
             choice.start_soon(soon)
             await _all(asked)
             choice.cancel_scope.cancel()
-        await _all([*self._ask_table(), *asked, *lists])
+        await _all([*self._ask_table(), *self._ask_endpoints(), *asked, *lists])
+        if down_nodes(self._assembled()) != self._down:
+            await _all(self._ask_endpoints())
         if (best := self._best()) is not None and best.node != self._teller:
             await _all(self._ask_table())
         if self._is_small() and any(each.status and not each.status.view for each in self._speakers.values()):
@@ -149,10 +161,13 @@ class Collector:
             speakers=tuple(replace(each, late=self._is_open(name)) for name, each in self._speakers.items()),
             table=self._table,
             table_answered=self._table_answered,
-            controllers=tuple(self._controllers.values()),
+            controllers=tuple(each for each in self._replicas.values() if isinstance(each, Controller)),
+            reporters=tuple(each for each in self._replicas.values() if isinstance(each, Reporter)),
             nodes=self._nodes,
             services=self._services,
             services_listed=self._services_listed,
+            endpoints=self._endpoints,
+            endpoints_listed=self._endpoints_listed,
             daemon_sets=tuple(map(objects.daemon_set_facts, self._daemon_sets)),
             resources=self._resources,
             config_namespace=self._config_namespace,
@@ -196,21 +211,27 @@ class Collector:
         namespace = self._where.namespace
         speakers = await pods.speakers(self.client, namespace)
         controllers = await pods.controllers(self.client, namespace, speakers)
+        reporters = await pods.reporters(self.client, namespace)
         began = anyio.current_time()
         daemon_sets = await self._list_daemon_sets(speakers)
         self._fanout.round_trip_s = anyio.current_time() - began
-        self.pods, self._daemon_sets = speakers, daemon_sets
+        self.pods, self.reporters, self._daemon_sets = speakers, reporters, daemon_sets
         self._place_nodes()
         self._speakers = {
             pod.name: replace(self._speakers.get(pod.name) or Speaker(), node=pod.node, pod=pod)
             for pod in current_pods(objects.pod_facts(each, speaker=True) for each in speakers)
         }
-        self._controllers = {
-            pod.name: replace(self._controllers.get(pod.name) or Controller(), pod=pod)
-            for pod in (objects.pod_facts(each, speaker=False) for each in controllers)
+        kinds: dict[type[Controller | Reporter], list[pods.RunningPod]] = {
+            Controller: controllers,
+            Reporter: reporters,
+        }
+        self._replicas = {
+            pod.name: replace(self._replicas.get(pod.name) or kind(), pod=pod)
+            for kind, found in kinds.items()
+            for pod in (objects.pod_facts(each, speaker=False) for each in found)
             if pod.phase not in {"Succeeded", "Failed"}
         }
-        listed = {*self._speakers, *self._controllers}
+        listed = {*self._speakers, *self._replicas}
         self._questions = {
             name: each for name, each in self._questions.items() if name in listed or name[0] == "/"
         }
@@ -251,7 +272,27 @@ class Collector:
         )
         self._services_listed = began
 
-    # Speakers and controllers
+    def _ask_endpoints(self) -> list[anyio.Event]:
+        """List the EndpointSlices only while a node is down, since they are many. The event is set once they are read."""
+        down = down_nodes(self._assembled())
+        if not down:
+            self._down, self._endpoints = down, ()
+            self._unread.pop(_ENDPOINTS, None)
+            return []
+        kept_s = 0.0 if down != self._down else PODS_S if self._endpoints else OBJECTS_S
+        return [self._list(_ENDPOINTS, partial(self._list_endpoints, down), kept_s)]
+
+    async def _list_endpoints(self, down: set[str]) -> None:
+        self._down, began, found = down, _now(), list[objects.PodSlice]()
+        try:
+            found, _ = await self.client.list(Ref("EndpointSlice").path, objects.PodSlice, limit=1000)
+            await self._questions["/services"].done.wait()
+        finally:
+            # After a failure, the former endpoints would keep an error alive that Kubernetes has long ended.
+            self._endpoints = objects.endpoint_facts(found, {each.key for each in self._services}, down)
+            self._endpoints_listed = began
+
+    # Speakers, controllers and reporters
 
     def _ask_pods(self) -> list[anyio.Event]:
         """Ask those that are due. The events are of the new questions to those that are not known to be silent."""
@@ -261,12 +302,12 @@ class Collector:
             assert speaker.pod is not None, "it comes from the list of Pods"
             done = self._start(name, partial(self._ask_speaker, speaker.pod), 0.0)
             waited += [] if speaker.silence else [done]
-        for name, controller in self._controllers.items():
-            if not _runs(controller.pod):
-                self._controllers[name] = Controller(pod=controller.pod)
+        for name, replica in self._replicas.items():
+            if not _runs(replica.pod):
+                self._replicas[name] = type(replica)(pod=replica.pod)
             elif not self._is_open(name):
-                done = self._start(name, partial(self._ask_controller, controller.pod), 0.0)
-                waited += [] if controller.silence else [done]
+                done = self._start(name, partial(self._ask_replica, replica), 0.0)
+                waited += [] if replica.silence else [done]
         return waited
 
     def _due(self) -> list[str]:
@@ -309,17 +350,19 @@ class Collector:
         self._changed |= before.status is not None and has_changed(before.status, answer)
         self._one_heard.set()
 
-    async def _ask_controller(self, pod: PodFacts) -> None:
-        answer = await self._fanout.get(self._path(pod), ControllerStatus)
-        await self._check_pods(answer, self._controllers.get(pod.name))
-        if (before := self._controllers.get(pod.name)) is not None:
-            self._controllers[pod.name] = (
-                Controller(pod=before.pod, silence=answer.why, refused=answer.status in FORBIDDEN)
+    async def _ask_replica(self, replica: Controller | Reporter) -> None:
+        pod, kind = replica.pod, type(replica)
+        model = ControllerStatus if kind is Controller else ReporterStatus
+        answer = await self._fanout.get(self._path(pod), model)
+        await self._check_pods(answer, self._replicas.get(pod.name))
+        if (before := self._replicas.get(pod.name)) is not None:
+            self._replicas[pod.name] = (
+                kind(pod=before.pod, silence=answer.why, refused=answer.status in FORBIDDEN)
                 if isinstance(answer, Silence)
-                else Controller(pod=before.pod, status=answer)
+                else replace(kind(pod=before.pod), status=answer)
             )
 
-    async def _check_pods(self, answer: object, before: Speaker | Controller | None) -> None:
+    async def _check_pods(self, answer: object, before: Speaker | Controller | Reporter | None) -> None:
         """List the Pods again when one stops answering. If an update has ended it, that is no fault."""
         if isinstance(answer, Silence) and before is not None and before.status is not None:
             await self._list("pods", self._list_pods, 0.0).wait()

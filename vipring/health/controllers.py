@@ -9,15 +9,7 @@ from cluster.text import shown
 from controller.status import ControllerStatus
 from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Controller, Snapshot
-from vipring.health.speakers import (
-    WAITING_S,
-    Condition,
-    conditions,
-    is_ending,
-    is_starting,
-    lost_nodes,
-    stands_still,
-)
+from vipring.health.speakers import WAITING_S, Condition, down_nodes, is_ending, unanswered
 from vipring.health.words import WAIT, counted, grouped, named, of_services, pod_commands
 from vipring.kube import codes
 
@@ -39,9 +31,7 @@ _OTHER: Final = ("ServicePending", "change what the Service asks for, or the poo
 
 def controller_conditions(snapshot: Snapshot) -> dict[str, Condition]:
     """The condition of each controller, by Pod. The states are those of a `ControllerRow`."""
-    down = {node for node, each in conditions(snapshot).items() if each.state == "down"} | lost_nodes(
-        snapshot
-    )
+    down = down_nodes(snapshot)
     return {
         each.pod.name: _condition(snapshot, each, down=each.pod.node in down) for each in snapshot.controllers
     }
@@ -54,13 +44,7 @@ def _condition(snapshot: Snapshot, controller: Controller, *, down: bool) -> Con
             return Condition("leader" if status.at_work else "standby")
         starting = is_ending(snapshot, pod) or snapshot.age_s(pod.changed) < WAITING_S
         return Condition("starting" if starting else "notReady", "it has not read everything yet")
-    if down:
-        return Condition("down", f"its node {pod.node} is down")
-    if is_starting(snapshot, pod) or not (controller.silence or stands_still(pod)):
-        return Condition("starting", "its Pod is ending" if pod.terminating else "its Pod is starting")
-    if why := stands_still(pod):
-        return Condition("absent", why)
-    return Condition("silent" if pod.ready else "notReady", controller.silence)
+    return unanswered(snapshot, pod, controller.silence, down=down)
 
 
 def check_controllers(snapshot: Snapshot) -> Iterator[Finding]:

@@ -151,9 +151,15 @@ def _versions(snapshot: Snapshot) -> Iterator[Finding]:
         cause = "; ".join(f"{version} on {few(nodes)}" for version, nodes in groups[:3])
         fewer = [node for _, nodes in groups[1:] for node in nodes]
         yield of_nodes("MixedVersions", fewer, f"the speakers' versions differ: {cause}", remedy)
-    elif ours and (others := {each.status.version for each in snapshot.controllers if each.status} - ours):
-        cause = f"a controller runs {few(sorted(others))}, and the speakers {few(sorted(ours))}"
-        yield finding("MixedVersions", "controller", cause, remedy)
+        return
+    versions = {
+        "controller": {each.status.version for each in snapshot.controllers if each.status},
+        "reporter": {each.status.version for each in snapshot.reporters if each.status},
+    }
+    for process, theirs in versions.items():
+        if ours and (others := theirs - ours):
+            cause = f"a {process} runs {few(sorted(others))}, and the speakers {few(sorted(ours))}"
+            yield finding("MixedVersions", process, cause, remedy)
 
 
 def _relay_off(snapshot: Snapshot) -> Iterator[Finding]:

@@ -87,7 +87,7 @@ class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     `before_install` stands for --pre, and `obstacles` are its unmet requirements. `cpu_limits` are the speakers', by node.
     `endpoint_nodes` has up to two nodes with ready endpoints for each Service. `connections` is null without --connect.
-    `unchecked` says for each check that lacks its data why.
+    `ingress_classes` are the IngressClasses and GatewayClasses, by kind and name. `unchecked` says for each check that lacks its data why.
     """
 
     before_install: bool = False
@@ -98,5 +98,6 @@ class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     cpu_limits: dict[str, str] = {}
     endpoint_nodes: dict[str, tuple[str, ...]] = {}
     flapping: tuple[Flapping, ...] = ()
+    ingress_classes: tuple[str, ...] = ()
     connections: tuple[Connection, ...] | None = None
     unchecked: dict[str, str] = {}

@@ -5,16 +5,17 @@ Annotations, arguments and variables stay out, because they can hold secrets.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 import msgspec
 
 from cluster.annotations import POOL_ANNOTATIONS, SPREAD, bad_flags, first_annotation
 from cluster.nearmisses import near_misses
-from cluster.objects import Object, Service, ServiceSpec
+from cluster.objects import Endpoint, EndpointSlice, Object, Service, ServiceSpec
 from speaker.ring.compatibility import speaker_of
 from vipring.health.snapshot import (
     DaemonSetFacts,
+    EndpointFacts,
     NodeFacts,
     PodFacts,
     PortFacts,
@@ -36,6 +37,21 @@ class DatedService(Service, frozen=True):
 
     metadata: DatedMeta = DatedMeta()
     spec: RangedSpec = RangedSpec()
+
+
+class _Target(Object, frozen=True):
+    namespace: str = ""
+    name: str = ""
+
+
+class _PodEndpoint(Endpoint, frozen=True):
+    target_ref: _Target | None = None
+
+
+class PodSlice(EndpointSlice, frozen=True):
+    """An EndpointSlice with the Pod of each endpoint."""
+
+    endpoints: list[_PodEndpoint] | None = None  # type: ignore[assignment]  # it is frozen
 
 
 class DaemonSetStatus(Object, frozen=True):
@@ -63,8 +79,9 @@ class DaemonSet(Object, frozen=True):
 
 
 def pod_facts(pod: RunningPod, *, speaker: bool) -> PodFacts:
-    """A Pod of a speaker, or else of a controller."""
-    container = speaker_of(pod) or next(iter(pod.spec.containers), None)
+    """A Pod of a speaker, or else of a controller or reporter."""
+    ours = next((each for each in pod.spec.containers if each.role), None)
+    container = ours or speaker_of(pod) or next(iter(pod.spec.containers), None)
     status = pod.status_of(container.name if container is not None else "")
     state, before = status.state or ContainerState(), status.last_state or ContainerState()
     why = (state.waiting or state.terminated or {}).get("reason") or "not running"
@@ -129,6 +146,25 @@ def service_facts(service: DatedService) -> ServiceFacts:
         pool=first_annotation(service, POOL_ANNOTATIONS)[1],
         has_hostname=any(not each.ip for each in service.status.load_balancer.ingress),
         external_ips=tuple(service.spec.external_ips or ()),
+    )
+
+
+def endpoint_facts(
+    slices: Iterable[PodSlice], services: Collection[str], nodes: Collection[str]
+) -> tuple[EndpointFacts, ...]:
+    """Of these Services, the ones that have ready endpoints on these nodes."""
+    ready: dict[str, set[tuple[str, str]]] = {}
+    for one in slices:
+        if (key := one.service_key) is not None and key in services:
+            ready.setdefault(key, set()).update(
+                (each.node_name or "", f"{ref.namespace}/{ref.name}" if (ref := each.target_ref) else "")
+                for each in one.endpoints or ()
+                if each.conditions.ready is not False
+            )
+    return tuple(
+        EndpointFacts(service=key, suspect=suspect, others=len(found) - len(suspect))
+        for key, found in sorted(ready.items())
+        if (suspect := tuple(sorted(each for each in found if each[0] in nodes)))
     )
 
 

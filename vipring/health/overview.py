@@ -13,6 +13,7 @@ from vipring.health.addresses import address_rows
 from vipring.health.catalog import CATALOG, NO_RELAY, NO_SECOND_CHOICE, Finding
 from vipring.health.controllers import controller_conditions
 from vipring.health.findings import findings
+from vipring.health.reporters import marked_pods, reporter_conditions
 from vipring.health.snapshot import Snapshot
 from vipring.health.speakers import conditions
 from vipring.health.words import counted
@@ -52,6 +53,27 @@ class ControllerRow(msgspec.Struct, frozen=True, kw_only=True):
     state: str
     reason: str = ""
     version: str = ""
+
+
+class ReporterRow(msgspec.Struct, frozen=True, kw_only=True):
+    """One replica of the reporter. `state` is ready, blocked, notReady, starting, silent, down or absent; `reason` says why.
+
+    `obstacles` are the codes of `reporter.status.Obstacle` that block it, for all nodes or for some.
+    """
+
+    pod: str
+    node: str
+    state: str
+    reason: str = ""
+    version: str = ""
+    obstacles: tuple[str, ...] = ()
+
+
+class MarkedRow(msgspec.Struct, frozen=True, kw_only=True):
+    """A Pod (namespace/name) that the reporter has marked as not ready."""
+
+    pod: str
+    node: str
 
 
 class PoolRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -98,6 +120,8 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     pools: tuple[PoolRow, ...] = ()
     peers: tuple[PeerRow, ...] = ()
     addresses: tuple[AddressRow, ...] = ()
+    reporters: tuple[ReporterRow, ...] = ()
+    marked: tuple[MarkedRow, ...] = ()
 
 
 def overview(snapshot: Snapshot) -> Overview:
@@ -120,6 +144,8 @@ def overview(snapshot: Snapshot) -> Overview:
         ),
         peers=tuple(_peers(snapshot)),
         addresses=addresses,
+        reporters=tuple(_reporters(snapshot)),
+        marked=tuple(MarkedRow(pod=pod, node=node) for pod, node in marked_pods(snapshot).items()),
     )
 
 
@@ -219,6 +245,20 @@ def _controllers(snapshot: Snapshot) -> Iterator[ControllerRow]:
         version = each.status.version if each.status is not None else ""
         yield ControllerRow(
             pod=each.pod.name, node=each.pod.node, state=state, reason=reason, version=version
+        )
+
+
+def _reporters(snapshot: Snapshot) -> Iterator[ReporterRow]:
+    known = reporter_conditions(snapshot)
+    for each in snapshot.reporters:
+        state, reason = known[each.pod.name]
+        yield ReporterRow(
+            pod=each.pod.name,
+            node=each.pod.node,
+            state=state,
+            reason=reason,
+            version=each.status.version if each.status is not None else "",
+            obstacles=tuple(one.code for one in each.status.obstacles) if each.status is not None else (),
         )
 
 

@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 
 from controller.status import ControllerStatus
+from reporter.status import ReporterStatus
 from speaker.status import SpeakerStatus
 from vipring.health.inspection import Inspection
 from vipring.manifests import NAMESPACE
@@ -23,7 +24,7 @@ RECENT_S: Final = 0.5
 
 
 class PodFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What Kubernetes says of a speaker's or controller's Pod.
+    """What Kubernetes says of a speaker's, controller's or reporter's Pod.
 
     `changed` is when it was created, or last became ready or unready; `deleted` is the end of its grace period.
     `waiting` is why its container does not run, such
@@ -76,6 +77,15 @@ class Controller(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     refused: bool = False
 
 
+class Reporter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """One replica of the reporter. The fields are those of a `Controller`."""
+
+    pod: PodFacts = PodFacts()
+    status: ReporterStatus | None = None
+    silence: str = ""
+    refused: bool = False
+
+
 class NodeFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A Node. `ready` is True, False or Unknown; `cordoned` is its spec.unschedulable."""
 
@@ -118,6 +128,17 @@ class ServiceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     external_ips: tuple[str, ...] = ()
 
 
+class EndpointFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The ready endpoints of a Service that has some on nodes whose speakers are down.
+
+    `suspect` has the node and the Pod (namespace/name, or empty) of each of those. `others` counts the rest.
+    """
+
+    service: str = ""
+    suspect: tuple[tuple[str, str], ...] = ()
+    others: int = 0
+
+
 class ResourceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A resource or ConfigMap that has near misses or unknown pools, or is in a namespace that no speaker reads."""
 
@@ -141,7 +162,7 @@ class DaemonSetFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The speakers' and controllers' statuses, and the Kubernetes objects.
+    """The statuses of speakers, controllers and reporters, and the Kubernetes objects.
 
     `taken` is by the clock of the user's machine. `source` is the API server, or with `by_url` the one speaker that was
     asked; Kubernetes' objects and the controllers are then unknown. `failure` says why the source could not be asked.
@@ -158,9 +179,12 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     table: SpeakerStatus | None = None
     table_answered: str = ""
     controllers: tuple[Controller, ...] = ()
+    reporters: tuple[Reporter, ...] = ()
     nodes: tuple[NodeFacts, ...] = ()
     services: tuple[ServiceFacts, ...] = ()
     services_listed: str = ""
+    endpoints: tuple[EndpointFacts, ...] = ()
+    endpoints_listed: str = ""
     daemon_sets: tuple[DaemonSetFacts, ...] = ()
     resources: tuple[ResourceFacts, ...] = ()
     config_namespace: str = ""

@@ -67,6 +67,12 @@ def lost_nodes(snapshot: Snapshot) -> set[str]:
     return {each.name for each in snapshot.nodes if each.ready == "Unknown"}
 
 
+def down_nodes(snapshot: Snapshot) -> set[str]:
+    """The nodes whose speakers are down, or of which Kubernetes hears nothing."""
+    down = {node for node, each in conditions(snapshot).items() if each.state == "down"}
+    return down | lost_nodes(snapshot)
+
+
 def is_ending(snapshot: Snapshot, pod: PodFacts) -> bool:
     """Whether a Pod is terminating, and not stuck in that."""
     return pod.terminating and snapshot.age_s(pod.deleted or pod.changed) < WAITING_S
@@ -85,6 +91,17 @@ def stands_still(pod: PodFacts) -> str:
     if pod.terminating:
         return "it is stuck in Terminating"
     return pod.waiting or ("" if pod.phase == "Running" else pod.phase or "Pending")
+
+
+def unanswered(snapshot: Snapshot, pod: PodFacts, silence: str, *, down: bool) -> Condition:
+    """The condition of a controller or reporter that gave no status. `down`: its node is."""
+    if down:
+        return Condition("down", f"its node {pod.node} is down")
+    if is_starting(snapshot, pod) or not (silence or stands_still(pod)):
+        return Condition("starting", "its Pod is ending" if pod.terminating else "its Pod is starting")
+    if why := stands_still(pod):
+        return Condition("absent", why)
+    return Condition("silent" if pod.ready else "notReady", silence)
 
 
 def has_just_started(status: SpeakerStatus, within_s: float = WAITING_S) -> bool:
@@ -330,6 +347,19 @@ def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
             "meet the requirements in docs/relay.md, or set --relay=off",
             severity="warning" if any(relays[node].mode == "on" for node in nodes) else None,
         )
+
+
+def without_second_choice(snapshot: Snapshot) -> list[str]:
+    """The nodes whose speakers say that no relay avoids a dead node's Pods there."""
+    return [
+        node
+        for node, each in snapshot.heard().items()
+        if (relay := each.relay) is not None
+        and (
+            relay.state in {"off", "unavailable"}
+            or ((part := relay.parts.get(RelayPart.SECOND_CHOICE)) is not None and not part.on)
+        )
+    ]
 
 
 def check_second_choice(snapshot: Snapshot) -> Iterator[Finding]:

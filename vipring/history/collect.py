@@ -1,4 +1,4 @@
-"""Fetches the speakers' journals through the API server, and later only what is new. A shell."""
+"""Fetches the speakers' journals through the API server, and later only what is new; also the reporter's reports. A shell."""
 
 from __future__ import annotations
 
@@ -6,8 +6,13 @@ import time
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
+import anyio
+from msgspec.structs import replace
+
+from reporter.status import ReporterStatus
 from speaker.journal.entries import OFF, JournalPage
-from vipring.history.journals import Journals, Problem, Run, extended, first_run, wanted
+from vipring.history.journals import Journals, Problem, Replica, Run, extended, first_run, wanted
+from vipring.history.reports import answered
 from vipring.kube.client import Where, proxied
 from vipring.kube.fanout import AT_ONCE, WAIT_S, Fanout, Silence, side_by_side
 from vipring.kube.pods import RunningPod
@@ -40,16 +45,55 @@ class Collector:
         self._wait_s = wait_s
         self._runs: dict[str, list[Run]] = {}
         self._problems: dict[str, Problem] = {}
+        self._replicas: dict[str, Replica] = {}
         self._polls = 0
 
     def journals(self) -> Journals:
         """Everything so far."""
         runs = tuple(run for node in sorted(self._runs) for run in self._runs[node])
-        return Journals(now=time.monotonic(), wall=time.time(), runs=runs, problems=dict(self._problems))
+        return Journals(
+            now=time.monotonic(),
+            wall=time.time(),
+            runs=runs,
+            problems=dict(self._problems),
+            reporters=tuple(self._replicas.values()),
+        )
 
-    async def poll(self, client: ApiClient, pods: Iterable[RunningPod]) -> None:
-        """Ask each of these speakers for what is new. One that fails becomes a problem, and raises nothing."""
+    async def poll(
+        self, client: ApiClient, pods: Iterable[RunningPod], reporters: Iterable[RunningPod] = ()
+    ) -> None:
+        """Ask each of these speakers and reporters for what is new. One that fails becomes a problem, and raises nothing."""
         self._polls += 1
+        listed = {pod.metadata.name: pod for pod in reporters if pod.status.phase == "Running"}
+        for name in self._replicas.keys() - listed.keys():
+            self._keep(replace(self._replicas[name], problem="its Pod no longer runs"))
+            if not self._replicas[name].reports:
+                del self._replicas[name]
+        async with anyio.create_task_group() as tasks:
+            for pod in listed.values():
+                tasks.start_soon(self._read_reports, Fanout(client), pod)
+            await self._poll_speakers(client, pods)
+
+    async def _read_reports(self, fanout: Fanout, pod: RunningPod) -> None:
+        name = pod.metadata.name
+        before = self._replicas.get(name) or Replica(pod=name, node=pod.spec.node_name)
+        sent, wait_s = time.monotonic(), self._patience_s(was_silent=bool(before.problem))
+        status = await fanout.get(proxied(self._where, name, pod.http_port), ReporterStatus, wait_s)
+        if isinstance(status, Silence):
+            self._keep(replace(before, problem=f"it does not answer: {status.why}"))
+        else:
+            self._keep(answered(before, status, sent, time.monotonic()))
+
+    def _keep(self, replica: Replica) -> None:
+        before, self._replicas[replica.pod] = self._replicas.get(replica.pod), replica
+        self.revision += (before and (before.reports, before.problem)) != (replica.reports, replica.problem)
+
+    def _patience_s(self, *, was_silent: bool) -> float:
+        return (
+            min(self._wait_s, SILENT_WAIT_S) if was_silent and self._polls % PATIENT_EVERY else self._wait_s
+        )
+
+    async def _poll_speakers(self, client: ApiClient, pods: Iterable[RunningPod]) -> None:
         by_node = pods_by_node(pods)
         for node in (self._runs.keys() | self._problems.keys()) - by_node.keys():
             self._report(node, Problem("notRunning", "it has no speaker Pod any more"))
@@ -83,8 +127,7 @@ class Collector:
             self._report(node, Problem("notRunning", f"its speaker Pod is {pod.status.phase or 'new'}"))
             return
         path = proxied(self._where, pod.metadata.name, pod.http_port, JOURNAL)
-        hurried = node in self._problems and self._polls % PATIENT_EVERY
-        wait_s = min(self._wait_s, SILENT_WAIT_S) if hurried else self._wait_s
+        wait_s = self._patience_s(was_silent=node in self._problems)
         for _ in range(MAX_PAGES):
             run = self._runs[node][-1] if node in self._runs else None
             sent = time.monotonic()

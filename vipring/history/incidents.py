@@ -9,9 +9,11 @@ from typing import Final, NamedTuple, TypeVar
 
 from rich.console import Console
 
+from reporter.status import Ending
 from speaker.journal.causes import Cause, in_words
 from vipring.history.merge import GROUP_S
-from vipring.history.model import Gap, MemberEvent, Move, SessionEvent, Timeline, Wait
+from vipring.history.model import Gap, MemberEvent, Move, Report, SessionEvent, Timeline, Wait
+from vipring.history.reports import UNKNOWN, spared_in_words
 from vipring.tables import conclude, footnote, say, some
 
 Event = TypeVar("Event", MemberEvent, SessionEvent)
@@ -63,11 +65,18 @@ _REASONS: Final = {
     "linkNotProven": "no host answered on the segment of {owner}",
     "linkDown": "the link of {owner} was down",
 }
+_ENDINGS: Final[dict[str, str]] = {
+    Ending.RETURNED: "the node answered again",
+    Ending.REBOOTED: "the node had rebooted, so its kubelet decides",
+    Ending.CONFIRMED: "Kubernetes agreed",
+    Ending.OVERRULED: "the other replica overruled it",
+    UNKNOWN: "the reporter's record ends",
+}
 _STYLES: Final = {"outage": "red", "gap": "yellow", "member": "dim"}
 
 
 class Incident(NamedTuple):
-    """One line. `kind` is move, outage (a move with time without an owner), member, session or gap.
+    """One line. `kind` is move, outage (a move with time without an owner), member, report, session or gap.
 
     `waits` has a line for each step that made a move slow.
     """
@@ -81,7 +90,7 @@ class Incident(NamedTuple):
 
 
 def incidents(timeline: Timeline) -> list[Incident]:
-    """The moves by group, the events of members and sessions, and the periods that nobody witnessed, in order."""
+    """The moves by group, the events of members and sessions, the reports, and the periods that nobody witnessed, in order."""
     groups: dict[int, list[Move]] = {}
     for move in timeline.moves:
         groups.setdefault(move.group, []).append(move)
@@ -92,6 +101,7 @@ def incidents(timeline: Timeline) -> list[Incident]:
         *map(_of_members, _alike(members, lambda each: (each.event,))),
         *map(_of_sessions, _alike(timeline.sessions, lambda each: (each.peer, each.event, each.detail))),
         *map(_of_moves, groups.values()),
+        *map(_of_report, timeline.reports),
         *_two_owners(timeline),
     ]
     return sorted(found, key=lambda each: each.at)
@@ -122,6 +132,25 @@ def _of_sessions(events: Sequence[SessionEvent]) -> Incident:
     why = f": {first.detail}" if first.detail else ""
     text = f"{_nodes(each.node for each in events)}: BGP session with {first.peer} {first.event}{why}"
     return Incident(first.at, "session", text)
+
+
+def _of_report(report: Report) -> Incident:
+    pods = f"{report.marked or 'no'} {'Pods' if report.marked > 1 else 'Pod'}"
+    end = "the report still holds"
+    if report.ending is not None:
+        end = _ENDINGS.get(report.ending, report.ending)
+        if report.ending == Ending.RETURNED and report.marked:
+            end += ", so the marks were removed"
+        if report.ended_at is not None:
+            end = f"after {_seconds(report.ended_at - report.at)} {end}"
+    # The ring's verdict always comes first, though two clocks may say otherwise.
+    at = max(report.at, report.declared_dead_at or report.at)
+    steps = ("declared dead", report.declared_dead_at), ("reported", at), ("first mark", report.marked_at)
+    (first, began), *later = ((name, moment) for name, moment in steps if moment is not None)
+    phases = [first, *(f"{name} +{_seconds(max(moment, at) - began)}" for name, moment in later)]
+    spared = f"spared: {spared_in_words(report.spared)}" if report.spared else ""
+    detail = "; ".join(filter(None, (", ".join(phases) if later else "", spared)))
+    return Incident(at, "report", f"{report.node}: the reporter marked {pods} as not ready; {end}", detail)
 
 
 def _of_gap(gap: Gap) -> Incident:
@@ -233,6 +262,9 @@ def _notes(timeline: Timeline) -> Iterator[str]:
             problems.setdefault(each.problem.partition(":")[0], []).append(each.node)
     for problem, nodes in problems.items():
         yield f"the history of {_nodes(nodes)} comes from the other speakers: {problem}"
+    if timeline.reporters and all(each.problem for each in timeline.reporters):
+        first = timeline.reporters[0]
+        yield f"reports may be missing, since no reporter can be read; on {first.node} {first.problem}"
     wrong = [
         f"{each.node} by {each.clock_offset_s:+.1f} s"
         for each in timeline.speakers

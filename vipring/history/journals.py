@@ -10,6 +10,7 @@ from typing import Final, Generic, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from reporter.status import ReportStatus
 from speaker.journal.entries import AddressEntry, JournalPage, NodeEntry, Part
 
 T = TypeVar("T")
@@ -67,8 +68,23 @@ class Problem(msgspec.Struct, frozen=True):
     text: str
 
 
+class Replica(msgspec.Struct, frozen=True, kw_only=True):
+    """The reports of one reporter Pod. Its clock showed `now` (RFC 3339) between `sent` and `received`.
+
+    `problem` says why they are missing or outdated.
+    """
+
+    pod: str
+    node: str
+    now: str = ""
+    sent: float = 0.0
+    received: float = 0.0
+    reports: tuple[ReportStatus, ...] = ()
+    problem: str = ""
+
+
 class Journals(msgspec.Struct, frozen=True, kw_only=True):
-    """What the speakers have told. `now` and `wall` (seconds since 1970) are the same moment.
+    """What the speakers and reporters have told. `now` and `wall` (seconds since 1970) are the same moment.
 
     `runs` are ordered by node and start. `problems` is by node.
     """
@@ -77,6 +93,7 @@ class Journals(msgspec.Struct, frozen=True, kw_only=True):
     wall: float = 0.0
     runs: tuple[Run, ...] = ()
     problems: dict[str, Problem] = {}
+    reporters: tuple[Replica, ...] = ()
 
 
 def first_run(page: JournalPage, sent: float, received: float) -> Run:

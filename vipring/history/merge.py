@@ -1,4 +1,4 @@
-"""Merges the speakers' journals into one timeline. Pure."""
+"""Merges the speakers' journals and the reporter's reports into one timeline. Pure."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from vipring.history.journals import Journals
 from vipring.history.members import departures, member_events, session_events
 from vipring.history.model import AddressHistory, Move, Timeline
 from vipring.history.moves import History
+from vipring.history.reports import reporter_witnesses, reports
 from vipring.history.sources import Span, gaps, sources_of, witnesses
 from vipring.history.tenures import evidence, tenures
 from vipring.history.waits import Waits
@@ -42,10 +43,12 @@ def merge(journals: Journals, since: float) -> Timeline:
         moves += (replace(move, waits=waits.of(move)) for move in recent)
         if (periods := history.periods(period)) or recent:
             addresses.append(AddressHistory(address, history.services, periods))
+    grouped, speakers = _grouped(sorted(moves, key=lambda move: move.at)), witnesses(journals, sources)
+    reporters = reporter_witnesses(journals, speakers)
     return Timeline(
         since=round(period.start, 3),
         until=round(period.end, 3),
-        moves=_grouped(sorted(moves, key=lambda move: move.at)),
+        moves=grouped,
         addresses=tuple(addresses),
         members=tuple(replace(each, at=round(each.at, 3)) for each in members if each.at >= period.start),
         sessions=tuple(
@@ -56,7 +59,13 @@ def merge(journals: Journals, since: float) -> Timeline:
             for gap in missing
             if gap.end > period.start
         ),
-        speakers=witnesses(journals, sources),
+        speakers=speakers,
+        reports=tuple(
+            each
+            for each in reports(journals, reporters, members, grouped)
+            if (each.ended_at or inf) >= period.start
+        ),
+        reporters=reporters,
     )
 
 

@@ -83,6 +83,26 @@ class SessionEvent(msgspec.Struct, frozen=True, kw_only=True):
     detail: str = ""
 
 
+class Report(msgspec.Struct, frozen=True, kw_only=True):
+    """The reporter found `node` dead `at`. `reporters` are the Pods that tell of it.
+
+    `marked` Pods got a mark, the first at `marked_at`. `spared` counts the node's other ready endpoints by
+    `reporter.status.Spared`. `ending` is a `reporter.status.Ending`, unknown if no replica tells, or None while the
+    report holds. `declared_dead_at` is the ring's verdict, and `group` that of the moves which it caused.
+    """
+
+    at: float
+    node: str
+    marked: int = 0
+    marked_at: float | None = None
+    spared: dict[str, int] = {}
+    ending: str | None = None
+    ended_at: float | None = None
+    declared_dead_at: float | None = None
+    group: int | None = None
+    reporters: tuple[str, ...] = ()
+
+
 class Gap(msgspec.Struct, frozen=True, kw_only=True):
     """A period for which the journal of `node` is missing. None stands for all nodes: nobody witnessed the period.
 
@@ -96,7 +116,7 @@ class Gap(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Witness(msgspec.Struct, frozen=True, kw_only=True):
-    """One speaker as a source. `problem` says why its journal is missing or outdated.
+    """One speaker or reporter as a source. `problem` says why its journal is missing or outdated.
 
     `clock_offset_s` is its wall clock minus that of the machine that asked. A wrong clock does not harm the timeline.
     `uncertainty_s` follows from the shortest round trip: the speaker's times may be off by that much.
@@ -120,3 +140,5 @@ class Timeline(msgspec.Struct, frozen=True, kw_only=True):
     sessions: tuple[SessionEvent, ...] = ()
     unwitnessed: tuple[Gap, ...] = ()
     speakers: tuple[Witness, ...] = ()
+    reports: tuple[Report, ...] = ()
+    reporters: tuple[Witness, ...] = ()

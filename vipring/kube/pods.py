@@ -1,4 +1,4 @@
-"""The Pods of speakers and controller under the labels of manifests and charts, with what the kubelet says of them."""
+"""The Pods of speakers, controller and reporter under the labels of manifests and charts, with what the kubelet says of them."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 SPEAKER_LABELS: Final = "app=metallb,component=speaker"
 CONTROLLER_LABELS: Final = "app=metallb,component=controller"
+REPORTER_LABELS: Final = "app=metallb,component=reporter"
 """Those of the manifests. vipring's chart and `vipring migrate` add them to a chart's own."""
 _COMPONENT: Final = "app.kubernetes.io/component"
 _RELEASE: Final = ("app.kubernetes.io/name", "app.kubernetes.io/instance")
@@ -110,7 +111,7 @@ class RunningPod(Pod, frozen=True):
 
     @property
     def http_port(self) -> int | None:
-        """The --port of vipring's speaker or controller, where it has one."""
+        """The --port of vipring's process, where it has one."""
         ports = (each.flags.get("port") or "" for each in self.spec.containers if each.role)
         return next((int(port) for port in ports if re.fullmatch("[0-9]{1,5}", port)), None)
 
@@ -175,6 +176,11 @@ async def controllers(client: ApiClient, namespace: str, beside: Iterable[Runnin
     for release in sorted({pod.release for pod in beside if pod.release}):
         found += await _listed(client, namespace, f"{release},{_COMPONENT}=controller")
     return _each_once(found)
+
+
+async def reporters(client: ApiClient, namespace: str) -> list[RunningPod]:
+    """The reporter's pods. There are none unless it is turned on. Raises ClusterError."""
+    return await _listed(client, namespace, REPORTER_LABELS)
 
 
 async def _listed(client: ApiClient, namespace: str, labels: str) -> list[RunningPod]:

@@ -68,6 +68,22 @@ def show(
         "standby",
     )
     section(
+        "reporter",
+        "REPORTER NODE STATE",
+        known.reporters,
+        lambda each: (each.pod, each.node, _because(each.state, each.reason)),
+        lambda each: each.state,
+        "ready",
+    )
+    section(
+        "marked Pod",
+        "MARKED-POD NODE",
+        known.marked,
+        lambda each: (each.pod, each.node),
+        lambda each: f"on {each.node}",
+        "",
+    )
+    section(
         "pool",
         "POOL USED SIZE SERVICES",
         known.pools,

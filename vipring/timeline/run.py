@@ -19,7 +19,7 @@ from vipring.history.model import Timeline
 from vipring.kube import bundlefile
 from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate, locate_beside, meanings, service_namespaces
-from vipring.kube.pods import speakers
+from vipring.kube.pods import reporters, speakers
 from vipring.terminal import all_or_nothing, console, fail, print_json
 from vipring.timeline.select import Window, as_address, of_addresses, select, until
 
@@ -86,7 +86,7 @@ def _collect(where: Where) -> Journals:
     async def poll(client: ApiClient) -> None:
         if not (pods := await speakers(client, where.namespace)):
             raise SourceError(f"no speaker in namespace {where.namespace}: without -n, all are searched")
-        await collector.poll(client, pods)
+        await collector.poll(client, pods, await reporters(client, where.namespace))
 
     where.run(poll)
     return collector.journals()

@@ -48,6 +48,11 @@ def until(timeline: Timeline, end: float) -> Timeline:
         addresses=tuple(each for each in addresses if each.periods or each.address in moved),
         members=tuple(each for each in timeline.members if each.at <= end),
         sessions=tuple(each for each in timeline.sessions if each.at <= end),
+        reports=tuple(
+            replace(each, ending=None, ended_at=None) if (each.ended_at or end) > end else each
+            for each in timeline.reports
+            if each.at <= end
+        ),
         unwitnessed=tuple(
             replace(gap, end=min(gap.end, end)) for gap in timeline.unwitnessed if gap.start < end
         ),
@@ -60,6 +65,7 @@ def select(timeline: Timeline, name: str, keys: Sequence[str] = ()) -> Timeline 
     `keys` are the Services that the name may stand for, the likeliest first. Without them it is NAME in default, or NAMESPACE/NAME.
     """
     nodes = {each.node for each in timeline.speakers} | {each.node for each in timeline.members}
+    nodes |= {each.node for each in timeline.reports}
     if name in nodes or any(name in (move.previous, move.owner) for move in timeline.moves):
         return _of_node(timeline, name)
     known = {key for each in timeline.addresses for key in each.services}
@@ -75,7 +81,7 @@ def as_address(text: str) -> str | None:
 
 
 def of_addresses(timeline: Timeline, addresses: Collection[str]) -> Timeline:
-    """The moves of these addresses, and the events of their owners.
+    """The moves of these addresses, and the events of their owners. All reports stay, since any node may have their Pods.
 
     Without a layer 2 owner they may be advertised by BGP, where every node and session matters.
     """
@@ -96,7 +102,8 @@ def _of_node(timeline: Timeline, node: str) -> Timeline:
         for each in timeline.addresses
         if each.address in moved or any(node in (period.owners or ()) for period in each.periods)
     )
-    return _events_of(replace(timeline, moves=moves, addresses=addresses), {node})
+    reports = tuple(each for each in timeline.reports if each.node == node)
+    return _events_of(replace(timeline, moves=moves, addresses=addresses, reports=reports), {node})
 
 
 def _events_of(timeline: Timeline, nodes: Collection[str]) -> Timeline:

@@ -86,7 +86,7 @@ class Pollers:
 
     async def _timelines(self, cluster: Collector) -> None:
         while True:
-            await self._journals.poll(cluster.client, cluster.pods)
+            await self._journals.poll(cluster.client, cluster.pods, cluster.reporters)
             began = time.process_time()
             timeline, last = merge(self._journals.journals(), time.time() - HISTORY_S), self._board.inspector
             known = history(timeline, existing(last.snapshot) if last is not None else None)

@@ -1,4 +1,4 @@
-// The ring as a picture, and its speakers and the controllers as a table.
+// The ring as a picture, and its speakers, controllers and reporters as tables.
 
 import { h } from "./dom.js";
 import { byName, few, words } from "./format.js";
@@ -14,6 +14,7 @@ const TONES = {
   metallb: "info",
   notReady: "warning",
   silent: "warning",
+  blocked: "warning",
   down: "bad",
   absent: "bad",
 };
@@ -48,16 +49,17 @@ export function ring(overview) {
         ],
       ],
     }),
-    overview.controllers.length > 0 &&
-      table("controllers", overview.controllers, {
-        size: 4,
-        key: (controller) => controller.pod,
-        columns: [
-          ["Controller on", (controller) => word(controller.node || controller.pod)],
-          ["State", condition],
-        ],
-      }),
+    replicas("controllers", "Controller on", overview.controllers),
+    replicas("reporters", "Reporter on", overview.reporters),
   ];
+}
+
+function replicas(name, heading, rows) {
+  const columns = [
+    [heading, (row) => word(row.node || row.pod)],
+    ["State", condition],
+  ];
+  return rows.length > 0 && table(name, rows, { size: 4, key: (row) => row.pod, columns });
 }
 
 function picture(speakers) {

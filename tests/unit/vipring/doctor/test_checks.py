@@ -153,7 +153,11 @@ def test_strict_arp_in_flags(flags, expected):
 
 def test_strict_arp_passes_unread_only_where_the_relay_proves_another_mode():
     assert ids() == []
-    assert ids(with_status(CLUSTER, "n2", relay=RelayStatus("off", "off"))) == ["RelayOff", "NotChecked"]
+    assert ids(with_status(CLUSTER, "n2", relay=RelayStatus("off", "off"))) == [
+        "RelayOff",
+        "ReporterOff",
+        "NotChecked",
+    ]
 
 
 def test_the_rarer_version_is_named():

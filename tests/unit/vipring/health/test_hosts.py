@@ -103,7 +103,7 @@ def test_an_active_relay_says_nothing_about_strict_arp_in_ipvs_mode():
     relay = RelayStatus("auto", "active", parts={"secondChoice": RelayPartStatus(False, "why", Reason.IPVS)})
     known = says(HEALTHY, *CLUSTER.nodes, relay=relay, responder=responder(kernel_answers=None))
     found = findings(replace(known, inspection=Inspection()))
-    assert [each.id for each in found] == ["SecondChoiceOff", "NotChecked"]
+    assert [each.id for each in found] == ["SecondChoiceOff", "ReporterOff", "NotChecked"]
 
 
 def test_an_earlier_speaker_in_ipvs_mode_has_no_relay():

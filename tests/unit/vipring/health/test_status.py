@@ -14,7 +14,7 @@ import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
-from speaker.status import BRIEF, TABLE, ApiStatus
+from speaker.status import BRIEF, TABLE, ApiStatus, RelayStatus
 from tests.clusterapi import served
 from tests.clusters import Cluster
 from vipring.cli import app
@@ -190,6 +190,63 @@ def test_watch_prints_a_line_for_each_change_until_ctrl_c(tmp_path) -> None:
             finally:
                 process.send_signal(signal.SIGINT)
             assert (process.stderr.read(), process.wait()) == (b"", 0)
+
+
+def test_a_healthy_cluster_shows_its_reporters_and_lists_no_endpoints(tmp_path) -> None:
+    with served(cluster(reporters=["n1", "n2"]), tmp_path) as api:
+        result = run(api, "status", "--json")
+    seen = json.loads(result.stdout)
+    assert (result.exit_code, seen["findings"], api.asked["endpointslices"]) == (0, [], 0)
+    assert [(each["pod"], each["state"]) for each in seen["reporters"]] == [
+        ("reporter-n1", "ready"),
+        ("reporter-n2", "ready"),
+    ]
+    assert (len(seen["speakers"]), len(seen["controllers"])) == (3, 1)
+
+
+def test_the_list_of_marked_pods_is_cut(tmp_path) -> None:
+    with served(cluster(3, 14, dead=["n3"], reporters=["n1", "n3"]), tmp_path) as api:
+        short, long = run(api, "status").stdout, run(api, "status", "--all").stdout
+    assert "and 4 more marked Pods (4 on n3); --all shows them" in short.splitlines()
+    rows = [[line.split() for line in text.splitlines() if len(line.split()) == 2] for text in (short, long)]
+    assert [sum(node == "n3" for _, node in each) for each in rows] == [10, 14]
+    assert "ReporterCannotWork" not in short
+
+
+def without_relay(api):
+    api.serving = ("n1", "n3")
+    api.edit = lambda status: replace(status, relay=RelayStatus("off", "off"))
+
+
+def test_the_endpoints_of_a_dead_node_are_an_error_until_kubernetes_removes_them(tmp_path) -> None:
+    async def follow(api):
+        async with collector(Where(kubeconfig=api.kubeconfig)) as opened:
+            first = known = await opened.snapshot()
+            api.serving = ("n1",)
+            with anyio.fail_after(30):
+                while known.endpoints:
+                    await anyio.sleep(0.1)
+                    known = await opened.snapshot()
+            return overview(first), overview(known)
+
+    with served(cluster(dead=["n3"]), tmp_path) as api:
+        without_relay(api)
+        before, after = anyio.run(follow, api)
+    assert before.summary.startswith("Clients of 4 Services are affected")
+    assert (before.findings[0].id, before.findings[0].node, after.verdict) == (
+        "DeadEndpoints",
+        "n3",
+        "atRisk",
+    )
+
+
+def test_endpoints_that_may_not_be_listed_are_not_checked(tmp_path) -> None:
+    with served(cluster(dead=["n3"]), tmp_path) as api:
+        without_relay(api)
+        api.refused["endpointslices"] = 403
+        found = findings(collect(Where(kubeconfig=api.kubeconfig)))
+    assert [each.id for each in found] == ["NodeDown", "RelayOff", "NotChecked"]
+    assert found[-1].object == "endpointslices"
 
 
 def test_explain_takes_an_address(tmp_path) -> None:

@@ -1,0 +1,117 @@
+"""Ready endpoints on a dead node that still get the new connections of a Service. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator
+from typing import Final
+
+from cluster.text import few
+from reporter.status import ReportStatus
+from vipring.health.addresses import routing_nodes
+from vipring.health.catalog import Finding, finding
+from vipring.health.reporters import TURN_ON, covers, current_statuses, marked_pods
+from vipring.health.snapshot import Snapshot, seconds_between
+from vipring.health.speakers import POD_START_S, conditions, lost_nodes, without_second_choice
+from vipring.health.words import grouped, named
+from vipring.history.reports import spared_in_words
+from vipring.kube.pods import REPORTER_LABELS
+
+MARKING_S: Final = 10.0
+"""How long after its report the reporter may take to change all EndpointSlices."""
+_LAST: Final = "last"
+_UNAVOIDED: Final = "unavoided"
+
+
+def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
+    """Services of which some or all new connections fail now.
+
+    With the traffic policy Local, a dead node's endpoints get no connection once the address has moved.
+    """
+    if not snapshot.endpoints or snapshot.table is None:
+        return
+    dead, marked = _dead_nodes(snapshot), _just_marked(snapshot)
+    lacking = set(without_second_choice(snapshot))
+    local = {each.key for each in snapshot.services if each.local}
+    ours: set[str] = set()
+    exposed: set[str] = set()
+    for row in snapshot.table.addresses:
+        ours.update(row.services)
+        if lacking and not lacking.isdisjoint((row.owner, *routing_nodes(row, snapshot.table))):
+            exposed.update(row.services)
+    nodes: dict[str, set[str]] = {}
+    cases = []
+    for each in snapshot.endpoints:
+        nodes[each.service] = {node for node, pod in each.suspect if node in dead and pod not in marked}
+        if nodes[each.service] and each.service in ours and each.service not in local:
+            if not each.others and all(node in dead for node, _ in each.suspect):
+                cases.append((_LAST, each.service))
+            elif each.service in exposed:
+                cases.append((_UNAVOIDED, each.service))
+    for case, keys in grouped(cases):
+        at_fault = sorted(set().union(*(nodes[key] for key in keys)))
+        cause, remedy = _texts(snapshot, case, at_fault)
+        yield finding("DeadEndpoints", named("Service", keys), cause, remedy, nodes=at_fault, services=keys)
+
+
+def _texts(snapshot: Snapshot, case: str, nodes: list[str]) -> tuple[str, str]:
+    where = f"{few(nodes)}, which {'seems' if len(nodes) == 1 else 'seem'} dead"
+    if case == _LAST:
+        return (
+            f"new connections fail, because all its ready endpoints are on {where}",
+            "start the node, or a Pod on another one; then run replicas on several nodes",
+        )
+    cause = f"some new connections fail, because it has ready endpoints on {where}, and no relay avoids them"
+    wait = "Kubernetes removes them 40 to 50 s after the death"
+    if not snapshot.reporters:
+        return cause, f"{wait}; for the next time, {TURN_ON}"
+    if spared := next((each.spared for each in _open_reports(snapshot, nodes) if each.spared), None):
+        return (
+            f"{cause}; the reporter spares {spared_in_words(spared)}",
+            f"{wait}; for the next time, see which Pods are marked in docs/website.md",
+        )
+    logs = f"kubectl logs -n {snapshot.namespace} -l {REPORTER_LABELS}"
+    return f"{cause}; the reporter has not removed them", f"{wait}; see `{logs}`"
+
+
+def _just_marked(snapshot: Snapshot) -> set[str]:
+    """The Pods whose marks may be newer than the list of endpoints."""
+    within_s = snapshot.age_s(snapshot.endpoints_listed) + MARKING_S
+    nodes = {
+        each.node
+        for status in current_statuses(snapshot)
+        for each in status.reports
+        if seconds_between(each.at, status.now) < within_s
+    }
+    return {pod for pod, node in marked_pods(snapshot).items() if node in nodes}
+
+
+def _open_reports(snapshot: Snapshot, nodes: Collection[str]) -> list[ReportStatus]:
+    reports = (each for status in current_statuses(snapshot) for each in status.reports)
+    return [each for each in reports if each.node in nodes and not each.ending]
+
+
+def _dead_nodes(snapshot: Snapshot) -> set[str]:
+    """The nodes whose speakers are down, unless something shows that only the speaker is."""
+    down = {node for node, each in conditions(snapshot).items() if each.state == "down"}
+    certain = lost_nodes(snapshot) | {each.node for each in _open_reports(snapshot, down)}
+    return {node for node in down if node in certain or not _lives(snapshot, node)}
+
+
+def _lives(snapshot: Snapshot, node: str) -> bool:
+    # A reporter that started after the death may never have heard the node, and then does not report it.
+    if any(
+        each.status and covers(each.status, node) and snapshot.age_s(each.pod.changed) > POD_START_S
+        for each in snapshot.reporters
+    ):
+        return True
+    probes = Counter(
+        each.state
+        for status in snapshot.heard().values()
+        for each in (status.relay.neighbours if status.relay else ())
+        if each.node == node and each.state != "probing"
+    )
+    if probes:
+        return 2 * probes["silent"] < probes.total()
+    # While Kubernetes calls the Node ready, only its kubelet can have found the speaker unready.
+    return any(each.node == node and each.pod and not each.pod.ready for each in snapshot.speakers)

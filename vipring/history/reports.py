@@ -1,0 +1,156 @@
+"""Keeps what the reporter's replicas have told, and merges it into one report for each death. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import UTC, datetime
+from math import inf
+from typing import Final
+
+from msgspec.structs import replace
+
+from reporter.status import ReporterStatus, ReportStatus, Spared
+from speaker.journal.causes import Cause
+from vipring.history.journals import Journals, Replica
+from vipring.history.model import MemberEvent, Move, Report, Witness
+
+UNKNOWN: Final = "unknown"
+"""The ending of a report whose replica has restarted, or no longer answers."""
+KEPT: Final = 1000
+"""Reports of one replica that a long-running reader keeps."""
+CACHED_S: Final = 1.0
+"""An answer of /status may be this old."""
+APART_S: Final = 1.0
+"""Two clocks, or two replicas, may date one event this far apart."""
+_BACK: Final = frozenset({"joined", "started"})
+_SPARED: Final[dict[str, str]] = {
+    Spared.OPTED_OUT: "opted out by a label",
+    Spared.NO_REPLICA_SET: "of no ReplicaSet",
+    Spared.VOLUME: "with a volume",
+    Spared.LAST_ENDPOINT: "as a Service's last",
+}
+
+
+def spared_in_words(spared: Mapping[str, int]) -> str:
+    """Such as `2 with a volume, 1 of no ReplicaSet`."""
+    return ", ".join(f"{count} {_SPARED.get(code, code)}" for code, count in sorted(spared.items()))
+
+
+def answered(before: Replica, status: ReporterStatus, sent: float, received: float) -> Replica:
+    """A replica with a new answer. Reports that it has forgotten are kept."""
+    first = min((_seconds(each.at) for each in status.reports), default=inf)
+    forgotten = (each for each in _closed(before) if _seconds(each.at) < first - APART_S)
+    reports = (*forgotten, *status.reports)[-KEPT:]
+    return replace(before, now=status.now, sent=sent, received=received, reports=reports, problem="")
+
+
+def _closed(replica: Replica) -> list[ReportStatus]:
+    """Its reports, of which none is known to hold after its last answer."""
+    return [
+        each if each.ending else replace(each, ending=UNKNOWN, ended_at=replica.now)
+        for each in replica.reports
+    ]
+
+
+def _seconds(text: str) -> float:
+    """An RFC 3339 time in seconds since 1970; infinite if it is none."""
+    try:
+        moment = datetime.fromisoformat(text)
+    except ValueError:
+        return inf
+    return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
+
+
+def reporter_witnesses(journals: Journals, speakers: Iterable[Witness]) -> tuple[Witness, ...]:
+    """Each replica as a source, in the order of `journals.reporters`.
+
+    A replica has its node's clock. The speaker there has measured that more often, so its result counts if it fits.
+    """
+    of_speakers = {each.node: each.clock_offset_s for each in speakers}
+    found = []
+    for each in journals.reporters:
+        witness = Witness(node=each.node, problem=each.problem)
+        if (now := _seconds(each.now)) < inf:
+            least, trip_s = now - each.received - (journals.wall - journals.now), each.received - each.sent
+            offset = of_speakers.get(each.node) or 0.0
+            if not least - 0.01 <= offset <= least + trip_s + CACHED_S:
+                offset = least + trip_s / 2
+            witness = replace(witness, clock_offset_s=round(offset, 3), uncertainty_s=round(trip_s / 2, 4))
+        found.append(witness)
+    return tuple(found)
+
+
+def reports(
+    journals: Journals, clocks: Sequence[Witness], members: Sequence[MemberEvent], moves: Sequence[Move]
+) -> list[Report]:
+    """One report for each death, in order. `clocks` are those of `reporter_witnesses`."""
+    told = [
+        _on_our_clock(each, replica.pod, clock.clock_offset_s)
+        for replica, clock in zip(journals.reporters, clocks, strict=True)
+        if clock.clock_offset_s is not None
+        for each in (_closed(replica) if replica.problem else replica.reports)
+        if _seconds(each.at) < inf
+    ]
+    deaths: list[list[Report]] = []
+    last: dict[str, list[Report]] = {}
+    for report in sorted(told, key=lambda each: each.at):
+        if not any(_overlap(each, report) for each in last.get(report.node, ())):
+            last[report.node] = []
+            deaths.append(last[report.node])
+        last[report.node].append(report)
+    return [_with_death(_merged(each), members, moves) for each in deaths]
+
+
+def _on_our_clock(report: ReportStatus, pod: str, offset_s: float) -> Report:
+    def ours(text: str) -> float | None:
+        return round(seconds - offset_s, 3) if (seconds := _seconds(text)) < inf else None
+
+    return Report(
+        at=round(_seconds(report.at) - offset_s, 3),
+        node=report.node,
+        marked=report.marked,
+        marked_at=ours(report.marked_at),
+        spared=report.spared,
+        ending=report.ending or None,
+        ended_at=ours(report.ended_at),
+        reporters=(pod,),
+    )
+
+
+def _overlap(earlier: Report, later: Report) -> bool:
+    """A replica may report a node twice in quick succession, but it never reports one death twice."""
+    slack_s = 0.0 if earlier.reporters == later.reporters else APART_S
+    return earlier.ended_at is None or later.at < earlier.ended_at + slack_s
+
+
+def _merged(alike: Sequence[Report]) -> Report:
+    """Each replica counts the marks of both. The report holds until the last replica ends it."""
+    fullest = max(alike, key=lambda each: (each.marked, sum(each.spared.values())))
+    last = max(alike, key=lambda each: (each.ending != UNKNOWN, each.ended_at or inf))
+    return replace(
+        fullest,
+        at=alike[0].at,
+        marked_at=min((each.marked_at for each in alike if each.marked_at is not None), default=None),
+        ending=last.ending,
+        ended_at=last.ended_at,
+        reporters=tuple(sorted({pod for each in alike for pod in each.reporters})),
+    )
+
+
+def _with_death(report: Report, members: Iterable[MemberEvent], moves: Iterable[Move]) -> Report:
+    """Adds the ring's verdict that led to a report, and the group of the moves that followed from it."""
+    declared: float | None = None
+    for each in members:
+        if each.node == report.node and each.event == "dead" and each.at <= report.at + APART_S:
+            declared = each.at if declared is None or each.at <= report.at else declared
+        elif each.node == report.node and each.event in _BACK and each.at <= report.at:
+            declared = None
+    if declared is None:
+        return report
+    groups = (
+        move.group
+        for move in moves
+        if (move.previous, move.cause) == (report.node, Cause.NODE_DEAD)
+        and any(each.name == "declaredDead" and abs(each.at - declared) < APART_S for each in move.phases)
+    )
+    return replace(report, declared_dead_at=round(declared, 3), group=next(groups, None))
