@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import re
-from typing import Annotated, Final
+from collections.abc import Sequence
+from typing import Annotated, Final, NamedTuple
 
 import typer
 import yaml
@@ -18,7 +19,7 @@ from vipring.install.objects import RING_KEY_NAME, adapted, containers, create_o
 from vipring.kube.client import SourceError, Where, if_allowed, if_there
 from vipring.kube.installation import locate
 from vipring.kube.objects import REVISION, Ref, Tree
-from vipring.kube.pods import RunningPod, speakers
+from vipring.kube.pods import RunningPod, reporters, speakers
 from vipring.kube.ringsecret import random_key
 from vipring.manifests import NAMESPACE, documents, path
 from vipring.terminal import Context, Kubeconfig, Namespace, examples, fail, print_json, tell
@@ -26,9 +27,21 @@ from vipring.terminal import Context, Kubeconfig, Namespace, examples, fail, pri
 EXAMPLES: Final = examples(
     "vipring manifests --image registry.example/vipring:TAG | kubectl apply -f -",
     "vipring manifests --context edge -n networking | kubectl --context edge apply -f -",
+    "vipring manifests --reporter --image registry.example/vipring:TAG | kubectl apply -f -",
     "vipring manifests --offline --no-secret > vipring.yaml    # for Git",
 )
 _FILES: Final = ("namespace.yaml", "crds.yaml", "vipring.yaml")
+_POLICIES_SINCE: Final = (1, 30)
+"""The first Kubernetes with ValidatingAdmissionPolicy v1."""
+
+
+class _Present(NamedTuple):
+    """What the cluster has already. `version` is that of Kubernetes, and None where it is not known."""
+
+    speakers: Sequence[RunningPod] = ()
+    has_secret: bool = False
+    has_reporter: bool = False
+    version: tuple[int, int] | None = None
 
 
 def manifests(
@@ -46,6 +59,13 @@ def manifests(
     no_secret: Annotated[bool, typer.Option("--no-secret", help="Leave out the ring's Secret.")] = False,
     offline: Annotated[bool, typer.Option("--offline", help="Do not look at any cluster.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print a List in JSON, not YAML.")] = False,
+    reporter: Annotated[
+        bool,
+        typer.Option(
+            "--reporter",
+            help="Add the reporter, which marks a dead node's Pods as not ready. Needs Kubernetes 1.30 or later.",
+        ),
+    ] = False,
 ) -> None:
     """Print a whole installation for kubectl: namespace, CRDs, the ring's Secret, roles, speakers and controller.
 
@@ -57,6 +77,7 @@ def manifests(
     all pools would go too.
 
     Exit 1 where the cluster cannot be read, or any namespace runs MetalLB, or a vipring that Helm or `vipring migrate` installed.
+    With --reporter, also where Kubernetes is too old for it.
     """
     if namespace is not None and not re.fullmatch("[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", namespace):
         fail(
@@ -65,16 +86,16 @@ def manifests(
         )
     if image is not None and not re.fullmatch(r"[A-Za-z0-9\[][-\w.:/@\]]*", image, re.ASCII):
         fail(f"--image: {quoted(image)} is no image; allowed: [HOST/]NAME[:TAG][@DIGEST]", 2)
-    home, has_secret = namespace or NAMESPACE, False
-    running: list[RunningPod] = []
+    home, present = namespace or NAMESPACE, _Present()
     if not offline:
-        home, running, has_secret = _look(Where(kubeconfig=kubeconfig, context=context), namespace)
-    first, *trees = adapted(_shipped(), home, image)
+        home, present = _look(Where(kubeconfig=kubeconfig, context=context), namespace)
+    _check_reporter(present, wanted=reporter)
+    first, *trees = adapted(_shipped(*_FILES, *["reporter.yaml"] * reporter), home, image)
     if image is None:
-        _check_default(next(each["image"] for tree in trees for each in containers(tree)), running)
-    if has_secret:
+        _check_default(next(each["image"] for tree in trees for each in containers(tree)), present.speakers)
+    if present.has_secret:
         tell(f"the ring keeps its key: Secret {home}/{RING_KEY_NAME} exists, and is left out")
-    elif running:
+    elif present.speakers:
         tell(
             f"speakers exist, so Secret {home}/{RING_KEY_NAME} is left out: if it is missing, see docs/install.md"
         )
@@ -86,14 +107,23 @@ def manifests(
         typer.echo(yaml.dump_all([first, *trees], Dumper=FileDumper, sort_keys=False), nl=False)
 
 
-def _shipped() -> list[Tree]:
+def _shipped(*names: str) -> list[Tree]:
     try:
-        return [tree for name in _FILES for tree in documents(path(name).read_text(encoding="utf-8"))]
+        return [tree for name in names for tree in documents(path(name).read_text(encoding="utf-8"))]
     except FileNotFoundError as error:
         fail(f"{error}: use a checkout, or what pipx installed")
 
 
-def _check_default(default: str, running: list[RunningPod]) -> None:
+def _check_reporter(present: _Present, *, wanted: bool) -> None:
+    """Ends the command where kubectl would create the reporter's rights, and fail at the policies that confine them."""
+    if wanted and present.version is not None and present.version < _POLICIES_SINCE:
+        needed, found = (".".join(map(str, each)) for each in (_POLICIES_SINCE, present.version))
+        fail(f"--reporter: its admission policies need Kubernetes {needed} or later, and this is {found}")
+    if present.has_reporter and not wanted:
+        tell("the reporter is left out, so it keeps its version: --reporter upgrades it too")
+
+
+def _check_default(default: str, running: Sequence[RunningPod]) -> None:
     """Warns of the default image, and ends the command if that would replace one from another repository."""
     for speaker in filter(None, map(speaker_of, running)):
         if not speaker.image.startswith(f"{default.rpartition(':')[0]}:"):
@@ -103,8 +133,8 @@ def _check_default(default: str, running: list[RunningPod]) -> None:
     tell(f"no node can pull {default}: import it on each node, or name another one with --image")
 
 
-def _look(where: Where, namespace: str | None) -> tuple[str, list[RunningPod], bool]:
-    """The namespace to install in, its speakers, and whether it shows the ring's Secret.
+def _look(where: Where, namespace: str | None) -> tuple[str, _Present]:
+    """The namespace to install in, and what it has.
 
     Ends the command if the output would do harm, or if the cluster cannot be read: kubectl may reach it all the same.
     """
@@ -114,25 +144,28 @@ def _look(where: Where, namespace: str | None) -> tuple[str, list[RunningPod], b
             "there is no kubeconfig, so no cluster was checked. Do not apply this over MetalLB or a Helm release; "
             "--kubeconfig checks that (k3s: /etc/rancher/k3s/k3s.yaml)"
         )
-        return namespace or NAMESPACE, [], False
+        return namespace or NAMESPACE, _Present()
     try:
         where = locate(where, namespace, assume=tell)
-        pods, has_secret = where.run(lambda client: _present(client, where.namespace))
+        present = where.run(lambda client: _present(client, where.namespace))
     except SourceError as error:
         fail(f"{error}; {blind}")
-    if refusal := next(filter(None, map(_installed_otherwise, pods)), None):
+    if refusal := next(filter(None, map(_installed_otherwise, present.speakers)), None):
         fail(where.advice(f"{refusal}; --offline prints the manifests all the same"))
-    here = [pod for pod in pods if pod.metadata.namespace == where.namespace]
-    return where.namespace, here, has_secret
+    here = [pod for pod in present.speakers if pod.metadata.namespace == where.namespace]
+    return where.namespace, present._replace(speakers=here)
 
 
-async def _present(client: ApiClient, namespace: str) -> tuple[list[RunningPod], bool]:
-    """The speakers of all namespaces if the user may list them, and whether the ring's Secret can be read."""
+async def _present(client: ApiClient, namespace: str) -> _Present:
+    """It has the speakers of all namespaces if the user may list them, and the ring's Secret if the user may read it."""
     if (pods := await if_allowed(speakers(client, ""))) is None:
         pods = await speakers(client, namespace)
         tell(f"you may not list Pods in all namespaces, so a MetalLB outside {namespace} goes unnoticed")
     secret = client.raw("GET", Ref("Secret", namespace, RING_KEY_NAME).path)
-    return pods, await if_allowed(if_there(secret)) is not None
+    has_secret = await if_allowed(if_there(secret)) is not None
+    number = re.match(r"v(\d+)\.(\d+)", str((await client.get("/version", Tree)).get("gitVersion")))
+    version = (int(number[1]), int(number[2])) if number else None
+    return _Present(pods, has_secret, bool(await reporters(client, namespace)), version)
 
 
 def _installed_otherwise(speaker: RunningPod) -> str | None:

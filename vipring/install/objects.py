@@ -19,12 +19,16 @@ def adapted(shipped: Iterable[Tree], namespace: str, image: str | None) -> list[
     """The objects of the manifests in this namespace, and with this image if one is given."""
     trees = deepcopy(list(shipped))
     for tree in trees:
-        for reference in (tree["metadata"], tree.get("roleRef", {}), *tree.get("subjects", ())):
+        for reference in filter(None, (tree["metadata"], tree.get("roleRef"), *tree.get("subjects", ()))):
             if "namespace" in reference:
                 reference["namespace"] = namespace
-            # The Namespace, and the ClusterRoles with their bindings. Two installations must not share these.
-            if reference.get("name", "").partition(":")[0] == NAMESPACE:
-                reference["name"] = namespace + reference["name"].removeprefix(NAMESPACE)
+            # The Namespace, and ClusterRoles and policies with their bindings. Two installations must not share these.
+            reference["name"] = reference["name"].replace(NAMESPACE, namespace)
+        spec = tree.get("spec", {})
+        if "policyName" in spec:
+            spec["policyName"] = spec["policyName"].replace(NAMESPACE, namespace)
+        for condition in spec.get("matchConditions", ()):
+            condition["expression"] = condition["expression"].replace(NAMESPACE, namespace)
         for container in containers(tree):
             container["image"] = image or container["image"]
     return trees

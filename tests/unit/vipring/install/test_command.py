@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 from typer.testing import CliRunner
 
 from vipring.cli import app
+from vipring.install import command
 from vipring.manifests import documents, path
 
 
@@ -60,3 +62,19 @@ def test_a_kubeconfig_that_only_kubectl_may_be_able_to_use_stops_it(tmp_path):
     done = CliRunner().invoke(app, ["manifests"], env={"KUBECONFIG": str(tmp_path / "config")})
     assert (done.exit_code, done.stdout) == (1, "")
     assert done.stderr.endswith("; --offline prints without a look at the cluster\n")
+
+
+def test_the_reporter_comes_last_with_the_image_and_the_namespace():
+    words = ("--offline", "--no-secret", "--image", "example/vipring:v1", "-n", "edge")
+    text = path("reporter.yaml").read_text().replace("metallb-system", "edge")
+    added = documents(re.sub(r"image: \S+", "image: example/vipring:v1", text))
+    assert documents(manifests(*words, "--reporter").stdout) == documents(manifests(*words).stdout) + added
+
+
+@pytest.mark.parametrize(("version", "status"), [((1, 29), 1), ((1, 30), 0), ((2, 0), 0), (None, 0)])
+def test_the_reporter_needs_kubernetes_1_30(monkeypatch, version, status):
+    monkeypatch.setattr(command, "_look", lambda *_: ("edge", command._Present(version=version)))
+    done = manifests("--reporter", "--image", "example/vipring:v1")
+    refusal = "vipring: --reporter: its admission policies need Kubernetes 1.30 or later, and this is 1.29\n"
+    assert (done.exit_code, done.stderr, bool(done.stdout)) == (status, refusal * status, not status)
+    assert manifests("--image", "example/vipring:v1").exit_code == 0

@@ -1,0 +1,201 @@
+"""How the reporter is added and removed, and where the scheduler puts it, on a real control plane without kubelets."""
+
+import json
+import re
+import shlex
+
+import pytest
+from typer.testing import CliRunner
+
+from chaos import released
+from chaos.lab.kubernetes.plane import HOUSEKEEPING, ControlPlane
+from reporter.marks import POLICY_PREFIX
+from tests.chart.helm import CHART, Helm
+from tests.chart.test_reporter import BEFORE
+from tests.contract.client import APPS, CORE, eventually
+from tests.contract.kubectl import Kubectl
+from tests.kube.conftest import MANIFESTS, NAMESPACE, ROOT
+from vipring.cli import app
+
+POLICIES = "validatingadmissionpolicies,validatingadmissionpolicybindings"
+PODS = f"{CORE}/namespaces/{NAMESPACE}/pods"
+DEPLOYMENT = f"{APPS}/namespaces/{NAMESPACE}/deployments/reporter"
+IMAGE = "registry.example/vipring:v9"
+
+
+@pytest.fixture(scope="module")
+def plane(tmp_path_factory):
+    controllers = (*HOUSEKEEPING, "deployment", "replicaset", "validatingadmissionpolicy-status-controller")
+    with ControlPlane(tmp_path_factory.mktemp("plane"), controllers=controllers, kubelets=True) as found:
+        yield found
+
+
+@pytest.fixture(scope="module")
+def installer(plane, kubectl):
+    """The kubeconfig of an administrator whose requests are in the audit log."""
+    kubectl("apply", f"--filename={MANIFESTS}/namespace.yaml")
+    kubectl("create", "serviceaccount", "installer")
+    account = f"--serviceaccount={NAMESPACE}:installer"
+    kubectl("create", "clusterrolebinding", "installer", "--clusterrole=cluster-admin", account)
+    return plane.kubeconfig_of(NAMESPACE, "installer")
+
+
+def changed(plane, since):
+    """Whether each of the installer's writes was to the reporter's `rights` or `policies`, in their order."""
+    kinds = {"rbac.authorization.k8s.io": "rights", "admissionregistration.k8s.io": "policies"}
+    return [
+        kinds[call.group]
+        for call in plane.audit.requests(since)
+        if call.account == "installer"
+        and call.verb != "get"
+        and call.group in kinds
+        and "reporter" in call.name
+    ]
+
+
+def await_confinement(plane, namespace, account):
+    """Returns once the account may create Events, and the policy refuses a foreign one."""
+    headers = {"authorization": f"Bearer {plane.token_of(namespace, account)}"}
+    body = {"metadata": {"name": "foreign"}, "involvedObject": {"kind": "Node"}}
+    with plane.client() as http:
+        path = f"{CORE}/namespaces/default/events?dryRun=All"
+        eventually("a refusal", lambda: POLICY_PREFIX in http.post(path, json=body, headers=headers).text)
+
+
+def left(kubectl):
+    names = kubectl(
+        "get", f"deployments,serviceaccounts,clusterroles,clusterrolebindings,{POLICIES}", "-o", "name"
+    )
+    return [name for name in names.split() if "reporter" in name]
+
+
+def test_with_kubectl_the_account_never_has_rights_without_the_policies(plane, api, installer):
+    kubectl = Kubectl(installer, plane.directory, NAMESPACE)
+    # Both the role and its binding are needed for a right.
+    order = ["rights", *["policies"] * 6, "rights"]
+    since = plane.audit.mark()
+    kubectl("apply", f"--filename={MANIFESTS}/reporter.yaml")
+    assert changed(plane, since) == order
+
+    def checked():
+        policies = api.get("/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies")["items"]
+        return [each["status"].get("typeChecking") for each in policies]
+
+    eventually("the check of types", lambda: None not in checked())
+    assert checked() == [{}] * 3
+
+    since = plane.audit.mark()
+    kubectl("delete", f"--filename={MANIFESTS}/reporter.yaml")
+    assert (changed(plane, since), left(kubectl)) == (order, [])
+
+
+@pytest.mark.parametrize("version", ["helm4", pytest.param("helm3", marks=pytest.mark.slow(seconds=15))])
+def test_helm_adds_it_to_an_older_release_and_removes_its_rights_first(plane, installer, version):
+    helm = Helm(version, plane.directory, installer, version)
+    kubectl = Kubectl(plane.kubeconfig, plane.directory, version)
+    before = released.sources(BEFORE) / "manifests/chart"
+    helm("install", "metallb", before, "--create-namespace", "--no-hooks", "--set=crds.enabled=false")
+    upgrade = ("upgrade", "metallb", CHART, "--no-hooks", "--reuse-values")
+    assert "ignored" not in helm(*upgrade)
+    assert left(kubectl) == []
+
+    for removal in (
+        ("rollback", "metallb", "1"),
+        (*upgrade, "--set=reporter.enabled=false"),
+        ("uninstall", "metallb"),
+    ):
+        assert "ignored" not in helm(*upgrade, "--set=reporter.enabled=true")
+        await_confinement(plane, version, "metallb-reporter")
+        since = plane.audit.mark()
+        helm(*removal, "--no-hooks")
+        assert (changed(plane, since), left(kubectl)) == (["rights"] * 2 + ["policies"] * 6, []), removal
+
+
+def test_the_command_installs_it_in_another_namespace_and_the_manual_removes_it(plane, api):
+    kubectl = Kubectl(plane.kubeconfig, plane.directory, "edge")
+
+    def printed(*words):
+        where = ["-n", "edge", f"--kubeconfig={plane.kubeconfig}"]
+        done = CliRunner().invoke(app, ["manifests", "--json", f"--image={IMAGE}", *where, *words])
+        assert done.exit_code == 0, done.output
+        return done
+
+    items = [
+        each
+        for each in json.loads(printed("--reporter").stdout)["items"]
+        if each["kind"] != "CustomResourceDefinition"
+    ]
+    kubectl("apply", "-f", "-", stdin="\n".join(map(json.dumps, items)))
+    await_confinement(plane, "edge", "reporter")
+    pods = f"{CORE}/namespaces/edge/pods"
+    eventually("a Pod", lambda: api.get(pods, labelSelector="component=reporter")["items"])
+    assert "--reporter upgrades it too" in printed().stderr
+    assert "--reporter" not in printed("--reporter").stderr
+
+    for line in re.findall(r"^kubectl (delete .*)", (ROOT / "docs/install.md").read_text(), re.MULTILINE):
+        kubectl(*shlex.split(line.replace(NAMESPACE, "edge")))
+    assert left(kubectl) == []
+
+
+class Nodes:
+    """Node objects. In place of their kubelets, it starts the reporter's Pods on those that are up. No Pod ever ends."""
+
+    def __init__(self, api):
+        self.api, self.all, self.down = api, [], set()
+
+    def add(self, name, cpus):
+        resources = {"cpu": str(cpus), "memory": f"{cpus}Gi", "pods": "110"}
+        labels = {"kubernetes.io/hostname": name, "kubernetes.io/os": "linux"}
+        node = {"metadata": {"name": name, "labels": labels}, "status": {"allocatable": resources}}
+        self.api.post(f"{CORE}/nodes", node)
+        self.api.patch(f"{CORE}/nodes/{name}", {"spec": {"taints": None}})
+        self.all.append(name)
+
+    def cut(self, name):
+        self.down.add(name)
+        taint = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
+        self.api.patch(f"{CORE}/nodes/{name}", {"spec": {"taints": [taint]}})
+
+    def run_pods(self):
+        """Returns the nodes of the Pods that are not being deleted."""
+        pods = [each for each in self.api.get(PODS)["items"] if "deletionTimestamp" not in each["metadata"]]
+        for pod in pods:
+            if node := pod["spec"].get("nodeName"):
+                ready = {"type": "Ready", "status": str(node not in self.down)}
+                status = {"status": {"phase": "Running", "conditions": [ready]}}
+                self.api.patch(f"{PODS}/{pod['metadata']['name']}/status", status, expect=(200, 404))
+        return [pod["spec"].get("nodeName") for pod in pods]
+
+    def roll_out(self, revision):
+        """The nodes of the replicas once `kubectl rollout status` would return."""
+        template = {"metadata": {"annotations": {"revision": str(revision)}}}
+        generation = self.api.patch(DEPLOYMENT, {"spec": {"template": template}})["metadata"]["generation"]
+
+        def finished():
+            self.run_pods()
+            status = self.api.get(DEPLOYMENT)["status"]
+            counts = [status.get(key) for key in ("replicas", "updatedReplicas", "availableReplicas")]
+            return status.get("observedGeneration", 0) >= generation and counts == [2, 2, 2]
+
+        eventually(f"rollout {revision}", finished)
+        return sorted(self.run_pods())
+
+
+def test_rollouts_finish_and_leave_the_replicas_on_different_nodes_if_there_are_two(api, kubectl, installer):
+    kubectl("apply", f"--filename={MANIFESTS}/reporter.yaml")
+    nodes = Nodes(api)
+    try:
+        nodes.add("large", 64)
+        assert nodes.roll_out(0) == nodes.roll_out(1) == ["large", "large"]
+        # The scheduler's scores prefer the large one.
+        nodes.add("small", 1)
+        for revision in (2, 3, 4):
+            assert nodes.roll_out(revision) == ["large", "small"]
+        nodes.cut("small")
+        assert nodes.roll_out(5) == ["large", "large"]
+        nodes.add("third", 1)
+        assert nodes.roll_out(6) == ["large", "third"]
+    finally:
+        kubectl("delete", f"--filename={MANIFESTS}/reporter.yaml")
+        for name in nodes.all:
+            api.delete(f"{CORE}/nodes/{name}")
