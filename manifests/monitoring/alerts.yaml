@@ -233,3 +233,11 @@ groups:
         {{ range query "topk(3, vipring_speaker_ready and on (instance) vipring_relay_unavailable == 1)"
         | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring doctor` shows why).
       runbook_url: https://vipring.invalid/docs/trouble.md#relayunavailable
+  - alert: VipringReporterCannotWork
+    expr: count by (namespace, code) (vipring_reporter_obstacle == 1 and vipring_reporter_obstacle offset 4m == 1)
+    for: 1m
+    labels: {severity: warning, finding: ReporterCannotWork}
+    annotations:
+      summary: A reporter may not be able to mark the Pods of a node that dies.
+      description: "Reporters with the obstacle {{ $labels.code }}: {{ $value }}. `vipring status` shows what to do."
+      runbook_url: https://vipring.invalid/docs/trouble.md#reportercannotwork

@@ -1,4 +1,4 @@
-# Lets the Prometheus Operator scrape the Pods of vipring.yaml. Add the labels that your Prometheus selects.
+# Lets the Prometheus Operator scrape the Pods of vipring.yaml and reporter.yaml. Add the labels that your Prometheus selects.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

@@ -14,6 +14,7 @@ IN_USE = 'metallb_allocator_addresses_in_use_total{pool="lan"}'
 READY, LEADS = "vipring_speaker_ready", "vipring_controller_at_work"
 API, MISSES, LINKS = "vipring_api_connected", "vipring_speakers_not_reached", "vipring_links_not_proven"
 DEAD, PLANNED = (f'vipring_moves_total{{cause="{cause}"}}' for cause in ("nodeDead", "speakerLeft"))
+NO_POLICY, NO_SPEAKERS = (f'vipring_reporter_obstacle{{code="{code}"}}' for code in ("policy", "noSpeakers"))
 CONFLICT = f"vipring_address_conflict{{{VIP}}}"
 NO_NODE, NO_POD = (
     f'vipring_service_unannounced{{{VIP},reason="{reason}"}}' for reason in ("noCandidate", "noReadyEndpoint")
@@ -31,7 +32,8 @@ LEADER = {
     'metallb_allocator_addresses_total{pool="lan"}': 100,
 }
 STANDBY = {"up": 1, LEADS: 0}
-HEALTHY = {**dict.fromkeys(NODES, SPEAKER), "c1": LEADER, "c2": STANDBY}
+REPORTER = {"up": 1, NO_POLICY: 0, NO_SPEAKERS: 0}
+HEALTHY = {**dict.fromkeys(NODES, SPEAKER), "c1": LEADER, "c2": STANDBY, "r1": REPORTER, "r2": REPORTER}
 STARTING = {**dict.fromkeys((READY, LOADED, API, BGP, BFD), 0), MISSES: 1, LINKS: 1}
 DOWN = {"up": 0}
 GONE = {"up": None}
@@ -306,6 +308,19 @@ CASES = {
                 "Nodes without the relay: 1, including n09 (`vipring doctor` shows why).",
             )
         },
+    ),
+    "the reporters' policy is deleted": Case(
+        [Change(("r1", "r2"), {NO_POLICY: 1})],
+        {
+            "VipringReporterCannotWork": (
+                {"code": "policy"},
+                "Reporters with the obstacle policy: 2. `vipring status` shows what to do.",
+            )
+        },
+    ),
+    "one reporter after the other misses the speakers for four minutes": Case(
+        [Change(("r1",), {NO_SPEAKERS: 1}, 5, 9), Change(("r2",), {NO_SPEAKERS: 1}, 9, 13)],
+        quiet=("VipringReporterCannotWork",),
     ),
 }
 
