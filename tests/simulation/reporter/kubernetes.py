@@ -1,0 +1,157 @@
+"""A model of the API server, the EndpointSlice controller, the kubelets and the node lifecycle controller."""
+
+from http import HTTPStatus
+
+from msgspec.structs import replace
+
+from cluster.objects import EndpointConditions, EndpointPort, NodeAddress
+from reporter import objects
+from reporter.objects import Condition, Endpoint, Labels, Meta, Owner, Status
+
+GRACE_S = 15.0
+"""Kubernetes waits 50 s. A shorter time lets short schedules reach it."""
+KUBELET_S = 10.0
+RESYNC_S = 1.0
+"""The EndpointSlice controller waits this long before it corrects somebody else's write."""
+
+_REPLICA_SET = (Owner("apps/v1", "ReplicaSet", controller=True),)
+_CLAIM = objects.PodSpec(volumes=(objects.Volume("data", persistent_volume_claim=objects.Source()),))
+KINDS = {
+    "plain": (True, Meta(owner_references=_REPLICA_SET), objects.PodSpec()),
+    "opted-in": (True, Meta(labels=Labels(choice="true")), _CLAIM),
+    "opted-out": (
+        False,
+        Meta(owner_references=_REPLICA_SET, labels=Labels(choice="false")),
+        objects.PodSpec(),
+    ),
+    "daemon": (
+        False,
+        Meta(owner_references=(Owner("apps/v1", "DaemonSet", controller=True),)),
+        objects.PodSpec(),
+    ),
+    "claim": (False, Meta(owner_references=_REPLICA_SET), _CLAIM),
+}
+"""Whether such a Pod may be marked, and what it looks like."""
+
+
+class Kubernetes:
+    """`stored` has the objects by kind and name. `watchers` are called with kind, new and old object."""
+
+    def __init__(self, clock, nodes):
+        self.clock = clock
+        self.stored = {kind: {} for kind in ("node", "speaker", "service", "pod", "slice")}
+        self.watchers = []
+        self.members = {}
+        """The names of each Service's Pods."""
+        self.kinds = {}
+        self.controller_runs = True
+        self._version = 0
+        self._heartbeats = dict.fromkeys(nodes, 0.0)
+        for node in nodes:
+            addresses = (NodeAddress("InternalIP", f"address-of-{node}"),)
+            self.put("node", objects.Node(Meta(node, uid=node), Status((self._ready("True"),), addresses)))
+            self.put("speaker", objects.Pod(Meta(node, uid=node), objects.PodSpec(node)))
+
+    def _ready(self, status, reason=""):
+        return Condition("Ready", status, reason, last_transition_time=f"t{self.clock.now:.3f}")
+
+    def put(self, kind, new):
+        self._version += 1
+        new = replace(new, metadata=replace(new.metadata, resource_version=str(self._version)))
+        old, self.stored[kind][new.metadata.name] = self.stored[kind].get(new.metadata.name), new
+        for watcher in self.watchers:
+            watcher(kind, new, old)
+
+    def add_pod(self, name, node, kind="plain"):
+        _, meta, spec = KINDS[kind]
+        self.kinds[name] = kind
+        status = Status((self._ready("True"), Condition("ContainersReady", "True")))
+        meta = replace(meta, name=name, namespace="default", uid=name)
+        self.put("pod", objects.Pod(meta, replace(spec, node_name=node), status))
+
+    def add_service(self, name, pods, *, publishes=False):
+        self.members[name] = list(pods)
+        self.put("service", objects.Service(Meta(name, "default", name), objects.ServiceSpec(publishes)))
+        self.sync(name)
+
+    def pods_on(self, node):
+        return [pod for pod in self.stored["pod"].values() if pod.spec.node_name == node]
+
+    def marked(self):
+        return sorted(name for name, pod in self.stored["pod"].items() if pod.mark is not None)
+
+    def unready_endpoints(self):
+        slices = self.stored["slice"].values()
+        return sorted({each.target_ref.uid for piece in slices for each in piece.endpoints if not each.ready})
+
+    def publishes(self, service):
+        return self.stored["service"][service].spec.publish_not_ready_addresses
+
+    def set_ready(self, name, ready):
+        pod = self.stored["pod"][name]
+        self.put("pod", replace(pod, status=Status((ready, *pod.status.conditions[1:]))))
+        for service, pods in self.members.items():
+            if name in pods:
+                self.clock.after(self.clock.rng.uniform(0.005, 0.1), self.sync, service)
+
+    def sync(self, service):
+        if not self.controller_runs:
+            self.clock.after(0.5, self.sync, service)
+            return
+        pods = (self.stored["pod"][name] for name in self.members[service])
+        endpoints = tuple(
+            Endpoint(
+                (f"address-of-{pod.metadata.name}",),
+                EndpointConditions(ready=pod.ready or self.publishes(service), serving=pod.ready),
+                pod.spec.node_name,
+                objects.Target(pod.metadata.uid),
+            )
+            for pod in pods
+        )
+        if service not in self.stored["slice"] or self.stored["slice"][service].endpoints != endpoints:
+            meta = Meta(service, "default", service, labels=Labels(service=service))
+            self.put("slice", objects.Slice(meta, "IPv4", endpoints, (EndpointPort(80),)))
+
+    def kubelet_reports(self, node):
+        self._heartbeats[node] = self.clock.now
+        stored = self.stored["node"][node]
+        if stored.ready_since is None:
+            self.put(
+                "node", replace(stored, status=replace(stored.status, conditions=(self._ready("True"),)))
+            )
+        for pod in self.pods_on(node):
+            if not pod.ready or pod.status.condition().reason:
+                self.set_ready(pod.metadata.name, self._ready("True"))
+
+    def check_heartbeats(self):
+        for node, at in self._heartbeats.items():
+            stored = self.stored["node"][node]
+            if self.clock.now - at > GRACE_S and stored.ready_since is not None:
+                status = replace(stored.status, conditions=(self._ready("Unknown"),))
+                self.put("node", replace(stored, status=status))
+                for pod in self.pods_on(node):
+                    if pod.ready:
+                        self.set_ready(pod.metadata.name, self._ready("False"))
+
+    def patch(self, write):
+        """Apply a reporter's request as it is written; the HTTP status."""
+        name = write.path.removesuffix("/status").rpartition("/")[2]
+        stored = self.stored[write.kind][name]
+        if write.kind == "pod":
+            if write.body["metadata"]["resourceVersion"] != stored.metadata.resource_version:
+                return HTTPStatus.CONFLICT
+            (ready,) = write.body["status"]["conditions"]
+            fields = ready["status"], ready["reason"], ready["message"] or "", ready["lastTransitionTime"]
+            self.set_ready(name, Condition(ready["type"], *fields))
+            return HTTPStatus.OK
+        precondition, *steps = write.body
+        if precondition["value"] != stored.metadata.resource_version:
+            return HTTPStatus.CONFLICT
+        endpoints = list(stored.endpoints)
+        for step in steps:
+            _, _, index, _, field = step["path"].split("/")
+            conditions = replace(endpoints[int(index)].conditions, **{field: step["value"]})
+            endpoints[int(index)] = replace(endpoints[int(index)], conditions=conditions)
+        self.put("slice", replace(stored, endpoints=tuple(endpoints)))
+        self.clock.after(RESYNC_S, self.sync, name)
+        return HTTPStatus.OK

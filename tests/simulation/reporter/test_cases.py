@@ -1,0 +1,270 @@
+"""What a reporter does after each single fault, and how soon, in virtual time."""
+
+from http import HTTPStatus
+
+import pytest
+
+from reporter.core import Ended, Marked, Refused, Reported, Unmarked
+from reporter.obstacles import GRACE_S
+from reporter.status import Ending, Obstacle
+from reporter.throttle import BURST, WRITES_PER_S
+from tests.simulation.reporter import schedule
+from tests.simulation.reporter.kubernetes import GRACE_S as KUBERNETES_GRACE_S
+from tests.simulation.reporter.world import World
+
+
+@pytest.fixture
+def website():
+    """Makes a cluster with one Pod of one Service on each node. No rule may be broken in it."""
+    made = []
+
+    def make(size=3, *, prepare=lambda _: None, **options):
+        world = World(1, size, **options)
+        for node in world.machines:
+            world.kubernetes.add_pod(f"app-{node}", node)
+        world.kubernetes.add_service("app", list(world.kubernetes.kinds))
+        prepare(world)
+        made.append(world)
+        return world.start()
+
+    yield make
+    assert [fault for world in made for fault in world.referee.faults] == []
+
+
+def news(replica, kind):
+    return [each for each in replica.news if isinstance(each, kind)]
+
+
+def obstacles(replica):
+    return {code: each.nodes for code, each in replica.core.obstacles.shown.items()}
+
+
+@pytest.mark.parametrize("size", [2, 3, 7, 200])
+def test_a_power_cut_is_reported_within_a_second_although_a_replica_and_the_control_plane_die_too(
+    website, size
+):
+    world = website(size)
+    world.clock.run(10)
+    schedule.control_plane_node_dies(world, "n2")
+    world.clock.run(1.0)
+    assert world.kubernetes.marked() == world.kubernetes.unready_endpoints() == ["app-n2"]
+    world.clock.run(2.0)
+    (reported,), (marked,) = (news(world.replicas[0], kind) for kind in (Reported, Marked))
+    assert (reported.report.node, reported.pods, marked.pods) == ("n2", 1, 1)
+
+
+def test_several_nodes_that_die_together_are_all_reported(website):
+    world = website(30, reporters=["n1"])
+    dead = [node for node in world.replicas[0].core.detector.speakers.followed if node != "n1"][:4]
+    for node in dead:
+        schedule.power_cut(world, node)
+    world.clock.run(1.0)
+    assert world.kubernetes.marked() == sorted(f"app-{node}" for node in dead)
+
+
+def test_an_idle_reporter_asks_each_speaker_of_a_large_cluster_about_once_a_minute(website):
+    world = website(200, reporters=["n1"])
+    world.clock.run(30)
+    world.requests.clear()
+    world.clock.run(120)
+    assert 200 <= world.requests["Ask"] < 200 * 4
+    assert 400 <= world.requests["Probe"] < 400 * 3
+    assert not world.requests["Reconnect"]
+
+
+def test_a_hung_speaker_makes_nobody_probe_all_nodes(website):
+    world = website(200, reporters=["n1"])
+    world.clock.run(15)
+    schedule.hung_speaker(world, "n7")
+    world.requests.clear()
+    world.clock.run(20)
+    assert world.requests["Probe"] < 200
+    assert world.requests["Reconnect"] == 1
+
+
+@pytest.mark.parametrize("size", [2, 3, 5])
+@pytest.mark.parametrize("seconds", [1, 3, 10])
+def test_marks_are_removed_within_a_second_after_a_cut(website, size, seconds):
+    world = website(size)
+    heal = schedule.cable_cut(world, "n2")
+    world.clock.run(seconds)
+    assert world.kubernetes.marked() == ["app-n2"]
+    heal()
+    world.clock.run(1.0)
+    assert world.kubernetes.marked() == world.kubernetes.unready_endpoints() == []
+    assert {pod for _, _, pod in world.referee.marks} == {"app-n2"}
+    assert news(world.replicas[0], Ended) == [Ended("n2", Ending.RETURNED)]
+
+
+def test_a_replica_that_has_just_started_removes_the_marks_of_another(website):
+    world = website(reporters=["n1"])
+    heal = schedule.cable_cut(world, "n3")
+    world.clock.run(2)
+    schedule.reporter_restart(world, "")()
+    world.clock.run(2)
+    assert world.kubernetes.marked() == ["app-n3"]
+    heal()
+    world.clock.run(1)
+    assert news(world.replicas[0], Unmarked) == [Unmarked("n3", 1)]
+
+
+@pytest.mark.parametrize(
+    ("fault", "seconds", "ending"),
+    [
+        (schedule.power_cut, 3, Ending.REBOOTED),
+        (schedule.cable_cut, KUBERNETES_GRACE_S + 3, Ending.CONFIRMED),
+    ],
+)
+def test_after_a_reboot_or_once_kubernetes_agrees_the_kubelet_decides(website, fault, seconds, ending):
+    world = website()
+    heal = fault(world, "n3")
+    world.clock.run(seconds)
+    heal()
+    world.clock.run(12)
+    assert (len(world.referee.marks), world.referee.removals) == (1, [])
+    assert news(world.replicas[0], Ended) == [Ended("n3", ending)]
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        schedule.hung_speaker,
+        schedule.ring_cut,
+        schedule.forged_answers,
+        schedule.management_link_cut,
+        schedule.one_path_lost,
+    ],
+)
+def test_neither_the_speakers_nor_the_probes_decide_alone(website, fault):
+    world = website()
+    fault(world, "n3")
+    world.clock.run(30)
+    assert world.referee.marks == []
+
+
+def test_nothing_is_marked_while_half_of_the_nodes_seem_dead(website):
+    world = website(4, spread_s=1.5)
+    for node in ("n3", "n4"):
+        schedule.power_cut(world, node)
+    world.clock.run(GRACE_S + 4)
+    assert world.referee.marks == []
+    assert Obstacle.NO_QUORUM in obstacles(world.replicas[0])
+
+
+def test_two_sides_that_both_reach_gateway_and_api_server_stop_after_the_first_mark(website):
+    world = website(2)
+    world.sides_with_gateway.add(1)
+    world.set("n2", side=1)
+    world.clock.run(60)
+    assert len({node for _, node, _ in world.referee.marks}) == 1
+    assert [each.ending for replica in world.replicas for each in news(replica, Ended)] == [Ending.OVERRULED]
+
+
+def test_a_mark_that_the_kubelet_removes_returns_after_a_growing_pause(website):
+    world = website()
+    schedule.data_link_cut(world, "n3")
+    world.clock.run(1)
+    removed = []
+    world.kubernetes.watchers.append(
+        lambda kind, new, _: kind == "pod" and new.ready and removed.append(world.clock.now)
+    )
+    world.clock.run(45)
+    pauses = [at - since for since, (at, _, _) in zip(removed, world.referee.marks[1:], strict=False)]
+    assert pauses[:4] == pytest.approx([1, 2, 4, 8], abs=0.2)
+
+
+def test_the_last_endpoints_and_other_kinds_of_pods_are_spared(website):
+    def prepare(world):
+        for kind in ("opted-in", "opted-out", "daemon", "claim"):
+            world.kubernetes.add_pod(kind, "n3", kind)
+            world.kubernetes.add_service(kind, [kind, "app-n1"])
+        for name in ("last", "published", "no-endpoint"):
+            world.kubernetes.add_pod(name, "n3")
+        world.kubernetes.add_service("alone", ["last"])
+        world.kubernetes.add_service("shared", ["last", "app-n1"])
+        world.kubernetes.add_service("peers", ["published", "app-n3", "app-n1"], publishes=True)
+
+    world = website(prepare=prepare)
+    schedule.power_cut(world, "n3")
+    world.clock.run(2)
+    assert world.kubernetes.marked() == ["app-n3", "opted-in"]
+    (report,) = world.replicas[0].core.reports()
+    assert (report.marked, report.spared) == (
+        2,
+        {"optedOut": 1, "noReplicaSet": 1, "volume": 1, "lastEndpoint": 1},
+    )
+
+
+def crowd(pods):
+    def prepare(world):
+        for number in range(pods):
+            world.kubernetes.add_pod(f"p{number}", "n3")
+            world.kubernetes.add_service(f"p{number}", [f"p{number}", "app-n1"])
+        world.kubernetes.controller_runs = False
+
+    return prepare
+
+
+def test_the_replicas_share_the_writes_of_a_full_node(website):
+    world = website(prepare=crowd(109))
+    schedule.power_cut(world, "n3")
+    world.clock.run(2)
+    assert len(world.kubernetes.marked()) == len(world.kubernetes.unready_endpoints()) == 110
+    sent = [replica.core.write_counts.total() for replica in world.replicas]
+    assert min(sent) > 0
+    assert sum(sent) < 2 * 110 * 1.3
+
+
+@pytest.mark.heavy
+def test_writes_beyond_a_burst_are_paced(website):
+    world = website(prepare=crowd(400), reporters=["n1"], latency_s=0.003)
+    schedule.power_cut(world, "n3")
+    world.clock.run(3)
+    assert BURST < world.replicas[0].core.write_counts.total() <= BURST + 3 * WRITES_PER_S
+
+
+def test_a_429_pauses_all_writes(website):
+    world = website(prepare=crowd(20), reporters=["n1"])
+    world.api_answer = HTTPStatus.TOO_MANY_REQUESTS
+    schedule.power_cut(world, "n3")
+    world.clock.run(2)
+    assert world.replicas[0].core.write_counts == {("pod", "throttled"): 4}
+    world.api_answer = None
+    world.clock.run(2)
+    assert len(world.kubernetes.marked()) == 21
+
+
+def test_a_refused_write_is_logged_once_repeated_slowly_and_shown(website):
+    world = website(reporters=["n1"])
+    (replica,) = world.replicas
+    world.api_answer = HTTPStatus.FORBIDDEN
+    schedule.power_cut(world, "n3")
+    world.clock.run(6)
+    assert (len(news(replica, Refused)), replica.core.write_counts.total()) == (1, 5)
+    assert obstacles(replica) == {Obstacle.WRITES_REFUSED: ()}
+    world.api_answer = None
+    world.clock.run(4)
+    assert (world.kubernetes.marked(), obstacles(replica)) == (["app-n3"], {})
+
+
+def test_a_firewall_that_comes_later_is_noticed_and_its_silence_marks_nothing(website):
+    world = website()
+    assert obstacles(world.replicas[0]) == {}
+    world.set("n3", hides_pods=True)
+    world.clock.run(60 + GRACE_S + 5)
+    assert obstacles(world.replicas[0]) == {Obstacle.PODS_UNREACHABLE: ("n3",)}
+    schedule.management_link_cut(world, "n3")
+    world.clock.run(5)
+    assert world.referee.marks == []
+
+
+def test_speakers_that_do_not_answer_and_a_missing_policy_are_obstacles(website):
+    world = website()
+    restore = schedule.policy_deleted(world, "")
+    for node in ("n2", "n3"):
+        schedule.hung_speaker(world, node)
+    world.clock.run(GRACE_S + 9)
+    assert obstacles(world.replicas[0]) == {Obstacle.POLICY: (), Obstacle.NO_SPEAKERS: ()}
+    restore()
+    world.clock.run(1)
+    assert Obstacle.POLICY not in obstacles(world.replicas[0])

@@ -1,0 +1,66 @@
+"""Random schedules of faults never make a reporter break a rule (`referee.py`), and leave no mark behind.
+
+VIPRING_SEED=N begins with schedule N.
+"""
+
+import pytest
+
+from reporter import planner
+from reporter.detector import Detector
+from reporter.probes import Probes
+from reporter.selection import removable
+from tests.seed import chosen_seed
+from tests.simulation.reporter.schedule import play
+
+
+def first_fault(seeds):
+    for seed in seeds:
+        if faults := play(seed).referee.faults:
+            return f"VIPRING_SEED={seed}: {faults[0]}"
+    return ""
+
+
+@pytest.mark.heavy
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("schedules", [200, pytest.param(2000, marks=pytest.mark.slow(seconds=150))])
+def test_no_rule_is_broken(schedules):
+    first, marking, removing = chosen_seed(), 0, 0
+    for seed in range(first, first + schedules):
+        referee = play(seed).referee
+        assert not referee.faults, f"VIPRING_SEED={seed}"
+        marking += bool(referee.marks)
+        removing += bool(referee.removals)
+    assert marking > schedules / 4, "a reporter that never acts breaks no rule"
+    assert removing > schedules / 10
+
+
+def _without_lock(*arguments, two_nodes, original=planner.for_dead):
+    return original(*arguments, two_nodes=False)
+
+
+@pytest.mark.heavy
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize(
+    ("owner", "name", "broken", "rule"),
+    [
+        (Probes, "has_answered", lambda *_: True, "a firewall's silence"),
+        (Detector, "_hears_majority", lambda *_: True, "has the majority"),
+        (
+            Detector,
+            "receive_answer",
+            lambda self, probe, now: self.probes.receive_answer(probe, now),
+            "silent",
+        ),
+        (planner, "for_dead", _without_lock, "keeps a ready endpoint"),
+        (
+            planner,
+            "removable",
+            lambda view, pod, _: pod.mark and removable(view, pod, pod.mark.boot),
+            "same boot",
+        ),
+    ],
+    ids=["firewall", "majority", "own probes", "two nodes", "boot"],
+)
+def test_the_referee_notices_a_missing_safeguard(monkeypatch, owner, name, broken, rule):
+    monkeypatch.setattr(owner, name, broken)
+    assert rule in first_fault(range(1, 1000))

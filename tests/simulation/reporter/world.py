@@ -1,0 +1,311 @@
+"""Nodes, their network, their speakers and two real reporter cores, in virtual time. `Referee` judges every write."""
+
+import heapq
+import math
+import random
+from collections import Counter
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from itertools import count
+
+from reporter.core import ReporterCore
+from reporter.detector import Reconnect
+from reporter.main import WRITE_TIMEOUT_S, WRITERS
+from reporter.probes import Probe
+from reporter.speakers import ASK_TIMEOUT_S, POLL_TIMEOUT_S, Ask, Opinion
+from speaker.liveness import WAIT_S
+from tests.simulation.reporter.kubernetes import KUBELET_S, Kubernetes
+from tests.simulation.reporter.referee import Referee
+
+VERDICT_S = 0.45
+HEAL_S = 0.3
+
+
+class Clock:
+    def __init__(self, seed):
+        self.now = 0.0
+        self.rng = random.Random(seed)
+        self._queue = []
+        self._order = count()
+
+    def after(self, delay_s, call, *arguments):
+        heapq.heappush(self._queue, (self.now + max(0.0, delay_s), next(self._order), call, arguments))
+
+    def run(self, seconds):
+        end = self.now + seconds
+        while self._queue and self._queue[0][0] <= end:
+            self.now, _, call, arguments = heapq.heappop(self._queue)
+            call(*arguments)
+        self.now = end
+
+
+@dataclass
+class Machine:
+    name: str
+    on: bool = True
+    boot: int = 1
+    side: int = 0
+    """Machines reach each other only on the same side."""
+    reaches_api: bool = True
+    speaker_runs: bool = True
+    in_ring: bool = True
+    hides_pods: bool = False
+    """A NetworkPolicy drops the reporters' probes."""
+    pods_cut: bool = False
+    """Only the node's own address is unreachable, and its Pods answer."""
+    lies: frozenset = frozenset()
+    """Its /members calls these nodes dead."""
+    dead: set = field(default_factory=set)
+    sees_gateway: bool = True
+    polls: list = field(default_factory=list)
+
+
+class World:
+    """`spread_s` is how much later than the first a speaker may learn of a death. `latency_s` bounds the API's delays."""
+
+    def __init__(self, seed, size, *, reporters=("n1", "n2"), spread_s=0.0, latency_s=0.02):
+        self.clock = Clock(seed)
+        self.rng = self.clock.rng
+        self.machines = {f"n{number}": Machine(f"n{number}") for number in range(1, size + 1)}
+        self.kubernetes = Kubernetes(self.clock, list(self.machines))
+        self.spread_s, self.latency_s = spread_s, latency_s
+        self.sides_with_gateway = {0}
+        self.blocked = set()
+        """Pairs of nodes that do not reach each other, although they are on one side."""
+        self.policy = True
+        self.api_answer = None
+        """An HTTP status that all writes get instead, or 0 if their answers are lost."""
+        self.requests = Counter()
+        self.referee = Referee(self)
+        self.replicas = [Replica(self, node) for node in reporters]
+        for machine in self.machines.values():
+            self.clock.after(self.rng.uniform(0, KUBELET_S), self._kubelet, machine)
+        self._lifecycle()
+
+    def start(self):
+        self.changed()
+        for replica in self.replicas:
+            replica.start()
+        self.clock.run(3.0)
+        return self
+
+    def _kubelet(self, machine):
+        if machine.on and machine.reaches_api:
+            self.kubernetes.kubelet_reports(machine.name)
+        self.clock.after(KUBELET_S, self._kubelet, machine)
+
+    def _lifecycle(self):
+        self.kubernetes.check_heartbeats()
+        self.clock.after(2.0, self._lifecycle)
+
+    def reaches(self, one, other):
+        a, b = self.machines[one], self.machines[other]
+        linked = a.side == b.side and frozenset((one, other)) not in self.blocked
+        return a.on and b.on and (one == other or linked)
+
+    def reaches_address(self, one, other):
+        return self.reaches(one, other) and (one == other or not self.machines[other].pods_cut)
+
+    # Faults
+
+    def set(self, node, **fields):
+        machine = self.machines[node]
+        if fields.get("on") and not machine.on:
+            machine.boot += 1
+            machine.dead.clear()
+        switched = fields.get("on", machine.on) != machine.on
+        for name, value in fields.items():
+            setattr(machine, name, value)
+        for replica in self.replicas:
+            if switched and replica.node == node:
+                replica.stop()
+                self.clock.after(2.0, replica.start)
+        self.changed()
+
+    def changed(self):
+        """The speakers notice a change of the machines, each in its own time."""
+        self.referee.note()
+        for machine in self.machines.values():
+            self.clock.after(self.rng.uniform(0.05, 0.2), self._check_gateway, machine)
+            self._answer_polls(machine)
+            for other in self.machines:
+                hears = self._hears(machine.name, other)
+                if hears == (other in machine.dead):
+                    delay_s = HEAL_S if hears else VERDICT_S + self.rng.uniform(0, self.spread_s)
+                    self.clock.after(delay_s, self._judge, machine, other, hears)
+
+    def _hears(self, one, other):
+        both = (self.machines[name] for name in (one, other))
+        working = all(each.speaker_runs and each.in_ring and not each.pods_cut for each in both)
+        return one == other or (self.reaches(one, other) and working)
+
+    def _judge(self, machine, other, heard):
+        if self._hears(machine.name, other) == heard:
+            (machine.dead.discard if heard else machine.dead.add)(other)
+            self._answer_polls(machine)
+
+    def _check_gateway(self, machine):
+        machine.sees_gateway = machine.side in self.sides_with_gateway
+
+    # The speakers' /members
+
+    def opinion(self, machine):
+        dead = frozenset(machine.dead | machine.lies) - {machine.name}
+        alive = frozenset(self.machines) - dead
+        gateway = len(alive) == 1 and machine.sees_gateway
+        revision = repr((machine.boot, sorted(dead), gateway))
+        return Opinion(machine.name, f"boot-{machine.boot}", alive, dead, gateway, revision)
+
+    def _answer_polls(self, machine):
+        revision = self.opinion(machine).revision if machine.polls else ""
+        for poll in [each for each in machine.polls if each[0] != revision]:
+            machine.polls.remove(poll)
+            poll[1]()
+
+
+class Replica:
+    """What reporter/main.py does with a core. Whatever an earlier life has scheduled is dropped."""
+
+    def __init__(self, world, node):
+        self.world, self.node, self.clock = world, node, world.clock
+        self.core = None
+        self.news = []
+        self.stalled_until = 0.0
+        world.kubernetes.watchers.append(self._watched)
+
+    def start(self):
+        machine = self.world.machines[self.node]
+        if self.core is not None or not machine.on:
+            return
+        if not machine.reaches_api:
+            self.clock.after(1.0, self.start)
+            return
+        rng = random.Random(self.world.rng.random())
+        self.core = ReporterCore(self.node, port=7472, rng=rng, wall=lambda at: f"t{at:.3f}")
+        self.connection_dead = False
+        self._backlog = {kind: [] for kind in self.world.kubernetes.stored}
+        self._writing, self._timer = 0, math.inf
+        for kind, stored in self.world.kubernetes.stored.items():
+            for each in stored.values():
+                getattr(self.core, f"set_{kind}")(each, None, self.clock.now)
+        self.core.start(self.clock.now)
+        self.check_policy()
+
+    def stop(self):
+        self.core = None
+
+    def check_policy(self):
+        if self.core is not None:
+            self.core.set_policy("" if self.world.policy else "allowed", self.clock.now)
+            self._turn()
+
+    def _later(self, delay_s, call, *arguments):
+        self.clock.after(delay_s, self._if_alive, self.core, call, arguments)
+
+    def _if_alive(self, core, call, arguments):
+        if core is None or core is not self.core:
+            return
+        if self.clock.now < self.stalled_until:
+            self.clock.after(self.stalled_until - self.clock.now, self._if_alive, core, call, arguments)
+            return
+        call(*arguments)
+        self._turn()
+
+    def _turn(self):
+        core, now = self.core, self.clock.now
+        core.handle_timer(now)
+        while self._connected() and self._writing < WRITERS and (write := core.take_write(now)) is not None:
+            self._writing += 1
+            self.world.referee.sent(self, write)
+            self.clock.after(self._latency(), self._arrives, core, write)
+        for output in core.take_outputs():
+            self.world.requests[type(output).__name__] += 1
+            if isinstance(output, Probe):
+                self._probe(output)
+            elif isinstance(output, Ask):
+                self._ask(output)
+            elif isinstance(output, Reconnect):
+                self._later(self._latency(), self.reconnect)
+            else:
+                self.news.append(output)
+        deadline = core.next_deadline()
+        if not now < self._timer <= deadline:
+            self._timer = deadline
+            self._later(deadline - now + 1e-6, lambda: None)
+
+    # The network
+
+    def _probe(self, probe):
+        world = self.world
+        reaches = world.reaches if probe.pod else world.reaches_address
+        if reaches(self.node, probe.node) and not (probe.pod and world.machines[probe.node].hides_pods):
+            self._later(0.001, lambda: self.core.receive_answer(probe, self.clock.now))
+
+    def _ask(self, ask):
+        world, machine, core, ended = self.world, self.world.machines[ask.node], self.core, []
+        boot = machine.boot
+
+        def end(call, argument):
+            if not ended:
+                ended.append(True)
+                call(ask, argument, self.clock.now)
+
+        def answer():
+            works = (
+                machine.speaker_runs and machine.boot == boot and world.reaches_address(self.node, ask.node)
+            )
+            if works and not ended and core is self.core:
+                self._later(world.rng.uniform(0.002, 0.01), end, core.receive_opinion, world.opinion(machine))
+
+        def give_up_waiting():
+            if poll in machine.polls:
+                machine.polls.remove(poll)
+                answer()
+
+        self._later(POLL_TIMEOUT_S if ask.after else ASK_TIMEOUT_S, end, core.ask_failed, "no answer")
+        if not world.reaches_address(self.node, ask.node):
+            return
+        if ask.after == world.opinion(machine).revision:
+            poll = ask.after, answer
+            machine.polls.append(poll)
+            self.clock.after(WAIT_S, give_up_waiting)
+        else:
+            answer()
+
+    # The API server
+
+    def _latency(self):
+        return self.world.rng.uniform(0.002, self.world.latency_s)
+
+    def _connected(self):
+        return self.world.machines[self.node].reaches_api and not self.connection_dead
+
+    def reconnect(self):
+        self.connection_dead = False
+
+    def _watched(self, kind, new, old):
+        if self.core is not None:
+            self._backlog[kind].append((new, old))
+            self._later(self._latency(), self._deliver, kind)
+
+    def _deliver(self, kind):
+        """Each watch keeps its order, but one may lag behind another."""
+        if self._connected():
+            getattr(self.core, f"set_{kind}")(*self._backlog[kind].pop(0), self.clock.now)
+        else:
+            self._later(0.05, self._deliver, kind)
+
+    def _arrives(self, core, write):
+        world = self.world
+        status = world.api_answer or world.kubernetes.patch(write)
+        if status == HTTPStatus.OK:
+            world.referee.applied(self, write)
+        lost = world.api_answer == 0
+
+        def ended():
+            self._writing -= 1
+            if status == HTTPStatus.TOO_MANY_REQUESTS:
+                world.referee.throttled(self, 2.0)
+            core.write_ended(write, 0 if lost else status, self.clock.now, error="no", retry_after_s=2.0)
+
+        self.clock.after(WRITE_TIMEOUT_S if lost else self._latency(), self._if_alive, core, ended, ())
