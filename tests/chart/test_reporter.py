@@ -9,6 +9,7 @@ from reporter.marks import LABEL, POLICY_PREFIX
 from tests.chart.helm import CHART, MANIFESTS, container, objects, of_kind, pod, workload
 from tests.chart.test_manifests import rights, with_plain_labels
 from tests.chart.test_monitoring import job_of
+from vipring.daemon.flags import parse_reporter
 
 BEFORE = "6c15b58c"
 """The last release without a reporter."""
@@ -135,15 +136,19 @@ def test_the_values_reach_its_pods(helm):
     assert pod(found, "reporter")["nodeSelector"]["edge"] == "true"
     assert "securityContext" not in pod(found, "reporter")
     assert own["resources"] == {"limits": {"memory": "512Mi"}}
-    assert own["args"] == [
-        "reporter",
-        "--port=7500",
-        "--speaker-port=7500",
-        "--log-level=debug",
-        "--status-from=198.18.0.0/24",
-    ]
-    (selector,) = (each["value"] for each in own["env"] if each["name"] == "METALLB_ML_LABELS")
-    wanted = {tuple(each.split("=")) for each in selector.split(",")}
+    assert own["args"][0] == "reporter"
+    assert "--log-level=debug" in own["args"]
+    variables = {
+        each["name"]: each.get("value") or each["valueFrom"]["fieldRef"]["fieldPath"] for each in own["env"]
+    }
+    options = parse_reporter(own["args"][1:], variables)
+    assert (options.node_name, options.pod_name) == ("spec.nodeName", "metadata.name")
+    assert (options.http_port, options.speaker_port, str(*options.status_from)) == (
+        7500,
+        7500,
+        "198.18.0.0/24",
+    )
+    wanted = {tuple(each.split("=")) for each in options.speaker_labels.split(",")}
     selected = [
         part
         for part in ("speaker", "controller", "reporter")

@@ -2,13 +2,24 @@
 
 import itertools
 import json
-from copy import deepcopy
+import random
 
+import anyio
+import msgspec
 import pytest
 
 from chaos.lab.kubernetes.plane import ControlPlane
-from reporter.marks import DEAD, LABEL, MANAGED_BY, POLICY_PREFIX, RETURNED, Mark
-from tests.contract.client import APPLY, JSON_PATCH, MERGE, STRATEGIC, Api, eventually
+from cluster.client import ApiClient
+from cluster.events import EventRecorder
+from reporter import news, writes
+from reporter.core import Reported, Unmarked
+from reporter.marks import DEAD, LABEL, MANAGED_BY, POLICY_PREFIX, RETURNED
+from reporter.objects import Pod, Slice
+from reporter.policy import policy_fault
+from reporter.reports import Report
+from reporter.selection import spared
+from reporter.view import ClusterView
+from tests.contract.client import APPLY, DEADLINE_S, JSON_PATCH, MERGE, STRATEGIC, Api, eventually
 from tests.contract.server import Endpoint
 from tests.kube.conftest import MANIFESTS, NAMESPACE
 
@@ -18,14 +29,9 @@ EVENTS = "/api/v1/namespaces/default/events"
 NAMES = (f"thing-{number}" for number in itertools.count())
 THEN, NOW = "2020-01-01T00:00:00Z", "2020-01-02T00:00:00Z"
 OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "1", "controller": True}
-MARK = {
-    "type": "Ready",
-    "status": "False",
-    "reason": DEAD,
-    "message": Mark("boot", THEN, THEN).message(),
-    "lastTransitionTime": NOW,
-}
-REMOVAL = {"type": "Ready", "status": "True", "reason": RETURNED, "message": None, "lastTransitionTime": THEN}
+BOOT = "0a3f6c1e-5b7d-4e29-8c41-9d2b7f60e5a8"
+(MARK,) = writes.mark(Pod(), boot=BOOT, node_since=THEN, wall=NOW).body["status"]["conditions"]
+(REMOVAL,) = writes.unmark(Pod()).body["status"]["conditions"]
 CLAIM = {"persistentVolumeClaim": {"claimName": "data"}}
 SIZE = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 EPHEMERAL = {"ephemeral": {"volumeClaimTemplate": {"spec": SIZE}}}
@@ -39,18 +45,21 @@ def plane(tmp_path_factory):
 
 
 class Account:
-    """Makes objects as an administrator, and writes as the reporter. A write returns `allowed`, `RBAC` or the policy's message."""
+    """Makes objects as an administrator, and writes as the reporter.
+
+    A write returns `allowed`, `conflict`, `RBAC` or the policy's message. `mark`, `unmark` and `set_ready` are the product's.
+    """
 
     def __init__(self, admin, own):
         self.admin, self.own = admin, own
 
     def write(self, method, path, body=None, media="application/json", **params):
-        answer = self.own.call(method, path, body, media=media, expect=(200, 201, 403, 422), **params)
+        answer = self.own.call(method, path, body, media=media, expect=(200, 201, 403, 409, 422), **params)
         if answer.get("status") != "Failure":
             return "allowed"
-        if "cannot" in answer["message"] and answer["code"] == 403:
-            return "RBAC"
-        # Any other text would be an invalid request of this test, or an error in an expression.
+        if answer["code"] != 422:
+            return {403: "RBAC", 409: "conflict"}[answer["code"]]
+        # A policy answers 422. Any other text would be an invalid request of this test, or an error in an expression.
         _, prefix, message = answer["message"].partition(f"denied request: {POLICY_PREFIX} ")
         assert prefix, answer["message"]
         return message
@@ -76,11 +85,18 @@ class Account:
     def status(self, pod, body, media=STRATEGIC):
         return self.write("PATCH", f"{PODS}/{pod['metadata']['name']}/status", body, media)
 
+    def send(self, write):
+        return self.write("PATCH", write.path, write.body, write.content_type)
+
     def mark(self, pod):
-        return self.status(pod, conditions(MARK))
+        """Also asserts that the policy allows just the Pods that the reporter would choose."""
+        read = msgspec.convert(pod, Pod)
+        answer = self.send(writes.mark(read, boot=BOOT, node_since=THEN, wall=NOW))
+        assert (answer in ("allowed", "conflict")) == (spared(ClusterView(), read, ()) is None), answer
+        return answer
 
     def unmark(self, pod):
-        return self.status(pod, conditions(REMOVAL))
+        return self.send(writes.unmark(msgspec.convert(pod, Pod)))
 
     def slice(self, size=3, *, labels=None, name=None):
         labels = dict([MANAGED_BY.split("=")]) if labels is None else labels
@@ -92,7 +108,12 @@ class Account:
                 "nodeName": "n1",
                 "zone": "a",
                 "hints": {"forZones": [{"name": "a"}]},
-                "targetRef": {"kind": "Pod", "namespace": "default", "name": f"web-{number}", "uid": "1"},
+                "targetRef": {
+                    "kind": "Pod",
+                    "namespace": "default",
+                    "name": f"web-{number}",
+                    "uid": str(number),
+                },
             }
             for number in range(size)
         ]
@@ -108,8 +129,8 @@ class Account:
         return self.write("PATCH", f"{SLICES}/{tree['metadata']['name']}", operations, JSON_PATCH)
 
     def set_ready(self, tree, indexes, ready):
-        paths = [f"/endpoints/{index}/conditions/{key}" for index in indexes for key in ("ready", "serving")]
-        return self.edit(tree, *(add(path, ready) for path in paths))
+        uids = {str(index) for index in indexes}
+        return self.send(writes.set_endpoints(msgspec.convert(tree, Slice), "n1", uids, ready=ready))
 
 
 def container(name="web", *mounts, **more):
@@ -127,6 +148,10 @@ def add(path, value):
 
 def remove(path):
     return {"op": "remove", "path": path}
+
+
+def client_of(kubeconfig):
+    return ApiClient.from_kubeconfig(str(kubeconfig), None)
 
 
 def event(**changes):
@@ -168,6 +193,12 @@ def test_a_pod_is_marked_unmarked_and_marked_again(account, api):
         pod = api.get(path)
         (ready,) = (each for each in pod["status"]["conditions"] if each["type"] == "Ready")
         assert (ready["status"], ready["reason"]) == (wanted["status"], wanted["reason"])
+
+
+def test_the_second_replicas_write_is_a_conflict_and_no_refusal(account):
+    pod, marked, tree = account.pod(), account.pod(MARK), account.slice()
+    for wanted in ("allowed", "conflict"):
+        assert {account.mark(pod), account.unmark(marked), account.set_ready(tree, [0], False)} == {wanted}
 
 
 FORBIDDEN = {
@@ -282,13 +313,13 @@ def test_the_others_are_marked_unless_they_opt_out(account, what):
 
 
 def test_a_large_pod_is_within_the_cost_limit(account, api):
-    paths, scratch = ([f"{kind}-{number}" for number in range(100)] for kind in ("path", "scratch"))
+    paths, scratch = ([f"{kind}-{number}" for number in range(50)] for kind in ("path", "scratch"))
     volumes = [{"name": name, **HOST_PATH} for name in paths] + [
         {"name": name, "emptyDir": {}} for name in scratch
     ]
     mounts = container("", *paths, readOnly=True)["volumeMounts"] + container("", *scratch)["volumeMounts"]
-    containers = [container(f"web-{number}") | {"volumeMounts": mounts} for number in range(40)]
-    pod = account.pod(volumes=volumes, containers=containers[:30], initContainers=containers[30:])
+    containers = [container(f"web-{number}") | {"volumeMounts": mounts} for number in range(25)]
+    pod = account.pod(volumes=volumes, containers=containers[:20], initContainers=containers[20:])
     assert account.mark(pod) == "allowed"
     assert account.unmark(api.get(f"{PODS}/{pod['metadata']['name']}")) == "allowed"
 
@@ -347,12 +378,22 @@ def test_the_slices_of_others_do_not_change(account, manager):
     assert "own controller" in account.edit(tree, add(f"/metadata/labels/{key.replace('/', '~1')}", ours))
 
 
-@pytest.mark.parametrize(("kind", "reason"), [("Warning", DEAD), ("Normal", RETURNED)])
-def test_the_two_events_are_created_and_counted(account, kind, reason):
-    body = event(type=kind, reason=reason)
-    path = f"{EVENTS}/{body['metadata']['name']}"
-    assert account.write("POST", EVENTS, body) == "allowed"
-    assert account.write("PATCH", path, {"count": 2, "lastTimestamp": NOW}, MERGE) == "allowed"
+@pytest.mark.anyio
+async def test_the_reporters_events_are_created_and_counted(plane, account, api):
+    told = (Reported(Report("n7", 0.0, BOOT, {}), 1, 1), Unmarked("n7", 1))
+    async with (
+        client_of(plane.kubeconfig_of(NAMESPACE, "reporter")) as client,
+        anyio.create_task_group() as tasks,
+    ):
+        events = EventRecorder(client, component="vipring-reporter", host="n1", rng=random.Random(0))
+        tasks.start_soon(events.run)
+        for each in told * 2:
+            news.tell(each, events)
+            await events.flush(DEADLINE_S)
+        tasks.cancel_scope.cancel()
+    found = api.get(EVENTS, fieldSelector="involvedObject.name=n7")["items"]
+    assert {each["reason"]: each["count"] for each in found} == {DEAD: 2, RETURNED: 2}
+    path = f"{EVENTS}/{found[0]['metadata']['name']}"
     assert "an Event must" in account.write("PATCH", path, {"reason": "Other"}, MERGE)
 
 
@@ -381,17 +422,16 @@ def test_events_stay_in_the_namespace_default(account):
     assert "an Event must" in account.write("POST", EVENTS.replace("default", "kube-system"), body)
 
 
-def test_both_dry_runs_are_refused_with_the_prefix(account):
-    shipped = account.admin.get(f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/reporter")["spec"][
-        "template"
-    ]
-    own = deepcopy(shipped) | {"metadata": shipped["metadata"] | {"name": "reporter-a"}}
-    account.admin.post(f"/api/v1/namespaces/{NAMESPACE}/pods", own)
+@pytest.mark.anyio
+async def test_both_dry_runs_are_refused_with_the_prefix_and_only_for_this_account(plane, account, api):
+    own = api.get(f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/reporter")["spec"]["template"]
+    own["metadata"]["name"] = "reporter-a"
+    api.post(f"/api/v1/namespaces/{NAMESPACE}/pods", own)
     account.slice(labels={}, name="kubernetes")
-    body = {"metadata": {"labels": {"vipring.io/dry-run": "true"}}}
-    paths = (f"/api/v1/namespaces/{NAMESPACE}/pods/reporter-a/status", f"{SLICES}/kubernetes")
-    pod, endpoints = (account.write("PATCH", path, body, MERGE, dryRun="All") for path in paths)
-    assert ("metadata" in pod, "own controller" in endpoints) == (True, True)
+    async with client_of(plane.kubeconfig_of(NAMESPACE, "reporter")) as client:
+        assert await policy_fault(client, NAMESPACE, "reporter-a") == ""
+    async with client_of(plane.kubeconfig) as client:
+        assert "was allowed" in await policy_fault(client, NAMESPACE, "reporter-a")
 
 
 def test_the_account_has_no_other_right(account):
