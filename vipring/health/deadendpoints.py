@@ -10,9 +10,9 @@ from cluster.text import few
 from reporter.status import ReportStatus
 from vipring.health.addresses import routing_nodes
 from vipring.health.catalog import Finding, finding
-from vipring.health.reporters import TURN_ON, covers, current_statuses, marked_pods
+from vipring.health.reporters import TURN_ON, current_statuses, marked_pods
 from vipring.health.snapshot import Snapshot, seconds_between
-from vipring.health.speakers import POD_START_S, conditions, lost_nodes, without_second_choice
+from vipring.health.speakers import conditions, lost_nodes, without_second_choice
 from vipring.health.words import grouped, named
 from vipring.history.reports import spared_in_words
 from vipring.kube.pods import REPORTER_LABELS
@@ -99,12 +99,7 @@ def _dead_nodes(snapshot: Snapshot) -> set[str]:
 
 
 def _lives(snapshot: Snapshot, node: str) -> bool:
-    # A reporter that started after the death may never have heard the node, and then does not report it.
-    if any(
-        each.status and covers(each.status, node) and snapshot.age_s(each.pod.changed) > POD_START_S
-        for each in snapshot.reporters
-    ):
-        return True
+    """A missing report shows nothing, since the reporter never reports a node that it could not reach before."""
     probes = Counter(
         each.state
         for status in snapshot.heard().values()

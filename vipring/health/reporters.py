@@ -27,7 +27,7 @@ _REMEDIES: Final[dict[str, str]] = {
     Obstacle.POLICY: "restore its ValidatingAdmissionPolicy and the binding from the chart or manifests/reporter.yaml",
     Obstacle.WRITES_REFUSED: "check its right to patch pods/status and EndpointSlices, and any admission webhook",
     Obstacle.NO_SPEAKERS: "upgrade the speakers to 0.4.0, and let its Pods reach port 7472 of the nodes: "
-    "check firewalls, NetworkPolicies and the speakers' --status-from",
+    "check firewalls, NetworkPolicies, its --speaker-labels and the speakers' --status-from",
     Obstacle.NO_QUORUM: "restore the nodes or the network between them; with two nodes, check the way to the gateway",
     Obstacle.NODE_UNREACHABLE: "let its Pods reach TCP port 7472 of these nodes: check firewalls and NetworkPolicies",
     Obstacle.PODS_UNREACHABLE: "let its Pods reach the endpoint port of one Pod on each of these nodes: check NetworkPolicies",
@@ -55,7 +55,7 @@ def _condition(snapshot: Snapshot, reporter: Reporter, *, down: bool) -> Conditi
     return Condition("blocked" if status.obstacles else "notReady", why)
 
 
-def covers(status: ReporterStatus, node: str) -> bool:
+def _covers(status: ReporterStatus, node: str) -> bool:
     """Whether a replica knows of nothing that would keep it from marking the Pods of this node."""
     return status.ready and all(each.nodes and node not in each.nodes for each in status.obstacles)
 
@@ -158,7 +158,9 @@ def _obstacles(snapshot: Snapshot, blocked: list[Reporter]) -> Iterator[Finding]
 def _severity(snapshot: Snapshot, *nodes: str) -> Severity:
     """Whether some replica still serves each of these nodes, or without any, the cluster. A single node needs none."""
     statuses = [each.status for each in snapshot.reporters if each.status is not None]
-    served = all(any(covers(each, node) and each.node != node for each in statuses) for node in nodes or [""])
+    served = all(
+        any(_covers(each, node) and each.node != node for each in statuses) for node in nodes or [""]
+    )
     return "note" if served or len(snapshot.speakers) < 2 else "warning"
 
 

@@ -219,12 +219,10 @@ def test_a_kubelet_that_reports_the_speaker_unready_lives():
     assert errors(replace(known, nodes=lost)) == ERROR
 
 
-def test_a_reporter_vouches_for_a_node_only_if_it_could_have_reported_it():
+def test_a_reporter_that_does_not_report_the_node_hides_nothing():
     quiet = replica(after_death(reporters=BOTH), *BOTH, marked={}, reports=())
-    assert errors(quiet) == []
-    assert errors(blocked(quiet, *BOTH)) == ERROR
-    assert errors(blocked(quiet, *BOTH, code=Obstacle.PODS_UNREACHABLE, at=("n3",))) == ERROR
-    assert errors(replica(quiet, *BOTH, pod={"changed": ago(10)})) == ERROR
+    assert errors(quiet) == errors(blocked(quiet, *BOTH)) == ERROR
+    assert findings(quiet)[0].cause.endswith("the reporter has not removed them")
 
 
 def test_a_mark_excuses_an_endpoint_only_in_a_list_from_before_it():
