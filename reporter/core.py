@@ -146,10 +146,7 @@ class ReporterCore:
         """The same for an EndpointSlice."""
         self.view.set_slice(new, old)
         after, before = (
-            {
-                (each.node_name, each.target_ref.uid, each.conditions.terminating)
-                for each in piece.endpoints or ()
-            }
+            {(each.node_name, each.addresses, each.conditions.terminating) for each in piece.endpoints or ()}
             for piece in (new or Slice(), old or Slice())
         )
         for node, _, _ in after ^ before:

@@ -200,5 +200,9 @@ class Detector:
         """The boot from which a node answers, if it has returned."""
         after = self._suspects[node].return_after
         since = max(after, now - FRESH_S)
-        agreed = self.speakers.call_alive(node, since) and self._hears_majority(max(after, now - HEARD_S))
+        agreed = (
+            self.probes.heard(node) >= since
+            and self.speakers.call_alive(node, since)
+            and self._hears_majority(max(after, now - HEARD_S))
+        )
         return self.speakers.boot(node, since) if agreed else None

@@ -162,7 +162,13 @@ class Probes:
         return [entry.itself, *known, *tried]
 
     def _known_pods(self, entry: _Node) -> list[Probe]:
-        return [probe for probe in entry.known if probe.pod and self._view.memberships(probe.pod)]
+        """A Pod gets another address when its node reboots, and must then answer anew."""
+        return [
+            probe
+            for probe in entry.known
+            if probe.pod
+            and any(probe.address in each.endpoint.addresses for each in self._view.memberships(probe.pod))
+        ]
 
     def _pods(self, node: str) -> list[Probe]:
         """One target for each Pod and address. Pods in the node's own network count only if there are no others."""
