@@ -17,8 +17,10 @@ import msgspec
 import yaml
 
 from controller.status import ControllerStatus
+from reporter.status import ReporterStatus
 from speaker.journal.causes import Cause
 from speaker.journal.entries import LOGS, OFF, AddressEntry, JournalPage, NodeEntry
+from speaker.liveness import Members
 from speaker.status import SpeakerStatus
 from tests.released.source import PACKAGES, ROOT, supported_names
 from vipring.__main__ import main
@@ -37,6 +39,8 @@ _DOCUMENTS = {
     "/journal": JournalPage,
     "/status": SpeakerStatus,
     "/status of the controller": ControllerStatus,
+    "/status of the reporter": ReporterStatus,
+    "/members": Members,
     "bundle": Bundle,
     "vipring doctor": Diagnosis,
     "vipring drill": DrillDocument,

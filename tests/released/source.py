@@ -59,7 +59,7 @@ def annotations() -> list[str]:
 
 
 def routes() -> list[str]:
-    return _matching(re.compile(r"/(healthz|journal|readyz|metrics|status)"))
+    return _matching(re.compile(r"/(healthz|journal|members|readyz|metrics|status)"))
 
 
 def log_events() -> list[str]:

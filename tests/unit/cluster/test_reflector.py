@@ -215,3 +215,25 @@ async def test_large_first_list_lets_other_tasks_run() -> None:
         tasks.cancel_scope.cancel()
     between = {length for length in turns if 0 < length < 2001}
     assert len(between) >= 5, "the first list is handed over in pieces"
+
+
+async def test_a_cancelled_reflector_resumes_its_watch_with_another_client() -> None:
+    first, second = (
+        Api(sending(event("ADDED", service("c", 11)))),
+        Api(sending(event("ADDED", service("d", 12)))),
+    )
+    changes: list[Change[Service]] = []
+    async with (
+        ScriptedServer(first) as dying,
+        ScriptedServer(second) as living,
+        ApiClient(Access(dying.url)) as old,
+        ApiClient(Access(living.url)) as new,
+    ):
+        reflector = Reflector(old, PATH, Service, rng=random.Random(1))
+        for client, key in ((None, "d/c"), (new, "d/d")):
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(reflector.run, changes.append, client)
+                await until(lambda key=key: key in reflector.store)
+                tasks.cancel_scope.cancel()
+    assert [request.query["resourceVersion"] for request in living.requests] == ["11"]
+    assert [each.obj.metadata.name for each in changes if isinstance(each, Upserted)] == ["a", "b", "c", "d"]

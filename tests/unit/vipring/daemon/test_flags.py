@@ -15,6 +15,7 @@ from vipring.daemon.flags import (
     controller_parser,
     parse_controller,
     parse_process,
+    parse_reporter,
     parse_speaker,
     speaker_parser,
 )
@@ -363,3 +364,14 @@ def test_the_relay_is_automatic_unless_the_flag_or_its_variable_says_otherwise()
 def test_a_cordon_is_maintenance_only_on_request(argv: list[str], variable: str, heeded: bool) -> None:
     env = {**RING, "VIPRING_CORDON_IS_MAINTENANCE": variable}
     assert parse_speaker([*argv, "--insecure-ring"], env).cordon_is_maintenance is heeded
+
+
+def test_a_reporter_needs_its_node_and_its_pod() -> None:
+    env = {"METALLB_NODE_NAME": "n1", "METALLB_POD_NAME": "p", "METALLB_ML_LABELS": "a=b"}
+    options = parse_reporter(["--speaker-port=7000"], env)
+    assert (options.node_name, options.pod_name, options.speaker_labels) == ("n1", "p", "a=b")
+    assert (options.speaker_port, options.http_port) == (7000, 7472)
+    with pytest.raises(FlagError, match="no pod name: give --pod-name or METALLB_POD_NAME"):
+        parse_reporter(["--node-name=n1"], {})
+    with pytest.raises(FlagError, match="--config: unknown flag"):
+        parse_reporter(["--config=x"], env)

@@ -364,3 +364,25 @@ async def test_nothing_is_built_for_a_client_that_is_gone():
         return True
 
     assert await Kept().get("page", build, gone) == b""
+
+
+@pytest.mark.system
+async def test_a_request_that_waits_for_members_holds_no_other_back_and_has_the_limit_of_the_status(
+    monkeypatch,
+):
+    waiting = anyio.Event()
+
+    async def members(params):
+        if "after" in params:
+            waiting.set()
+            await anyio.sleep_forever()
+        return b"[]"
+
+    shown = replace(pages(None), members=members, status_from=[ip_network("198.18.0.0/24")])
+    async with served(shown) as client, anyio.create_task_group() as tasks:
+        tasks.start_soon(client.get, "/members?after=1")
+        await waiting.wait()
+        assert [(await client.get(page)).status_code for page in ("/members", "/status")] == [200, 200]
+        monkeypatch.setattr("vipring.daemon.connections.is_own", lambda client, server: False)
+        assert (await client.get("/members")).status_code == 403
+        tasks.cancel_scope.cancel()

@@ -1,0 +1,144 @@
+"""From the API's own JSON to the writes for a dead node."""
+
+import msgspec
+import pytest
+
+from reporter import planner, writes
+from reporter.marks import LABEL, Mark
+from reporter.objects import Node, Pod, Slice
+from reporter.selection import removable, spared
+from reporter.status import Spared
+from reporter.view import ClusterView
+
+SINCE = "2026-01-01T00:00:00Z"
+REPLICA_SET = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "controller": True}
+HOST_PATH = [{"name": "host", "hostPath": {"path": "/data"}}]
+
+
+def pod(name="a", node="n1", *, owner=REPLICA_SET, label=None, ready=None, containers_ready="True", **spec):
+    conditions = [
+        {"type": "ContainersReady", "status": containers_ready},
+        ready or {"type": "Ready", "status": "True", "lastTransitionTime": SINCE, "lastProbeTime": None},
+    ]
+    metadata = {
+        "name": name,
+        "namespace": "d",
+        "uid": name,
+        "resourceVersion": "7",
+        "ownerReferences": [owner],
+    }
+    metadata["labels"] = {"app": "x"} | ({LABEL: label} if label else {})
+    document = {
+        "metadata": metadata,
+        "spec": {"nodeName": node, **spec},
+        "status": {"conditions": conditions},
+    }
+    return msgspec.convert(document, Pod)
+
+
+def piece(name, *pods, family="IPv4", **conditions):
+    endpoints = [
+        {"nodeName": each.spec.node_name, "targetRef": {"uid": each.metadata.uid}, "conditions": conditions}
+        for each in pods
+    ]
+    metadata = {
+        "name": name,
+        "namespace": "d",
+        "resourceVersion": "9",
+        "labels": {"kubernetes.io/service-name": "s"},
+    }
+    return msgspec.convert({"metadata": metadata, "addressType": family, "endpoints": endpoints}, Slice)
+
+
+def view_of(pods, slices, node_since=SINCE):
+    view = ClusterView()
+    ready = {"type": "Ready", "status": "True", "lastTransitionTime": node_since}
+    view.set_node(
+        msgspec.convert({"metadata": {"name": "n1"}, "status": {"conditions": [ready]}}, Node), None
+    )
+    for each in pods:
+        view.set_pod(each, None)
+    for each in slices:
+        view.set_slice(each, None)
+    return view
+
+
+OTHER = pod("b", "n2")
+
+
+@pytest.mark.parametrize(
+    ("fields", "reason"),
+    [
+        ({}, None),
+        ({"label": "false"}, Spared.OPTED_OUT),
+        ({"owner": {**REPLICA_SET, "kind": "StatefulSet"}}, Spared.NO_REPLICA_SET),
+        ({"owner": {**REPLICA_SET, "apiVersion": "example.com/v1"}}, Spared.NO_REPLICA_SET),
+        ({"owner": {**REPLICA_SET, "controller": False}}, Spared.NO_REPLICA_SET),
+        ({"owner": {**REPLICA_SET, "kind": "DaemonSet"}, "label": "true"}, None),
+        ({"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "c"}}]}, Spared.VOLUME),
+        ({"volumes": [{"name": "v", "ephemeral": {"volumeClaimTemplate": {}}}]}, Spared.VOLUME),
+        (
+            {"volumes": [{"name": "v", "emptyDir": {}}], "containers": [{"volumeMounts": [{"name": "v"}]}]},
+            None,
+        ),
+        (
+            {"volumes": HOST_PATH, "containers": [{"volumeMounts": [{"name": "host", "readOnly": True}]}]},
+            None,
+        ),
+        ({"volumes": HOST_PATH, "containers": [{}, {"volumeMounts": [{"name": "host"}]}]}, Spared.VOLUME),
+        ({"volumes": HOST_PATH, "initContainers": [{"volumeMounts": [{"name": "host"}]}]}, Spared.VOLUME),
+    ],
+)
+def test_the_kind_of_pod_decides(fields, reason):
+    one = pod(**fields)
+    assert spared(view_of([one, OTHER], [piece("s-1", one, OTHER)]), one, ()) == reason
+
+
+def test_another_endpoint_counts_in_any_slice_of_the_family_while_it_is_ready_and_its_node_lives():
+    one, unready = pod(label="true"), pod("b", "n2", ready={"type": "Ready", "status": "False"})
+
+    def reason(other, its_slice, doubted=()):
+        return spared(view_of([one, other], [piece("s-1", one), its_slice]), one, doubted)
+
+    assert reason(OTHER, piece("s-2", OTHER)) is None
+    assert reason(OTHER, piece("s-2", OTHER), doubted={"n2"}) is Spared.LAST_ENDPOINT
+    assert reason(OTHER, piece("s-2", OTHER, family="IPv6")) is Spared.LAST_ENDPOINT
+    assert reason(OTHER, piece("s-2", OTHER, ready=False)) is Spared.LAST_ENDPOINT
+    assert reason(unready, piece("s-2", unready)) is Spared.LAST_ENDPOINT
+
+
+def marked(**fields):
+    write = writes.mark(pod(), boot="b.1", node_since=SINCE, wall="2026-02-02T00:00:00.000Z")
+    return pod(ready=write.body["status"]["conditions"][0], **fields)
+
+
+def test_a_mark_carries_what_its_removal_needs():
+    one = marked()
+    assert one.mark == Mark("b.1", SINCE, SINCE)
+    assert writes.unmark(one).body["status"]["conditions"][0]["lastTransitionTime"] == SINCE
+    assert removable(view_of([one], []), one, "b.1")
+    assert not removable(view_of([one], []), one, "b.2")
+    assert not removable(view_of([one], [], node_since="2026-03-03T00:00:00Z"), one, "b.1")
+    assert not removable(view_of([], []), marked(containers_ready="False"), "b.1")
+    assert not removable(view_of([], []), pod(ready={"type": "Ready", "status": "False"}), "b.1")
+
+
+def test_a_terminating_endpoint_is_not_made_ready_again():
+    one = marked()
+    slices = [piece("s-1", one, ready=False, terminating=True), piece("s-2", OTHER, one, ready=False)]
+    first, second = planner.for_returned(view_of([one], slices), [one], "b.1")
+    assert (first.path.rpartition("/")[2], second.kind) == ("s-2", "pod")
+    assert [(step["path"], step["value"]) for step in first.body] == [
+        ("/metadata/resourceVersion", "9"),
+        ("/endpoints/1/conditions/ready", True),
+        ("/endpoints/1/conditions/serving", True),
+    ]
+
+
+def test_the_view_keeps_nothing_of_deleted_objects():
+    one, its_slice = marked(), piece("s-1", pod())
+    view = view_of([one], [its_slice])
+    view.set_pod(None, one)
+    view.set_slice(None, its_slice)
+    view.set_node(None, view.nodes["n1"])
+    assert not any(vars(view).values())

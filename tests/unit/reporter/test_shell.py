@@ -1,0 +1,124 @@
+"""The reporter's sockets and HTTP, against servers on loopback."""
+
+import socket
+from functools import partial
+
+import anyio
+import pytest
+
+from cluster.client import ApiClient
+from cluster.credentials import Access
+from cluster.errors import ApiError
+from reporter import network
+from reporter.connections import Connections
+from reporter.marks import POLICY_PREFIX
+from reporter.policy import policy_fault
+from reporter.probes import Probe
+from reporter.speakers import Ask
+from tests.unit.cluster.scripted import ScriptedServer, until
+
+pytestmark = pytest.mark.system
+
+OPINION = {"node": "n1", "boot": "b", "alive": ["n1"], "dead": ["n2"], "gateway": False, "revision": "r"}
+
+
+async def test_a_probe_is_answered_by_an_open_and_by_a_closed_port_but_not_by_a_dropped_packet():
+    answered = []
+    prober = network.Prober(answered.append)
+    with (
+        socket.create_server(("127.0.0.1", 0)) as listening,
+        socket.socket() as closed,
+        socket.create_server(("127.0.0.1", 0), backlog=0) as full,
+        socket.create_connection(full.getsockname()),
+    ):
+        closed.bind(("127.0.0.1", 0))
+        _, *probes = sent = [Probe("n1", *each.getsockname()) for each in (full, listening, closed)]
+        for probe in [Probe("n1", "no address", 80), *sent]:
+            prober.send(probe)
+        await until(lambda: not prober._open)
+    assert sorted(answered) == sorted(probes)
+
+
+@pytest.mark.parametrize(
+    ("status", "body", "expected"),
+    [
+        (404, {}, "older than 0.4.0"),
+        (403, {}, "--status-from"),
+        (500, {}, "HTTP 500"),
+        (200, {"node": 1}, "not that of a speaker"),
+        (200, "x" * network.MAX_OPINION_BYTES, "larger than"),
+    ],
+    ids=range(5),
+)
+async def test_a_bad_answer_of_a_speaker_becomes_a_reason(status, body, expected):
+    async with (
+        ScriptedServer(lambda _, answer: answer.json(body, status)) as server,
+        network.speaker_client() as http,
+    ):
+        assert expected in await network.fetch(http, Ask("n1", "127.0.0.1", 0.0), server.port)
+
+
+async def test_a_speaker_is_asked_for_what_follows_its_last_revision():
+    async with (
+        ScriptedServer(lambda _, answer: answer.json(OPINION)) as server,
+        network.speaker_client() as http,
+    ):
+        opinion = await network.fetch(http, Ask("n1", "127.0.0.1", 0.0, "q"), server.port)
+    assert (opinion.dead, server.requests[0].path, server.requests[0].query) == (
+        {"n2"},
+        "/members",
+        {"after": "q"},
+    )
+
+
+async def test_work_begins_on_the_first_connection_that_answers_and_again_after_a_renewal():
+    async def api(request, answer):
+        # Of every three connections, two lead to a dead server.
+        await (answer.status(403, "Forbidden") if len(server.requests) % 3 == 0 else anyio.sleep_forever())
+
+    began, errors = [], []
+
+    async def work(_client):
+        began.append(len(server.requests))
+        await anyio.sleep_forever()
+
+    async with ScriptedServer(api) as server, anyio.create_task_group() as tasks:
+        connections = Connections(partial(ApiClient, Access(server.url)), errors.append)
+        tasks.start_soon(connections.run, work)
+        await until(lambda: len(began) == 1)
+        connections.renew()
+        await until(lambda: len(began) == 2)
+        tasks.cancel_scope.cancel()
+    assert (began[0] >= 3, began[1] >= 6, errors) == (True, True, ["", ""])
+
+
+@pytest.mark.parametrize(
+    ("pod", "piece", "expected"),
+    [
+        ((422, POLICY_PREFIX), (422, POLICY_PREFIX), ""),
+        ((200, ""), (422, POLICY_PREFIX), "pods/own/status was allowed"),
+        ((422, POLICY_PREFIX), (200, ""), "endpointslices/kubernetes was allowed"),
+        (
+            (403, "no such right"),
+            (422, POLICY_PREFIX),
+            "not by the admission policy: 403 Refused: no such right",
+        ),
+    ],
+)
+async def test_only_the_policy_may_refuse_the_dry_runs(pod, piece, expected):
+    async def api(request, answer):
+        code, message = pod if "/pods/" in request.path else piece
+        await answer.status(code, "Refused", message)
+
+    async with ScriptedServer(api) as server, ApiClient(Access(server.url)) as client:
+        fault = await policy_fault(client, "ns", "own")
+    assert expected in fault
+    assert bool(fault) == bool(expected)
+    assert {request.query["dryRun"] for request in server.requests} == {"All"}
+
+
+async def test_a_busy_api_server_gives_no_verdict_on_the_policy():
+    busy = ScriptedServer(lambda _, answer: answer.status(503, "Busy"))
+    async with busy, ApiClient(Access(busy.url)) as client:
+        with pytest.raises(ApiError):
+            await policy_fault(client, "ns", "own")

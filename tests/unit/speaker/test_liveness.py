@@ -1,0 +1,62 @@
+"""What a speaker tells reporters at /members."""
+
+import msgspec
+import pytest
+
+from gossip.member import MemberState
+from gossip.outputs import MemberDead, MemberJoined
+from reporter.speakers import POLL_TIMEOUT_S, Opinion
+from speaker.boot.shell import boot_id
+from speaker.liveness import PROBE_GAP_S, WAIT_S, Liveness
+from tests.unit.speaker.builders import view
+
+OWN = view("n1", "198.18.0.1")
+DEAD = view("n2", "198.18.0.2", MemberState.DEAD)
+
+
+def table(*views):
+    return {each.name: each for each in (OWN, *views)}
+
+
+def test_a_reporter_reads_it_and_waits_longer_than_the_speaker():
+    others = view("n3", "198.18.0.3", MemberState.SUSPECT), view("n4", "198.18.0.4", MemberState.LEFT)
+    document = Liveness("n1", "b").document(table(DEAD, *others))
+    opinion = msgspec.json.decode(msgspec.json.encode(document), type=Opinion)
+    assert opinion == Opinion("n1", "b", frozenset({"n1", "n3"}), frozenset({"n2"}), False, document.revision)
+    assert POLL_TIMEOUT_S > WAIT_S
+
+
+def test_a_death_outlasts_the_table_of_the_ring_until_the_member_returns():
+    liveness = Liveness("n1", "b")
+    liveness.heard(MemberDead(DEAD, "n1"))
+    forgotten = liveness.document(table())
+    assert (forgotten.dead, forgotten.revision) == (("n2",), liveness.document(table(DEAD)).revision)
+    back = view("n2", "198.18.0.2")
+    assert liveness.document(table(back)).dead == (), "the table is ahead of its events"
+    liveness.heard(MemberJoined(back))
+    assert liveness.document(table()).dead == ()
+    assert liveness.document(table()).revision != forgotten.revision
+
+
+def test_only_a_speaker_that_is_alone_probes_and_names_its_gateway():
+    liveness = Liveness("n1", "b")
+    liveness.heard(MemberDead(DEAD, "n1"))
+    assert not liveness.document(table()).gateway
+    liveness.probed(link_proven=True)
+    company = table(view("n3", "198.18.0.3"))
+    assert (liveness.to_probe(company, 0.0), liveness.document(company).gateway) == (None, False)
+    assert [liveness.to_probe(table(), at) for at in (0.0, PROBE_GAP_S / 2, PROBE_GAP_S)] == [
+        DEAD,
+        None,
+        DEAD,
+    ]
+    seen = []
+    for _ in range(3):
+        seen.append(liveness.document(table()).gateway)
+        liveness.probed(link_proven=False)
+    assert seen == [True, True, False]
+
+
+@pytest.mark.system
+def test_the_boot_is_one_word_that_does_not_change():
+    assert boot_id().split() == [boot_id()]
