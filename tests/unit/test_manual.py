@@ -5,6 +5,7 @@ compared with the source, in both directions. Tables with the same NAME on one p
 """
 
 import ast
+import random
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -19,6 +20,8 @@ from controller.metrics import registry as controller_registry
 from controller.reconcile import Reconciler
 from election.model import Reason
 from gossip.counters import Counters
+from reporter.core import ReporterCore
+from reporter.metrics import registry as reporter_registry
 from speaker.bgp.metrics import bfd_metrics, bgp_metrics
 from speaker.metrics import registry as speaker_registry
 from speaker.readiness import SENTENCES
@@ -125,7 +128,10 @@ def test_every_metric_is_explained_with_its_labels() -> None:
     shown = {re.sub(r"^(metallb_layer2_\w+)$", r"\1{ip}", name) for name in metrics(speaker)}
     routers = {f"{metric.name}{{peer}}" for metric in (*bgp_metrics({}), *bfd_metrics({}, {}))}
     relay = SimpleNamespace(collect=lambda: relay_metrics(RelayStatus("auto", "active"), RelayCounters()))
-    compare("metrics.md", "metrics", {*shown, *routers, *metrics(relay), *metrics(controller)})
+    reporter = reporter_registry(ReporterCore("n1", port=7472, rng=random.Random(1), wall=str))
+    compare(
+        "metrics.md", "metrics", {*shown, *routers, *metrics(relay), *metrics(controller), *metrics(reporter)}
+    )
 
 
 def test_every_reason_not_to_be_ready_is_explained() -> None:
