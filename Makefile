@@ -10,7 +10,7 @@ VENV   := .venv
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.stamp
 
-.PHONY: help setup tools test-tools image-tools docs-tools image push wheel docs check-tag demo lab check check-tests test test-all test-interop kube-programs kube-tools test-kube test-kernels test-differential test-relay test-spread node-programs test-nodes test-bgp test-claims bench bench-failover fuzz lint lock
+.PHONY: help setup tools test-tools image-tools docs-tools image push wheel docs check-tag demo lab check check-tests test test-all test-interop kube-programs kube-tools test-kube test-kernels test-differential test-relay test-spread node-programs test-nodes test-website test-bgp test-claims bench bench-failover fuzz lint lock
 
 help:  ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -103,6 +103,7 @@ test-all:  ## every test: test, test-claims, test-interop, test-kube and test-ke
 	$(MAKE) test-relay
 	$(MAKE) test-spread
 	$(MAKE) test-nodes
+	$(MAKE) test-website
 
 test-interop: setup  ## our members in rings with real ones: hashicorp/memberlist (Go 1.25 or later builds it) and serf
 	$(call stages,$(filter-out check heavy,$(STAGES)),-m interop)
@@ -138,13 +139,16 @@ node-programs: $(STAMP)
 test-nodes: setup kube-programs kube-tools node-programs  ## image and chart under real kubelets, as root, and docs/figures/nodes.md (16 minutes; ARGS=--help)
 	$(BIN)/python -m bench.nodes $(ARGS)
 
+test-website: setup kube-programs kube-tools node-programs  ## a website behind Traefik with the reporter, as root, and docs/figures/website.md (45 minutes; ARGS=--help)
+	$(BIN)/python -m bench.website $(ARGS)
+
 test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination, of which test-interop plays the essence
 	VIPRING_WHOLE_BGP=1 $(BIN)/python -m pytest -m interop tests/interop/bgp $(ARGS)
 
 test-claims: setup  ## 10,000 random schedules of faults against the claims, with both settings of failure detection (15 to 40 minutes; VIPRING_SEED=N begins elsewhere)
 	VIPRING_SCHEDULES=$${VIPRING_SCHEDULES:-10000} $(BIN)/python -m pytest -s tests/simulation/announcer $(ARGS)
 
-bench: setup kube-programs kube-tools node-programs  ## every figure of the README and docs/figures/, as root (two hours; ARGS=--list)
+bench: setup kube-programs kube-tools node-programs  ## every figure of the README and docs/figures/, as root (three hours; ARGS=--list)
 	@PYTHON=$(PYTHON) ./setup-tools.sh bench
 	$(BIN)/python -m bench $(ARGS)
 

@@ -1,4 +1,4 @@
-"""`python -m bench`: every figure of the README and docs/figures/, one lab at a time, in about two hours.
+"""`python -m bench`: every figure of the README and docs/figures/, one lab at a time, in about three hours.
 
 Each measurement is a command of its own, which is printed before it runs. The results go to bench/results/, with their
 commit and load average. The pages are written at the end.
@@ -19,7 +19,7 @@ from statistics import mean
 
 from bench.facts import RESULTS, ROOT
 
-SUITES = ("services", "nodes", "spread")
+SUITES = ("services", "nodes", "website", "spread")
 """These keep a directory of results, with the load average of each run."""
 OPTIONS = {
     "outages": "",

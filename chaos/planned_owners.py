@@ -48,11 +48,11 @@ def chosen(owners: Mapping[str, str | None], count: int) -> list[str]:
 
 
 async def services_of_one(
-    nodes: Sequence[str], count: int, family: Family = Family.IPV4
+    nodes: Sequence[str], count: int, family: Family = Family.IPV4, *, owner: str | None = None
 ) -> dict[str, tuple[str, ...]]:
     """`count` names of Services with their addresses, all of which one and the same node will own while all are alive.
 
-    Raises ChaosError when there are too few, LabError when `vipring plan` fails.
+    That is `owner`, or else the node that owns most. Raises ChaosError when there are too few, LabError when `vipring plan` fails.
     """
     networks = (map(str, ip_network(pool)) for pool in family.wide_pool)
     services = {f"echo-{number}": each for number, each in enumerate(zip(*networks, strict=True), 1)}
@@ -71,7 +71,7 @@ async def services_of_one(
         ]
     found = await _planned(objects, nodes)
     owners = {name: {found.get(one) for one in addresses} for name, addresses in services.items()}
-    of_one = {name: each.pop() for name, each in owners.items() if len(each) == 1}
+    of_one = {name: each.pop() for name, each in owners.items() if len(each) == 1 and owner in {None, *each}}
     return {name: services[name] for name in chosen(of_one, count)}
 
 

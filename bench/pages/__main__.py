@@ -2,12 +2,12 @@
 
 import sys
 
-from bench.pages import cost, failover, nodes, ring, services, spread
+from bench.pages import cost, failover, nodes, ring, services, spread, website
 
 
 def main() -> int:
     """Write all pages."""
-    for page in (cost, failover, nodes, ring, services, spread):
+    for page in (cost, failover, nodes, ring, services, spread, website):
         page.write()
     return 0
 

@@ -76,6 +76,7 @@ async def _real(settings: LabSettings, run_dir: Path, outside: list[socket.socke
         server_flags=[f"--default-unreachable-toleration-seconds={round(settings.eviction_s)}"],
         manager_flags=[f"--node-monitor-grace-period={settings.node_grace_s}s"],
         kubelets=settings.kubelet,
+        elected=[["nsenter", f"--net=/run/netns/{host}"] if host else [] for host in settings.managers],
     ) as plane:
         listeners = [await SocketListener.from_socket(each) for each in outside]
         async with MultiListener(listeners) as listener, anyio.create_task_group() as tasks:

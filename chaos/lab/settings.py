@@ -62,6 +62,9 @@ class LabSettings(msgspec.Struct, frozen=True):
     kubelet: bool = False
     """Real kubelets run the Pods with containerd, and kube-proxy is a DaemonSet. It needs `kubernetes="real"`, root and no IPv6.
     Only the images of the lab's `archives` exist then. The kubelet's timers have their defaults, and no Pod may be privileged."""
+    managers: tuple[str, ...] = ()
+    """The hosts whose networks have a real controller manager, with leader election and the default rate limits. The first leads,
+    and "" is the API server's host. By default one manager runs there, without election and at 200 requests a second."""
 
     def plan(self) -> LabPlan:
         """The names and addresses of this lab. Raises LabError."""

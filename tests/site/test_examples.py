@@ -18,7 +18,7 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from bench import failover, services, spread
+from bench import failover, services, spread, website
 from bench.__main__ import main as every_bench
 from chaos.relay.__main__ import parse as parse_relay
 from tests.chart.helm import CHART, Helm
@@ -162,6 +162,7 @@ def test_make_has_the_targets_and_variables(called: list[list[str]]) -> None:
     [
         ("test-relay", services.main),
         ("test-spread", spread.main),
+        ("test-website", website.parse),
         ("bench-failover", failover.parse),
         ("bench", lambda arguments: every_bench(["--list", *arguments])),
     ],

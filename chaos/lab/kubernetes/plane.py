@@ -28,6 +28,7 @@ HOUSEKEEPING: Final = ("serviceaccount", "root-ca-cert-publisher", "namespace", 
 """The control loops that a cluster without nodes needs."""
 _LOOPBACK: Final = "127.0.0.1"
 _ALONE: Final = ("--leader-elect=false", "--secure-port=0")
+_UNTHROTTLED: Final = (*_ALONE, "--kube-api-qps=200", "--kube-api-burst=200")
 _START_WITHIN_S: Final = 120.0
 # The plugin adds a projected volume. The lab's nodes mount tokens without one.
 _FOR_SIMULATED_NODES: Final = ("--allow-privileged", "--disable-admission-plugins=ServiceAccount")
@@ -40,6 +41,8 @@ class ControlPlane:
 
     `directory` gets their files and their output, NAME.out. Without `controllers` no controller manager runs.
     With `kubelets` a scheduler runs too, Pods get their tokens as a volume, and none may be privileged.
+    `elected` has the words before the command of each controller manager, such as `nsenter`. These managers have the default
+    rate limits and leader election, which the first wins.
     `token` and `kubeconfig` are an administrator's.
     """
 
@@ -54,6 +57,7 @@ class ControlPlane:
         server_flags: Sequence[str] = (),
         manager_flags: Sequence[str] = (),
         kubelets: bool = False,
+        elected: Sequence[Sequence[str]] = (),
     ) -> None:
         free, etcd, peer = _free_ports(3)
         names = [address, _LOOPBACK, *(str(network[1]) for network in service_networks)]
@@ -76,7 +80,8 @@ class ControlPlane:
         ]
         self._kubelets = kubelets
         self._controllers = controllers
-        self._manager_flags = manager_flags
+        self._manager_flags = [*(["--secure-port=0"] if elected else _UNTHROTTLED), *manager_flags]
+        self._manager_prefixes = elected or [()]
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self._server = ExitStack()
         self._stack = ExitStack()
@@ -90,8 +95,8 @@ class ControlPlane:
             if self._kubelets:
                 scheduler = [str(program("kube-scheduler")), f"--kubeconfig={self.kubeconfig}", *_ALONE]
                 stack.enter_context(self.running("kube-scheduler", scheduler))
-            if self._controllers:
-                stack.enter_context(self.running("kube-controller-manager", self._manager()))
+            for prefix in self._manager_prefixes if self._controllers else ():
+                stack.enter_context(self.running("kube-controller-manager", [*prefix, *self._manager()]))
                 self._wait_for(
                     "/api/v1/namespaces/default/serviceaccounts/default", "kube-controller-manager"
                 )
@@ -221,9 +226,6 @@ class ControlPlane:
             f"--kubeconfig={self.kubeconfig}",
             f"--root-ca-file={self._file('ca.crt', self.ca_pem)}",
             f"--controllers={','.join(self._controllers)}",
-            *_ALONE,
-            "--kube-api-qps=200",
-            "--kube-api-burst=200",
             *self._manager_flags,
         ]
 

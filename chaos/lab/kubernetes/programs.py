@@ -2,7 +2,7 @@
 
 `python -m chaos.lab.kubernetes.programs` says where they are, and builds what is missing. It looks in the directories
 $KUBEBUILDER_ASSETS and $VIPRING_CONTROLPLANE, in the cache that it fills, and in $PATH.
-With the argument `tools`, it provides Helm and the other `TOOLS` instead, and with `nodes` the `NODE_PROGRAMS`.
+With the argument `tools`, it provides Helm and the other small `TOOLS` instead, and with `nodes` the `NODE_PROGRAMS`.
 """
 
 import fcntl
@@ -55,7 +55,12 @@ TOOLS: Final = {
         "actionlint", "actionlint=1.7.12", Source("github.com/rhysd/actionlint", "v1.7.12", "/cmd/actionlint")
     ),
     "kustomize": Tool("kustomize", "kustomize=5.7.1", Source("sigs.k8s.io/kustomize/kustomize/v5", "v5.7.1")),
+    "traefik": Tool(
+        "traefik", "traefik=3.7.1", Source("github.com/traefik/traefik/v3", "v3.7.1", "/cmd/traefik")
+    ),
 }
+_ON_DEMAND: Final = ("traefik",)
+"""`make test` does without these, and they are large."""
 CACHE: Final = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "vipring" / "controlplane"
 
 
@@ -151,7 +156,8 @@ def _build(name: str, source: Source) -> None:
 if __name__ == "__main__":
     try:
         names = NODE_PROGRAMS if sys.argv[1:] == ["nodes"] else PROGRAMS
-        for found in map(tool, TOOLS) if sys.argv[1:] == ["tools"] else map(program, names):
+        tools = [name for name in TOOLS if name not in _ON_DEMAND]
+        for found in map(tool, tools) if sys.argv[1:] == ["tools"] else map(program, names):
             print(found)
     except LabError as error:
         sys.exit(str(error))

@@ -8,7 +8,7 @@ import pytest
 
 from bench import arp
 from bench.limits import Limit
-from bench.pages import cost, failover, marks, nodes, ring, services, spread
+from bench.pages import cost, failover, marks, nodes, ring, services, spread, website
 from chaos.results import Phases, Result, Run, conclude, summarise
 from chaos.scenarios import SCENARIOS
 
@@ -39,7 +39,7 @@ def result(scenario: str = "power-off", runs: tuple[Run, ...] = RUNS, **promise:
 
 
 @pytest.mark.parametrize(
-    "page", [cost, failover, nodes, ring, services, spread], ids=lambda page: page.PAGE.name
+    "page", [cost, failover, nodes, ring, services, spread, website], ids=lambda page: page.PAGE.name
 )
 def test_a_page_says_what_was_measured(page) -> None:
     text = page.PAGE.read_text()

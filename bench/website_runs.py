@@ -1,0 +1,85 @@
+"""The recorded runs of the cases of chaos/website, and which promises they broke."""
+
+import statistics
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from bench.facts import RESULTS
+from bench.limits import Limit
+from chaos.website.cases import CASES, Case
+from chaos.website.results import Result, Time
+
+DIRECTORY: Final = RESULTS / "website"
+
+
+class Run(msgspec.Struct, frozen=True):
+    """One run of a case. `load` is the machine's load average at its end."""
+
+    commit: str
+    kubernetes: str
+    load: float
+    result: Result
+
+
+Found = Mapping[str, Sequence[Run]]
+"""The runs of each case."""
+
+
+def recorded(directory: Path = DIRECTORY) -> dict[str, list[Run]]:
+    """The runs of every case that has some."""
+    files = {name: directory / f"{name}.json" for name in CASES}
+    return {
+        name: msgspec.json.decode(file.read_bytes(), type=list[Run])
+        for name, file in files.items()
+        if file.exists()
+    }
+
+
+def record(case: str, runs: Sequence[Run], directory: Path = DIRECTORY) -> None:
+    """Replace the runs of a case."""
+    directory.mkdir(exist_ok=True)
+    (directory / f"{case}.json").write_bytes(msgspec.json.encode(runs) + b"\n")
+
+
+def measured(runs: Iterable[Run]) -> list[Result]:
+    """The results of the runs that came to their end, whatever their figures."""
+    return [run.result for run in runs if not run.result.error]
+
+
+def median(results: Iterable[Result], time: Time) -> float:
+    """Of a time that all these results have."""
+    return statistics.median(result.times[time] for result in results)
+
+
+def limits(case: Case, runs: Iterable[Run]) -> list[Limit]:
+    """Medians of the times, and sums of the counts."""
+    if not (results := measured(runs)):
+        return []
+    times = (
+        Limit(f"{case.name}, {time}", median(results, time), bound, "s")
+        for time, bound in case.at_most.items()
+    )
+    counts = (
+        Limit(f"{case.name}, {what}", sum(one.counts[what] for one in results), 0, "") for what in case.never
+    )
+    return [*times, *counts]
+
+
+def complaints(cases: Iterable[Case], found: Found) -> list[str]:
+    """Every promise that was broken or not measured, a line each."""
+    lines = []
+    for case in cases:
+        runs = found.get(case.name, ())
+        results = measured(runs)
+        if len(results) < case.runs:
+            lines.append(f"{case.name}: {len(results)} of {case.runs} runs were measured")
+        lines += [limit.line() for limit in limits(case, runs) if limit.failed]
+        lines += [
+            f"{case.name}, {time}: less than {bound:g} s, so the clients miss the outage"
+            for time, bound in case.at_least.items()
+            if results and median(results, time) < bound
+        ]
+    return lines

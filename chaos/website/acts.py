@@ -1,0 +1,281 @@
+"""What the cases do to the website, and what they measure. All raise ChaosError, LabError or ClusterError."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from typing import Any, Final
+
+import anyio
+import msgspec
+
+from chaos import install
+from chaos.errors import ChaosError
+from chaos.helm import RELEASE
+from chaos.kubectl import Kubectl
+from chaos.scenarios.acts import pods, ringport
+from chaos.stage import until
+from chaos.website import apiproxy, clients, crowd
+from chaos.website.changes import Changes, first_times, watching
+from chaos.website.objects import APP
+from chaos.website.results import Count, Result, Time
+from chaos.website.site import OWNER, WITHIN_S, Site, processes
+
+CLEAN_S: Final = 5.0
+"""A case ends when nothing has been wrong for so long."""
+GIVE_UP_S: Final = 150.0
+_API_ENDPOINT_S: Final = 25.0
+"""Real API servers drop a dead one from default/kubernetes: its lease lasts 15 s, and they look every 10 s."""
+_REPORTERS: Final = f"/apis/apps/v1/namespaces/{install.NAMESPACE}/deployments/{RELEASE}-reporter"
+_APPLICATION: Final = f"/apis/apps/v1/namespaces/default/deployments/{APP}"
+
+
+@contextlib.asynccontextmanager
+async def _recorded(site: Site) -> AsyncIterator[Changes]:
+    """Watch, and add the changes to the lab's file changes.jsonl. The file's times are those of the logs."""
+    async with watching(site.lab.api) as changes:
+        try:
+            yield changes
+        finally:
+            with (site.lab.run_dir / "changes.jsonl").open("ab") as file:
+                timed = [one._replace(at=one.at + time.time() - time.monotonic()) for one in changes.log]
+                file.write(msgspec.json.Encoder().encode_lines(timed))
+
+
+def _mark_times(changes: Changes, node: str, fault: float) -> dict[Time, float]:
+    times: dict[Time, float] = {}
+    # Kubernetes withdraws the other endpoints much later.
+    marked = {one.pod for one in changes.marks()}
+    if slices := first_times((one for one in changes.withdrawals() if one.pod in marked), node):
+        times |= {Time.FIRST_SLICE: slices[0], Time.LAST_SLICE: slices[-1]}
+    if marks := first_times(changes.marks(), node):
+        times |= {Time.FIRST_MARK: marks[0], Time.LAST_MARK: marks[-1]}
+    return {name: round(at - fault, 3) for name, at in sorted(times.items(), key=lambda pair: pair[1])}
+
+
+def _mark_counts(changes: Changes, node: str, due: int) -> dict[Count, int]:
+    marked = len({one.pod for one in changes.marks() if (one.node, one.namespace) == (node, "default")})
+    return {
+        Count.MARKED: marked,
+        Count.UNMARKED: max(0, due - marked),
+        Count.WRONGED: len(changes.wronged(node)),
+    }
+
+
+# -- a node loses power -------------------------------------------------------------------------------------
+
+
+async def power_cut(
+    site: Site, *, node: str, watch_s: float = 0.0, full: bool = False, ports: int = clients.FRESH_PORTS
+) -> Result:
+    """The clients go on for `watch_s` at least. A `full` node has 110 Pods. `ports` is as for `running_clients`."""
+    lab = site.lab
+    await site.settled()
+    if full:
+        await crowd.fill(site, node)
+        await site.settled()
+    if site.layout.control_plane:
+        await apiproxy.lead_to(lab, lab.nodes)
+    doomed = (await site.pod(APP, node)).metadata.name
+    async with (
+        clients.running_clients(site, doomed, ports) as running,
+        _recorded(site) as changes,
+        anyio.create_task_group() as tasks,
+    ):
+        await _warm_up(running, doomed)
+        if full:
+            await crowd.renew_lease(site, node)
+        if site.layout.control_plane:
+            await _require_connections(site)
+            tasks.start_soon(_drop_api_endpoint, site)
+        cut = await lab.power_off(node)
+        print(f"  {node} lost power at {_wall_clock(cut)}", flush=True)
+        await anyio.sleep(watch_s)
+        ended = await running.clean_for(CLEAN_S, since=cut, until=cut + GIVE_UP_S)
+        outages = {name: clients.outage(running.requests(), name, cut) for name in running.names}
+        tasks.cancel_scope.cancel()
+    times = {
+        Time.TRAEFIK: max(outages[name].seconds for name in clients.THROUGH_TRAEFIK),
+        Time.CLUSTER_IP: outages[clients.TO_CLUSTER_IP].seconds,
+        Time.AFFINITY: outages[clients.WITH_AFFINITY].seconds,
+    }
+    counts = _mark_counts(changes, node, crowd.PODS if full else 1) | {Count.CUT_SHORT: int(not ended)}
+    return Result(times | _mark_times(changes, node, cut), counts, outages)
+
+
+def _wall_clock(at: float) -> str:
+    seconds = time.time() - time.monotonic() + at
+    return f"{time.strftime('%H:%M:%S', time.gmtime(seconds))}.{int(seconds % 1 * 1000):03}Z"
+
+
+async def _warm_up(running: clients.Clients, doomed: str) -> None:
+    """Wait until nothing fails, and the Pod that will die serves every client."""
+    began = time.monotonic()
+
+    async def served() -> bool:
+        return {one.client for one in running.requests() if one.pod == doomed} == set(running.names)
+
+    await until(f"some clients never reach {doomed}", served, WITHIN_S)
+    if not await running.clean_for(1.5, since=began, until=began + WITHIN_S):
+        raise ChaosError("requests fail before the fault")
+
+
+async def _require_connections(site: Site) -> None:
+    for pod in await site.reporters():
+        if not await apiproxy.connections(site.lab, OWNER, pod.status.pod_ip):
+            raise ChaosError(f"the reporter on {pod.spec.node_name} does not use the API server on {OWNER}")
+
+
+async def _drop_api_endpoint(site: Site) -> None:
+    await anyio.sleep(_API_ENDPOINT_S)
+    await apiproxy.publish(site.lab, [node for node in site.lab.nodes if node != OWNER])
+
+
+# -- a node's links fail for a while ------------------------------------------------------------------------
+
+
+async def link_cut(
+    site: Site,
+    *,
+    node: str,
+    seconds: float,
+    networks: Sequence[str] = ("data", "mgmt"),
+    watch_s: float = CLEAN_S,
+) -> Result:
+    """The node reaches the API server by `mgmt`, and all else by `data`. Pods must then stay ready for `watch_s`."""
+    if not site.ring_is_fresh:
+        await pods.renew_speakers(site.stage, node)
+    await site.settled()
+    site.ring_is_fresh = False
+    async with _recorded(site) as changes:
+        cut = min([await site.lab.disconnect(node, network) for network in networks])
+        await anyio.sleep(cut + seconds - time.monotonic())
+        back = min([await site.lab.connect(node, network) for network in networks])
+        print(f"  {node} was cut off from {_wall_clock(cut)} to {_wall_clock(back)}", flush=True)
+
+        async def recovered() -> bool:
+            since = changes.ready_since()
+            return since is not None and time.monotonic() > max(since, back) + watch_s
+
+        with contextlib.suppress(ChaosError):
+            await until("some Pods stay unready", recovered, GIVE_UP_S)
+    since = changes.ready_since()
+    ready_s = round(max(0.0, (since or time.monotonic()) - back), 3)
+    counts = {Count.RESTARTED: len(changes.restarted()), Count.CUT_SHORT: int(since is None)}
+    return Result(
+        _mark_times(changes, node, cut) | {Time.READY: ready_s}, _mark_counts(changes, node, 1) | counts
+    )
+
+
+# -- the node lives -----------------------------------------------------------------------------------------
+
+
+async def harmless(site: Site, *, node: str, fault: Callable[[Site, str], Awaitable[None]]) -> Result:
+    """Count the marks from before the fault until the cluster has settled again."""
+    await site.settled()
+    site.ring_is_fresh = False
+    async with _recorded(site) as changes:
+        await fault(site, node)
+        await site.settled()
+    return Result(counts={Count.WRONGED: len(changes.wronged())})
+
+
+async def _while_called_dead(
+    site: Site, node: str, each_turn: Callable[[], Awaitable[None]] | None = None
+) -> None:
+    """Return when the other speakers have called the node dead for CLEAN_S. Without that verdict a case shows nothing."""
+    others = [other for other in site.lab.nodes if other != node]
+    since = time.monotonic()
+
+    async def long_enough() -> bool:
+        nonlocal since
+        if each_turn is not None:
+            await each_turn()
+        if any(node in view.alive for view in (await site.stage.statuses(others)).values()):
+            since = time.monotonic()
+        return time.monotonic() > since + CLEAN_S
+
+    await until(f"the ring does not call {node} dead", long_enough, WITHIN_S)
+
+
+async def _signal_speaker(site: Site, node: str, number: signal.Signals) -> None:
+    for pid in processes((await site.stage.speaker_pods())[node]):
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, number)
+
+
+async def hang_speaker(site: Site, node: str) -> None:
+    """Stop the speaker and its children for a while."""
+    await _signal_speaker(site, node, signal.SIGSTOP)
+    await _while_called_dead(site, node)
+    await _signal_speaker(site, node, signal.SIGCONT)
+
+
+async def kill_speaker(site: Site, node: str) -> None:
+    """Kill the speaker, and its successors for a while."""
+    await _while_called_dead(site, node, lambda: _signal_speaker(site, node, signal.SIGKILL))
+
+
+async def cut_ring(site: Site, node: str) -> None:
+    """Block the ring's port for a while."""
+    await ringport.block(site.stage, node)
+    await _while_called_dead(site, node)
+    await ringport.unblock(site.stage, node)
+
+
+async def update(site: Site, _: str) -> None:
+    """Replace all speakers and all Pods of the application in turn, both at once."""
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(pods.roll, site.stage, site.stage.daemon_set)
+        tasks.start_soon(_roll, site, _APPLICATION)
+
+
+async def drain(site: Site, node: str) -> None:
+    """Drain the node, and uncordon it."""
+    kubectl = Kubectl(site.stage, lambda _: None)
+    if not kubectl.installed:
+        raise ChaosError("kubectl is not installed; install it with: apt-get install kubernetes-client")
+    await kubectl.run(
+        "drain", node, "--ignore-daemonsets", "--delete-emptydir-data", f"--timeout={WITHIN_S:g}s"
+    )
+    await anyio.sleep(CLEAN_S)
+    await kubectl.run("uncordon", node)
+
+
+# -- the reporters are replaced -----------------------------------------------------------------------------
+
+
+async def roll_reporters(site: Site) -> Result:
+    """Two rollouts, because the scheduler may be right once by chance."""
+    await _rolled(site, _REPORTERS)
+    longest_s, crowded = 0.0, 0
+    for _ in range(2):
+        began = time.monotonic()
+        await _roll(site, _REPORTERS)
+        longest_s = max(longest_s, time.monotonic() - began)
+        crowded += {pod.spec.node_name for pod in await site.reporters()} != set(site.lab.nodes)
+    return Result({Time.ROLLOUT: round(longest_s, 1)}, {Count.CROWDED: crowded})
+
+
+async def _roll(site: Site, deployment: str) -> None:
+    restart = {"spec": {"template": {"metadata": {"annotations": {"restarted": str(time.monotonic())}}}}}
+    await site.lab.api.patch(deployment, restart, msgspec.Raw)
+    await _rolled(site, deployment)
+
+
+async def _rolled(site: Site, deployment: str) -> None:
+    """As `kubectl rollout status`."""
+
+    async def rolled() -> bool:
+        found = await site.lab.api.get(deployment, dict[str, Any])
+        status = found["status"]
+        counts = {status.get(name) for name in ("replicas", "updatedReplicas", "availableReplicas")}
+        return (
+            counts == {found["spec"]["replicas"]}
+            and status["observedGeneration"] == found["metadata"]["generation"]
+        )
+
+    await until(f"the rollout of {deployment.rpartition('/')[2]} does not finish", rolled, WITHIN_S)

@@ -1,0 +1,92 @@
+"""What the website's bench judges, records and shows."""
+
+import contextlib
+from dataclasses import replace
+
+import anyio
+import pytest
+
+from bench import website, website_runs
+from bench.pages import website as page
+from bench.website_runs import Run, complaints
+from chaos.errors import ChaosError
+from chaos.website.cases import CASES, failing_for
+from chaos.website.results import Count, Result
+from chaos.website.site import Layout
+
+OWNER_DIES = CASES["owner-dies"]
+FAILED = Run("0123456789ab", "v1.34.3", 1.0, Result(error="the cluster does not settle"))
+
+
+def run(traefik_s, cluster_ip_s=1.0, counts=None):
+    result = Result(failing_for(traefik_s, cluster_ip_s), dict.fromkeys(Count, 0) | (counts or {}))
+    return Run("0123456789ab", "v1.34.3", 1.0, result)
+
+
+def broken(case, *runs):
+    return complaints([case], {case.name: runs})
+
+
+def test_the_median_may_be_a_fifth_above_its_limit():
+    assert broken(OWNER_DIES, run(1.0), run(1.75), run(30.0)) == []
+    (line,) = broken(OWNER_DIES, run(1.0), run(1.85), run(1.9))
+    assert "Traefik" in line
+
+
+@pytest.mark.parametrize("count", [Count.WRONGED, Count.UNMARKED, Count.CUT_SHORT])
+def test_one_count_in_one_run_breaks_the_promise(count):
+    (line,) = broken(OWNER_DIES, run(1.0), run(1.0), run(1.0, counts={count: 1}))
+    assert count in line
+
+
+def test_a_run_that_failed_is_no_measurement():
+    assert broken(OWNER_DIES, run(1.0), run(1.0), FAILED) == ["owner-dies: 2 of 3 runs were measured"]
+    assert broken(OWNER_DIES) == ["owner-dies: 0 of 3 runs were measured"]
+
+
+def test_the_baseline_must_show_the_outage():
+    assert broken(CASES["no-reporter"], run(48.0, 48.0)) == []
+    assert len(broken(CASES["no-reporter"], run(1.0, 48.0))) == 1
+
+
+def test_ci_accepts_a_busy_machine_but_not_kubernetes_own_time():
+    assert broken(website.ONCE, run(9.0, 9.0)) == []
+    assert broken(website.ONCE, run(40.0, 9.0)) != []
+
+
+def test_the_page_keeps_slow_and_failed_runs(tmp_path):
+    website_runs.record(
+        "owner-dies", [run(1.0), FAILED, run(150.0, counts={Count.CUT_SHORT: 1}), run(1.2)], tmp_path
+    )
+    text = "\n".join(page.measured(website_runs.recorded(tmp_path)))
+    assert "| 1.2 s (1.0, 150.0, 1.2), limit 1.5 |" in text
+    assert "run 2, could not be measured: `the cluster does not settle`" in text
+    assert "run 3, ended before the recovery" in text
+    assert "* cut-1: 0 of 3 runs were measured" in text
+
+
+def test_a_failure_is_the_result_of_its_case_and_ends_the_lab(monkeypatch):
+    async def well(_):
+        return Result()
+
+    async def failing(_):
+        raise ExceptionGroup("", [ExceptionGroup("", [ChaosError("no speaker")])])
+
+    monkeypatch.setattr(website, "running_site", lambda *_: contextlib.nullcontext())
+    cases, results = tuple(replace(OWNER_DIES, act=act) for act in (well, failing, well)), []
+    anyio.run(website.play, (Layout(), cases), None, None, lambda _, result: results.append(result))
+    assert results == [Result(), Result(error="no speaker")]
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        (["nothing"], "allowed are owner-dies"),
+        (["--reporter-off"], "needs --trial"),
+        (["--once", "drain"], "--trial"),
+    ],
+)
+def test_bad_arguments_get_one_line(words, said, capsys):
+    with pytest.raises(SystemExit, match="2"):
+        website.parse(words)
+    assert said in capsys.readouterr().err.splitlines()[-1]

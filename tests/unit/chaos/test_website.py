@@ -1,0 +1,108 @@
+"""What the website's cases make of requests and of watch events, and which labs they need."""
+
+from collections import Counter
+
+import pytest
+
+from chaos.website.cases import CASES, labs_for
+from chaos.website.changes import MARK, Changes, first_times
+from chaos.website.clients import Outage, Request, clean_s, outage
+from chaos.website.crowd import OPT_IN
+from reporter import marks
+
+
+def requests(client, until, failing=()):
+    return [Request(client, at / 10, "", "502" * (at in failing)) for at in range(until * 10 + 1)]
+
+
+def test_an_outage_lasts_until_the_last_failure_of_that_client():
+    seen = requests("a", 20, failing={10, 99, 101, 115}) + requests("b", 20, failing={190})
+    assert outage(seen, "a", fault=10.0) == Outage(1.5, 17, {"502": 3})
+    assert outage(requests("a", 20), "a", fault=10.05) == Outage(0.0, 0, {})
+
+
+def test_time_is_clean_only_as_far_as_every_client_has_reported():
+    assert clean_s(requests("a", 20, failing={120}) + requests("b", 20), ["a", "b"], since=10) == 7
+    assert clean_s(requests("a", 20) + requests("b", 13), ["a", "b"], since=10) == 2
+    assert clean_s(requests("a", 20), ["a", "silent"], since=10) < 0
+
+
+def pod(name, node, ready="True", reason="", restarts=0, namespace="default", **meta):
+    status = {
+        "conditions": [{"type": "Ready", "status": ready, "reason": reason}],
+        "containerStatuses": [{"restartCount": restarts}],
+    }
+    return {
+        "metadata": {"name": name, "namespace": namespace, **meta},
+        "spec": {"nodeName": node},
+        "status": status,
+    }
+
+
+def piece(name, node, **conditions):
+    endpoint = {"targetRef": {"name": name}, "nodeName": node, "conditions": conditions}
+    return {"metadata": {"name": "app", "namespace": "default"}, "endpoints": [endpoint]}
+
+
+@pytest.fixture
+def changes():
+    found = Changes()
+    for name, node in (("a", "n1"), ("b", "n2")):
+        found.see_pod(pod(name, node, restarts=1), 0)
+        found.see_slice(piece(name, node, ready=True), 0)
+    return found
+
+
+def test_the_lab_knows_the_reporters_words():
+    assert (MARK, OPT_IN) == (marks.DEAD, {marks.LABEL: "true"})
+
+
+def test_a_mark_counts_although_it_was_removed(changes):
+    for at in (1, 3):
+        changes.see_pod(pod("a", "n1", "False", MARK, restarts=1), at)
+        changes.see_pod(pod("a", "n1", restarts=1), at + 1)
+    assert first_times(changes.marks(), "n1") == [1]
+    assert (changes.wronged(), changes.wronged(dead="n1"), changes.restarted()) == ({"a"}, set(), set())
+    assert changes.ready_since() == 4
+
+
+def test_an_endpoint_that_is_withdrawn_without_a_mark_counts_too(changes):
+    changes.see_slice(piece("b", "n2", ready=False), 1)
+    assert changes.wronged(dead="n1") == {"b"}
+    assert changes.ready_since() is None
+
+
+def test_a_rollout_wrongs_no_pod(changes):
+    changes.see_pod(pod("a", "n1", restarts=1, deletionTimestamp="now"), 1)
+    changes.see_slice(piece("a", "n1", ready=False, terminating=True), 1)
+    for at, ready in ((2, False), (3, True)):
+        changes.see_pod(pod("new", "n1", str(ready)), at)
+        changes.see_slice(piece("new", "n1", ready=ready), at)
+    assert (changes.wronged(), changes.restarted()) == (set(), {"a"})
+
+
+def test_a_new_pod_is_watched_once_it_is_ready(changes):
+    for at, ready in enumerate((False, True, False)):
+        changes.see_slice(piece("new", "n2", ready=ready), at)
+    assert changes.wronged() == {"new"}
+
+
+def test_a_restart_counts_in_any_namespace(changes):
+    for restarts in (0, 1):
+        changes.see_pod(pod("speaker", "n1", restarts=restarts, namespace="metallb-system"), restarts)
+    assert changes.restarted() == {"speaker"}
+
+
+def test_every_case_gets_its_runs_and_every_power_cut_a_lab_of_its_own():
+    labs = labs_for(CASES)
+    assert Counter(case.name for _, cases in labs for case in cases) == {
+        name: CASES[name].runs for name in CASES
+    }
+    for _, (*earlier, _) in labs:
+        assert all(getattr(case.act, "func", case.act).__name__ != "power_cut" for case in earlier)
+
+
+def test_chosen_cases_share_a_lab():
+    assert [[case.name for case in cases] for _, cases in labs_for(["drain", "cut-3"], 2)] == [
+        ["cut-3", "drain"]
+    ] * 2
