@@ -136,16 +136,12 @@ class Detector:
         return Verdicts(dead, {node: boot for node, boot in boots.items() if boot is not None}, doubted)
 
     def unreachable(self) -> tuple[list[str], list[str]]:
-        """As `Probes.unreachable`, without the nodes that seem dead."""
+        """As `Probes.unreachable`, without the nodes that Kubernetes calls not ready."""
         nodes, pods = (
-            [
-                node
-                for node in found
-                if node not in self._suspects and self._view.ready_since(node) is not None
-            ]
+            sorted(node for node in found if self._view.ready_since(node) is not None)
             for found in self.probes.unreachable()
         )
-        return sorted(nodes), sorted(pods)
+        return nodes, pods
 
     def _round(self, node: str, suspect: _Suspect, now: float, *, reported: bool) -> None:
         silent_since, first = suspect.silent_since, suspect.round_at == -math.inf

@@ -89,7 +89,7 @@ def test_the_help_has_sections_and_standard_words():
     assert "...\n" not in page.partition("Commands:")[2]
     commands = re.findall(r"^  ([a-z][a-z-]+)  ", page.partition("Commands:")[2], re.MULTILINE)
     # These four have argparse's help.
-    for command in set(commands) - {"speaker", "controller", "demo", "lab"}:
+    for command in set(commands) - {"speaker", "controller", "reporter", "demo", "lab"}:
         own = run(command, "-h").stdout
         assert own == run("help", command).stdout
         assert own.startswith(f"Usage: vipring {command} ")
