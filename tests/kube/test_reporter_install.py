@@ -89,13 +89,13 @@ def test_with_kubectl_the_account_never_has_rights_without_the_policies(plane, a
     assert (changed(plane, since), left(kubectl)) == (order, [])
 
 
-@pytest.mark.parametrize("version", ["helm4", pytest.param("helm3", marks=pytest.mark.slow(seconds=15))])
-def test_helm_adds_it_to_an_older_release_and_removes_its_rights_first(plane, installer, version):
+@pytest.mark.parametrize("version", ["helm4", pytest.param("helm3", marks=pytest.mark.slow(seconds=30))])
+def test_helm_adds_it_to_an_older_release_and_removes_its_rights_first(plane, installer, jobs, version):
     helm = Helm(version, plane.directory, installer, version)
     kubectl = Kubectl(plane.kubeconfig, plane.directory, version)
     before = released.sources(BEFORE) / "manifests/chart"
     helm("install", "metallb", before, "--create-namespace", "--no-hooks", "--set=crds.enabled=false")
-    upgrade = ("upgrade", "metallb", CHART, "--no-hooks", "--reuse-values")
+    upgrade = ("upgrade", "metallb", CHART, "--reuse-values")
     assert "ignored" not in helm(*upgrade)
     assert left(kubectl) == []
 
@@ -107,7 +107,7 @@ def test_helm_adds_it_to_an_older_release_and_removes_its_rights_first(plane, in
         assert "ignored" not in helm(*upgrade, "--set=reporter.enabled=true")
         await_confinement(plane, version, "metallb-reporter")
         since = plane.audit.mark()
-        helm(*removal, "--no-hooks")
+        helm(*removal)  # the upgrade's hook meets three workloads
         assert (changed(plane, since), left(kubectl)) == (["rights"] * 2 + ["policies"] * 6, []), removal
 
 

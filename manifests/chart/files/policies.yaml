@@ -108,7 +108,7 @@ spec:
         k in ['managedFields', 'generation'] || variables.meta[?k] == variables.oldMeta[?k]))
       && [variables.slice, variables.oldSlice].all(side, side.all(k,
         k in ['metadata', 'endpoints'] || variables.slice[?k] == variables.oldSlice[?k]))
-  # Before Kubernetes 1.33, CEL has no loop with an index. Three digits count to 1000, the API's limit for a slice.
+  # The CEL of Kubernetes 1.30 has no loop with an index. Three digits count to 1000, the API's limit for a slice.
   - message: "vipring-reporter: of an endpoint, only the conditions ready and serving may change"
     expression: >-
       size(variables.endpoints) == size(variables.oldEndpoints) && size(variables.endpoints) <= 1000
