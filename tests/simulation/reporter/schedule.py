@@ -138,12 +138,12 @@ FAULTS = [
 ]
 
 
-def play(seed):
+def play(seed, faults=FAULTS):
     """The world after all faults have ended and every kubelet has reported, with the broken rules in its referee."""
     world = cluster(seed)
     rng, clock, end = world.rng, world.clock, 0.0
     for _ in range(rng.randint(1, 5)):
-        fault, node = rng.choice(FAULTS), rng.choice(list(world.machines))
+        fault, node = rng.choice(faults), rng.choice(list(world.machines))
         lasts_s = rng.choice([0.3, 0.8, 1.0, 3.0, 3.0, 10.0, 20.0]) * rng.uniform(0.8, 1.2)
         clock.after(lasts_s, fault(world, node))
         end = max(end, clock.now + lasts_s)

@@ -10,13 +10,13 @@ from reporter.detector import Detector
 from reporter.probes import Probes
 from reporter.selection import removable
 from tests.seed import chosen_seed
-from tests.simulation.reporter.schedule import play
+from tests.simulation.reporter.schedule import FAULTS, partition, play
 
 
-def first_fault(seeds):
+def first_fault(seeds, faults):
     for seed in seeds:
-        if faults := play(seed).referee.faults:
-            return f"VIPRING_SEED={seed}: {faults[0]}"
+        if broken := play(seed, faults).referee.faults:
+            return f"VIPRING_SEED={seed}: {broken[0]}"
     return ""
 
 
@@ -32,6 +32,14 @@ def test_no_rule_is_broken(schedules):
         removing += bool(referee.removals)
     assert marking > schedules / 4, "a reporter that never acts breaks no rule"
     assert removing > schedules / 10
+
+
+@pytest.mark.heavy
+@pytest.mark.timeout(300)
+def test_no_rule_is_broken_by_partitions_alone():
+    """Among all faults, the races between two sides are too rare for the short run."""
+    first = chosen_seed()
+    assert not first_fault(range(first, first + 100), [partition])
 
 
 def _without_lock(*arguments, two_nodes, original=planner.for_dead):
@@ -63,4 +71,5 @@ def _without_lock(*arguments, two_nodes, original=planner.for_dead):
 )
 def test_the_referee_notices_a_missing_safeguard(monkeypatch, owner, name, broken, rule):
     monkeypatch.setattr(owner, name, broken)
-    assert rule in first_fault(range(1, 1000))
+    of_partitions = name in ("_hears_majority", "for_dead")
+    assert rule in first_fault(range(1, 1000), [partition] if of_partitions else FAULTS)
