@@ -61,7 +61,7 @@ class Machine:
 
 
 class World:
-    """`spread_s` is how much later than the first a speaker may learn of a death. `latency_s` bounds the API's delays."""
+    """`spread_s` is how late the ring's verdict may be. `latency_s` bounds the API's delays."""
 
     def __init__(self, seed, size, *, reporters=("n1", "n2"), spread_s=0.0, latency_s=0.02):
         self.clock = Clock(seed)
@@ -125,13 +125,15 @@ class World:
     def changed(self):
         """The speakers notice a change of the machines, each in its own time."""
         self.referee.note()
+        # Watchers tell all others of a verdict, but the verdicts on several nodes come one by one.
+        later_s = {name: self.rng.uniform(0, self.spread_s) for name in self.machines}
         for machine in self.machines.values():
             self.clock.after(self.rng.uniform(0.05, 0.2), self._check_gateway, machine)
             self._answer_polls(machine)
             for other in self.machines:
                 hears = self._hears(machine.name, other)
                 if hears == (other in machine.dead):
-                    delay_s = HEAL_S if hears else VERDICT_S + self.rng.uniform(0, self.spread_s)
+                    delay_s = HEAL_S if hears else VERDICT_S + later_s[other] * self.rng.uniform(0.8, 1)
                     self.clock.after(delay_s, self._judge, machine, other, hears)
 
     def _hears(self, one, other):
