@@ -32,6 +32,8 @@ IDLE_S: Final = 1.0
 """The interval of the timer while no node is suspected."""
 QUIET_S: Final = 1.0
 """How long marks must have stopped coming before one log line sums them up."""
+REPLAN_S: Final = 0.2
+"""How late the end of a write's pause may be noticed. Planning at every input would take a core after a rack's failure."""
 REFUSAL_SHOWN_S: Final = 3600.0
 """How long a refused write is an obstacle, unless a later one of its kind succeeds."""
 KEPT_REPORTS: Final = 100
@@ -73,7 +75,7 @@ class Unmarked:
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """The API server has refused a write, for another reason than the last one of its kind."""
+    """The API server has begun to refuse one kind of write."""
 
     path: str
     error: str
@@ -112,6 +114,9 @@ class ReporterCore:
         self._history: deque[Report] = deque(maxlen=KEPT_REPORTS)
         self._removed: Counter[str] = Counter()
         self._refusals: dict[str, tuple[float, str]] = {}
+        self._refused_once: set[tuple[str, str]] = set()
+        self._planned: dict[str, float] = {}
+        """The dead nodes that need no write, each with the time until which that holds unless its objects change."""
         self._policy_fault: str | None = None
         self._news: list[News] = []
         self._started = False
@@ -151,6 +156,8 @@ class ReporterCore:
         )
         for node, _, _ in after ^ before:
             self.detector.probes.pods_changed(node)
+        for node, _, _ in after:
+            self._planned.pop(node, None)
 
     def set_pod(self, new: Pod | None, old: Pod | None, now: float) -> None:
         """The same for a running Pod."""
@@ -159,6 +166,7 @@ class ReporterCore:
             return
         node, uid, was_marked = new.spec.node_name, new.metadata.uid, old is not None and old.mark is not None
         report = self._reports.get(node)
+        self._planned.pop(node, None)
         if old is None and self.view.memberships(uid):
             self.detector.probes.pods_changed(node)
         if new.mark is not None and not was_marked:
@@ -169,9 +177,7 @@ class ReporterCore:
             if report is not None:
                 report.mark_seen(uid, now)
         elif was_marked and new.ready and report is not None:
-            if new.status.condition().reason == RETURNED and uid in report.marked:
-                report.overrule(now)
-            report.mark_removed(uid, now)
+            report.mark_removed(uid, now, by_reporter=new.status.condition().reason == RETURNED)
 
     def receive_opinion(self, ask: Ask, opinion: Opinion, now: float) -> None:
         """A speaker has answered."""
@@ -206,10 +212,16 @@ class ReporterCore:
             result = "failed"
         else:
             result = "refused"
+            self._refused(write, error, now)
+        self.write_counts[write.kind, result] += 1
+
+    def _refused(self, write: Write, error: str, now: float) -> None:
+        """Only a second refusal counts. A stale patch of a slice that has shrunk is refused too, but never repeated."""
+        if (write.path, write.version) in self._refused_once:
             if write.kind not in self._refusals:
                 self._news.append(Refused(write.path, error))
             self._refusals[write.kind] = now, error
-        self.write_counts[write.kind, result] += 1
+        self._refused_once.add((write.path, write.version))
 
     # Time and outputs
 
@@ -231,6 +243,8 @@ class ReporterCore:
             self._news.append(Unmarked(node, self._removed.pop(node)))
         if not self.detector.busy:
             self._throttle.clear()
+            self._refused_once.clear()
+            self._planned.clear()
         new, gone = self.obstacles.update(list(self._find_obstacles(now)), now)
         self._news += [*new, *map(ObstacleGone, gone)]
         self._due = min(self.detector.next_deadline(), now + (FAST_S if self.detector.busy else IDLE_S))
@@ -290,6 +304,7 @@ class ReporterCore:
         report = self._reports[node] = Report(node, now, self.detector.speakers.boot(node) or "", reasons)
         for uid in self.view.marked.get(node, ()):
             report.mark_seen(uid, now)
+        report.inherited.update(report.marked)
         self._history.append(report)
         self._throttle.forget(node)
         self.report_count += 1
@@ -321,7 +336,7 @@ class ReporterCore:
     def _wanted(self, now: float) -> Iterator[Write]:
         for node in sorted(self._verdicts.dead):
             report, node_since = self._reports[node], self.view.ready_since(node)
-            if report.overruled_at is None and node_since is not None:
+            if report.overruled_at is None and node_since is not None and now >= self._planned.get(node, now):
                 pods = [pod for uid, pod in self.view.pods_on(node).items() if report.may_mark(uid, now)]
                 boot = self.detector.speakers.boot(node) or ""
                 mark = partial(writes.mark, boot=boot, node_since=node_since, wall=self._wall(now))
@@ -329,6 +344,8 @@ class ReporterCore:
                 yield from planner.for_dead(
                     self.view, self._shuffled(pods), mark, self._verdicts.doubted, two_nodes=two_nodes
                 )
+                # The caller has taken none of them.
+                self._planned[node] = now + REPLAN_S
         for node, boot in self._verdicts.returned.items():
             yield from planner.for_returned(
                 self.view, self._shuffled(self.view.marked.get(node, {}).values()), boot

@@ -24,6 +24,8 @@ FAST_S: Final = 0.1
 """The interval between rounds of probes and requests when a node has just fallen silent. A verdict takes three rounds."""
 SLOW_S: Final = 0.5
 """The interval for a suspect that answers, or has been silent for longer than PROMPT_S."""
+PATIENT_S: Final = 2.0
+"""The longest interval for a suspect that keeps answering, and the longest silence that a slow one is allowed."""
 PROMPT_S: Final = 1.5
 """If the evidence takes longer than this after the silence began, the reporter may have been cut off itself."""
 SETTLE_S: Final = 2.0
@@ -58,6 +60,10 @@ class _Suspect:
     next_round: float = -math.inf
     silent_since: float | None = None
     """When the first probe was sent that is still unanswered."""
+    patience_s: float = 0.0
+    """Twice the longest silence that an answer has ended. A shorter one proves nothing."""
+    interval_s: float = SLOW_S
+    """Between rounds while it answers."""
     supported_since: float | None = None
     """Since when all conditions of a death hold."""
 
@@ -94,15 +100,23 @@ class Detector:
     def receive_answer(self, probe: Probe, now: float) -> None:
         """A probe was answered."""
         self.probes.receive_answer(probe, now)
-        if (suspect := self._suspects.get(probe.node)) is not None:
-            was_long = suspect.silent_since is not None and suspect.silent_since < suspect.round_at
-            suspect.silent_since = suspect.supported_since = None
-            suspect.next_round = suspect.round_at + (0.0 if was_long else SLOW_S)
+        suspect = self._suspects.get(probe.node)
+        if suspect is None or suspect.silent_since is None:
+            return
+        silence_s = now - suspect.silent_since
+        if silence_s > max(FAST_S, suspect.patience_s):
+            # It may have returned, so ask the speakers at once.
+            suspect.next_round, suspect.interval_s = now, SLOW_S
+        else:
+            suspect.next_round = suspect.round_at + suspect.interval_s
+            suspect.interval_s = min(PATIENT_S, suspect.interval_s * 1.2)
+        suspect.patience_s = min(PATIENT_S, max(suspect.patience_s, 2 * silence_s))
+        suspect.silent_since = suspect.supported_since = None
 
     def mark_seen(self, node: str, now: float) -> None:
         """A Pod has got a mark, perhaps from a replica that knows more than this one."""
         if (suspect := self._suspects.get(node)) is not None:
-            suspect.return_after = now
+            suspect.return_after, suspect.interval_s = now, SLOW_S
 
     def next_deadline(self) -> float:
         """When `step` has a request to send, apart from routine probes."""
@@ -118,7 +132,8 @@ class Detector:
         doubted = frozenset(self.speakers.accused())
         down = {node for node in addresses if self._view.ready_since(node) is None}
         self._suspects = {
-            node: self._suspects.get(node) or _Suspect(now)
+            node: self._suspects.get(node)
+            or _Suspect(now, patience_s=min(PATIENT_S, 2 * self.probes.round_trip_s(node)))
             for node in sorted({*doubted, *reported})
             if node in addresses and node not in down
         }
@@ -152,9 +167,10 @@ class Detector:
         if reported and self.probes.heard(node) >= max(suspect.return_after, now - FRESH_S):
             asked.append(node)
             self._call_all(suspect.return_after, now)
-        if silent_since is not None:
-            self._call_all(silent_since, now)
-        if (first or silent_since is not None) and self._reconnected < began:
+        overdue = silent_since is not None and now - began >= suspect.patience_s
+        if overdue:
+            self._call_all(began, now)
+        if (first or overdue) and self._reconnected < began:
             self._reconnected = now
             self.requests.append(Reconnect())
         self.requests += self.speakers.ask(asked, now)
@@ -184,9 +200,11 @@ class Detector:
         if suspect.supported_since is None:
             suspect.supported_since = now
         # A later round must agree, so that the node has had its turn to answer over a network that works.
-        wait_s = FAST_S / 2 if suspect.supported_since - silent_since < PROMPT_S else SETTLE_S
+        wait_s = (
+            FAST_S / 2 if suspect.supported_since - silent_since < PROMPT_S + suspect.patience_s else SETTLE_S
+        )
         if not self.speakers.call_dead(
-            node, max(suspect.supported_since + wait_s, silent_since + 1.5 * FAST_S)
+            node, max(suspect.supported_since + wait_s, silent_since + max(1.5 * FAST_S, suspect.patience_s))
         ):
             return False
         suspect.return_after = now

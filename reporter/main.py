@@ -75,12 +75,15 @@ class Reporter:
     # For vipring/daemon/server.py
 
     def ready(self) -> str | None:
-        """None once everything is listed and the admission policy is known to work, else what is missing."""
+        """None once everything is listed, the admission policy is known to work, and a speaker has answered."""
         if self._unlisted:
             return f"waiting for the first list of {', '.join(self._unlisted)}"
         if not self.core.confined:
             found = self.core.obstacles.shown.get(Obstacle.POLICY)
             return f"the admission policy is not confirmed: {found.message if found else 'no dry run has ended yet'}"
+        speakers = self.core.detector.speakers
+        if not speakers.any_answered:
+            return f"no speaker has answered yet: {next(iter(speakers.silent().values()), 'none is found')}"
         return None
 
     def healthy(self) -> str | None:

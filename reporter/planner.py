@@ -44,7 +44,9 @@ def for_returned(view: ClusterView, pods: Iterable[Pod], boot: str) -> Iterator[
     returning = [pod for pod in pods if removable(view, pod, boot)]
     for piece, node, uids in _slices(view, returning, ready=True):
         yield writes.set_endpoints(piece, node, uids, ready=True)
-    yield from map(writes.unmark, returning)
+    for pod in returning:
+        if all(each.endpoint.ready for each in view.memberships(pod.metadata.uid)):
+            yield writes.unmark(pod)
 
 
 def _slices(view: ClusterView, pods: Iterable[Pod], *, ready: bool) -> Iterable[tuple[Slice, str, set[str]]]:

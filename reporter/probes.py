@@ -11,6 +11,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
+from reporter.selection import spared_by_kind
+from reporter.status import Spared
 from reporter.view import ClusterView
 
 ROUTINE_S: Final = 60.0
@@ -18,7 +20,9 @@ ROUTINE_S: Final = 60.0
 RETRY_S: Final = 1.0
 """The pause before unanswered routine probes are repeated. It doubles while a node or all its Pods stay silent."""
 MISSES: Final = 3
-"""After so many unanswered routine probes, a target counts as behind a firewall."""
+"""After so many unanswered routine probes, a target that never answered counts as behind a firewall."""
+FORGET_MISSES: Final = 15
+"""The same for one that has answered. With fewer, a death that the ring is slow to find would pass for a firewall."""
 KNOWN_PODS: Final = 3
 """How many answering Pods are kept for a node. With one, a Pod's deletion would leave the node unprotected for a second."""
 SEARCHED_PODS: Final = 12
@@ -45,6 +49,8 @@ class _Node:
     """The targets that have answered, each with its unanswered routine probes since."""
     heard: float = -math.inf
     probed: float = -math.inf
+    round_trip_s: float = 0.0
+    """Of its last routine probe."""
     due: float = -math.inf
     attempts: int = 0
     """Routine rounds since the node and a Pod were last known to answer."""
@@ -85,6 +91,8 @@ class Probes:
         """A connection was accepted or refused."""
         if (entry := self._nodes.get(probe.node)) is None:
             return
+        if entry.heard < entry.probed > now - RETRY_S:
+            entry.round_trip_s = now - entry.probed
         entry.heard = now
         wanted = len(self._known_pods(entry)) < KNOWN_PODS if probe.pod else probe == entry.itself
         if wanted or probe in entry.known:
@@ -97,7 +105,9 @@ class Probes:
         found: list[Probe] = []
         due = [entry for name, entry in self._nodes.items() if name not in but and self._is_due(entry, now)]
         for entry in sorted(due, key=lambda each: each.probed)[:NODES_AT_ONCE]:
-            entry.known = {probe: misses + 1 for probe, misses in entry.known.items() if misses < MISSES}
+            entry.known = {
+                probe: misses + 1 for probe, misses in entry.known.items() if misses < FORGET_MISSES
+            }
             found += self._targets(entry, wanted=KNOWN_PODS)
             entry.probed, entry.due = now, now + ROUTINE_S * self._rng.uniform(0.8, 1.0)
             entry.attempts += 1
@@ -117,6 +127,10 @@ class Probes:
     def heard(self, node: str) -> float:
         """When the node or one of its Pods last answered."""
         return self._nodes[node].heard
+
+    def round_trip_s(self, node: str) -> float:
+        """How long the node took to answer its last routine probe."""
+        return self._nodes[node].round_trip_s
 
     def count_heard(self, since: float) -> int:
         """How many nodes have answered since then."""
@@ -171,9 +185,14 @@ class Probes:
         ]
 
     def _pods(self, node: str) -> list[Probe]:
-        """One target for each Pod and address. Pods in the node's own network count only if there are no others."""
+        """One target for each Pod and address. Pods in the node's own network count only if there are no others.
+
+        Pods with volumes are left alone, because a database logs empty connections or blocks their source.
+        """
         found: dict[bool, dict[str, Probe]] = {False: {}, True: {}}
         for uid, pod in self._view.pods_on(node).items():
+            if spared_by_kind(pod) in (Spared.OPTED_OUT, Spared.VOLUME):
+                continue
             for piece, endpoint in self._view.memberships(uid):
                 ports = sorted(piece.ports or (), key=lambda each: each.protocol not in (None, "TCP"))
                 port = next((each.port for each in ports if each.port), _ANY_PORT)

@@ -22,6 +22,8 @@ class Report:
     boot: str
     spared: Mapping[Spared, int]
     marked: set[str] = field(default_factory=set)
+    inherited: set[str] = field(default_factory=set)
+    """The Pods whose marks are older than this report. Their removal may have been under way when it began."""
     first_mark_at: float | None = None
     last_mark_at: float | None = None
     """None once a log line has covered the marks so far."""
@@ -34,12 +36,15 @@ class Report:
     def mark_seen(self, uid: str, now: float) -> None:
         """Either replica has marked a Pod."""
         self.marked.add(uid)
+        self.inherited.discard(uid)
         self.last_mark_at = now
         if self.first_mark_at is None:
             self.first_mark_at = now
 
-    def mark_removed(self, uid: str, now: float) -> None:
-        """The kubelet has removed a mark."""
+    def mark_removed(self, uid: str, now: float, *, by_reporter: bool) -> None:
+        """The kubelet or a replica has removed a mark."""
+        if by_reporter and uid not in self.inherited:
+            self.overrule(now)
         first_s, longest_s = PAUSE_S
         pause_s = min(longest_s, 2 * self._pauses[uid][0]) if uid in self._pauses else first_s
         self._pauses[uid] = pause_s, now + pause_s

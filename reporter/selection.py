@@ -11,27 +11,30 @@ from reporter.view import ClusterView
 
 def spared(view: ClusterView, pod: Pod, doubted: Collection[str]) -> Spared | None:
     """Why a Pod that is an endpoint must not be marked; None if it may be. Endpoints on `doubted` nodes do not count."""
-    if (reason := _spared_by_kind(pod)) is not None:
+    if (reason := spared_by_kind(pod)) is not None:
         return reason
     slices = (each.slice for each in view.memberships(pod.metadata.uid))
     safe = all(has_other_endpoint(view, piece, pod.spec.node_name, doubted) for piece in slices)
     return None if safe else Spared.LAST_ENDPOINT
 
 
-def _spared_by_kind(pod: Pod) -> Spared | None:
-    """Operators of databases and storage act on readiness, and a DaemonSet's rollout deletes unready Pods first."""
+def spared_by_kind(pod: Pod) -> Spared | None:
+    """Why a Pod is spared whatever its Services are.
+
+    Operators of databases and storage act on readiness, and a DaemonSet's rollout deletes unready Pods first.
+    """
     choice = pod.metadata.labels.choice
     if choice in ("true", "false"):
         return Spared.OPTED_OUT if choice == "false" else None
-    owners = ((each.api_version, each.kind) for each in pod.metadata.owner_references if each.controller)
-    if ("apps/v1", "ReplicaSet") not in owners:
-        return Spared.NO_REPLICA_SET
     spec = pod.spec
     host_paths = {volume.name for volume in spec.volumes if volume.host_path is not None}
     mounts = (mount for each in (*spec.containers, *spec.init_containers) for mount in each.volume_mounts)
     writes = any(mount.name in host_paths and not mount.read_only for mount in mounts)
     claims = any((each.persistent_volume_claim or each.ephemeral) is not None for each in spec.volumes)
-    return Spared.VOLUME if writes or claims else None
+    if writes or claims:
+        return Spared.VOLUME
+    owners = ((each.api_version, each.kind) for each in pod.metadata.owner_references if each.controller)
+    return None if ("apps/v1", "ReplicaSet") in owners else Spared.NO_REPLICA_SET
 
 
 def has_other_endpoint(view: ClusterView, piece: Slice, node: str, doubted: Collection[str]) -> bool:

@@ -67,6 +67,7 @@ class Speakers:
 
     def __init__(self, own_node: str) -> None:
         self.followed: list[str] = []
+        self.any_answered = False
         self._own_node = own_node
         self._speakers: dict[str, _Speaker] = {}
 
@@ -138,6 +139,7 @@ class Speakers:
         before, speaker.opinion, speaker.boot = speaker.opinion, opinion, opinion.boot
         speaker.as_of, speaker.failed_at, speaker.error = max(speaker.as_of, ask.sent_at), -math.inf, ""
         self._judge(speaker)
+        self.any_answered = True
         if ask.after is None:
             speaker.ask_at = now
         else:

@@ -16,6 +16,8 @@ WAIT_S: Final = 5.0
 """How long a request waits for a change. Reporters give up on an answer 2 s later, so a longer wait breaks them."""
 PROBE_GAP_S: Final = 0.1
 """The least time between two probes of the gateway, however many requests come."""
+PROBE_AGAIN_S: Final = 0.5
+"""How often a speaker that is alone probes its gateway while a request waits."""
 _UNPROVEN: Final = 2
 """After so many probes without a reply, the gateway counts as lost. With one, a slow reply would pause the reporter."""
 _MAX_DEAD: Final = 256

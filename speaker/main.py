@@ -63,7 +63,7 @@ from speaker.decide.lastaddresses import overwritten
 from speaker.decide.protocols import ANYCAST
 from speaker.journal.journal import Arrival
 from speaker.layer2.announcer import Layer2
-from speaker.liveness import WAIT_S, Liveness
+from speaker.liveness import PROBE_AGAIN_S, WAIT_S, Liveness
 from speaker.logevents import (
     Line,
     notice_line,
@@ -224,13 +224,21 @@ class Speaker:
     async def members(self, params: Mapping[str, str]) -> bytes:
         """The body of /members. With the parameter `after`, it waits for another revision, or for WAIT_S."""
         table = self.state.members or dict
-        if (view := self._liveness.to_probe(table(), time.monotonic())) is not None:
-            for prober in self.state.probers():
-                prober.probe(view)
         with anyio.move_on_after(WAIT_S):
-            while self._liveness.document(table()).revision == params.get("after"):
-                await self._members_changed.wait()
+            while True:
+                if (view := self._liveness.to_probe(table(), time.monotonic())) is not None:
+                    for prober in self.state.probers():
+                        prober.probe(view)
+                found = self._liveness.document(table())
+                if found.revision != params.get("after"):
+                    break
+                with anyio.move_on_after(PROBE_AGAIN_S if found.dead and len(found.alive) == 1 else None):
+                    await self._members_changed.wait()
         return msgspec.json.encode(self._liveness.document(table()))
+
+    def _wake_followers(self) -> None:
+        self._members_changed.set()
+        self._members_changed = anyio.Event()
 
     # Start and shutdown
 
@@ -352,8 +360,7 @@ class Speaker:
     def _heard(self, event: MembershipEvent) -> None:
         self._ring_events.heard(event)
         self._liveness.heard(event)
-        self._members_changed.set()
-        self._members_changed = anyio.Event()
+        self._wake_followers()
 
     def _apply(self, outputs: Iterable[Output]) -> None:
         """Apply what announcers report. They change the Decider and the ring in no other way."""
@@ -374,6 +381,7 @@ class Speaker:
                     output.write(self.state.journal)
                 case MemberProbed():
                     self._liveness.probed(link_proven=output.link_proven)
+                    self._wake_followers()
                     if self._ring is not None:
                         self._ring.wire_evidence(output.name, output.answer, proven=output.link_proven)
                 case LinksChanged():

@@ -2,10 +2,13 @@
 
 from typing import NamedTuple
 
-from reporter.detector import FRESH_S, HEARD_S
 from reporter.marks import DEAD
 from tests.simulation.reporter.kubernetes import KINDS
 
+FRESH_S = 1.5
+"""How old a reporter's knowledge of the node and of the speakers' votes may be."""
+HEARD_S = 5.0
+"""The same for its knowledge of all other nodes."""
 RACE_S = 0.5
 """What another writer has changed within this time, a reporter may not have seen yet."""
 
@@ -29,6 +32,8 @@ class Referee:
         self.removals = []
         self._truths = []
         self._paused = {}
+        self._accusations = {}
+        """When a replica last heard a speaker call a node dead."""
         self._unready_since = {}
         world.kubernetes.watchers.append(self._watched)
 
@@ -58,6 +63,9 @@ class Referee:
         if not holds:
             self.faults.append(f"{self.world.clock.now:.3f} s, {replica.node}, {write.path}: {rule}")
 
+    def told(self, replica, opinion):
+        self._accusations |= {(replica, opinion.node, node): self.world.clock.now for node in opinion.dead}
+
     def throttled(self, replica, seconds):
         self._paused[replica.core] = self.world.clock.now + seconds
 
@@ -83,6 +91,9 @@ class Referee:
         require(not world.machines[node].hides_pods, "a firewall's silence counts for nothing")
         require(any((own, node) in each.silent for each in self._recent(FRESH_S)), "node and Pods are silent")
         size = len(world.machines)
+        heard = (self._accusations.get((replica, speaker, node), -FRESH_S) for speaker in world.machines)
+        votes = sum(world.clock.now - at <= FRESH_S for at in heard)
+        require(2 * votes > min(5, size - 1), "a majority of the speakers calls it dead")
         require(
             any(
                 (own, node) in each.silent

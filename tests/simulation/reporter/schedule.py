@@ -59,6 +59,22 @@ def hung_speaker(world, node):
     return _flip(world, node, speaker_runs=False)
 
 
+def slow_node(world, node):
+    """Its speaker is killed, and its kernel answers late."""
+    return _flip(world, node, speaker_runs=False, round_trip_s=0.15)
+
+
+def speaker_replaced(world, node):
+    """Its Pod is gone for a moment, as in a rolling update."""
+    kubernetes = world.kubernetes
+    if (pod := kubernetes.stored["speaker"].pop(node, None)) is None:
+        return lambda: None
+    for watcher in kubernetes.watchers:
+        watcher("speaker", None, pod)
+    world.clock.after(0.1, kubernetes.put, "speaker", pod)
+    return hung_speaker(world, node)
+
+
 def ring_cut(world, node):
     return _flip(world, node, in_ring=False)
 
@@ -126,7 +142,15 @@ def policy_deleted(world, _node):
 
 FAULTS = [
     *[power_cut, cable_cut, data_link_cut, partition] * 3,
-    *[management_link_cut, hung_speaker, ring_cut, one_path_lost, forged_answers],
+    *[
+        management_link_cut,
+        hung_speaker,
+        slow_node,
+        speaker_replaced,
+        ring_cut,
+        one_path_lost,
+        forged_answers,
+    ],
     *[
         reporter_restart,
         reporter_restart,
@@ -152,4 +176,6 @@ def play(seed, faults=FAULTS):
     clock.run(max(0.0, end - clock.now) + 2.0 + KUBELET_S)
     if left := world.kubernetes.marked():
         world.referee.faults.append(f"marks are left on living nodes: {left}")
+    if world.kubernetes.controller_runs and (left := world.kubernetes.unready_endpoints()):
+        world.referee.faults.append(f"endpoints are left unready: {left}")
     return world

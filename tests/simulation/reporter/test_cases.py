@@ -1,11 +1,14 @@
 """What a reporter does after each single fault, and how soon, in virtual time."""
 
+from dataclasses import replace
 from http import HTTPStatus
 
 import pytest
 
 from reporter.core import Ended, Marked, Refused, Reported, Unmarked
 from reporter.obstacles import GRACE_S
+from reporter.probes import FORGET_MISSES
+from reporter.reports import Report
 from reporter.status import Ending, Obstacle
 from reporter.throttle import BURST, WRITES_PER_S
 from tests.simulation.reporter import schedule
@@ -243,7 +246,7 @@ def test_a_refused_write_is_logged_once_repeated_slowly_and_shown(website):
     assert (len(news(replica, Refused)), replica.core.write_counts.total()) == (1, 5)
     assert obstacles(replica) == {Obstacle.WRITES_REFUSED: ()}
     world.api_answer = None
-    world.clock.run(4)
+    world.clock.run(5)
     assert (world.kubernetes.marked(), obstacles(replica)) == (["app-n3"], {})
 
 
@@ -251,7 +254,7 @@ def test_a_firewall_that_comes_later_is_noticed_and_its_silence_marks_nothing(we
     world = website()
     assert obstacles(world.replicas[0]) == {}
     world.set("n3", hides_pods=True)
-    world.clock.run(60 + GRACE_S + 5)
+    world.clock.run(60 + FORGET_MISSES + GRACE_S + 5)
     assert obstacles(world.replicas[0]) == {Obstacle.PODS_UNREACHABLE: ("n3",)}
     schedule.management_link_cut(world, "n3")
     world.clock.run(5)
@@ -268,3 +271,74 @@ def test_speakers_that_do_not_answer_and_a_missing_policy_are_obstacles(website)
     restore()
     world.clock.run(1)
     assert Obstacle.POLICY not in obstacles(world.replicas[0])
+
+
+@pytest.mark.parametrize("round_trip_s", [0.12, 0.35])
+def test_a_slow_node_without_a_speaker_is_not_marked_and_costs_no_connections(website, round_trip_s):
+    world = website(reporters=["n1"], prepare=lambda world: world.set("n3", round_trip_s=round_trip_s))
+    schedule.hung_speaker(world, "n3")
+    world.clock.run(30)
+    assert (world.referee.marks, world.requests["Reconnect"]) == ([], 1)
+    schedule.power_cut(world, "n3")
+    world.clock.run(4)
+    assert world.kubernetes.marked() == ["app-n3"]
+
+
+def test_a_death_that_the_ring_finds_late_does_not_pass_for_a_firewall(website, monkeypatch):
+    monkeypatch.setattr("tests.simulation.reporter.world.VERDICT_S", 7.0)
+    world = website(reporters=["n1"])
+    schedule.power_cut(world, "n3")
+    world.replicas[0].core.detector.probes.recheck("n3")
+    world.clock.run(8)
+    assert world.kubernetes.marked() == ["app-n3"]
+
+
+def test_endpoints_return_without_their_controller_although_a_write_fails(website):
+    world = website()
+    world.kubernetes.controller_runs = False
+    heal = schedule.cable_cut(world, "n3")
+    world.clock.run(2)
+    patch, failures = world.kubernetes.patch, iter([HTTPStatus.INTERNAL_SERVER_ERROR] * 2)
+    world.kubernetes.patch = lambda write: (write.kind == "slice" and next(failures, None)) or patch(write)
+    heal()
+    world.clock.run(2)
+    assert (next(failures, None), world.kubernetes.unready_endpoints()) == (None, [])
+
+
+@pytest.mark.parametrize("back_for_s", [0.4, 0.5, 0.6, 0.7, 0.8, 0.9])
+def test_late_removals_of_an_earlier_report_do_not_overrule_the_next(website, back_for_s):
+    world = website(prepare=crowd(20), latency_s=0.3)
+    heal = schedule.cable_cut(world, "n3")
+    world.clock.run(4)
+    heal()
+    world.clock.run(back_for_s)
+    schedule.cable_cut(world, "n3")
+    world.clock.run(7)
+    assert len(world.kubernetes.marked()) == 21
+
+
+@pytest.mark.parametrize(
+    ("stops", "most", "least"), [(True, 2, 1), (False, 99, 4)], ids=["as built", "control"]
+)
+def test_replicas_that_disagree_for_good_do_not_undo_each_other_in_a_loop(
+    website, monkeypatch, stops, most, least
+):
+    """n1 cannot reach n9, and its speakers call n9 dead. n2 reaches it, and hears the opposite."""
+    if not stops:
+        monkeypatch.setattr(Report, "overrule", lambda *_: None)
+    world = website(9)
+    core, receive = world.replicas[0].core, world.replicas[0].core.receive_opinion
+
+    def misled(ask, _opinion, now):
+        opinion = world.opinion(replace(world.machines[ask.node], lies=frozenset({"n9"})))
+        world.referee.told(world.replicas[0], opinion)
+        receive(ask, opinion, now)
+
+    core.receive_opinion = misled
+    world.blocked.add(frozenset({"n1", "n9"}))
+    world.changed()
+    world.clock.run(40)
+    assert least <= len(world.referee.marks) <= most
+    loops = [fault for fault in world.referee.faults if "in a loop" in fault]
+    assert bool(loops) != stops
+    world.referee.faults = [fault for fault in world.referee.faults if fault not in loops]

@@ -9,6 +9,7 @@ from reporter import planner
 from reporter.detector import Detector
 from reporter.probes import Probes
 from reporter.selection import removable
+from reporter.speakers import Speakers
 from tests.seed import chosen_seed
 from tests.simulation.reporter.schedule import FAULTS, partition, play
 
@@ -52,6 +53,7 @@ def _without_lock(*arguments, two_nodes, original=planner.for_dead):
     ("owner", "name", "broken", "rule"),
     [
         (Probes, "has_answered", lambda *_: True, "a firewall's silence"),
+        (Speakers, "needed", 1, "majority of the speakers"),
         (Detector, "_hears_majority", lambda *_: True, "has the majority"),
         (
             Detector,
@@ -67,7 +69,7 @@ def _without_lock(*arguments, two_nodes, original=planner.for_dead):
             "same boot",
         ),
     ],
-    ids=["firewall", "majority", "own probes", "two nodes", "boot"],
+    ids=["firewall", "votes", "majority", "own probes", "two nodes", "boot"],
 )
 def test_the_referee_notices_a_missing_safeguard(monkeypatch, owner, name, broken, rule):
     monkeypatch.setattr(owner, name, broken)

@@ -53,6 +53,7 @@ class Machine:
     """A NetworkPolicy drops the reporters' probes."""
     pods_cut: bool = False
     """Only the node's own address is unreachable, and its Pods answer."""
+    round_trip_s: float = 0.001
     lies: frozenset = frozenset()
     """Its /members calls these nodes dead."""
     dead: set = field(default_factory=set)
@@ -148,6 +149,7 @@ class World:
 
     def _check_gateway(self, machine):
         machine.sees_gateway = machine.side in self.sides_with_gateway
+        self._answer_polls(machine)
 
     # The speakers' /members
 
@@ -241,7 +243,10 @@ class Replica:
         world = self.world
         reaches = world.reaches if probe.pod else world.reaches_address
         if reaches(self.node, probe.node) and not (probe.pod and world.machines[probe.node].hides_pods):
-            self._later(0.001, lambda: self.core.receive_answer(probe, self.clock.now))
+            self._later(
+                world.machines[probe.node].round_trip_s,
+                lambda: self.core.receive_answer(probe, self.clock.now),
+            )
 
     def _ask(self, ask):
         world, machine, core, ended = self.world, self.world.machines[ask.node], self.core, []
@@ -252,12 +257,16 @@ class Replica:
                 ended.append(True)
                 call(ask, argument, self.clock.now)
 
+        def receive(ask, opinion, now):
+            world.referee.told(self, opinion)
+            core.receive_opinion(ask, opinion, now)
+
         def answer():
             works = (
                 machine.speaker_runs and machine.boot == boot and world.reaches_address(self.node, ask.node)
             )
             if works and not ended and core is self.core:
-                self._later(world.rng.uniform(0.002, 0.01), end, core.receive_opinion, world.opinion(machine))
+                self._later(world.rng.uniform(0.002, 0.01), end, receive, world.opinion(machine))
 
         def give_up_waiting():
             if poll in machine.polls:

@@ -1,11 +1,14 @@
 """From the API's own JSON to the writes for a dead node."""
 
+import random
+
 import msgspec
 import pytest
 
 from reporter import planner, writes
 from reporter.marks import LABEL, Mark
 from reporter.objects import Node, Pod, Slice
+from reporter.probes import Probes
 from reporter.selection import removable, spared
 from reporter.status import Spared
 from reporter.view import ClusterView
@@ -38,7 +41,12 @@ def pod(name="a", node="n1", *, owner=REPLICA_SET, label=None, ready=None, conta
 
 def piece(name, *pods, family="IPv4", **conditions):
     endpoints = [
-        {"nodeName": each.spec.node_name, "targetRef": {"uid": each.metadata.uid}, "conditions": conditions}
+        {
+            "addresses": [each.metadata.name],
+            "nodeName": each.spec.node_name,
+            "targetRef": {"uid": each.metadata.uid},
+            "conditions": conditions,
+        }
         for each in pods
     ]
     metadata = {
@@ -126,8 +134,8 @@ def test_a_mark_carries_what_its_removal_needs():
 def test_a_terminating_endpoint_is_not_made_ready_again():
     one = marked()
     slices = [piece("s-1", one, ready=False, terminating=True), piece("s-2", OTHER, one, ready=False)]
-    first, second = planner.for_returned(view_of([one], slices), [one], "b.1")
-    assert (first.path.rpartition("/")[2], second.kind) == ("s-2", "pod")
+    (first,) = planner.for_returned(view_of([one], slices), [one], "b.1")
+    assert first.path.endswith("/s-2")
     assert [(step["path"], step["value"]) for step in first.body] == [
         ("/metadata/resourceVersion", "9"),
         ("/endpoints/1/conditions/ready", True),
@@ -142,3 +150,18 @@ def test_the_view_keeps_nothing_of_deleted_objects():
     view.set_slice(None, its_slice)
     view.set_node(None, view.nodes["n1"])
     assert not any(vars(view).values())
+
+
+def test_pods_with_volumes_and_opted_out_ones_get_no_probe():
+    claim = [{"name": "v", "persistentVolumeClaim": {}}]
+    daemon = pod("daemon", owner={**REPLICA_SET, "kind": "DaemonSet"})
+    pods = [
+        pod(),
+        daemon,
+        pod("database", volumes=claim),
+        pod("out", label="false"),
+        pod("host", hostNetwork=True),
+    ]
+    probes = Probes(view_of(pods, [piece("s-1", *pods)]), 7472, random.Random(1))
+    probes.set_nodes({"n1": "node"})
+    assert sorted(probe.address for probe in probes.routine((), 0.0)) == ["a", "daemon", "node"]
