@@ -1,5 +1,6 @@
 """The recorded runs of the cases of chaos/website, and which promises they broke."""
 
+import math
 import statistics
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
@@ -50,8 +51,8 @@ def measured(runs: Iterable[Run]) -> list[Result]:
 
 
 def median(results: Iterable[Result], time: Time) -> float:
-    """Of a time that all these results have."""
-    return statistics.median(result.times[time] for result in results)
+    """What never happened in a run took for ever."""
+    return statistics.median(result.times.get(time, math.inf) for result in results)
 
 
 def limits(case: Case, runs: Iterable[Run]) -> list[Limit]:

@@ -27,6 +27,7 @@ from chaos.website.site import OWNER, WITHIN_S, Site, processes
 CLEAN_S: Final = 5.0
 """A case ends when nothing has been wrong for so long."""
 GIVE_UP_S: Final = 150.0
+_MARKS_WITHIN_S: Final = 30.0
 _API_ENDPOINT_S: Final = 25.0
 """Real API servers drop a dead one from default/kubernetes: its lease lasts 15 s, and they look every 10 s."""
 _REPORTERS: Final = f"/apis/apps/v1/namespaces/{install.NAMESPACE}/deployments/{RELEASE}-reporter"
@@ -79,7 +80,7 @@ async def power_cut(
         await site.settled()
     if site.layout.control_plane:
         await apiproxy.lead_to(lab, lab.nodes)
-    doomed = (await site.pod(APP, node)).metadata.name
+    doomed, due = (await site.pod(APP, node)).metadata.name, crowd.PODS if full else 1
     async with (
         clients.running_clients(site, doomed, ports) as running,
         _recorded(site) as changes,
@@ -94,6 +95,7 @@ async def power_cut(
         cut = await lab.power_off(node)
         print(f"  {node} lost power at {_wall_clock(cut)}", flush=True)
         await anyio.sleep(watch_s)
+        await _until_withdrawn(changes, due if site.layout.reporters else 0)
         ended = await running.clean_for(CLEAN_S, since=cut, until=cut + GIVE_UP_S)
         outages = {name: clients.outage(running.requests(), name, cut) for name in running.names}
         tasks.cancel_scope.cancel()
@@ -102,7 +104,7 @@ async def power_cut(
         Time.CLUSTER_IP: outages[clients.TO_CLUSTER_IP].seconds,
         Time.AFFINITY: outages[clients.WITH_AFFINITY].seconds,
     }
-    counts = _mark_counts(changes, node, crowd.PODS if full else 1) | {Count.CUT_SHORT: int(not ended)}
+    counts = _mark_counts(changes, node, due) | {Count.CUT_SHORT: int(not ended)}
     return Result(times | _mark_times(changes, node, cut), counts, outages)
 
 
@@ -121,6 +123,16 @@ async def _warm_up(running: clients.Clients, doomed: str) -> None:
     await until(f"some clients never reach {doomed}", served, WITHIN_S)
     if not await running.clean_for(1.5, since=began, until=began + WITHIN_S):
         raise ChaosError("requests fail before the fault")
+
+
+async def _until_withdrawn(changes: Changes, pods: int) -> None:
+    """Wait until so many Pods are marked and no endpoints any more. The caller counts what is missing."""
+
+    async def withdrawn() -> bool:
+        return len({one.pod for one in changes.marks()} & {one.pod for one in changes.withdrawals()}) >= pods
+
+    with contextlib.suppress(ChaosError):
+        await until("some Pods stay endpoints", withdrawn, _MARKS_WITHIN_S)
 
 
 async def _require_connections(site: Site) -> None:
@@ -243,6 +255,8 @@ async def drain(site: Site, node: str) -> None:
     )
     await anyio.sleep(CLEAN_S)
     await kubectl.run("uncordon", node)
+    # An evicted reporter does not return by itself, and the next case expects it there.
+    await _roll(site, _REPORTERS)
 
 
 # -- the reporters are replaced -----------------------------------------------------------------------------

@@ -98,7 +98,8 @@ _SERIES: Final[tuple[Series, ...]] = (
             _death(
                 "full-node",
                 "the owner loses power with 110 Pods, each behind a Service",
-                failing_for(6.0, 6.0),
+                # The website's own Pod may be among the first.
+                failing_for(6.0, 6.0) | {Time.LAST_SLICE: 6.0},
                 partial(_OWNER_DIES, full=True),
             ),
         ),

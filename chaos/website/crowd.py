@@ -23,8 +23,9 @@ OPT_IN: Final = {"vipring.io/mark-unready": "true"}
 async def fill(site: Site, node: str) -> None:
     """The node's kubelet is stopped for good, or it would run the Pods. Its nginx answers on their addresses."""
     lab, plan = site.lab, site.lab.plan.node(node)
-    # These names come before the website's own in a sorted list.
-    addresses = {f"a{number}": str(plan.pod_network[_FIRST_ADDRESS + number]) for number in range(PODS - 1)}
+    addresses = {
+        f"crowd-{number}": str(plan.pod_network[_FIRST_ADDRESS + number]) for number in range(PODS - 1)
+    }
     await add_addresses(await site.pod(APP, node), addresses.values())
     others = [other for other in lab.nodes if other != node]
     for other in others:

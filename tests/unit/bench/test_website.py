@@ -44,6 +44,11 @@ def test_a_run_that_failed_is_no_measurement():
     assert broken(OWNER_DIES) == ["owner-dies: 0 of 3 runs were measured"]
 
 
+def test_a_full_node_is_judged_by_its_last_endpoint_too():
+    (line,) = broken(CASES["full-node"], run(1.0), run(1.0), run(1.0))
+    assert "last endpoint" in line
+
+
 def test_the_baseline_must_show_the_outage():
     assert broken(CASES["no-reporter"], run(48.0, 48.0)) == []
     assert len(broken(CASES["no-reporter"], run(1.0, 48.0))) == 1
