@@ -39,7 +39,7 @@ class Reflector(Generic[T]):
     """Keeps `store` equal to what the API server has, for ever, and tells a handler each true difference.
 
     `page_limit` is the number of objects asked for at once. `on_trouble` hears of failures, recoveries and
-    objects passed over, as they happen; it is for logs.
+    objects passed over, as they happen; it is for logs. `on_watching` hears True when a watch opens, and False when it ends.
     """
 
     def __init__(
@@ -54,12 +54,14 @@ class Reflector(Generic[T]):
         page_limit: int = 250,
         backoff: Backoff | None = None,
         on_trouble: Callable[[Trouble | Recovered | ObjectSkipped], None] | None = None,
+        on_watching: Callable[[bool], None] | None = None,
     ) -> None:
         self.path = path
         self._client = client
         self._item = item
         self._selectors = {"labelSelector": label_selector, "fieldSelector": field_selector}
         self._on_trouble = on_trouble
+        self._on_watching = on_watching or _ignore
         self._core = ListWatch(item, rng=rng, backoff=backoff, limit=page_limit)
         self._handler: Callable[[Change[T]], None] = _ignore
         self._request: Request | None = None
@@ -143,9 +145,12 @@ class Reflector(Generic[T]):
         try:
             async with self._client.watch(self.path, params) as chunks:
                 self._core.watch_opened(time.monotonic())
+                self._on_watching(True)
                 await self._pump(chunks)
         except ClusterError as error:
             self._failed(error)
+        finally:
+            self._on_watching(False)
 
     async def _pump(self, chunks: AsyncIterator[bytes]) -> None:
         """Feed the open watch to the machine until it, the server or the deadline ends it."""
@@ -172,4 +177,4 @@ class Reflector(Generic[T]):
 
 
 def _ignore(change: object) -> None:
-    """The handler before `run`."""
+    """In place of a handler that is not given."""

@@ -32,6 +32,10 @@ IDLE_S: Final = 1.0
 """The interval of the timer while no node is suspected."""
 QUIET_S: Final = 1.0
 """How long marks must have stopped coming before one log line sums them up."""
+URGENT: Final = ("pods", "endpointslices")
+"""Nothing is written without a watch of these kinds. A stale view could hide that a Service's other Pods are marked."""
+CATCH_UP_S: Final = 0.02
+"""How long a watch that has just opened gets to deliver what it has missed."""
 REPLAN_S: Final = 0.2
 """How late the end of a write's pause may be noticed. Planning at every input would take a core after a rack's failure."""
 REFUSAL_SHOWN_S: Final = 3600.0
@@ -119,6 +123,7 @@ class ReporterCore:
         """The dead nodes that need no write, each with the time until which that holds unless its objects change."""
         self._policy_fault: str | None = None
         self._news: list[News] = []
+        self._current_from = dict.fromkeys(URGENT, math.inf)
         self._started = False
         self._due = -math.inf
 
@@ -132,6 +137,11 @@ class ReporterCore:
         """The dry runs have ended. `fault` is empty if the admission policy refused them, and else says what happened."""
         self._policy_fault = fault
         self._wake(now)
+
+    def set_watching(self, kind: str, watching: bool, now: float) -> None:
+        """The watch of one of the URGENT kinds has opened or ended."""
+        self._current_from[kind] = now + CATCH_UP_S if watching else math.inf
+        self._wake_if_busy(now)
 
     def set_node(self, new: Node | None, old: Node | None, now: float) -> None:
         """A Node was added (`old` is None), changed, or deleted (`new` is None)."""
@@ -248,6 +258,8 @@ class ReporterCore:
         new, gone = self.obstacles.update(list(self._find_obstacles(now)), now)
         self._news += [*new, *map(ObstacleGone, gone)]
         self._due = min(self.detector.next_deadline(), now + (FAST_S if self.detector.busy else IDLE_S))
+        if (current_from := max(self._current_from.values())) > now:
+            self._due = min(self._due, current_from)
 
     def take_outputs(self) -> list[Request | News]:
         """What to send and to tell since the last call, in order."""
@@ -261,7 +273,7 @@ class ReporterCore:
         After None, ask again after the next input or timer.
         """
         self.handle_timer(now)
-        if not self.confined or not self._throttle.is_open(now):
+        if not self.confined or now < max(self._current_from.values()) or not self._throttle.is_open(now):
             return None
         write = next((each for each in self._wanted(now) if self._throttle.allows(each, now)), None)
         if write is not None:

@@ -66,6 +66,16 @@ class _Suspect:
     """Between rounds while it answers."""
     supported_since: float | None = None
     """Since when all conditions of a death hold."""
+    confirming_since: float | None = None
+    """When a later round was sent, in which the node has had its turn to answer over a network that works."""
+
+    def may_confirm(self, now: float) -> bool:
+        """Whether a round that is sent now comes late enough for that."""
+        if self.silent_since is None or self.supported_since is None or self.confirming_since is not None:
+            return False
+        prompt = self.supported_since - self.silent_since < PROMPT_S + self.patience_s
+        settled = now - self.supported_since >= (0.0 if prompt else SETTLE_S)
+        return settled and now - self.silent_since >= max(1.5 * FAST_S, self.patience_s)
 
 
 class Detector:
@@ -162,6 +172,8 @@ class Detector:
         silent_since, first = suspect.silent_since, suspect.round_at == -math.inf
         suspect.silent_since = began = now if silent_since is None else silent_since
         suspect.round_at, suspect.next_round = now, now + (FAST_S if now - began < PROMPT_S else SLOW_S)
+        if suspect.may_confirm(now):
+            suspect.confirming_since = now
         self.requests += self.probes.of_suspect(node)
         asked = [name for name in self.speakers.followed if name != node]
         if reported and self.probes.heard(node) >= max(suspect.return_after, now - FRESH_S):
@@ -199,13 +211,8 @@ class Detector:
             return False
         if suspect.supported_since is None:
             suspect.supported_since = now
-        # A later round must agree, so that the node has had its turn to answer over a network that works.
-        wait_s = (
-            FAST_S / 2 if suspect.supported_since - silent_since < PROMPT_S + suspect.patience_s else SETTLE_S
-        )
-        if not self.speakers.call_dead(
-            node, max(suspect.supported_since + wait_s, silent_since + max(1.5 * FAST_S, suspect.patience_s))
-        ):
+            suspect.confirming_since = None
+        if suspect.confirming_since is None or not self.speakers.call_dead(node, suspect.confirming_since):
             return False
         suspect.return_after = now
         return True

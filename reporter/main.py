@@ -26,7 +26,7 @@ from cluster.reflector import Reflector
 from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
 from reporter import network, news
 from reporter.connections import Connections
-from reporter.core import ReporterCore
+from reporter.core import URGENT, ReporterCore
 from reporter.detector import Reconnect
 from reporter.marks import MANAGED_BY
 from reporter.objects import Node, Pod, Service, Slice
@@ -237,6 +237,7 @@ class Reporter:
                 rng=self._rng,
                 backoff=Backoff(self._rng, cap_s=5.0),
                 on_trouble=partial(self._trouble, kind),
+                on_watching=partial(self._watching, kind) if kind in URGENT else None,
             )
 
             def handle(change: Change[T]) -> None:
@@ -252,7 +253,7 @@ class Reporter:
                 if not self._unlisted:
                     self._input.set()
 
-            if kind in ("pods", "endpointslices"):
+            if kind in URGENT:
                 tasks.start_soon(urgent.run, partial(reflector.run, handle))
             else:
                 tasks.start_soon(reflector.run, handle)
@@ -269,6 +270,10 @@ class Reporter:
             core.set_slice,
             labels=MANAGED_BY,
         )
+
+    def _watching(self, kind: str, watching: bool) -> None:
+        self.core.set_watching(kind, watching, time.monotonic())
+        self._input.set()
 
     def _trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
         if isinstance(trouble, ObjectSkipped):

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from http import HTTPStatus
 from itertools import count
 
-from reporter.core import ReporterCore
+from reporter.core import URGENT, ReporterCore
 from reporter.detector import Reconnect
 from reporter.main import WRITE_TIMEOUT_S, WRITERS
 from reporter.probes import Probe
@@ -193,6 +193,7 @@ class Replica:
             for each in stored.values():
                 getattr(self.core, f"set_{kind}")(each, None, self.clock.now)
         self.core.start(self.clock.now)
+        self._set_watching(True)
         self.check_policy()
 
     def stop(self):
@@ -229,7 +230,8 @@ class Replica:
             elif isinstance(output, Ask):
                 self._ask(output)
             elif isinstance(output, Reconnect):
-                self._later(self._latency(), self.reconnect)
+                self._set_watching(False)
+                self._later(self._latency(), self._resume)
             else:
                 self.news.append(output)
         deadline = core.next_deadline()
@@ -294,6 +296,21 @@ class Replica:
     def reconnect(self):
         self.connection_dead = False
 
+    def _set_watching(self, watching):
+        for kind in URGENT:
+            self.core.set_watching(kind, watching, self.clock.now)
+
+    def _resume(self):
+        """New watches begin with what the old ones have missed."""
+        self.reconnect()
+        if not self._connected():
+            self._later(0.5, self._resume)
+            return
+        for kind, backlog in self._backlog.items():
+            while backlog:
+                self._deliver(kind)
+        self._set_watching(True)
+
     def _watched(self, kind, new, old):
         if self.core is not None:
             self._backlog[kind].append((new, old))
@@ -301,10 +318,10 @@ class Replica:
 
     def _deliver(self, kind):
         """Each watch keeps its order, but one may lag behind another."""
-        if self._connected():
-            getattr(self.core, f"set_{kind}")(*self._backlog[kind].pop(0), self.clock.now)
-        else:
+        if not self._connected():
             self._later(0.05, self._deliver, kind)
+        elif self._backlog[kind]:
+            getattr(self.core, f"set_{kind}")(*self._backlog[kind].pop(0), self.clock.now)
 
     def _arrives(self, core, write):
         world = self.world
