@@ -80,7 +80,8 @@ async def power_cut(
         await site.settled()
     if site.layout.control_plane:
         await apiproxy.lead_to(lab, lab.nodes)
-    doomed, due = (await site.pod(APP, node)).metadata.name, crowd.PODS if full else 1
+    doomed = (await site.pod(APP, node)).metadata.name
+    due = (crowd.PODS if full else 1) + site.layout.traefik_deployment
     async with (
         clients.running_clients(site, doomed, ports) as running,
         _recorded(site) as changes,

@@ -105,14 +105,22 @@ _SERIES: Final[tuple[Series, ...]] = (
         ),
     ),
     (
-        replace(_ON_OWNER, nodes=2),
+        replace(_ON_OWNER, nodes=2, traefik_deployment=True),
         (
             _rollout("rollout-two-nodes", "the reporters are replaced on two nodes"),
             # Until Kubernetes has noticed the death too.
             _death(
-                "two-nodes", "the owner of two nodes loses power", _PLAIN, partial(_OWNER_DIES, watch_s=65), 1
+                "two-nodes",
+                "the owner of two nodes loses power, and Traefik is a Deployment",
+                _PLAIN,
+                partial(_OWNER_DIES, watch_s=65),
+                1,
             ),
         ),
+    ),
+    (
+        replace(_ON_OWNER, nodes=2),
+        (Case("two-nodes-daemonset", "the same, and Traefik is a DaemonSet without the label", _OWNER_DIES),),
     ),
     (
         Layout(),

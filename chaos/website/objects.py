@@ -52,19 +52,10 @@ def application(replicas: int) -> list[Object]:
     pod = _server(command, {"port": APP_PORT})
     pod["volumes"] += [{"name": "tmp", "emptyDir": {}}, {"name": "conf", "configMap": {"name": APP}}]
     pod["containers"][0]["volumeMounts"] += [{"name": one, "mountPath": f"/{one}"} for one in ("tmp", "conf")]
-    pod["topologySpreadConstraints"] = [
-        {
-            "maxSkew": 1,
-            "topologyKey": "kubernetes.io/hostname",
-            "whenUnsatisfiable": "DoNotSchedule",
-            "labelSelector": {"matchLabels": {"app": APP}},
-            "matchLabelKeys": ["pod-template-hash"],
-        }
-    ]
     path = {"path": "/", "pathType": "Prefix", "backend": {"service": {"name": APP, "port": {"number": 80}}}}
     return [
         named("v1", "ConfigMap", APP, data={"nginx.conf": _NGINX}),
-        _workload("Deployment", APP, pod, replicas=replicas),
+        _workload(APP, pod, replicas),
         service(APP, {"app": APP}, APP_PORT),
         service(STICKY, {"app": APP}, APP_PORT, sessionAffinity="ClientIP"),
         named(
@@ -76,8 +67,11 @@ def application(replicas: int) -> list[Object]:
     ]
 
 
-def traefik(program: Path, addresses: Mapping[str, str]) -> list[Object]:
-    """Traefik on every node, with its defaults, except that it calls nobody. LOCAL and CLUSTER get the `addresses`."""
+def traefik(program: Path, addresses: Mapping[str, str], replicas: int | None) -> list[Object]:
+    """Traefik with its defaults, except that it calls nobody. LOCAL and CLUSTER get the `addresses`.
+
+    Without `replicas` it is a DaemonSet.
+    """
     command = [
         "/traefik",
         "--global.checknewversion=false",
@@ -108,7 +102,7 @@ def traefik(program: Path, addresses: Mapping[str, str]) -> list[Object]:
             roleRef={"apiGroup": _RBAC, "kind": "ClusterRole", "name": TRAEFIK},
             subjects=[{"kind": "ServiceAccount", "name": TRAEFIK, "namespace": "default"}],
         ),
-        _workload("DaemonSet", TRAEFIK, {**pod, "serviceAccountName": TRAEFIK}),
+        _workload(TRAEFIK, {**pod, "serviceAccountName": TRAEFIK}, replicas),
         *(
             service(
                 name,
@@ -146,8 +140,19 @@ def _server(command: Sequence[str], ready: Mapping[str, object]) -> Object:
     }
 
 
-def _workload(kind: str, name: str, pod: Object, **spec: object) -> Object:
-    template = {"metadata": {"labels": {"app": name}}, "spec": pod}
-    return named(
-        "apps/v1", kind, name, spec={"selector": {"matchLabels": {"app": name}}, "template": template, **spec}
-    )
+def _workload(name: str, pod: Object, replicas: int | None) -> Object:
+    """A Deployment that is spread evenly over the nodes, or without `replicas` a DaemonSet."""
+    selector = {"matchLabels": {"app": name}}
+    template: Object = {"metadata": {"labels": {"app": name}}, "spec": pod}
+    spec = {"selector": selector, "template": template}
+    if replicas is None:
+        return named("apps/v1", "DaemonSet", name, spec=spec)
+    spread = {
+        "maxSkew": 1,
+        "topologyKey": "kubernetes.io/hostname",
+        "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": selector,
+        "matchLabelKeys": ["pod-template-hash"],
+    }
+    template["spec"] = {**pod, "topologySpreadConstraints": [spread]}
+    return named("apps/v1", "Deployment", name, spec={**spec, "replicas": replicas})

@@ -46,6 +46,8 @@ class Layout:
     nodes: int = 3
     reporters: tuple[str, ...] = ()
     """The nodes on which a reporter may run. Without any, the chart's value is off."""
+    traefik_deployment: bool = False
+    """Otherwise Traefik is a DaemonSet, whose Pods get no mark. Then only the relay avoids a dead one."""
     control_plane: bool = False
     """OWNER has the controller manager's leader, and all of vipring's connections to the API server pass its proxy."""
     traefik_watches_owner: bool = False
@@ -202,8 +204,11 @@ async def _install_website(site: Site, traefik: Path) -> None:
     if layout.control_plane:
         await apiproxy.start(lab)
         await apiproxy.lead_to(lab, [OWNER if layout.traefik_watches_owner else lab.nodes[-1]])
+    replicas = layout.nodes if layout.traefik_deployment else None
     caller = objects.sleeper(CALLER, lab.nodes[-1], {"app": CALLER})
-    await lab.apply([*objects.traefik(traefik, site.addresses), *objects.application(layout.nodes), caller])
+    await lab.apply(
+        [*objects.traefik(traefik, site.addresses, replicas), *objects.application(layout.nodes), caller]
+    )
     if layout.control_plane:
 
         async def watching() -> bool:
