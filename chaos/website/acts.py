@@ -21,7 +21,7 @@ from chaos.stage import until
 from chaos.website import apiproxy, clients, crowd
 from chaos.website.changes import Changes, first_times, watching
 from chaos.website.objects import APP
-from chaos.website.results import Count, Result, Time
+from chaos.website.results import Count, Result, Time, worst
 from chaos.website.site import OWNER, WITHIN_S, Site, processes
 
 CLEAN_S: Final = 5.0
@@ -100,11 +100,7 @@ async def power_cut(
         ended = await running.clean_for(CLEAN_S, since=cut, until=cut + GIVE_UP_S)
         outages = {name: clients.outage(running.requests(), name, cut) for name in running.names}
         tasks.cancel_scope.cancel()
-    times = {
-        Time.TRAEFIK: max(outages[name].seconds for name in clients.THROUGH_TRAEFIK),
-        Time.CLUSTER_IP: outages[clients.TO_CLUSTER_IP].seconds,
-        Time.AFFINITY: outages[clients.WITH_AFFINITY].seconds,
-    }
+    times = {kind: one.seconds for kind, one in worst(outages).items()}
     counts = _mark_counts(changes, node, due) | {Count.CUT_SHORT: int(not ended)}
     return Result(times | _mark_times(changes, node, cut), counts, outages)
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from enum import StrEnum
 
 import msgspec
 
-from chaos.website.clients import Outage
+from chaos.website.clients import THROUGH_TRAEFIK, TO_CLUSTER_IP, WITH_AFFINITY, Outage
 
 
 class Time(StrEnum):
@@ -32,6 +33,15 @@ class Count(StrEnum):
     RESTARTED = "restarted or deleted"
     CROWDED = "rollouts that left a node without a reporter"
     CUT_SHORT = "runs that ended before the recovery"
+
+
+def worst(outages: Mapping[str, Outage]) -> dict[Time, Outage]:
+    """The longest outage of each kind of client."""
+    return {
+        Time.TRAEFIK: max((outages[name] for name in THROUGH_TRAEFIK), key=lambda one: one.seconds),
+        Time.CLUSTER_IP: outages[TO_CLUSTER_IP],
+        Time.AFFINITY: outages[WITH_AFFINITY],
+    }
 
 
 class Result(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -11,6 +11,7 @@ from bench.pages import website as page
 from bench.website_runs import Run, complaints
 from chaos.errors import ChaosError
 from chaos.website.cases import CASES, failing_for
+from chaos.website.clients import Clients, Outage
 from chaos.website.results import Count, Result
 from chaos.website.site import Layout
 
@@ -68,6 +69,12 @@ def test_the_page_keeps_slow_and_failed_runs(tmp_path):
     assert "run 2, could not be measured: `the cluster does not settle`" in text
     assert "run 3, ended before the recovery" in text
     assert "* cut-1: 0 of 3 runs were measured" in text
+
+
+def test_a_case_without_a_limit_shows_the_share_that_failed():
+    outages = dict.fromkeys(Clients.names, Outage(120.0, 200, {"timeout": 10, "502": 6}))
+    found = {"port-reuse": [Run("0123456789ab", "v1.34.3", 1.0, Result(failing_for(120, 120), {}, outages))]}
+    assert "| 120.0 s, 8 % of them |" in "\n".join(page.measured(found))
 
 
 def test_a_failure_is_the_result_of_its_case_and_ends_the_lab(monkeypatch):
