@@ -40,13 +40,16 @@ def for_dead(
 
 
 def for_returned(view: ClusterView, pods: Iterable[Pod], boot: str) -> Iterator[Write]:
-    """Undo both. The endpoints go first, because only the marks tell another replica what is left to do."""
+    """Undo both. A Pod's endpoints go first, because only its mark tells another replica what is left to do.
+
+    The mark must follow within a second, or the EndpointSlice controller takes the endpoints out again.
+    """
     returning = [pod for pod in pods if removable(view, pod, boot)]
-    for piece, node, uids in _slices(view, returning, ready=True):
-        yield writes.set_endpoints(piece, node, uids, ready=True)
     for pod in returning:
         if all(each.endpoint.ready for each in view.memberships(pod.metadata.uid)):
             yield writes.unmark(pod)
+    for piece, node, uids in _slices(view, returning, ready=True):
+        yield writes.set_endpoints(piece, node, uids, ready=True)
 
 
 def _slices(view: ClusterView, pods: Iterable[Pod], *, ready: bool) -> Iterable[tuple[Slice, str, set[str]]]:

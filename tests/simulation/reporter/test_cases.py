@@ -342,3 +342,17 @@ def test_replicas_that_disagree_for_good_do_not_undo_each_other_in_a_loop(
     loops = [fault for fault in world.referee.faults if "in a loop" in fault]
     assert bool(loops) != stops
     world.referee.faults = [fault for fault in world.referee.faults if fault not in loops]
+
+
+def test_a_full_node_returns_without_a_fight_against_the_endpointslice_controller(website):
+    world = website(prepare=crowd(109), reporters=["n1"], latency_s=0.1)
+    world.kubernetes.controller_runs = True
+    heal = schedule.cable_cut(world, "n3")
+    world.clock.run(7)
+    counts = world.replicas[0].core.write_counts
+    counts.clear()
+    heal()
+    world.clock.run(8)
+    assert world.kubernetes.marked() == []
+    assert counts["pod", "ok"] > 20
+    assert counts["slice", "ok"] <= counts["pod", "ok"] + 8
