@@ -85,7 +85,7 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         "--speakers",
         choices=["default", "quick", "released"],
         default="default",
-        help=f"today's with this value of --failure-detection, or those of {released.LATEST}",
+        help=f"today's with this value of --failure-detection, or those of {released.THIRD}",
     )
     parser.add_argument("--runs", type=int, default=1)
     parser.add_argument("--json", type=Path, metavar="FILE", help="append a line for each run")

@@ -79,7 +79,7 @@ class Variant:
     def manifest(self) -> str:
         """The manifest for this variant."""
         if self.speakers == "released":
-            return released.manifest(released.LATEST)
+            return released.manifest(released.THIRD)
         return install.vipring(self.speaker_flags)
 
     @property
@@ -378,7 +378,7 @@ async def _lab(variant: Variant, *, api_in_client: bool) -> Lab:
         images={
             _IMAGE: Program((sys.executable, "-I", "-S", backend.__file__)),
             **released.images(released.SECOND),
-            **released.images(released.LATEST),
+            **released.images(released.THIRD),
         },
     )
     if not variant.helm:
