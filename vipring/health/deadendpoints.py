@@ -8,6 +8,7 @@ from typing import Final
 
 from cluster.text import few
 from reporter.status import ReportStatus
+from speaker.status import Gap
 from vipring.health.addresses import routing_nodes
 from vipring.health.catalog import Finding, finding
 from vipring.health.reporters import TURN_ON, current_statuses, marked_pods
@@ -19,6 +20,7 @@ from vipring.kube.pods import REPORTER_LABELS
 
 MARKING_S: Final = 10.0
 """How long after its report the reporter may take to change all EndpointSlices."""
+_NO_RELAY: Final = (Gap.NO_GROUP, Gap.NO_NEIGHBOUR)
 _LAST: Final = "last"
 _UNAVOIDED: Final = "unavoided"
 
@@ -34,10 +36,15 @@ def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
     lacking = set(without_second_choice(snapshot))
     local = {each.key for each in snapshot.services if each.local}
     ours: set[str] = set()
-    exposed: set[str] = set()
+    # With affinity, kube-proxy picks the same Pod again, wherever the relay sends the packet.
+    exposed = {each.key for each in snapshot.services if each.sticky}
+    gaps = (gap for status in snapshot.heard().values() for gap in status.unprotected)
+    unprotected = {address for gap in gaps if gap.reason in _NO_RELAY for address in gap.addresses}
     for row in snapshot.table.addresses:
         ours.update(row.services)
-        if lacking and not lacking.isdisjoint((row.owner, *routing_nodes(row, snapshot.table))):
+        if row.address in unprotected or (
+            lacking and not lacking.isdisjoint((row.owner, *routing_nodes(row, snapshot.table)))
+        ):
             exposed.update(row.services)
     nodes: dict[str, set[str]] = {}
     cases = []

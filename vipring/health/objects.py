@@ -139,6 +139,7 @@ def service_facts(service: DatedService) -> ServiceFacts:
         ports=tuple(PortFacts(each.port, each.protocol, each.node_port) for each in service.spec.ports),
         local=service.spec.external_traffic_policy == "Local",
         restricted=bool(service.spec.load_balancer_source_ranges),
+        sticky=service.spec.session_affinity == "ClientIP",
         lb_class=service.spec.load_balancer_class,
         selector=service.spec.selector,
         ignored=tuple(bad_flags(service.metadata.annotations, SPREAD)),

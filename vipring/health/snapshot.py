@@ -116,6 +116,8 @@ class ServiceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     local: bool = False
     restricted: bool = False
     """It has loadBalancerSourceRanges."""
+    sticky: bool = False
+    """It has sessionAffinity ClientIP."""
     lb_class: str | None = None
     selector: dict[str, str] = {}
     ignored: tuple[str, ...] = ()

@@ -350,13 +350,14 @@ def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def without_second_choice(snapshot: Snapshot) -> list[str]:
-    """The nodes whose speakers say that no relay avoids a dead node's Pods there."""
+    """The nodes on which no relay avoids a dead node's Pods. Of two nodes, the survivor has no neighbour to relay to."""
     return [
         node
         for node, each in snapshot.heard().items()
         if (relay := each.relay) is not None
         and (
             relay.state in {"off", "unavailable"}
+            or len(snapshot.speakers) == 2
             or ((part := relay.parts.get(RelayPart.SECOND_CHOICE)) is not None and not part.on)
         )
     ]

@@ -5,7 +5,7 @@ import pytest
 from msgspec.structs import replace
 
 from reporter.status import Obstacle, ObstacleStatus
-from speaker.status import RelayNeighbourStatus, RelayPartStatus, RelayStatus
+from speaker.status import RelayNeighbourStatus, RelayPartStatus, RelayStatus, UnprotectedStatus
 from tests.clusters import snapshot
 from tests.unit.test_docs import DOCS
 from tests.unit.vipring.health.test_findings import ALL, ago, each_of, says, speaker, told
@@ -152,6 +152,7 @@ def test_the_facts_of_a_pod_are_those_of_the_reporter_beside_a_sidecar():
         (says(snapshot(), "n2", relay=OFF), (), "the relay on n2"),
         (says(snapshot(), *ALL, relay=ON), (), None),
         (says(WELL, *ALL, relay=OFF), ("IngressClass traefik",), None),
+        (says(snapshot(2), "n1", "n2", relay=ON), (), "the relay on n1"),
         (snapshot(1), ("IngressClass traefik",), None),
     ],
 )
@@ -185,6 +186,21 @@ ERROR = [("DeadEndpoints", ("n3",), (WEB,))]
 )
 def test_dead_endpoints_are_an_error_without_the_second_choice(relay, expected, routed):
     assert errors(after_death(relay, routed=routed)) == expected
+
+
+def test_a_working_relay_avoids_nothing_with_affinity_two_nodes_or_no_neighbour():
+    known = after_death(ON)
+    assert (
+        errors(replace(known, services=tuple(replace(each, sticky=True) for each in known.services))) == ERROR
+    )
+    addresses = tuple(row.address for row in known.table.addresses)
+    assert (
+        errors(says(known, *BOTH, unprotected=(UnprotectedStatus("noNeighbour", 4, addresses=addresses),)))
+        == ERROR
+    )
+    endpoints = (EndpointFacts(service=WEB, suspect=(("n2", f"{WEB}-n2"),), others=1),)
+    two = replace(says(snapshot(2, dead=["n2"]), "n1", relay=ON), endpoints=endpoints, endpoints_listed=ago())
+    assert errors(two) == [("DeadEndpoints", ("n2",), (WEB,))]
 
 
 def test_only_the_relay_of_the_owner_counts():
