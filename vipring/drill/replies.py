@@ -51,6 +51,11 @@ class Answers:
         gaps = [Gap(before, after) for before, after in pairwise(arrivals) if after > since]
         return max(gaps, key=lambda gap: gap.seconds, default=None)
 
+    def first_gap(self, since: float, until: float) -> Gap | None:
+        """The first time without an answer that is no chance, and that begins between two times."""
+        gaps = (Gap(*pair) for pair in pairwise(sorted(self.answered.values())) if since <= pair[0] < until)
+        return next((gap for gap in gaps if gap.seconds > self.noise_s), None)
+
     def count(self, since: float, until: float) -> int:
         """How many requests were sent between two times."""
         return sum(since <= at < until for at in self.sent.values())

@@ -110,11 +110,14 @@ async def play(cluster: Cluster, aim: Target, how: How, tell: Tell) -> Played:
                 await _pulled(cluster, aim, tell)
             else:
                 problem = await _crashed(cluster, aim, value, tell)
-            judged = anyio.current_time() + STEADY_S
+            moved, judged = time.monotonic(), anyio.current_time() + STEADY_S
             recovered = await recovery(client, how.served_within_s, tell)
             await anyio.sleep_until(judged)
         until, connections = client.settled, held.outcome()
     answers = client.snapshot()
+    if how.by_hand and (first := answers.first_gap(since, moved)) is not None:
+        # A stray failure while the user walked to the plug is no part of the outage.
+        since = max(since, first.start - how.request_timeout_s)
     gap, wall_s = answers.longest_gap(since), time.time() - time.monotonic()
     failing = tuple(answers.failing(since, until, steady_s(answers.interval_s)))
     began = (since if gap is None else onset(gap, failing)) + wall_s

@@ -68,3 +68,9 @@ def test_a_client_that_did_not_run_at_an_edge_says_how_wrong_it_may_be():
     found = answers(1.0, 2.0)
     found.held_up += [(1.03, 0.1), (1.5, 0.2), (2.0, 0.05)]
     assert found.held_up_s(Gap(1.0, 2.0)) == pytest.approx(0.15)
+
+
+def test_the_first_gap_is_no_stray_loss_and_none_that_begins_after_the_move():
+    seen = answers(1.0, 1.02, 1.03, 1.5, 1.51, 3.0)
+    assert seen.first_gap(1.0, 2.0) == Gap(1.03, 1.5)
+    assert seen.first_gap(1.0, 1.03) is None
