@@ -163,7 +163,8 @@ async def _present(client: ApiClient, namespace: str) -> _Present:
         tell(f"you may not list Pods in all namespaces, so a MetalLB outside {namespace} goes unnoticed")
     secret = client.raw("GET", Ref("Secret", namespace, RING_KEY_NAME).path)
     has_secret = await if_allowed(if_there(secret)) is not None
-    number = re.match(r"v(\d+)\.(\d+)", str((await client.get("/version", Tree)).get("gitVersion")))
+    server = await if_allowed(if_there(client.get("/version", Tree))) or {}
+    number = re.match(r"v(\d+)\.(\d+)", str(server.get("gitVersion")))
     version = (int(number[1]), int(number[2])) if number else None
     return _Present(pods, has_secret, bool(await reporters(client, namespace)), version)
 
