@@ -35,6 +35,7 @@ from cluster.errors import ApiError, ClusterError
 from cluster.events import EventRecorder
 from cluster.recall import contested_addresses
 from election.order import Order
+from gossip.member import MemberView
 from gossip.outputs import MembershipEvent
 from speaker.announcements import ServiceAnnounced, ServiceWithdrawn
 from speaker.announcer import (
@@ -63,7 +64,7 @@ from speaker.decide.lastaddresses import overwritten
 from speaker.decide.protocols import ANYCAST
 from speaker.journal.journal import Arrival
 from speaker.layer2.announcer import Layer2
-from speaker.liveness import PROBE_AGAIN_S, WAIT_S, Liveness
+from speaker.liveness import Liveness
 from speaker.logevents import (
     Line,
     notice_line,
@@ -71,6 +72,7 @@ from speaker.logevents import (
     ring_insecure_line,
     ring_off_line,
 )
+from speaker.memberspage import MembersPage
 from speaker.options import DEFAULT_RING_PORT, RingOptions, SpeakerOptions
 from speaker.readiness import first_reason, sentence
 from speaker.relay.announcer import Relay
@@ -156,8 +158,6 @@ class Speaker:
         record, excluded = self._events.record_on_node, options.excluded_interfaces
         announcers += (self._bgp, Relay(options.relay, relay, decider, loop, record, excluded=excluded))
         self._gate = StartGate()
-        self._liveness = Liveness(node, boot_id())
-        self._members_changed = anyio.Event()
         pods = SpeakerPods(own_address=ring.bind_address if ring is not None else "")
         reach = Reachability(ring.port if ring is not None else DEFAULT_RING_PORT)
         keeper = self._ring = self._keeper(ring, decider, pods, reach) if ring is not None else None
@@ -182,6 +182,7 @@ class Speaker:
             last_turn=started,
             reach=reach,
         )
+        self.members: Final = MembersPage(Liveness(node, boot_id()), self.state.members or dict, self._probe)
         self._boot = BootKeeper(self.state, keeper, self._write_line, booted=booted)
         self._startup = StartupCheck(self.state, lambda: self._bgp.routers, skip=options.ready_without_bgp)
         self._session_events = SessionEvents(self._events.record_on_node)
@@ -220,25 +221,6 @@ class Speaker:
     async def journal(self, params: Mapping[str, str]) -> bytes:
         """The body of /journal. Raises ValueError for a bad parameter."""
         return self.state.journal.page(params, self._instance, time.monotonic(), time.time())
-
-    async def members(self, params: Mapping[str, str]) -> bytes:
-        """The body of /members. With the parameter `after`, it waits for another revision, or for WAIT_S."""
-        table = self.state.members or dict
-        with anyio.move_on_after(WAIT_S):
-            while True:
-                if (view := self._liveness.to_probe(table(), time.monotonic())) is not None:
-                    for prober in self.state.probers():
-                        prober.probe(view)
-                found = self._liveness.document(table())
-                if found.revision != params.get("after"):
-                    break
-                with anyio.move_on_after(PROBE_AGAIN_S if found.dead and len(found.alive) == 1 else None):
-                    await self._members_changed.wait()
-        return msgspec.json.encode(self._liveness.document(table()))
-
-    def _wake_followers(self) -> None:
-        self._members_changed.set()
-        self._members_changed = anyio.Event()
 
     # Start and shutdown
 
@@ -359,8 +341,11 @@ class Speaker:
 
     def _heard(self, event: MembershipEvent) -> None:
         self._ring_events.heard(event)
-        self._liveness.heard(event)
-        self._wake_followers()
+        self.members.heard(event)
+
+    def _probe(self, view: MemberView) -> None:
+        for prober in self.state.probers():
+            prober.probe(view)
 
     def _apply(self, outputs: Iterable[Output]) -> None:
         """Apply what announcers report. They change the Decider and the ring in no other way."""
@@ -380,8 +365,7 @@ class Speaker:
                 case Witnessed():
                     output.write(self.state.journal)
                 case MemberProbed():
-                    self._liveness.probed(link_proven=output.link_proven)
-                    self._wake_followers()
+                    self.members.probed(link_proven=output.link_proven)
                     if self._ring is not None:
                         self._ring.wire_evidence(output.name, output.answer, proven=output.link_proven)
                 case LinksChanged():

@@ -131,7 +131,7 @@ def _speaker(
             healthy=made.healthy,
             status=made.status,
             journal=made.journal,
-            members=made.members,
+            members=made.members.body,
             status_from=options.status_from,
         )
         await _live(pages, listeners, made.run, made.stop)

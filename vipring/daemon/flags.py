@@ -7,23 +7,13 @@ imported by then.
 from __future__ import annotations
 
 import argparse
-import ipaddress
-import os
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
 
 from announcer.layer2.gratuitous import FRAMES_PER_S, FRAMES_PER_S_ALLOWED
 from controller.options import ControllerOptions
-from gossip.fastconfig import (
-    AGREEMENT_ALLOWED,
-    MISSES_ALLOWED,
-    MISSES_MAX,
-    PACE_ALLOWED_S,
-    FastLaneConfig,
-)
 from reporter.options import DEFAULT_SPEAKER_LABELS, ReporterOptions
 from speaker.options import (
     ALWAYS,
@@ -34,26 +24,16 @@ from speaker.options import (
     DEFAULT_RING_CONFIG,
     DEFAULT_RING_PORT,
     LOCAL_PREF_ALLOWED,
-    MAX_SECRET_BYTES,
     RELAY_MODES,
     SECRET_FILE,
-    RingOptions,
     SpeakerOptions,
-    secret_file,
 )
 from vipring import __version__
 from vipring.daemon.flagvalues import FlagError as FlagError  # noqa: PLC0414 - released under this name
 from vipring.daemon.flagvalues import Network as Network  # noqa: PLC0414 - as well
-from vipring.daemon.flagvalues import Source
-
-_LANE: Final = FastLaneConfig()
-
-_RING_ON: Final = {
-    "ml-bindaddr": "METALLB_ML_BIND_ADDR",
-    "ml-labels": "METALLB_ML_LABELS",
-    "ml-namespace": "METALLB_ML_NAMESPACE",
-}
-"""Flags and variables without all of which there is no ring."""
+from vipring.daemon.flagvalues import Source, check_address
+from vipring.daemon.ringflags import HOW_TO_CREATE as HOW_TO_CREATE  # noqa: PLC0414 - as well
+from vipring.daemon.ringflags import LANE, ring_missing, ring_options
 
 ORDERS = ("current", "v0.9")
 LOG_LEVELS: Final = {"all": 10, "debug": 10, "info": 20, "warn": 30, "error": 40, "none": 50}
@@ -88,11 +68,6 @@ _IDLE_VARIABLES: Final = (
     "FRR_CONFIG_FILE",
     "FRR_RELOADER_PID_FILE",
     "FRR_LOGGING_LEVEL",
-)
-
-HOW_TO_CREATE = (
-    "kubectl create secret generic -n metallb-system memberlist "
-    '--from-literal=secretkey="$(openssl rand -base64 128)"'
 )
 
 
@@ -216,18 +191,18 @@ def speaker_parser() -> argparse.ArgumentParser:
         "--fast-lane-misses",
         metavar="N",
         help="unanswered questions in a row after which a silent speaker is given up "
-        f"({_LANE.misses}; 3 where nodes do not stall)",
+        f"({LANE.misses}; 3 where nodes do not stall)",
     )
     parser.add_argument(
         "--fast-lane-pace",
         metavar="DURATION",
-        help=f"time between two questions ({_LANE.pace_s * 1000:g}ms; must exceed the round trip)",
+        help=f"time between two questions ({LANE.pace_s * 1000:g}ms; must exceed the round trip)",
     )
     parser.add_argument(
         "--fast-lane-agreement",
         metavar="N",
         help="speakers that must have asked a silent one themselves before it is given up, 1 to 3 "
-        f"({_LANE.agreement}; a lone survivor decides alone)",
+        f"({LANE.agreement}; a lone survivor decides alone)",
     )
     parser.add_argument(
         "--ring-key-overlap",
@@ -349,8 +324,8 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
         http_host=_host(source),
         http_port=source.port("port", "", DEFAULT_HTTP_PORT),
         status_from=source.networks("status-from", "VIPRING_STATUS_FROM"),
-        ring=_ring(source, insecure=bool(flags.insecure_ring), in_pod=in_pod),
-        ring_missing=_ring_missing(source),
+        ring=ring_options(source, insecure=bool(flags.insecure_ring), in_pod=in_pod),
+        ring_missing=ring_missing(source),
         order=source.one_of("order", "", ORDERS, "") if flags.order is not None else "",
         ignore_exclude_lb=ignore != "false",
         always_ignore_exclude_lb=ignore == ALWAYS,
@@ -442,101 +417,5 @@ def _own_namespace(source: Source) -> str:
 def _host(source: Source) -> str:
     value, name = source.text("host", "METALLB_HOST")
     if value:
-        _address(value, name)
+        check_address(value, name)
     return value
-
-
-def _address(value: str, name: str) -> None:
-    try:
-        ipaddress.ip_address(value)
-    except ValueError:
-        raise FlagError(f"{name}: {value!r} is not an IP address") from None
-
-
-def _ring_missing(source: Source) -> tuple[str, ...]:
-    return tuple(
-        f"{variable} (--{flag})" for flag, variable in _RING_ON.items() if not source.text(flag, variable)[0]
-    )
-
-
-def _ring(source: Source, *, insecure: bool, in_pod: bool) -> RingOptions | None:
-    (bind, bind_name), (labels, _), (namespace, _) = (source.text(*pair) for pair in _RING_ON.items())
-    port = source.port("ml-bindport", "METALLB_ML_BIND_PORT", DEFAULT_RING_PORT)
-    key_size = int(source.one_of("ring-key-size", "", ("16", "32"), "32"))
-    if bind:
-        _address(bind, bind_name)
-    if _ring_missing(source):
-        return None
-    config_path, _ = source.text("ml-config", default=DEFAULT_RING_CONFIG)
-    overlap = source.duration("ring-key-overlap", DEFAULT_KEY_OVERLAP_S, (2.0, 86_400.0))
-    secret, secret_path = (None, None) if insecure else _secret(source)
-    wan = source.switch("ml-wan-config")
-    return RingOptions(
-        bind_address=bind,
-        labels=labels,
-        namespace=namespace,
-        port=port,
-        secret=secret,
-        key_size=key_size,
-        secret_path=secret_path,
-        key_overlap_s=overlap,
-        config_path=config_path,
-        config_wanted=config_path != DEFAULT_RING_CONFIG,
-        wan=wan,
-        fast_lane=_fast_lane(source, "off" if wan else "on"),
-        in_pod=in_pod,
-    )
-
-
-def _fast_lane(source: Source, default: str) -> FastLaneConfig | None:
-    on = source.one_of("fast-lane", "", ("on", "off"), default) == "on"
-    misses = source.number("fast-lane-misses", _LANE.misses, MISSES_ALLOWED)
-    pace_s = source.duration("fast-lane-pace", _LANE.pace_s, PACE_ALLOWED_S)
-    agreement = source.number("fast-lane-agreement", _LANE.agreement, AGREEMENT_ALLOWED)
-    # Without a wire to ask, more misses stand in for its answer: a second's worth at any pace, but never fewer than
-    # `misses` and never more than MISSES_MAX, which below a pace of 50 ms are over in less than that second.
-    without_wire = round(_LANE.misses_without_wire * _LANE.pace_s / pace_s)
-    lane = FastLaneConfig(
-        pace_s=pace_s,
-        misses=misses,
-        agreement=agreement,
-        quick=source.one_of("failure-detection", "", ("default", "quick"), "default") == "quick",
-        misses_without_wire=min(max(misses, without_wire), MISSES_MAX),
-    )
-    return lane if on else None
-
-
-def _secret(source: Source) -> tuple[bytes, str | None]:
-    """The secret, and where to read it again."""
-    text, name = source.text("ml-secret-key", "METALLB_ML_SECRET_KEY")
-    path, path_name = source.text("ml-secret-key-path", "METALLB_ML_SECRET_KEY_PATH")
-    if text:
-        # Bytes of the environment that are not UTF-8 come as surrogates; the key is made of the original bytes.
-        return _sized(os.fsencode(text), name), None
-    if path:
-        return _sized(_read_secret(Path(path), path_name), f"{path_name} {path}"), path
-    raise FlagError(
-        f"no ring secret: create it with {HOW_TO_CREATE}   and give METALLB_ML_SECRET_KEY_PATH or "
-        "METALLB_ML_SECRET_KEY; --insecure-ring runs without encryption",
-        status=1,
-    )
-
-
-def _read_secret(path: Path, name: str) -> bytes:
-    file = secret_file(path)
-    try:
-        with file.open("rb") as opened:
-            return opened.read(MAX_SECRET_BYTES + 1)
-    except OSError as error:
-        raise FlagError(
-            f"{name}: ring secret {file} cannot be read ({error.strerror}); create it with {HOW_TO_CREATE}",
-            status=1,
-        ) from None
-
-
-def _sized(secret: bytes, name: str) -> bytes:
-    if not secret:
-        raise FlagError(f"{name}: the ring secret is empty; create it with {HOW_TO_CREATE}", status=1)
-    if len(secret) > MAX_SECRET_BYTES:
-        raise FlagError(f"{name}: the ring secret is larger than {MAX_SECRET_BYTES} bytes", status=1)
-    return secret

@@ -89,3 +89,11 @@ class Source:
     def switch(self, flag: str, variable: str = "") -> bool:
         """A flag that may stand alone, as Go's do: --flag, --flag=true or --flag=false."""
         return self.one_of(flag, variable, ("true", "false"), "false") == "true"
+
+
+def check_address(value: str, name: str) -> None:
+    """Raises FlagError unless the value of this flag or variable is an IP address."""
+    try:
+        ipaddress.ip_address(value)
+    except ValueError:
+        raise FlagError(f"{name}: {value!r} is not an IP address") from None

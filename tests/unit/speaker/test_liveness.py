@@ -1,5 +1,6 @@
 """What a speaker tells reporters at /members."""
 
+import anyio
 import msgspec
 import pytest
 
@@ -8,6 +9,7 @@ from gossip.outputs import MemberDead, MemberJoined
 from reporter.speakers import POLL_TIMEOUT_S, Opinion
 from speaker.boot.shell import boot_id
 from speaker.liveness import PROBE_GAP_S, WAIT_S, Liveness
+from speaker.memberspage import MembersPage
 from tests.unit.speaker.builders import view
 
 OWN = view("n1", "198.18.0.1")
@@ -60,3 +62,27 @@ def test_only_a_speaker_that_is_alone_probes_and_names_its_gateway():
 @pytest.mark.system
 def test_the_boot_is_one_word_that_does_not_change():
     assert boot_id().split() == [boot_id()]
+
+
+async def test_a_request_waits_for_a_death_and_then_for_the_gateway():
+    members, probed, answers = table(view("n2", "198.18.0.2")), [], []
+    page = MembersPage(Liveness("n1", "b"), lambda: members, probed.append)
+
+    async def follow():
+        while True:
+            params = {"after": answers[-1].revision} if answers else {}
+            answers.append(msgspec.json.decode(await page.body(params), type=Opinion))
+
+    async def seen():
+        await anyio.wait_all_tasks_blocked()
+        return [(set(each.dead), each.gateway) for each in answers]
+
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(follow)
+        assert await seen() == [(set(), False)]
+        members["n2"] = DEAD
+        page.heard(MemberDead(DEAD, "n1"))
+        assert ((await seen())[1:], probed[0]) == ([({"n2"}, False)], DEAD)
+        page.probed(link_proven=True)
+        assert (await seen())[2:] == [({"n2"}, True)]
+        tasks.cancel_scope.cancel()
