@@ -90,7 +90,6 @@ async def test_a_drill_watches_for_as_long_as_a_third_of_the_requests_fail():
         assert "HTTP 404): nothing was touched" in told
 
         async def pull_the_plug(_process) -> None:
-            await watching.wait()
             await lab.power_off(owner)
             times["cut"] = time.monotonic()
 
@@ -98,6 +97,10 @@ async def test_a_drill_watches_for_as_long_as_a_third_of_the_requests_fail():
             watching.set()
 
         async def impatient() -> None:
+            await watching.wait()
+            # With the same ports, one drill would meet the conntrack entries of the other's failed requests.
+            ports = "echo 10000 30000 > /proc/sys/net/ipv4/ip_local_port_range"
+            await lab.run("client", ["sh", "-c", ports])
             code, out, told = await drill(
                 lab, [*by_hand, "--timeout=10s"], once="pull the", act=pull_the_plug
             )

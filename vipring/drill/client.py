@@ -18,6 +18,7 @@ from typing import Final, Self
 from vipring.drill.errors import DrillError
 from vipring.drill.exchange import Exchange, Failure, Response
 from vipring.drill.neighbour import Neighbour
+from vipring.drill.ports import SourcePorts
 from vipring.drill.replies import TIMEOUT, Answers
 from vipring.drill.target import Door
 
@@ -54,6 +55,7 @@ class Client:
         self._timeout_s = timeout_s
         self._family = socket.AF_INET6 if ":" in address else socket.AF_INET
         self._selector = selectors.DefaultSelector()
+        self._ports = SourcePorts()
         self._open: dict[int, _Request] = {}
         self._neighbour = Neighbour(address) if forget else None
         self._over = threading.Event()
@@ -113,6 +115,7 @@ class Client:
             sock = socket.socket(self._family, socket.SOCK_DGRAM if udp else socket.SOCK_STREAM)
             self._open[number] = _Request(sock, now + self._timeout_s)
             sock.setblocking(False)
+            self._ports.bind(sock)
             with contextlib.suppress(BlockingIOError):
                 sock.connect(self._target)
             if udp:
