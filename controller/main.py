@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import random
 import socket
 import time
@@ -16,7 +17,7 @@ import structlog
 from prometheus_client import CollectorRegistry
 
 from cluster.backoff import MAX_RETRY_AFTER_S
-from cluster.client import ApiClient
+from cluster.client import ApiClient, process_access
 from cluster.errorlog import ErrorLogFilter
 from cluster.errors import ApiError, ClusterError, UnreachableError
 from cluster.events import EventRecorder
@@ -181,9 +182,7 @@ class Controller:
         return Leader(self._options, self._lease, self._counts, self._rng, self._trouble)
 
     def _client(self) -> ApiClient:
-        if self._options.kubeconfig is not None:
-            return ApiClient.from_kubeconfig(self._options.kubeconfig)
-        return ApiClient.from_env()
+        return ApiClient(process_access(self._options.kubeconfig, os.environ))
 
     def _trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
         match trouble:

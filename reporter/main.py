@@ -6,7 +6,6 @@ import os
 import random
 import time
 from collections.abc import Callable, Mapping
-from datetime import UTC, datetime
 from functools import partial
 from http import HTTPStatus
 from typing import Final, TypeVar
@@ -23,6 +22,7 @@ from cluster.errorlog import ErrorLogFilter
 from cluster.errors import ClusterError
 from cluster.events import EventRecorder
 from cluster.reflector import Reflector
+from cluster.times import timestamp
 from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
 from reporter import network, news
 from reporter.connections import Connections
@@ -295,5 +295,4 @@ class Reporter:
 
 def _wall(moment: float) -> str:
     """A monotonic time as RFC 3339."""
-    wall = datetime.fromtimestamp(time.time() - time.monotonic() + moment, UTC)
-    return wall.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    return timestamp(time.time() - time.monotonic() + moment)

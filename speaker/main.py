@@ -11,12 +11,12 @@ stops answering if the loop stalls.
 from __future__ import annotations
 
 import asyncio
+import os
 import random
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
-from datetime import UTC, datetime
 from functools import partial
 from http import HTTPStatus
 from typing import Final, assert_never
@@ -30,10 +30,11 @@ from announcer.child.handle import Child
 from announcer.echo import EchoSocket
 from announcer.layer2.process.handle import Responder
 from announcer.relay.messages import Command, Event
-from cluster.client import ApiClient
+from cluster.client import ApiClient, process_access
 from cluster.errors import ApiError, ClusterError
 from cluster.events import EventRecorder
 from cluster.recall import contested_addresses
+from cluster.times import timestamp
 from election.order import Order
 from gossip.member import MemberView
 from gossip.outputs import MembershipEvent
@@ -309,9 +310,7 @@ class Speaker:
         log.info("left")
 
     def _client(self) -> ApiClient:
-        if self._options.kubeconfig is not None:
-            return ApiClient.from_kubeconfig(self._options.kubeconfig)
-        return ApiClient.from_env()
+        return ApiClient(process_access(self._options.kubeconfig, os.environ))
 
     def _keeper(
         self, options: RingOptions, decider: Decider, pods: SpeakerPods, reach: Reachability
@@ -478,8 +477,7 @@ class Speaker:
         epoch = time.time() - time.monotonic()
         if abs(epoch - self._epoch) > CLOCK_STEP_S:
             self._epoch = epoch
-        wall = datetime.fromtimestamp(self._epoch + moment, UTC)
-        return wall.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+        return timestamp(self._epoch + moment)
 
 
 def _write(line: Line) -> None:

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import contextlib
 import math
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -19,6 +19,7 @@ from anyio.abc import TaskGroup
 from msgspec.structs import replace
 
 from cluster.errors import ClusterError
+from cluster.times import timestamp
 from controller.status import ControllerStatus
 from reporter.status import ReporterStatus
 from speaker.status import BRIEF, TABLE, SpeakerStatus
@@ -414,7 +415,7 @@ async def _all(events: Iterable[anyio.Event]) -> None:
 
 
 def _now() -> str:
-    return datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    return timestamp(time.time())
 
 
 @contextlib.asynccontextmanager
