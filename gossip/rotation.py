@@ -28,7 +28,7 @@ class Rotation:
     before that for those who were heard using it; so members may read it up to that long apart and always understand
     each other. The key before it is accepted until `overlap_s` after it was replaced.
 
-    A secret may give several keys, one for each size that members use. They come and go together; the first of them encrypts for
+    A secret may give several keys, one for each rule by which members derive it. They come and go together; the first of them encrypts for
     those who were not heard using another.
 
     Args:
@@ -59,10 +59,10 @@ class Rotation:
         """The keys that count now."""
         place = self._held.index(self._first)
         earlier, later = self._held[:place], self._held[place + 1 :]
-        key, *sizes = self._first.keys
+        key, *others = self._first.keys
         return Keyring(
             [key, *(key for held in reversed(earlier) for key in held.keys)],
-            incoming=[*sizes, *(key for held in reversed(later) for key in held.keys)],
+            incoming=[*others, *(key for held in reversed(later) for key in held.keys)],
         )
 
     def read(self, key: bytes | Sequence[bytes], now: float) -> bool:

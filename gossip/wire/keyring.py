@@ -23,7 +23,7 @@ def derive_key(secret: bytes, size: Literal[16, 32] = 32) -> bytes:
 
     Args:
         secret: the content of key `secretkey`.
-        size: 32 since MetalLB 0.14, 16 in v0.9 to v0.13.
+        size: 32 in MetalLB 0.14 to 0.16.1, and 16 before.
 
     Raises:
         ConfigError: the secret is empty; MetalLB means no encryption by that, which is the caller's decision.
@@ -31,6 +31,11 @@ def derive_key(secret: bytes, size: Literal[16, 32] = 32) -> bytes:
     if not secret:
         raise ConfigError("secret: must not be empty")
     return (secret + hashlib.sha256(b"").digest())[:size]
+
+
+def hashed_key(secret: bytes) -> bytes:
+    """The ring key of a `memberlist` secret by MetalLB's rule since 0.16.2."""
+    return hashlib.sha256(secret).digest()
 
 
 class Opened(msgspec.Struct, frozen=True, gc=False):
@@ -46,7 +51,7 @@ class Keyring:
 
     Args:
         keys: 16, 24 or 32 bytes each.
-        incoming: further keys, of which others may hold one alone: the secret's key in another size, or that of a later
+        incoming: further keys, of which others may hold one alone: another key of the same secret, or that of a later
             secret. They decrypt, and who used one is answered in it.
 
     Raises:

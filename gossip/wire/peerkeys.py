@@ -1,8 +1,9 @@
 """Which key each peer understands, of those that a member holds.
 
-A member of ours holds the key of the secret in both sizes, and while the secret changes those of two secrets. A plain memberlist
+A member of ours holds several keys of the secret, and while the secret changes those of two secrets. A plain memberlist
 member holds one. So a packet goes in the key in which its receiver was heard last. Where the receiver was not heard, or has fallen
-silent, it goes once in each size of key: another program may run at that address by now.
+silent, it goes once in each size of key: another program may run at that address by now. It also goes in any further key in which
+some member was heard, so a key that nobody uses costs no packet.
 """
 
 from typing import Final
@@ -11,7 +12,7 @@ from gossip.wire.address import Endpoint
 from gossip.wire.keyring import Keyring
 
 _UNHEARD: Final = 3
-"""Pings in a row without an answer from the peer, after which all that it gets goes in every size of key."""
+"""Pings in a row without an answer from the peer, after which it is treated as one that was never heard."""
 
 
 class _Peer:
@@ -32,6 +33,8 @@ class PeerKeys:
         self._most = most
         self._peers: dict[Endpoint, _Peer] = {}
         self._latest = "", keyring.keys[0]
+        self._in_use = keyring.sizes
+        """The keys for a peer that was not heard."""
 
     def __len__(self) -> int:
         return len(self._peers)
@@ -45,6 +48,8 @@ class PeerKeys:
         """Other keys count from here on."""
         self._keyring = keyring
         self._latest = self._latest[0], keyring.answering(self._latest[1])
+        still = (key for key in self._in_use if key in keyring.incoming and key not in keyring.sizes)
+        self._in_use = (*keyring.sizes, *still)
         if not keyring.incoming:
             self._peers.clear()
         for peer in self._peers.values():
@@ -71,6 +76,8 @@ class PeerKeys:
     def told(self, host: str, key: bytes) -> None:
         """Who is met from here on was told of from this address, in this key."""
         self._latest = host, key
+        if key not in self._in_use and key in self._keyring.incoming:
+            self._in_use += (key,)
 
     def _remember(self, peer: Endpoint, key: bytes) -> None:
         if len(self._peers) >= self._most:
@@ -92,12 +99,12 @@ class PeerKeys:
         """The keys in which a packet to this peer goes, one copy each; `ping`: it has to be answered."""
         known = self._peers.get(peer)
         if known is None or known.unheard >= _UNHEARD:
-            return self._keyring.sizes
+            return self._in_use
         known.unheard += ping
         return known.keys
 
     def in_turn(self, peer: Endpoint) -> list[bytes]:
-        """The keys in which to try a stream to this peer, one after the other; no packet tells of who holds a later one alone."""
+        """The keys in which to try a stream to this peer, one after the other. These include the keys that nobody was heard in."""
         ring, last = self._keyring, self.last(peer)
-        keys = dict.fromkeys((*ring.sizes, *(key for key in ring.keys if key in ring.incoming)))
+        keys = dict.fromkeys((*self._in_use, *(key for key in ring.keys if key in ring.incoming)))
         return sorted(keys, key=lambda key: key != last)

@@ -12,7 +12,7 @@ import structlog
 
 from gossip.rotation import Rotation
 from gossip.shell import Ring
-from gossip.wire.keyring import derive_key
+from gossip.wire.keyring import derive_key, hashed_key
 from speaker.options import MAX_SECRET_BYTES, RingOptions, secret_file
 
 log = structlog.get_logger()
@@ -24,8 +24,8 @@ LOOK_S: Final = 2.0
 class SecretKeeper:
     """Holds the keys of the ring, and follows the file of the secret where there is one.
 
-    A secret gives two keys: MetalLB makes one of 32 bytes since v0.14, one of 16 before. Both always count, so speakers of
-    either kind can come and go; `key_size` of the options is the size that is spoken where nothing else is known.
+    A secret gives three keys, because MetalLB changed its rule in 0.14 and in 0.16.2. All of them always count, so its speakers
+    of any version can come and go. `key_size` of the options chooses which of the first two is tried first.
     """
 
     def __init__(self, secret: bytes, options: RingOptions, *, look_s: float = LOOK_S) -> None:
@@ -33,15 +33,17 @@ class SecretKeeper:
         self._sizes: tuple[Literal[16, 32], ...] = (32, 16) if options.key_size == 32 else (16, 32)
         self._look_s = look_s
         self._complaint: str | None = None
+        self._hashed: set[bytes] = set()
         self.rotation = Rotation(self._keys(secret), overlap_s=options.key_overlap_s, now=time.monotonic())
 
     def _keys(self, secret: bytes) -> list[bytes]:
-        return [derive_key(secret, size) for size in self._sizes]
+        self._hashed.add(hashed := hashed_key(secret))
+        return [*(derive_key(secret, size) for size in self._sizes), hashed]
 
     @property
     def keys(self) -> Sequence[bytes]:
-        """Every key that counts for what others send; the first one is ours."""
-        return self.rotation.keyring().keys
+        """The keys for the claims; the first one is ours. Only MetalLB may hold the hashed key alone, and it sends no claims."""
+        return tuple(key for key in self.rotation.keyring().keys if key not in self._hashed)
 
     async def run(self, ring: Ring, on_keys: Callable[[Sequence[bytes]], None]) -> None:
         """Give the ring, and `on_keys`, the keys whenever they change; returns only when there is no file to follow."""

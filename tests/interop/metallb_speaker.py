@@ -186,7 +186,8 @@ async def main():
     parser.add_argument("--ignore-exclude-lb", action="store_true")
     args = parser.parse_args()
     env = os.environ
-    speaker = Speaker(env["METALLB_NODE_NAME"], tuple(int(part) for part in args.version.split(".")[:2]))
+    version = tuple(map(int, args.version.split(".")))
+    speaker = Speaker(env["METALLB_NODE_NAME"], version[:2])
     # With the manifest of the ConfigMap generation, it behaves like that generation in all but the election.
     recent = "METALLB_ML_SECRET_KEY_PATH" in env
     if recent:
@@ -194,6 +195,8 @@ async def main():
     else:
         secret = env["METALLB_ML_SECRET_KEY"].encode()
     key = (secret + hashlib.sha256().digest())[: 32 if recent else 16]
+    if version >= (0, 16, 2):
+        key = hashlib.sha256(secret).digest()
     speaker.open()
     async with ApiClient.from_env() as client:
         path = f"/api/v1/namespaces/{client.namespace}/pods"

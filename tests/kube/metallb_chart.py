@@ -17,7 +17,7 @@ KEY = base64.b64encode(b"twenty-two-characters-").decode()
 def write_chart(directory, metallb):
     """Nobody serves its webhooks, so the configuration goes in while the value `webhooks` is false."""
     (directory / "templates").mkdir(parents=True)
-    version = f"0.{metallb.minor}.1"
+    version = f"0.{metallb.minor}.2"
     (directory / "Chart.yaml").write_text(f"apiVersion: v2\nname: metallb\nversion: {version}\n")
     (directory / "values.yaml").write_text("webhooks: true\n")
     for number, tree in enumerate(metallb.crds() + metallb.objects()):

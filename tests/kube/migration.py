@@ -139,7 +139,7 @@ class User:
 @asynccontextmanager
 async def there_and_back(metallb, kind=User, routers=()):
     """A lab with MetalLB. At the end its objects must be as they were, and every echo answered."""
-    programs = images(f"0.{metallb.minor}.1") | {
+    programs = images(f"0.{metallb.minor}.2") | {
         metallb.image(part): IDLE for part in ("controller", "frr-k8s")
     }
     async with Lab(settings=LabSettings(kubernetes="real", images=programs, routers=routers)) as lab:

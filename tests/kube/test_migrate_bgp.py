@@ -23,7 +23,7 @@ def peer(name, address):
 
 
 async def test_a_router_that_refuses_the_new_speakers_stops_the_move_after_one_node(tmp_path):
-    programs = images("0.15.1") | {METALLB.image("controller"): IDLE}
+    programs = images("0.15.2") | {METALLB.image("controller"): IDLE}
     async with Lab(settings=LabSettings(kubernetes="real", images=programs, routers=("frr",))) as lab:
         user, counts = User(lab, METALLB), []
         by_bgp = thing("BGPAdvertisement", METALLB.namespace, "all")

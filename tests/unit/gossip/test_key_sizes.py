@@ -14,7 +14,7 @@ from gossip.meta import Meta
 from gossip.outputs import CloseStream, ExchangeEnded, OpenStream, Output, PeerRejected, SendDatagram
 from gossip.shell import Ring
 from gossip.wire.address import Endpoint
-from gossip.wire.keyring import Keyring, derive_key
+from gossip.wire.keyring import Keyring, derive_key, hashed_key
 from gossip.wire.messages import Ack, Alive, ErrorReply, PacketMessage, Ping, encode
 from gossip.wire.packet import PacketCodec
 from gossip.wire.peerkeys import PeerKeys
@@ -25,6 +25,8 @@ from tests.unit.gossip.loopback import FAST, knows
 
 LONG, SHORT = derive_key(b"secret", 32), derive_key(b"secret", 16)
 BOTH = Keyring([LONG], incoming=[SHORT])
+HASHED = hashed_key(b"secret")
+ALL = Keyring([LONG], incoming=[SHORT, HASHED])
 OURS = Meta(software="vipring", version="1").encode()
 OTHER = Endpoint("198.18.0.50", PORT)
 
@@ -113,6 +115,18 @@ def test_after_a_change_of_the_secret_the_size_stays() -> None:
     assert keys.to(OTHER, ping=True) == (later[1],)
     keys.heard(OTHER, SHORT)
     assert keys.to(OTHER, ping=True) == (later[1],)
+
+
+def test_a_third_key_is_sent_unasked_only_once_somebody_uses_it() -> None:
+    keys, stranger = PeerKeys(ALL, most=8), Endpoint("198.18.0.51", PORT)
+    assert keys.to(stranger, ping=True) == (LONG, SHORT)
+    assert keys.in_turn(stranger) == [LONG, SHORT, HASHED]
+    keys.heard(OTHER, HASHED)
+    assert keys.to(OTHER, ping=True) == (HASHED,)
+    keys.set_keyring(Keyring([LONG], incoming=[SHORT, HASHED, derive_key(b"later")]))
+    assert keys.to(stranger, ping=True) == (LONG, SHORT, HASHED)
+    keys.set_keyring(BOTH)
+    assert keys.to(stranger, ping=True) == (LONG, SHORT)
 
 
 def test_peers_are_bounded_and_one_key_needs_no_memory() -> None:
@@ -222,22 +236,24 @@ async def test_members_with_one_key_each_are_one_ring_through_ours() -> None:
         )
 
     async with (
-        member("a", BOTH) as a,
-        member("b", Keyring([SHORT], incoming=[LONG])) as b,
+        member("a", ALL) as a,
+        member("b", Keyring([SHORT], incoming=[LONG, HASHED])) as b,
+        member("hashed", Keyring([HASHED])) as hashed,
         member("short", Keyring([SHORT])) as short,
         member("long", Keyring([LONG])) as long,
     ):
-        rings = (a, b, short, long)
+        rings = (a, b, hashed, short, long)
+        assert (await a.join([hashed.endpoint])).contacted
         assert (await a.join([short.endpoint])).contacted
         assert (await long.join([b.endpoint])).contacted
         assert (await b.join([a.endpoint])).contacted
         for ring in rings:
-            await knows(ring, "a", "b", "long", "short")
+            await knows(ring, "a", "b", "hashed", "long", "short")
         goals = [(ring, ring.counters.probes + 6) for ring in rings]
         with anyio.fail_after(60):
             while any(ring.counters.probes < goal for ring, goal in goals):  # noqa: ASYNC110  (counters tell nobody)
                 await anyio.sleep(0.01)
-        assert [ring.counters.deaths for ring in rings] == [0] * 4
+        assert [ring.counters.deaths for ring in rings] == [0] * 5
         assert all(view.state.present for ring in rings for view in ring.members().values())
 
 
@@ -265,7 +281,7 @@ async def test_members_of_the_first_release_are_sent_nothing_that_they_cannot_op
         names = [f"released{number}" for number in range(4)]
         for one in released:
             await knows(one, *names)
-        today = await member("today", 20, BOTH)
+        today = await member("today", 20, ALL)
         assert (await today.join([released[1].endpoint])).contacted
         for one in (*released, today):
             await knows(one, *names, "today")

@@ -6,7 +6,7 @@ import pytest
 
 from gossip.config import SwimConfig
 from gossip.wire import lzw
-from gossip.wire.keyring import Keyring, derive_key
+from gossip.wire.keyring import Keyring, derive_key, hashed_key
 from gossip.wire.messages import (
     Ack,
     Alive,
@@ -194,6 +194,10 @@ def test_lzw(leading_clear: bool, text: str) -> None:
 def test_keys_of_metallb(secret: bytes, short: str, long: str) -> None:
     assert derive_key(secret, 16).hex() == short
     assert derive_key(secret).hex() == long
+
+
+def test_the_key_of_metallb_since_0_16_2() -> None:
+    assert hashed_key(b"abc").hex() == "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
 
 
 def test_serf_ack_payload_and_user_messages_pass_through() -> None:

@@ -14,7 +14,7 @@ from announcer.layer2.wire.frame import Said
 from announcer.layer2.wire.signed import Kind, Signer, claim_key, read
 from gossip.config import SwimConfig
 from gossip.shell import Ring
-from gossip.wire.keyring import derive_key
+from gossip.wire.keyring import derive_key, hashed_key
 from speaker.options import RingOptions
 from speaker.ring.secret import SecretKeeper
 
@@ -33,7 +33,7 @@ def mount(at: Path, version: str, secret: bytes) -> None:
 
 
 def both(secret: bytes) -> tuple[bytes, bytes]:
-    """The keys that MetalLB makes of a secret since v0.14, and before."""
+    """The keys that MetalLB makes of a secret in 0.14 to 0.16.1, and before."""
     return derive_key(secret, 32), derive_key(secret, 16)
 
 
@@ -58,19 +58,19 @@ def test_a_swapped_secret_is_read_and_the_one_before_counts_for_a_while(tmp_path
     mount(tmp_path, "2", b"second")
     assert kept._look(kept._path, 1e6)
     first, second = both(b"first"), both(b"second")
-    assert kept.rotation.keyring().keys == (*first, *second)
     assert kept.keys == (*first, *second)
     assert kept._look(kept._path, 1e6 + 30)
-    assert kept.rotation.keyring().keys == (second[0], *first, second[1])
+    assert kept.keys == (second[0], *first, second[1])
     assert kept._look(kept._path, 1e6 + 60)
-    assert kept.rotation.keyring().keys == second
+    assert kept.rotation.keyring().keys == (*second, hashed_key(b"second"))
 
 
-def test_both_sizes_count_and_the_option_says_which_comes_first() -> None:
+def test_all_three_keys_count_and_the_option_says_which_comes_first() -> None:
     for size, keys in ((32, both(b"first")), (16, both(b"first")[::-1])):
         options = RingOptions(bind_address="127.0.0.1", labels="a=b", namespace="x", key_size=size)
         keyring = SecretKeeper(b"first", options).rotation.keyring()
-        assert keyring.keys == keyring.sizes == keys
+        assert keyring.sizes == keys
+        assert keyring.keys == (*keys, hashed_key(b"first"))
 
 
 @pytest.mark.parametrize("content", [b"", b"x" * 70_000, None])
@@ -83,7 +83,7 @@ def test_a_secret_that_cannot_be_used_changes_nothing_and_is_told_once(
     kept = keeper(file)
     for moment in range(5):
         assert not kept._look(file, float(moment))
-    assert kept.rotation.keyring().keys == both(b"first")
+    assert kept.keys == both(b"first")
     assert capsys.readouterr().out.count("secretUnreadable") == 1
 
 
@@ -113,7 +113,7 @@ async def test_the_ring_gets_the_key(tmp_path: Path) -> None:
         mount(tmp_path, "2", b"second")
         wanted = both(b"second")
         with anyio.fail_after(20):
-            while _keys(ring) != wanted:  # noqa: ASYNC110  (the ring tells nobody)
+            while _keys(ring) != (*wanted, hashed_key(b"second")):  # noqa: ASYNC110  (the ring tells nobody)
                 await anyio.sleep(0.01)
         assert set(told[0]) == {*both(b"first"), *both(b"second")}
         assert told[-1] == wanted

@@ -53,7 +53,7 @@ class Installation:
         return {f"app.kubernetes.io/{key}": value for key, value in pairs.items()}
 
     def image(self, part):
-        return f"metallb/{part}:v0.{self.minor}.1"
+        return f"metallb/{part}:v0.{self.minor}.2"
 
     @property
     def service(self):
