@@ -1,11 +1,7 @@
-"""The README's promises, each with the test that checks it and a negative control.
+"""The promises of the README and of `vipring ui`, each with the test that checks it and a negative control.
 
 A control breaks one mechanism in a copy of the checkout, runs that very test there, and asserts how it fails.
 The `test_controls.py` of unit, lab, kube and kernels run them. With `-s` they print the failures.
-
-Of the README's tables, `relay` covers the announcing node's loss of power and the maintenance, and `cordon` the moves of a drain.
-These rows have no control: another node loses power, a speaker is restarted, a rolling update, a node returns, and the
-connections that a reboot breaks.
 """
 
 import os
@@ -58,29 +54,55 @@ CONTROLS = {
         (r"[\d.]+ is announced by \('n\d',\).*",),
         slow_s=40,
     ),
+    "bfd": Control(
+        "BFD finds a dead peer within a second.",
+        "unit/announcer/bfd/test_session.py::test_a_peer_that_is_gone_is_missed_within_the_detection_time",
+        (
+            "announcer/bfd/session.py",
+            "return self._remote.multiplier *",
+            "return 2 * self._remote.multiplier *",
+        ),
+        (r"assert \(<Path.UP.* == \(<Path.DOWN",),
+    ),
     "metallb": Control(
         "vipring keeps MetalLB's configuration.",
         "unit/cluster/test_resources.py::test_every_field_of_pools_and_advertisements",
         ("cluster/config/resources/pools.py", "=spec.avoid_buggy_ips", "=False"),
         (r"assert \(False, False, 5\) == \(False, True, 5\)",),
     ),
+    "back": Control(
+        "The way back restores MetalLB.",
+        "unit/vipring/migrate/test_planner.py::test_there_and_back_each_program_has_its_rights_while_it_runs",
+        ("vipring/migrate/planner.py", "    draft.controller(metallb.controller)\n", ""),
+        (r"assert \{.*",),
+    ),
+    "memory": Control(
+        "An idle speaker needs no more memory than was measured.",
+        "lab/test_speakers.py::test_real_speakers[inside_a_service_is_announced_by_one_through_an_api_outage]",
+        ("speaker/main.py", "\nclass Speaker:", '\nBALLAST = b"x" * 5_000_000\n\n\nclass Speaker:'),
+        (r"assert 6\d\.\d+ < 62\.0",),
+        slow_s=15,
+    ),
     "relay": Control(
-        "Planned moves break no connection, and none hangs when the announcing node dies.",
+        "Maintenance and updates break no connection, and a dead node's Pods get no requests.",
         "kube/test_relay.py::test_the_main_cases",
         ("vipring/daemon/flags.py", 'RELAY_MODES, "auto")', 'RELAY_MODES, "off")'),
         (
-            r"maintenance: connections to cluster: [1-9]\d+ of 100 failed",
+            *(
+                rf"{case}: connections to cluster: [1-9]\d+ of 100 failed"
+                for case in ("maintenance", "restart", "rolling-update", "node-returns")
+            ),
             r"owner-dies: connections to cluster: .* and [1-9]\d* hung",
             r"owner-dies: requests to cluster: .* the last after [1-9]\d\.\d+ s",
         ),
-        slow_s=130,
+        slow_s=150,
     ),
     "failover": Control(
         "Services answer again half a second after a node dies.",
         "kube/test_relay.py::test_the_main_cases",
         ("gossip/fastlane/timeouts.py", "max(base, 2 * self._longest(watch, now))", "15"),
         (r"owner-dies: the last request failed after [12]\.\d+ s at the median of \d",),
-        slow_s=150,
+        slow_s=170,
     ),
     "stalled": Control(
         "Detecting a recently stalled node's death takes up to 2 s.",

@@ -13,5 +13,6 @@ from tests.kube.traffic_cases import broken_in
 @pytest.mark.alone
 @pytest.mark.timeout(600)
 async def test_the_main_cases():
-    broken = await broken_in(Variant(), CASES, ("maintenance", "restart", "owner-dies", "node-returns"))
+    cases = ("maintenance", "restart", "rolling-update", "owner-dies", "node-returns")
+    broken = await broken_in(Variant(), CASES, cases)
     assert not broken, "\n".join(broken)

@@ -324,5 +324,7 @@ def test_real_speakers(name: str) -> None:
         check=False,
     )
     print(done.stdout)
-    assert done.returncode == 0, f"{done.stderr[-2000:]}\nneeds: apt-get install iproute2 util-linux"
+    assert done.returncode == 0, (
+        f"{done.stdout[-4000:]}{done.stderr[-2000:]}\nneeds: apt-get install iproute2 util-linux"
+    )
     assert "1 passed" in done.stdout
