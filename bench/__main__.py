@@ -1,4 +1,4 @@
-"""`python -m bench`: every figure of the README and docs/figures/, one lab at a time, in about three hours.
+"""`python -m bench`: every figure of the README and docs/figures/, one lab at a time, in about four hours.
 
 Each measurement is a command of its own, which is printed before it runs. The results go to bench/results/, with their
 commit and load average. The pages are written at the end.
@@ -6,6 +6,7 @@ commit and load average. The pages are written at the end.
     python -m bench                 all of them
     python -m bench --list          what there is
     python -m bench demo arp        only these
+    python -m bench --metallb DIR   with the README's comparison, which is not recorded otherwise
 """
 
 import argparse
@@ -19,7 +20,7 @@ from statistics import mean
 
 from bench.facts import RESULTS, ROOT
 
-SUITES = ("services", "nodes", "website", "spread")
+SUITES = ("compare", "services", "nodes", "website", "spread")
 """These keep a directory of results, with the load average of each run."""
 OPTIONS = {
     "outages": "",
@@ -86,7 +87,13 @@ def main(argv: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m bench", description="Measure every published figure.")
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(known)} (default: all)")
     parser.add_argument("--list", action="store_true", help="print the command of each, and run none")
+    parser.add_argument("--metallb", type=Path, metavar="DIR", help="as for python -m bench.compare")
     args = parser.parse_args(argv)
+    if args.metallb:
+        known["compare"].append(f"--metallb={args.metallb.absolute()}")
+    else:
+        # Nothing is recorded then, so one run is enough.
+        known["compare"].append("--trial")
     for name in args.names:
         if name not in known:
             parser.error(f"{name}: allowed are {', '.join(known)}")

@@ -7,7 +7,7 @@ import json
 import sys
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -78,9 +78,8 @@ def clean_s(requests: Sequence[Request], clients: Sequence[str], since: float) -
 class Clients:
     """The running clients."""
 
-    names: Final = (*THROUGH_TRAEFIK, TO_CLUSTER_IP, WITH_AFFINITY)
-
-    def __init__(self, processes: dict[Path, Process]) -> None:
+    def __init__(self, names: Sequence[str], processes: dict[Path, Process]) -> None:
+        self.names = names
         self._processes = processes
         self._read = dict.fromkeys(processes, 0)
         self._requests: list[Request] = []
@@ -113,18 +112,32 @@ async def running_clients(site: Site, tied_to: str, ports: int) -> AsyncIterator
     caller = await site.pod(CALLER, lab.nodes[-1])
     sources = [str(lab.plan.nodes[-1].pod_network[number]) for number in _SOURCES]
     await add_addresses(caller, sources)
-    outside = [Client(name, site.addresses[to], keep=keep) for name, (to, keep) in THROUGH_TRAEFIK.items()]
     inside = [
         Client(TO_CLUSTER_IP, await site.cluster_ip(APP)),
         Client(WITH_AFFINITY, await site.cluster_ip(STICKY), sources=sources, tied_to=tied_to),
     ]
+    places = {
+        "outside": (lab.entrance(CLIENT.name), through_traefik(site)),
+        "pod": (entrance(caller), inside),
+    }
+    async with running(lab.run_dir, places, ports) as clients:
+        yield clients
+
+
+def through_traefik(site: Site) -> list[Client]:
+    """The clients of THROUGH_TRAEFIK."""
+    return [Client(name, site.addresses[to], keep=keep) for name, (to, keep) in THROUGH_TRAEFIK.items()]
+
+
+@contextlib.asynccontextmanager
+async def running(
+    directory: Path, places: Mapping[str, tuple[Sequence[str], Sequence[Client]]], ports: int = FRESH_PORTS
+) -> AsyncIterator[Clients]:
+    """One process for each place, which has the words that enter its namespace, and its clients. `directory` gets the records."""
     processes = {}
     async with contextlib.AsyncExitStack() as stack:
-        for name, enter, clients in (
-            ("outside", lab.entrance(CLIENT.name), outside),
-            ("pod", entrance(caller), inside),
-        ):
-            path = lab.run_dir / f"requests-{name}.jsonl"
+        for name, (enter, clients) in places.items():
+            path = directory / f"requests-{name}.jsonl"
             path.touch()
             listed = json.dumps(
                 [_with_ports(one, number, ports)._asdict() for number, one in enumerate(clients)]
@@ -134,7 +147,7 @@ async def running_clients(site: Site, tied_to: str, ports: int) -> AsyncIterator
             process = await anyio.open_process(command, stdout=None, stderr=None, start_new_session=True)
             processes[path] = await stack.enter_async_context(process)
             stack.callback(_kill, process)
-        yield Clients(processes)
+        yield Clients([one.name for _, clients in places.values() for one in clients], processes)
 
 
 def _with_ports(client: Client, number: int, ports: int) -> Client:

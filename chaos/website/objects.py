@@ -28,7 +28,7 @@ _NGINX: Final = f"""
 daemon off; master_process off; pid /tmp/pid; error_log stderr;
 events {{ worker_connections 2048; }}
 http {{
-  access_log off;
+  access_log off; keepalive_timeout 1h;
   client_body_temp_path /tmp/a; proxy_temp_path /tmp/b; fastcgi_temp_path /tmp/c; uwsgi_temp_path /tmp/d; scgi_temp_path /tmp/e;
   server {{ listen {APP_PORT}; location / {{ return 200 "$hostname"; }} }}
 }}
@@ -44,6 +44,12 @@ def service(name: str, selector: Mapping[str, str], target_port: int, **spec: ob
     """A Service on port 80."""
     ports = [{"name": "http", "port": 80, "targetPort": target_port}]
     return named("v1", "Service", name, spec={"selector": selector, "ports": ports, **spec})
+
+
+def load_balancer(name: str, app: str, target_port: int, address: str, policy: str) -> Object:
+    """A LoadBalancer Service. `policy` is LOCAL or CLUSTER."""
+    spec = {"type": "LoadBalancer", "loadBalancerIP": address, "externalTrafficPolicy": policy.capitalize()}
+    return service(name, {"app": app}, target_port, **spec)
 
 
 def application(replicas: int) -> list[Object]:
@@ -103,17 +109,7 @@ def traefik(program: Path, addresses: Mapping[str, str], replicas: int | None) -
             subjects=[{"kind": "ServiceAccount", "name": TRAEFIK, "namespace": "default"}],
         ),
         _workload(TRAEFIK, {**pod, "serviceAccountName": TRAEFIK}, replicas),
-        *(
-            service(
-                name,
-                {"app": TRAEFIK},
-                _TRAEFIK_PORT,
-                type="LoadBalancer",
-                loadBalancerIP=address,
-                externalTrafficPolicy=name.capitalize(),
-            )
-            for name, address in addresses.items()
-        ),
+        *(load_balancer(name, TRAEFIK, _TRAEFIK_PORT, addresses[name], name) for name in (LOCAL, CLUSTER)),
     ]
 
 

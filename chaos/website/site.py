@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import shutil
 import time
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -72,7 +72,7 @@ class Site:
         self.lab = lab
         self.layout = layout
         self.addresses = addresses
-        """Of the Services LOCAL and CLUSTER."""
+        """By the name of their Service: LOCAL, CLUSTER, and those that the caller has asked for."""
         self.stage = Stage(lab)
         self.stage.daemon_set = SPEAKERS
         self.ring_is_fresh = True
@@ -174,6 +174,16 @@ async def add_addresses(pod: Pod, addresses: Iterable[str]) -> None:
 @contextlib.asynccontextmanager
 async def running_site(layout: Layout, image: Path, logs: Path | None = None) -> AsyncIterator[Site]:
     """Start a lab, and install everything. `logs` gets the logs at the end. Raises ChaosError, LabError or ClusterError."""
+    async with running_website(layout, {install.image_name(): image}, logs) as site:
+        await install_vipring(site)
+        yield site
+
+
+@contextlib.asynccontextmanager
+async def running_website(
+    layout: Layout, archives: Mapping[str, Path], logs: Path | None, more_services: Sequence[str] = ()
+) -> AsyncIterator[Site]:
+    """The same without a load balancer. The nodes import the `archives`. `more_services` get an address of OWNER too."""
     if not await anyio.Path("/usr/sbin/nginx").exists():
         raise ChaosError("nginx is missing; install it with: apt-get install nginx-light")
     traefik = await anyio.to_thread.run_sync(tool, "traefik")
@@ -186,13 +196,13 @@ async def running_site(layout: Layout, image: Path, logs: Path | None = None) ->
         node_grace_s=_NODE_GRACE_S,
         managers=(OWNER, SWITCH) if layout.control_plane else (SWITCH,),
     )
-    planned = await planned_owners.services_of_one(settings.plan().names, 2, owner=OWNER)
-    addresses = {name: address for name, (address,) in zip((LOCAL, CLUSTER), planned.values(), strict=True)}
-    async with Lab(layout.nodes, settings=settings, archives={install.image_name(): image}) as lab:
+    services = (LOCAL, CLUSTER, *more_services)
+    planned = await planned_owners.services_of_one(settings.plan().names, len(services), owner=OWNER)
+    addresses = {name: address for name, (address,) in zip(services, planned.values(), strict=True)}
+    async with Lab(layout.nodes, settings=settings, archives=archives) as lab:
         site = Site(lab, layout, addresses)
         try:
             await _install_website(site, traefik)
-            await _install_vipring(site)
             yield site
         finally:
             if logs is not None:
@@ -221,7 +231,8 @@ async def _install_website(site: Site, traefik: Path) -> None:
         await apiproxy.lead_to(lab, [OWNER])
 
 
-async def _install_vipring(site: Site) -> None:
+async def install_vipring(site: Site) -> None:
+    """The chart, with the layout's reporters, and the pool."""
     lab, values = site.lab, []
     for node in site.layout.reporters:
         await lab.api.patch(

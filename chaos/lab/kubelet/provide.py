@@ -36,22 +36,24 @@ def provide(run_dir: Path, archives: Iterable[Path]) -> None:
         program(name)
     images = run_dir / IMAGES
     images.mkdir()
-    (images / "busybox.tar").write_bytes(_busybox_image(Path(str(shutil.which("busybox"))).read_bytes()))
+    busybox = Path(str(shutil.which("busybox")))
+    (images / "busybox.tar").write_bytes(static_image(BUSYBOX_IMAGE, busybox, "sleep", "inf"))
     for number, archive in enumerate(archives):
         if not archive.is_file():
             raise LabError(f"there is no image {archive}: `make image` builds vipring-image.tar")
         (images / f"{number}.tar").symlink_to(archive.absolute())
 
 
-def _busybox_image(busybox: bytes) -> bytes:
-    layer = _tar({"busybox": busybox}, into_usr=("bin", "sbin", "lib", "lib64"))
+def static_image(name: str, executable: Path, *arguments: str) -> bytes:
+    """The archive of an image that runs one statically linked program. A Pod may mount the machine's /usr into it."""
+    layer = _tar({executable.name: executable.read_bytes()}, into_usr=("bin", "sbin", "lib", "lib64"))
     config = {
         "architecture": "arm64" if os.uname().machine == "aarch64" else "amd64",
         "os": "linux",
-        "config": {"Entrypoint": ["/busybox", "sleep", "inf"], "Env": ["PATH=/usr/sbin:/usr/bin"]},
+        "config": {"Entrypoint": [f"/{executable.name}", *arguments], "Env": ["PATH=/usr/sbin:/usr/bin"]},
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer).hexdigest()}"]},
     }
-    manifest = [{"Config": "config.json", "RepoTags": [BUSYBOX_IMAGE], "Layers": ["layer.tar"]}]
+    manifest = [{"Config": "config.json", "RepoTags": [name], "Layers": ["layer.tar"]}]
     documents = {"config.json": json.dumps(config).encode(), "manifest.json": json.dumps(manifest).encode()}
     return _tar({"layer.tar": layer, **documents})
 

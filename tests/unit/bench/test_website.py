@@ -12,7 +12,7 @@ from bench.series import Facts
 from bench.website_runs import Run, complaints
 from chaos.errors import ChaosError
 from chaos.website.cases import CASES, failing_for, labs_for
-from chaos.website.clients import Clients, Outage
+from chaos.website.clients import THROUGH_TRAEFIK, TO_CLUSTER_IP, WITH_AFFINITY, Outage
 from chaos.website.results import Count, Result
 from chaos.website.site import Layout
 
@@ -100,7 +100,8 @@ def test_the_page_keeps_slow_and_failed_runs(tmp_path):
 
 
 def test_a_case_without_a_limit_shows_the_share_that_failed():
-    outages = dict.fromkeys(Clients.names, Outage(120.0, 200, {"timeout": 10, "502": 6}))
+    names = (*THROUGH_TRAEFIK, TO_CLUSTER_IP, WITH_AFFINITY)
+    outages = dict.fromkeys(names, Outage(120.0, 200, {"timeout": 10, "502": 6}))
     found = {"port-reuse": [Run("0123456789ab", "v1.34.3", 1.0, Result(failing_for(120, 120), {}, outages))]}
     assert "| 120.0 s, 8 % of them |" in "\n".join(page.measured(found))
 

@@ -1,0 +1,1 @@
+"""vipring beside MetalLB, in the same lab."""

@@ -1,0 +1,114 @@
+"""What clients notice with MetalLB and with vipring, and what each costs when idle.
+
+Each run starts a lab with real kubelets for each product in turn, and needs root. A lab takes about five minutes.
+With --metallb, the results replace those in bench/results/compare/, the README and docs/figures/metallb.md.
+Without it, only vipring runs, and nothing is recorded. Exits with 1 if a lab has failed.
+
+examples:
+  python -m bench.compare --metallb ../metallb               the README's table and picture
+  python -m bench.compare --metallb ../metallb --trial       one run, which is not recorded
+  python -m bench.compare --trial                            the same for vipring alone
+"""
+
+import argparse
+import os
+import sys
+import tempfile
+from pathlib import Path
+from typing import Final
+
+import anyio
+import anyio.lowlevel
+
+from bench import services
+from bench.compare import results, steps
+from bench.compare.metallb import CONTENT, MetalLB
+from bench.compare.results import Comparison, Product, Run
+from bench.pages import compare as page
+from bench.website import FAILURES, end_on_signals, first_of
+from chaos import install
+from chaos.helm import build_image
+from chaos.website.site import OWNER, Layout, install_vipring, running_website
+
+RUNS: Final = 3
+
+
+async def play(
+    product: Product, archives: dict[str, Path], metallb: MetalLB | None, logs: Path | None
+) -> Run:
+    """One lab. Its failure is part of the result."""
+    run = Run(product=product)
+    # One of the two reporters dies with the node, which is the harder case.
+    layout = Layout(reporters=(OWNER, "n2") if product is Product.REPORTER else ())
+    try:
+        async with running_website(layout, archives, logs, list(steps.SERVICES.values())) as site:
+            if product is Product.METALLB:
+                await metallb.install(site)
+                await steps.measure(site, run, anyio.lowlevel.checkpoint)
+            else:
+                await install_vipring(site)
+                await steps.measure(site, run, site.settled)
+    except* (*FAILURES, OSError) as group:
+        run.error = str(first_of(group))
+    run.load = round(os.getloadavg()[0], 1)
+    return run
+
+
+def compare(metallb: MetalLB | None, rounds: int, logs: Path | None) -> Comparison:
+    """The products take turns, so that a change in the machine's load hits all of them. A failed lab is kept, and repeated."""
+    fresh = services.fresh_facts()
+    found = Comparison(fresh.commit, fresh.kubernetes, metallb.version if metallb else "", [])
+    labs = [product for product in Product if metallb or product is not Product.METALLB] * rounds
+    print("building the image unless it is up to date", flush=True)
+    ours = {install.image_name(): anyio.run(build_image)}
+    with tempfile.TemporaryDirectory(prefix="vipring-compare-") as scratch:
+        theirs = metallb.archives(Path(scratch)) if metallb else {}
+        for number, product in enumerate(labs, 1):
+            print(f"== lab {number} of {len(labs)}: {product}", flush=True)
+            archives = theirs if product is Product.METALLB else ours
+            run = anyio.run(
+                play, product, archives, metallb, logs and logs / f"{number}-{product.name.lower()}"
+            )
+            found.runs.append(run)
+            if run.error:
+                print(f"  failed: {run.error}", flush=True)
+                if labs.count(product) < 2 * rounds:
+                    labs.append(product)
+    return found
+
+
+def parse(argv: list[str] | None = None) -> argparse.Namespace:
+    """The arguments. Exits with 2 if they are invalid."""
+    parser = argparse.ArgumentParser(
+        prog="python -m bench.compare",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("--metallb", type=Path, metavar="DIR", help=f"a directory with {CONTENT}")
+    parser.add_argument("--trial", action="store_true", help=f"one run instead of {RUNS}; record nothing")
+    parser.add_argument(
+        "--logs", type=Path, metavar="DIR", help="keep each lab's logs and records in a folder of DIR"
+    )
+    return parser.parse_args(argv)
+
+
+def main(argv: list[str] | None = None) -> int:
+    """Measure, and print the tables."""
+    args = parse(argv)
+    end_on_signals()
+    try:
+        found = compare(args.metallb and MetalLB.read(args.metallb), 1 if args.trial else RUNS, args.logs)
+    except FAILURES as error:
+        print(f"failed: {error}", file=sys.stderr)
+        return 1
+    except KeyboardInterrupt:
+        return 130
+    if args.metallb and not args.trial:
+        results.record(found)
+        page.write()
+    print("", *page.measured(found), sep="\n")
+    return 1 if any(run.error for run in found.runs) else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

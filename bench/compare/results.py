@@ -1,0 +1,121 @@
+"""What the comparison records, and the medians that the table and the picture show."""
+
+import statistics
+from collections.abc import Callable
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+from bench.facts import RESULTS
+from chaos.website.clients import THROUGH_TRAEFIK, Outage
+from chaos.website.objects import CLUSTER, LOCAL
+
+FILE: Final = RESULTS / "compare" / "runs.json"
+MINUTE: Final = 60
+COMPONENTS: Final = ("speaker", "controller", "reporter")
+POLICIES: Final = (CLUSTER, LOCAL)
+DIRECT: Final = {policy: f"direct, {policy.capitalize()}" for policy in POLICIES}
+"""The client of nginx's own LoadBalancer Service with each traffic policy."""
+WEBSITE: Final = next(name for name, how in THROUGH_TRAEFIK.items() if how == (CLUSTER, False))
+"""The client through Traefik that the README shows: Kubernetes' default policy, and new connections."""
+
+
+class Product(StrEnum):
+    """What a lab runs."""
+
+    METALLB = "MetalLB"
+    VIPRING = "vipring"
+    REPORTER = "vipring with the reporter"
+
+
+class Step(StrEnum):
+    """What happens in a lab, in this order."""
+
+    MOVE = "a planned move"
+    UPDATE = "a rolling update"
+    DEATH = "a power cut"
+
+
+class Connections(msgspec.Struct, frozen=True):
+    """The fates of open connections. `hung` counts the broken ones that got no reset either."""
+
+    total: int
+    broken: int
+    hung: int
+
+
+class Effect(msgspec.Struct, frozen=True):
+    """What a step did. `requests` are by client, and `connections` by traffic policy."""
+
+    requests: dict[str, Outage]
+    connections: dict[str, Connections]
+
+
+class Cost(msgspec.Struct, frozen=True):
+    """All processes of an idle Pod. `core` is their share of one."""
+
+    pss_mb: float
+    anonymous_mb: float
+    core: float
+
+
+class Run(msgspec.Struct, kw_only=True):
+    """One lab. After an `error` it has only the steps before that.
+
+    `costs` has the Pods of each component. `minute` has, by client, the sent and the failed requests of each second after the
+    power cut. `load` is the machine's load average at the end.
+    """
+
+    product: Product
+    load: float = 0.0
+    costs: dict[str, list[Cost]] = {}
+    effects: dict[Step, Effect] = {}
+    minute: dict[str, list[tuple[int, int]]] = {}
+    error: str = ""
+
+
+class Comparison(msgspec.Struct, frozen=True):
+    """All labs of one command. `metallb` is its version, or empty if it did not run."""
+
+    commit: str
+    kubernetes: str
+    metallb: str
+    runs: list[Run]
+
+    def of(self, product: Product) -> list[Run]:
+        """The runs of a product, also the incomplete ones."""
+        return [run for run in self.runs if run.product is product]
+
+    def effects(self, product: Product, step: Step) -> list[Effect]:
+        """One for each run that got so far."""
+        return [run.effects[step] for run in self.of(product) if step in run.effects]
+
+    def costs(self, product: Product, component: str, figure: Callable[[Cost], float]) -> list[float]:
+        """For each run, the mean of the component's Pods."""
+        pods = (run.costs.get(component) for run in self.of(product))
+        return [statistics.mean(map(figure, some)) for some in pods if some]
+
+    def failed_shares(self, product: Product, client: str) -> list[float]:
+        """The share of failed requests in each second after the power cut, over all runs."""
+        minutes = [run.minute[client] for run in self.of(product) if run.minute]
+        return [
+            sum(failed for _, failed in second) / max(1, sum(sent for sent, _ in second))
+            for second in zip(*minutes, strict=True)
+        ]
+
+
+def failed(outage: Outage) -> int:
+    """The number of failed requests."""
+    return sum(outage.errors.values())
+
+
+def recorded() -> Comparison:
+    """The comparison that the pages show."""
+    return msgspec.json.decode(FILE.read_bytes(), type=Comparison)
+
+
+def record(comparison: Comparison) -> None:
+    """Replace it."""
+    FILE.parent.mkdir(exist_ok=True)
+    FILE.write_bytes(msgspec.json.encode(comparison) + b"\n")

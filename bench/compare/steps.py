@@ -1,0 +1,167 @@
+"""What is done in each lab, and what the clients see. Both products get the same acts, and are judged from outside."""
+
+import contextlib
+import itertools
+import json
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from typing import Final
+
+import anyio
+import msgspec
+
+from bench.compare.costs import idle_costs
+from bench.compare.results import DIRECT, MINUTE, POLICIES, Connections, Effect, Run, Step
+from chaos.errors import ChaosError
+from chaos.instruments import running, traffic
+from chaos.instruments.webclient import TIMEOUT_S, Client
+from chaos.lab.plan import CLIENT
+from chaos.scenarios import maintenance
+from chaos.scenarios.acts import pods
+from chaos.stage import until
+from chaos.website import clients, objects
+from chaos.website.acts import CLEAN_S, GIVE_UP_S
+from chaos.website.objects import APP, APP_PORT
+from chaos.website.site import OWNER, WITHIN_S, Site
+from cluster.annotations import EXCLUDE_LABEL
+
+SERVICES: Final = {policy: f"direct-{policy}" for policy in POLICIES}
+"""nginx's own LoadBalancer Services."""
+SETTLE_S: Final = 30.0
+IDLE_S: Final = 60.0
+_FIRST_KEPT_PORT: Final = 47000
+"""Above the ports of the clients that send requests."""
+_KEPT_PORTS: Final = 1000
+"""For one client. It repeats a slow attempt from another port."""
+
+
+def per_second(requests: Sequence[clients.Request], client: str, fault: float) -> list[tuple[int, int]]:
+    """The sent and the failed requests of each second of a minute. The first has those that the fault interrupted."""
+    sent, failed = [0] * MINUTE, [0] * MINUTE
+    for one in requests:
+        after = one.started - fault
+        if one.client == client and (-TIMEOUT_S if one.error else 0) <= after < MINUTE:
+            second = max(0, int(after))
+            sent[second] += 1
+            failed[second] += bool(one.error)
+    return list(zip(sent, failed, strict=True))
+
+
+async def measure(site: Site, run: Run, at_rest: Callable[[], Awaitable[None]]) -> None:
+    """Fill `run`. `at_rest` waits for what only the product can tell. Raises ChaosError, LabError or ClusterError."""
+    lab = site.lab
+    await lab.apply(
+        objects.load_balancer(name, APP, APP_PORT, site.addresses[name], policy)
+        for policy, name in SERVICES.items()
+    )
+    await pods.speakers_rolled(site.stage)
+    await site.stage.external_ips(list(site.addresses), WITHIN_S)
+    await at_rest()
+    print(f"  idle, for {SETTLE_S + IDLE_S:g} s", flush=True)
+    await anyio.sleep(SETTLE_S)
+    run.costs = await idle_costs(site, IDLE_S)
+    direct = [Client(DIRECT[policy], site.addresses[name]) for policy, name in SERVICES.items()]
+    outside = lab.entrance(CLIENT.name), [*direct, *clients.through_traefik(site)]
+    async with clients.running(lab.run_dir, {"outside": outside}) as requests:
+        steps = _Steps(site, requests, run, at_rest)
+        await steps.move()
+        await steps.update()
+        await steps.power_cut()
+
+
+class _Steps:
+    def __init__(
+        self, site: Site, requests: clients.Clients, run: Run, at_rest: Callable[[], Awaitable[None]]
+    ) -> None:
+        self._site = site
+        self._requests = requests
+        self._run = run
+        self._at_rest = at_rest
+        self._ports = itertools.count(_FIRST_KEPT_PORT, _KEPT_PORTS)
+        self._fault = 0.0
+
+    async def move(self) -> None:
+        async with self._step(Step.MOVE):
+            await self._label("true")
+            await self._until_announced(by_owner=False)
+        await self._label(None)
+
+    async def update(self) -> None:
+        async with self._step(Step.UPDATE):
+            await pods.roll(self._site.stage, self._site.stage.daemon_set)
+            await self._until_announced(by_owner=True)
+
+    async def power_cut(self) -> None:
+        async with self._step(Step.DEATH):
+            self._fault = await self._site.lab.power_off(OWNER)
+            # The step then waits CLEAN_S more, so the minute's last request has ended.
+            await anyio.sleep(MINUTE - CLEAN_S)
+        seen = self._requests.requests()
+        self._run.minute = {name: per_second(seen, name, self._fault) for name in self._requests.names}
+
+    @contextlib.asynccontextmanager
+    async def _step(self, step: Step) -> AsyncIterator[None]:
+        """Begin at rest, with new connections through OWNER. End when requests succeed again."""
+        await self._until_announced(by_owner=True)
+        await self._at_rest()
+        await self._until_clean(f"before {step}")
+        with contextlib.ExitStack() as stack:
+            kept = {policy: await self._open_connections(policy, stack) for policy in POLICIES}
+            print(f"  {step}", flush=True)
+            self._fault = time.monotonic()
+            yield
+            await self._until_clean(f"after {step}")
+            async with anyio.create_task_group() as tasks:
+                for client in kept.values():
+                    tasks.start_soon(client.stop)
+        seen = self._requests.requests()
+        self._run.effects[step] = Effect(
+            {name: clients.outage(seen, name, self._fault) for name in self._requests.names},
+            {policy: _fates(client) for policy, client in kept.items()},
+        )
+
+    async def _open_connections(self, policy: str, stack: contextlib.ExitStack) -> running.Traffic:
+        lab, first = self._site.lab, next(self._ports)
+        client = await running.start_traffic(
+            lab.client_exec,
+            lab.run_dir / f"connections-{first}.jsonl",
+            "connections",
+            self._site.addresses[SERVICES[policy]],
+            80,
+            range(first, first + _KEPT_PORTS),
+            http=True,
+        )
+        stack.callback(client.kill)
+
+        async def opened() -> bool:
+            return client.record().ready
+
+        await until("the connections do not open", opened, WITHIN_S)
+        return client
+
+    async def _until_clean(self, when: str) -> None:
+        now = time.monotonic()
+        if not await self._requests.clean_for(CLEAN_S, since=now, until=now + GIVE_UP_S):
+            raise ChaosError(f"requests keep failing {when}")
+
+    async def _label(self, value: str | None) -> None:
+        """MetalLB heeds the first label, and vipring's chart the second."""
+        patch = {"metadata": {"labels": dict.fromkeys((EXCLUDE_LABEL, maintenance.LABEL), value)}}
+        await self._site.lab.api.patch(f"/api/v1/nodes/{OWNER}", patch, msgspec.Raw)
+
+    async def _until_announced(self, *, by_owner: bool) -> None:
+        """Wait until the client's ARP cache leads all addresses to OWNER, or all to other nodes."""
+        lab = self._site.lab
+
+        async def announced() -> bool:
+            _, listed = await lab.run(CLIENT.name, ["ip", "-json", "neighbour"])
+            macs = {entry["dst"]: entry.get("lladdr") for entry in json.loads(listed)}
+            found = [macs.get(address) for address in self._site.addresses.values()]
+            return all(mac and (mac == lab.node_mac(OWNER)) == by_owner for mac in found)
+
+        await until(f"the addresses do not {'come to' if by_owner else 'leave'} {OWNER}", announced, WITHIN_S)
+
+
+def _fates(client: running.Traffic) -> Connections:
+    errors = [one.error for one in client.record().connections]
+    return Connections(len(errors), sum(map(bool, errors)), errors.count(traffic.TIMEOUT))

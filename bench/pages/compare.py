@@ -1,0 +1,188 @@
+"""The comparison with MetalLB: the README's table and picture, and docs/figures/metallb.md with every run."""
+
+import statistics
+from collections.abc import Callable, Sequence
+from operator import attrgetter
+from typing import Final
+
+from bench.compare import results
+from bench.compare.results import COMPONENTS, DIRECT, POLICIES, WEBSITE, Comparison, Product, Step, failed
+from bench.facts import ROOT
+from bench.pages import picture
+from bench.pages.marks import filled, short, table
+from chaos.website.clients import THROUGH_TRAEFIK
+from chaos.website.objects import CLUSTER, LOCAL
+
+PAGE: Final = ROOT / "docs" / "figures" / "metallb.md"
+PICTURE: Final = PAGE.with_suffix(".svg")
+README: Final = ROOT / "README.md"
+_CLIENTS: Final = (*DIRECT.values(), *THROUGH_TRAEFIK)
+_UNKNOWN: Final = "not measured"
+
+
+def _seconds(seconds: float) -> str:
+    return f"{seconds:.0f}" if seconds >= 9.95 else f"{seconds:.1f}"
+
+
+def _name(found: Comparison, product: Product) -> str:
+    return f"{product} {found.metallb}".strip() if product is Product.METALLB else product
+
+
+def _outage(found: Comparison, product: Product, client: str) -> str:
+    """The medians of the time until the last failure, and of the number of failures."""
+    if not (outages := [one.requests[client] for one in found.effects(product, Step.DEATH)]):
+        return _UNKNOWN
+    seconds, count = (
+        statistics.median(one.seconds for one in outages),
+        statistics.median(map(failed, outages)),
+    )
+    return f"{_seconds(seconds)} s ({count:.0f} failed)"
+
+
+def _cost(found: Comparison, product: Product, component: str, form: str) -> str:
+    """The medians of a component's Pods, in a format with the fields pods, pss, anonymous and core."""
+    if not (runs := [run for run in found.of(product) if run.costs]):
+        return _UNKNOWN
+    if component not in runs[0].costs:
+        return "none"
+    pss, anonymous, core = (
+        statistics.median(found.costs(product, component, attrgetter(name)))
+        for name in ("pss_mb", "anonymous_mb", "core")
+    )
+    return form.format(pods=len(runs[0].costs[component]), pss=pss, anonymous=anonymous, core=100 * core)
+
+
+def headline(found: Comparison) -> list[str]:
+    """The README's table: medians, but the worst count of broken connections."""
+
+    def outage(client: str) -> Callable[[Product], str]:
+        return lambda product: _outage(found, product, client)
+
+    def broken(step: Step) -> Callable[[Product], str]:
+        def cell(product: Product) -> str:
+            fates = [one.connections[CLUSTER] for one in found.effects(product, step)]
+            worst = max(fates, key=attrgetter("broken"), default=None)
+            return f"{worst.broken} of {worst.total}" if worst else _UNKNOWN
+
+        return cell
+
+    def cost(component: str, form: str) -> Callable[[Product], str]:
+        return lambda product: _cost(found, product, component, form)
+
+    def row(
+        what: str, cell: Callable[[Product], str], setting: str = "defaults", ours: Product = Product.VIPRING
+    ) -> list[str]:
+        return [what, cell(Product.METALLB), cell(ours), setting]
+
+    reporter = "vipring's `reporter.enabled=true`", Product.REPORTER
+    replicas = "{pods} \N{MULTIPLICATION SIGN} {pss:.0f} MB, {core:.1f} % each"
+    memory = "{pss:.0f} MB ({anonymous:.0f} MB not reclaimable)"
+    rows = [
+        row("Power cut: last failed request to a Service", outage(DIRECT[CLUSTER])),
+        row("The same", outage(DIRECT[LOCAL]), "`externalTrafficPolicy: Local`"),
+        row("Power cut: last failed request to a website behind Traefik", outage(WEBSITE)),
+        row("The same", outage(WEBSITE), *reporter),
+        row("Power cut: broken connections through that node", broken(Step.DEATH)),
+        row("Planned move of the address: broken connections", broken(Step.MOVE), "a label on the node"),
+        row("Rolling update of the speakers: broken connections", broken(Step.UPDATE)),
+        row("Idle speaker: memory on each node", cost("speaker", memory)),
+        row("Idle speaker: share of a CPU core", cost("speaker", "{core:.1f} %")),
+        row("Idle controllers: memory and CPU", cost("controller", replicas)),
+        row("Idle reporters: memory and CPU", cost("reporter", replicas), *reporter),
+    ]
+    return table(["Measured", _name(found, Product.METALLB), Product.VIPRING, "Setting"], rows)
+
+
+def drawn(found: Comparison) -> str:
+    """The README's picture."""
+
+    def strips(client: str, *products: Product) -> list[picture.Strip]:
+        return [
+            picture.Strip(
+                _name(found, product),
+                _outage(found, product, client),
+                found.failed_shares(product, client),
+                ours=product is not Product.METALLB,
+            )
+            for product in products
+        ]
+
+    return picture.svg(
+        {
+            "Directly to a Service": strips(DIRECT[CLUSTER], Product.METALLB, Product.VIPRING),
+            "Behind an ingress controller (Traefik)": strips(WEBSITE, *Product),
+        }
+    )
+
+
+def measured(found: Comparison) -> list[str]:
+    """Every run of every product that ran."""
+    products = [product for product in Product if found.of(product)]
+
+    def section(title: str, first: str, rows: dict[str, Callable[[Product], Sequence[str]]]) -> list[str]:
+        body = [[name, *("; ".join(runs(one)) or "-" for one in products)] for name, runs in rows.items()]
+        return [f"### {title}", "", *table([first, *(_name(found, one) for one in products)], body), ""]
+
+    def requests(step: Step, client: str) -> Callable[[Product], list[str]]:
+        return lambda product: [
+            f"{failed(one)} in {_seconds(one.seconds)} s" if failed(one) else "0"
+            for one in (effect.requests[client] for effect in found.effects(product, step))
+        ]
+
+    def connections(step: Step, policy: str) -> Callable[[Product], list[str]]:
+        return lambda product: [
+            f"{one.broken} ({one.hung} hung)" if one.hung else str(one.broken)
+            for one in (effect.connections[policy] for effect in found.effects(product, step))
+        ]
+
+    def cost(component: str, figure: str, scale: int, digits: int) -> Callable[[Product], list[str]]:
+        return lambda product: [
+            f"{scale * one:.{digits}f}" for one in found.costs(product, component, attrgetter(figure))
+        ]
+
+    lines = []
+    for step in reversed(Step):
+        rows = {f"failed requests: {client}": requests(step, client) for client in _CLIENTS}
+        rows |= {f"broken connections: {DIRECT[policy]}": connections(step, policy) for policy in POLICIES}
+        lines += section(step.capitalize(), "clients", rows)
+    figures = {
+        "PSS in MB": ("pss_mb", 1, 0),
+        "anonymous memory in MB": ("anonymous_mb", 1, 0),
+        "% of a core": ("core", 100, 2),
+    }
+    costs = {
+        f"{component}: {name}": cost(component, *how)
+        for component in COMPONENTS
+        for name, how in figures.items()
+    }
+    loads = [run.load for run in found.runs]
+    failures = [
+        f"* Lab {number} ({run.product}) ended early: `{run.error.splitlines()[0]}`"
+        for number, run in enumerate(found.runs, 1)
+        if run.error
+    ]
+    return [
+        *lines,
+        *section("Idle", "mean of the Pods", costs),
+        f"Commit {short(found.commit)}. Kubernetes {found.kubernetes}. "
+        f"The load average was {statistics.median(loads):.0f} at the median, and {max(loads):.0f} at most.",
+        *([""] if failures else []),
+        *failures,
+    ]
+
+
+def rendered(page: str) -> str:
+    """The page with what was measured."""
+    return filled(page, {"bench.compare": lambda: measured(results.recorded())})
+
+
+def introduced(readme: str) -> str:
+    """The README with its table."""
+    return filled(readme, {"bench.compare": lambda: headline(results.recorded())})
+
+
+def write() -> None:
+    """Put the tables and the picture into the documentation."""
+    PAGE.write_text(rendered(PAGE.read_text()))
+    README.write_text(introduced(README.read_text()))
+    PICTURE.write_text(drawn(results.recorded()))

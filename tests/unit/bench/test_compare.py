@@ -1,0 +1,170 @@
+"""What the comparison with MetalLB accepts, counts, records and shows."""
+
+import json
+import re
+import tarfile
+from xml.etree import ElementTree
+
+import pytest
+import yaml
+
+from bench.compare import __main__ as command
+from bench.compare import results
+from bench.compare.metallb import MANIFEST, PROGRAMS, MetalLB
+from bench.compare.results import (
+    DIRECT,
+    MINUTE,
+    POLICIES,
+    Comparison,
+    Connections,
+    Cost,
+    Effect,
+    Product,
+    Run,
+    Step,
+)
+from bench.compare.steps import per_second
+from bench.pages import compare as page
+from bench.series import Facts
+from chaos.website.clients import THROUGH_TRAEFIK, Outage, Request
+
+CLIENTS = (*DIRECT.values(), *THROUGH_TRAEFIK)
+
+
+def run(product, seconds=0.5, broken=0):
+    outage = Outage(seconds, 2000, {"timeout": round(10 * seconds)})
+    effect = Effect(dict.fromkeys(CLIENTS, outage), dict.fromkeys(POLICIES, Connections(100, broken, 0)))
+    return Run(
+        product=product,
+        costs={"speaker": [Cost(40, 20, 0.01), Cost(60, 20, 0.02)], "controller": [Cost(30, 20, 0.001)] * 2},
+        effects=dict.fromkeys(Step, effect),
+        minute={name: [(30, 15 * (second < seconds)) for second in range(MINUTE)] for name in CLIENTS},
+    )
+
+
+def comparison(*runs):
+    return Comparison("0123456789ab", "v1.34.3", "0.16.2", list(runs))
+
+
+def cells(lines, first):
+    return [line.strip("| ").split(" | ")[1:3] for line in lines if line.startswith(f"| {first}")]
+
+
+@pytest.fixture
+def directory(tmp_path):
+    workloads = [
+        {
+            "kind": kind,
+            "metadata": {"name": name},
+            "spec": {"template": {"spec": {"containers": [{"image": f"metallb/{name}:v0.16.2"}]}}},
+        }
+        for name, kind in zip(PROGRAMS, ("DaemonSet", "Deployment"), strict=True)
+    ]
+    (tmp_path / MANIFEST).write_text(yaml.safe_dump_all(workloads))
+    for name in PROGRAMS:
+        (tmp_path / name).write_text(name)
+    return tmp_path
+
+
+@pytest.fixture
+def played(tmp_path, monkeypatch):
+    """The products of the labs that the command starts."""
+    labs = []
+
+    async def play(product, *_):
+        labs.append(product)
+        return run(product)
+
+    async def image():
+        return tmp_path
+
+    monkeypatch.setattr(command, "play", play)
+    monkeypatch.setattr(command, "build_image", image)
+    monkeypatch.setattr(command, "end_on_signals", lambda: None)
+    monkeypatch.setattr(command.services, "fresh_facts", lambda: Facts("0123456789ab", "v1.34.3", ()))
+    monkeypatch.setattr(results, "FILE", tmp_path / "runs.json")
+    monkeypatch.setattr(page, "write", lambda: None)
+    return labs
+
+
+def test_each_program_gets_the_image_that_the_manifest_names(directory):
+    archives = MetalLB.read(directory).archives(directory)
+    with tarfile.open(archives["metallb/speaker:v0.16.2"]) as archive:
+        assert json.load(archive.extractfile("manifest.json"))[0]["RepoTags"] == ["metallb/speaker:v0.16.2"]
+        assert json.load(archive.extractfile("config.json"))["config"]["Entrypoint"] == ["/speaker"]
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "said"),
+    [
+        ("speaker", None, "lacks speaker"),
+        (MANIFEST, "kind: Pod", "workloads"),
+        (MANIFEST, "- 1", "workloads"),
+    ],
+)
+def test_a_wrong_directory_is_refused_in_one_line(directory, played, capsys, name, text, said):
+    (directory / name).unlink()
+    if text:
+        (directory / name).write_text(text)
+    assert command.main([f"--metallb={directory}"]) == 1
+    (line,) = capsys.readouterr().err.splitlines()
+    assert str(directory) in line
+    assert said in line
+    assert not played
+
+
+def test_the_products_take_turns_and_all_runs_are_recorded(directory, played):
+    assert command.main([f"--metallb={directory}"]) == 0
+    assert played == list(Product) * 3
+    assert results.recorded() == comparison(*map(run, played))
+
+
+def test_a_failed_lab_is_kept_and_repeated_but_not_for_ever(directory, played, monkeypatch):
+    async def play(product, *_):
+        played.append(product)
+        return Run(product=product, error="no address") if product is Product.METALLB else run(product)
+
+    monkeypatch.setattr(command, "play", play)
+    assert command.main([f"--metallb={directory}"]) == 1
+    assert played == [*Product] * 3 + [Product.METALLB] * 3
+    assert len(results.recorded().runs) == len(played)
+
+
+def test_without_metallb_and_in_a_trial_nothing_is_recorded(directory, played):
+    assert command.main([]) == 0
+    assert played == [Product.VIPRING, Product.REPORTER] * 3
+    assert command.main([f"--metallb={directory}", "--trial"]) == 0
+    assert not results.FILE.exists()
+
+
+def test_an_interrupted_request_counts_in_the_first_second():
+    seen = [(98.0, "timeout"), (99.5, ""), (99.9, "timeout"), (100.2, ""), (159.9, "502"), (160.0, "502")]
+    requests = [Request("a", at, "", error) for at, error in seen] + [Request("b", 101.0, "", "502")]
+    assert per_second(requests, "a", 100.0) == [(2, 1), *[(0, 0)] * 58, (1, 1)]
+
+
+def test_the_readme_has_median_times_and_the_worst_count():
+    ours = run(Product.VIPRING, 0.4), run(Product.VIPRING, 0.5, broken=3), run(Product.VIPRING, 9)
+    lines = page.headline(
+        comparison(run(Product.METALLB, 52.2, broken=100), *ours, run(Product.REPORTER, 1.0))
+    )
+    assert cells(lines, "Power cut: last failed request to a website") == [
+        ["52 s (522 failed)", "0.5 s (5 failed)"]
+    ]
+    assert cells(lines, "The same")[1] == ["52 s (522 failed)", "1.0 s (10 failed)"]
+    assert cells(lines, "Planned move") == [["100 of 100", "3 of 100"]]
+    assert cells(lines, "Idle speaker") == [["50 MB (20 MB not reclaimable)"] * 2, ["1.5 %"] * 2]
+
+
+def test_a_failed_lab_stays_in_the_figures_and_shows_no_zero():
+    found = comparison(Run(product=Product.METALLB, error="no address\nmore"), run(Product.VIPRING))
+    assert {row.split(" | ")[1] for row in page.headline(found)[2:]} == {"not measured"}
+    assert page.measured(found)[-1] == "* Lab 1 (MetalLB) ended early: `no address`"
+
+
+def test_the_picture_has_a_bar_for_each_second_with_failures():
+    found = comparison(run(Product.METALLB, 50), run(Product.METALLB, 52), run(Product.VIPRING, 0.5))
+    paths = ElementTree.fromstring(page.drawn(found)).findall("{*}path")
+    theirs, ours = ([float(one) for one in re.findall(r"v-([\d.]+)", path.get("d"))] for path in paths[:2])
+    (half,) = ours
+    assert theirs == [half] * 50 + [half / 2] * 2
