@@ -28,16 +28,15 @@ PAIRWISE: Final = (
 SECOND_NETWORKS: Final = (Variant(second_network="unlisted"), Variant(second_network="unaddressed"))
 RUNS: Final = 3
 RELEASES: Final = ("downgrade", "upgrade")
-_README: Final = ("maintenance", "restart", "rolling-update", "other-dies", "owner-dies", "node-returns")
-"""The cases of the README's table."""
-_BASELINE: Final = (*_README, *RELEASES)
-_SECOND_NETWORK: Final = tuple(case for case in _README if case != "restart")
+_MAIN_CASES: Final = ("maintenance", "restart", "rolling-update", "other-dies", "owner-dies", "node-returns")
+_BASELINE: Final = (*_MAIN_CASES, *RELEASES)
+_SECOND_NETWORK: Final = tuple(case for case in _MAIN_CASES if case != "restart")
 
 
 def _share(number: int) -> tuple[str, ...]:
-    """The cases of one of the PAIRWISE variants: the README's, and every fifth of the others."""
-    others = [case for case in CASES if case not in (*_README, *RELEASES)][number :: len(PAIRWISE)]
-    return tuple(case for case in CASES if case in (*_README, *others))
+    """The cases of one of the PAIRWISE variants: the main ones, and every fifth of the others."""
+    others = [case for case in CASES if case not in (*_MAIN_CASES, *RELEASES)][number :: len(PAIRWISE)]
+    return tuple(case for case in CASES if case in (*_MAIN_CASES, *others))
 
 
 MEDIAN_S: Final = {"layer2": 0.7, "next-hops": 0.7, "bgp": 1.2}
@@ -46,7 +45,7 @@ SINGLE_RUN_S: Final = 3.0
 """One run on a busy machine: the ring gives a member that has stalled up to 2 s. Kubernetes alone needs 40 s."""
 BFD_S: Final = 0.9
 MEDIAN_HUNG: Final = 10
-"""The README's worst count after the death of a node that is not the owner. Without the relay, 21 or more hang."""
+"""The worst recorded count after the death of a node that is not the owner. Without the relay, 21 or more hang."""
 
 
 class Series(NamedTuple):
@@ -63,7 +62,7 @@ SHORT: Final[Mapping[str, Series]] = {
 # Each run has a lab of its own, because the ring is more patient with a node that has come back.
 SERIES: Final[Mapping[str, Series]] = {
     **SHORT,
-    **{f"{each}-{run}": Series(each, _README) for each in (MAIN, OFF) for run in range(2, RUNS + 1)},
+    **{f"{each}-{run}": Series(each, _MAIN_CASES) for each in (MAIN, OFF) for run in range(2, RUNS + 1)},
     **{str(variant): Series(variant, _share(number)) for number, variant in enumerate(PAIRWISE)},
     **{str(variant): Series(variant, _SECOND_NETWORK) for variant in SECOND_NETWORKS},
 }

@@ -1,8 +1,8 @@
 """What a Service's clients notice, through Kubernetes' own kube-proxy, in the cases of chaos/relay.
 
 `python -m bench.services [--short] [--again] [SERIES ...]`, about 40 minutes. It plays every case on layer 2, and all but the upgrades
-in one of five other variants. The README's cases run in every variant, and three times with and without the relay. Each series has a lab of its
-own. The facts go to bench/results/services/, and from there to docs/figures/relay.md and the README. Exits with 1 if a promise was broken.
+in one of five other variants. The main cases run in every variant, and three times with and without the relay. Each series has a lab of its
+own. The facts go to bench/results/services/, and from there to docs/figures/relay.md. Exits with 1 if a promise was broken.
 """
 
 import argparse

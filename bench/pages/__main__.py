@@ -1,13 +1,13 @@
-"""`python -m bench.pages`: write what was measured (bench/results) into the pages of docs/figures/ and into README's table."""
+"""`python -m bench.pages`: write what was measured (bench/results) into the pages of docs/figures/ and into the README."""
 
 import sys
 
-from bench.pages import cost, failover, nodes, ring, services, spread, website
+from bench.pages import compare, cost, failover, nodes, ring, services, spread, website
 
 
 def main() -> int:
     """Write all pages."""
-    for page in (cost, failover, nodes, ring, services, spread, website):
+    for page in (compare, cost, failover, nodes, ring, services, spread, website):
         page.write()
     return 0
 

@@ -1,4 +1,4 @@
-"""docs/figures/relay.md and README's table: failed requests and broken connections, beside those with `--relay=off`."""
+"""docs/figures/relay.md: failed requests and broken connections, beside those with `--relay=off`."""
 
 import statistics
 from collections.abc import Iterable, Mapping, Sequence
@@ -13,15 +13,7 @@ from chaos.relay.play import Figures
 from chaos.relay.site import CLOSED, Variant
 
 PAGE: Final = ROOT / "docs" / "figures" / "relay.md"
-README: Final = ROOT / "README.md"
-_DEATHS: Final = {"owner-dies": "the announcing node loses power", "other-dies": "another node loses power"}
-_MOVES: Final = {
-    "restart": "a speaker is restarted",
-    "rolling-update": "a rolling update",
-    "maintenance": "a node enters maintenance",
-    "node-returns": "a node returns",
-}
-_UNKNOWN: Final = "not measured"
+_DEATHS: Final = ("owner-dies", "other-dies")
 _ANNOUNCED: Final = {"layer2": "layer 2", "bgp": "BGP with BFD", "next-hops": "BGP with floating next hops"}
 _NEW: Final = ("requests", "flows")
 _OPEN: Final = ("connections", "download", "upload")
@@ -189,44 +181,11 @@ def measured(found: Found) -> list[str]:
     ]
 
 
-def headline(found: Found) -> list[str]:
-    """README's table: the median time of failures, and the most connections of 100 that one run broke."""
-
-    def failing(variant: Variant, case: str) -> str:
-        times = series.last_failures(found, variant, case)
-        return f"{statistics.median(times):.2g} s" if times else _UNKNOWN
-
-    def broken(variant: Variant, case: str) -> str:
-        seen = series.figures(found, [variant], case, "connections")
-        return str(max(one.failed for one in seen)) if seen else _UNKNOWN
-
-    def hung(variant: Variant, case: str) -> str:
-        counts = [one.hung for one in series.figures(found, [variant], case, "connections")]
-        return str(max(counts)) if counts and None not in counts else _UNKNOWN
-
-    rows = []
-    for case, words in _DEATHS.items():
-        rows.append([words, "requests fail for", failing(MAIN, case), failing(OFF, case)])
-        if hung(MAIN, case) != _UNKNOWN:
-            rows.append([words, "connections that hang, of 100", hung(MAIN, case), hung(OFF, case)])
-    rows += [
-        [words, "broken connections, of 100", broken(MAIN, case), broken(OFF, case)]
-        for case, words in _MOVES.items()
-    ]
-    return table(["event", "effect on clients", "vipring", "with `--relay=off`"], rows)
-
-
 def rendered(page: str) -> str:
     """The page with what was measured."""
     return filled(page, {"bench.services": lambda: measured(series.SUITE.measured())})
 
 
-def introduced(readme: str) -> str:
-    """README with its headline figures."""
-    return filled(readme, {"bench.services": lambda: headline(series.SUITE.measured())})
-
-
 def write() -> None:
     """Put the tables into the documentation."""
     PAGE.write_text(rendered(PAGE.read_text()))
-    README.write_text(introduced(README.read_text()))

@@ -379,6 +379,6 @@ _ALL: Final = (
     ),
 )
 CASES: Final = {case.name: case for case in _ALL}
-"""With those of the relay that the README's table has, in an order in which each leaves little to do for the next.
+"""With the relay's main cases, in an order in which each leaves little to do for the next.
 
 `helm-rollback` leaves the release installed, and only the cases of Helm replace it."""

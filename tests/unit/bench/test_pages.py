@@ -7,8 +7,9 @@ import msgspec
 import pytest
 
 from bench import arp
+from bench.compare.results import recorded
 from bench.limits import Limit
-from bench.pages import cost, failover, marks, nodes, ring, services, spread, website
+from bench.pages import compare, cost, failover, marks, nodes, ring, services, spread, website
 from chaos.results import Phases, Result, Run, conclude, summarise
 from chaos.scenarios import SCENARIOS
 
@@ -39,7 +40,7 @@ def result(scenario: str = "power-off", runs: tuple[Run, ...] = RUNS, **promise:
 
 
 @pytest.mark.parametrize(
-    "page", [cost, failover, nodes, ring, services, spread, website], ids=lambda page: page.PAGE.name
+    "page", [compare, cost, failover, nodes, ring, services, spread, website], ids=lambda page: page.PAGE.name
 )
 def test_a_page_says_what_was_measured(page) -> None:
     text = page.PAGE.read_text()
@@ -47,8 +48,9 @@ def test_a_page_says_what_was_measured(page) -> None:
 
 
 def test_the_readme_says_what_was_measured() -> None:
-    text = services.README.read_text()
-    assert services.introduced(text) == text, "python -m bench.pages"
+    text = compare.README.read_text()
+    assert compare.introduced(text) == text, "python -m bench.pages"
+    assert compare.PICTURE.read_text() == compare.drawn(recorded()), "python -m bench.pages"
 
 
 def test_another_result_changes_the_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

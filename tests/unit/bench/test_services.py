@@ -95,9 +95,6 @@ def test_the_tables_add_up_the_runs_beside_the_baseline():
         "| the owner goes into maintenance | 0 of 600; 0 of 300 | 0 of 600; 150 of 300 | 0 of 1000; 0 of 500 |"
         in (page.moves(found()))
     )
-    lines = page.headline(found())
-    assert lines[2] == "| the announcing node loses power | requests fail for | 0.5 s | 42 s |"
-    assert lines[-1] == "| a node returns | broken connections, of 100 | 0 | 50 |"
 
 
 def test_a_series_is_played_in_its_variant():
@@ -153,8 +150,6 @@ def test_the_short_form_plays_every_case_once_and_is_not_mixed_with_older_runs(r
     assert services.main(["--short"]) == 0
     assert [case for name, case in played if name != f"{OFF}-1"] == list(CASES)
     after = series.SUITE.measured()
-    headline = page.headline(after)
-    assert "not measured" not in "".join(headline)
     lines = page.measured(after)
     assert f"| {MAIN}-2 | 0 of 6 | 0 | - | - |" in lines
     cases = len(SERIES[str(PAIRWISE[0])].cases)
@@ -165,12 +160,6 @@ def test_the_short_form_plays_every_case_once_and_is_not_mixed_with_older_runs(r
 def test_hung_and_reset_connections_are_shown_apart():
     counted = found(MAIN, "owner-dies", failed=100, hung=4)
     assert "| the owner loses power | 300 of 300 (288 reset, 12 hung) |" in "".join(page.losses(counted))
-    assert page.headline(counted)[3].endswith("| connections that hang, of 100 | 4 | not measured |")
-
-
-def test_the_readme_also_shows_hangs_after_another_node_dies():
-    lines = page.headline(found(MAIN, "other-dies", failed=25, hung=10))
-    assert "| another node loses power | connections that hang, of 100 | 10 | not measured |" in lines
 
 
 @pytest.mark.parametrize("case", ["owner-dies", "filtered-maintenance"])
@@ -225,4 +214,3 @@ def test_a_result_without_a_count_of_hangs_shows_no_zero():
     assert [page.fates(each) for each in ([old], [new], [old, new])] == [
         "9 of 100", "9 of 100 (9 reset, 0 hung)", "18 of 200",
     ]  # fmt: skip
-    assert "hang" not in "".join(page.headline(found(MAIN, "owner-dies", failed=100)))
