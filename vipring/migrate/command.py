@@ -143,7 +143,10 @@ def migrate(
     if files and not dry_run:
         fail("--files needs --dry-run", 2)
     if not (yes or dry_run or sys.stdin.isatty()):
-        fail("there is no terminal to ask at: --yes begins without a question, --dry-run only looks", 2)
+        fail(
+            "there is no terminal to ask at: add --yes to begin without a question, or --dry-run to only look",
+            2,
+        )
     skips = skips_of(skipped, skipped_peers, skipped_addresses, skipped_architectures)
     end_as_interrupted()
     where, status = Where(kubeconfig=kubeconfig, context=context), 1

@@ -34,7 +34,7 @@ def test_without_a_terminal_it_wants_to_be_told_yes(tmp_path):
     assert drill(tmp_path) == (
         2,
         "",
-        "vipring: there is no terminal to ask at: --yes begins without a question\n",
+        "vipring: there is no terminal to ask at: add --yes to begin without a question\n",
     )
 
 
