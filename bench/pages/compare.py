@@ -74,16 +74,17 @@ def headline(found: Comparison) -> list[str]:
     ) -> list[str]:
         return [what, cell(Product.METALLB), cell(ours), setting]
 
-    reporter = "vipring's `reporter.enabled=true`", Product.REPORTER
+    reporter = "the reporter", Product.REPORTER
+    label = "[a label on the node](docs/figures/metallb.md#method)"
     replicas = "{pods} \N{MULTIPLICATION SIGN} {pss:.0f} MB, {core:.1f} % each"
-    memory = "{pss:.0f} MB ({anonymous:.0f} MB not reclaimable)"
+    memory = "{pss:.0f} MB ({anonymous:.0f} MB without program files)"
     rows = [
         row("Power cut: last failed request to a Service", outage(DIRECT[CLUSTER])),
-        row("The same", outage(DIRECT[LOCAL]), "`externalTrafficPolicy: Local`"),
+        row("The same with policy Local", outage(DIRECT[LOCAL]), "external traffic policy Local"),
         row("Power cut: last failed request to a website behind Traefik", outage(WEBSITE)),
-        row("The same", outage(WEBSITE), *reporter),
+        row("The same with the reporter", outage(WEBSITE), *reporter),
         row("Power cut: broken connections through that node", broken(Step.DEATH)),
-        row("Planned move of the address: broken connections", broken(Step.MOVE), "a label on the node"),
+        row("Planned move of the address: broken connections", broken(Step.MOVE), label),
         row("Rolling update of the speakers: broken connections", broken(Step.UPDATE)),
         row("Idle speaker: memory on each node", cost("speaker", memory)),
         row("Idle speaker: share of a CPU core", cost("speaker", "{core:.1f} %")),

@@ -7,9 +7,9 @@ from typing import Final, NamedTuple
 from bench.compare.results import MINUTE
 
 _TITLE: Final = "Failed requests after a node loses power"
-_WIDTH: Final = 560
+_WIDTH: Final = 500
 _LEFT: Final = 62
-_STEP: Final = 8
+_STEP: Final = 7
 """The width of a second."""
 _RIGHT: Final = _LEFT + MINUTE * _STEP
 _HEIGHT: Final = 44

@@ -151,9 +151,9 @@ def test_the_readme_has_median_times_and_the_worst_count():
     assert cells(lines, "Power cut: last failed request to a website") == [
         ["52 s (522 failed)", "0.5 s (5 failed)"]
     ]
-    assert cells(lines, "The same")[1] == ["52 s (522 failed)", "1.0 s (10 failed)"]
+    assert cells(lines, "The same with the reporter") == [["52 s (522 failed)", "1.0 s (10 failed)"]]
     assert cells(lines, "Planned move") == [["100 of 100", "3 of 100"]]
-    assert cells(lines, "Idle speaker") == [["50 MB (20 MB not reclaimable)"] * 2, ["1.5 %"] * 2]
+    assert cells(lines, "Idle speaker") == [["50 MB (20 MB without program files)"] * 2, ["1.5 %"] * 2]
 
 
 def test_a_failed_lab_stays_in_the_figures_and_shows_no_zero():
