@@ -33,9 +33,9 @@ class RingOptions:
     """The speaker's place in the ring.
 
     `secret` is the text of the memberlist secret as it is stored, never trimmed (MetalLB takes it as it is,
-    line breaks included); None makes a ring without encryption. `key_size` is 32 bytes for members from
-    MetalLB 0.14 on and 16 for older ones. `secret_path` is the file or directory that the secret came from, which
-    is read again while the speaker runs; when it changes, both keys count for `key_overlap_s`.
+    line breaks included); None makes a ring without encryption. `key_size` is the size of the key
+    that is tried first. `secret_path` is the file or directory that the secret came from, which
+    is read again while the speaker runs; when it changes, both secrets count for `key_overlap_s`.
 
     `config_path` is MetalLB's file of the ring's settings, which must exist where `config_wanted`; without it `wan`
     picks memberlist's profile. `fast_lane` finds dead members among ours in well under a second; None turns it off.

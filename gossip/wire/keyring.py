@@ -33,9 +33,15 @@ def derive_key(secret: bytes, size: Literal[16, 32] = 32) -> bytes:
     return (secret + hashlib.sha256(b"").digest())[:size]
 
 
-def hashed_key(secret: bytes) -> bytes:
+class ForeignKey(bytes):
+    """A key that is held only for other programs. Earlier releases of vipring lack it, so our members do not use it among themselves."""
+
+    __slots__ = ()
+
+
+def hashed_key(secret: bytes) -> ForeignKey:
     """The ring key of a `memberlist` secret by MetalLB's rule since 0.16.2."""
-    return hashlib.sha256(secret).digest()
+    return ForeignKey(hashlib.sha256(secret).digest())
 
 
 class Opened(msgspec.Struct, frozen=True, gc=False):
@@ -68,6 +74,7 @@ class Keyring:
         sizes = {len(key): key for key in (*reversed(incoming), keys[0])}
         self.sizes: Final = (keys[0], *(key for key in sizes.values() if key is not keys[0]))
         """The keys of which somebody who was not heard may hold one alone: the first one, and one of each other size."""
+        self.foreign: Final = tuple(key for key in incoming if isinstance(key, ForeignKey))
         self._ciphers: Final = {key: AESGCM(key) for key in (*keys, *incoming)}
         self.keys: Final = tuple(self._ciphers)
         """Every key, the one that encrypts first."""

@@ -2,8 +2,8 @@
 
 A member of ours holds several keys of the secret, and while the secret changes those of two secrets. A plain memberlist
 member holds one. So a packet goes in the key in which its receiver was heard last. Where the receiver was not heard, or has fallen
-silent, it goes once in each size of key: another program may run at that address by now. It also goes in any further key in which
-some member was heard, so a key that nobody uses costs no packet.
+silent, it goes once in each size of key: another program may run at that address by now. A plain member gets it in the foreign
+keys too.
 """
 
 from typing import Final
@@ -12,7 +12,7 @@ from gossip.wire.address import Endpoint
 from gossip.wire.keyring import Keyring
 
 _UNHEARD: Final = 3
-"""Pings in a row without an answer from the peer, after which it is treated as one that was never heard."""
+"""Pings in a row without an answer from the peer, after which all that it gets goes in every size of key."""
 
 
 class _Peer:
@@ -32,9 +32,8 @@ class PeerKeys:
         self._keyring = keyring
         self._most = most
         self._peers: dict[Endpoint, _Peer] = {}
+        self._plain: set[Endpoint] = set()
         self._latest = "", keyring.keys[0]
-        self._in_use = keyring.sizes
-        """The keys for a peer that was not heard."""
 
     def __len__(self) -> int:
         return len(self._peers)
@@ -48,8 +47,6 @@ class PeerKeys:
         """Other keys count from here on."""
         self._keyring = keyring
         self._latest = self._latest[0], keyring.answering(self._latest[1])
-        still = (key for key in self._in_use if key in keyring.incoming and key not in keyring.sizes)
-        self._in_use = (*keyring.sizes, *still)
         if not keyring.incoming:
             self._peers.clear()
         for peer in self._peers.values():
@@ -76,8 +73,6 @@ class PeerKeys:
     def told(self, host: str, key: bytes) -> None:
         """Who is met from here on was told of from this address, in this key."""
         self._latest = host, key
-        if key not in self._in_use and key in self._keyring.incoming:
-            self._in_use += (key,)
 
     def _remember(self, peer: Endpoint, key: bytes) -> None:
         if len(self._peers) >= self._most:
@@ -87,24 +82,32 @@ class PeerKeys:
             self._peers[peer] = _Peer(self._keyring.answering(key))
 
     def met(self, peer: Endpoint, *, ours: bool) -> None:
-        """A member has come to life at this endpoint, or runs another program now. One of ours understands who told of it; a plain
-        one may hold another key than whoever was there before."""
-        told_by, key = self._latest
-        if ours and self._keyring.incoming and peer not in self._peers:
-            self._remember(peer, key)
-        elif not ours and told_by != peer.host:
+        """A member has come to life at this endpoint, or runs another program now. One of ours understands who told of it, unless
+        that was in a foreign key. A plain one may hold another key than whoever was there before."""
+        ring, (told_by, key) = self._keyring, self._latest
+        if ours:
+            self._plain.discard(peer)
+            if ring.incoming and self.last(peer) in (None, *ring.foreign):
+                self._peers.pop(peer, None)
+                self._remember(peer, ring.keys[0] if key in ring.foreign else key)
+            return
+        if len(self._plain) >= self._most:
+            self._plain.clear()
+        self._plain.add(peer)
+        if told_by != peer.host:
             self._peers.pop(peer, None)
 
     def to(self, peer: Endpoint, *, ping: bool) -> tuple[bytes, ...]:
         """The keys in which a packet to this peer goes, one copy each; `ping`: it has to be answered."""
         known = self._peers.get(peer)
         if known is None or known.unheard >= _UNHEARD:
-            return self._in_use
+            # If one of ours runs there by now, it goes on in the key of the last copy.
+            return (self._keyring.foreign if peer in self._plain else ()) + self._keyring.sizes
         known.unheard += ping
         return known.keys
 
     def in_turn(self, peer: Endpoint) -> list[bytes]:
-        """The keys in which to try a stream to this peer, one after the other. These include the keys that nobody was heard in."""
+        """The keys in which to try a stream to this peer, one after the other; no packet tells of who holds a later one alone."""
         ring, last = self._keyring, self.last(peer)
-        keys = dict.fromkeys((*self._in_use, *(key for key in ring.keys if key in ring.incoming)))
+        keys = dict.fromkeys((*ring.sizes, *(key for key in ring.keys if key in ring.incoming)))
         return sorted(keys, key=lambda key: key != last)

@@ -12,7 +12,7 @@ import structlog
 
 from gossip.rotation import Rotation
 from gossip.shell import Ring
-from gossip.wire.keyring import derive_key, hashed_key
+from gossip.wire.keyring import ForeignKey, derive_key, hashed_key
 from speaker.options import MAX_SECRET_BYTES, RingOptions, secret_file
 
 log = structlog.get_logger()
@@ -33,17 +33,15 @@ class SecretKeeper:
         self._sizes: tuple[Literal[16, 32], ...] = (32, 16) if options.key_size == 32 else (16, 32)
         self._look_s = look_s
         self._complaint: str | None = None
-        self._hashed: set[bytes] = set()
         self.rotation = Rotation(self._keys(secret), overlap_s=options.key_overlap_s, now=time.monotonic())
 
     def _keys(self, secret: bytes) -> list[bytes]:
-        self._hashed.add(hashed := hashed_key(secret))
-        return [*(derive_key(secret, size) for size in self._sizes), hashed]
+        return [*(derive_key(secret, size) for size in self._sizes), hashed_key(secret)]
 
     @property
     def keys(self) -> Sequence[bytes]:
-        """The keys for the claims; the first one is ours. Only MetalLB may hold the hashed key alone, and it sends no claims."""
-        return tuple(key for key in self.rotation.keyring().keys if key not in self._hashed)
+        """The keys for the claims; the first one is ours. Other programs send no claims."""
+        return tuple(key for key in self.rotation.keyring().keys if not isinstance(key, ForeignKey))
 
     async def run(self, ring: Ring, on_keys: Callable[[Sequence[bytes]], None]) -> None:
         """Give the ring, and `on_keys`, the keys whenever they change; returns only when there is no file to follow."""

@@ -172,7 +172,7 @@ def speaker_parser() -> argparse.ArgumentParser:
     )
     _switch(parser, "--ml-wan-config", "without that file: memberlist's settings for a WAN, not a LAN")
     parser.add_argument(
-        "--ring-key-size", metavar="BYTES", help="size of key to begin with, 32 or 16 (32); both always count"
+        "--ring-key-size", metavar="BYTES", help="size of the key that is tried first, 32 or 16 (32)"
     )
     parser.add_argument(
         "--fast-lane",

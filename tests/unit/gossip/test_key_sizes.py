@@ -117,16 +117,24 @@ def test_after_a_change_of_the_secret_the_size_stays() -> None:
     assert keys.to(OTHER, ping=True) == (later[1],)
 
 
-def test_a_third_key_is_sent_unasked_only_once_somebody_uses_it() -> None:
-    keys, stranger = PeerKeys(ALL, most=8), Endpoint("198.18.0.51", PORT)
-    assert keys.to(stranger, ping=True) == (LONG, SHORT)
-    assert keys.in_turn(stranger) == [LONG, SHORT, HASHED]
+def test_only_a_plain_member_is_sent_the_foreign_key_unasked() -> None:
+    keys = PeerKeys(ALL, most=8)
+    assert keys.to(OTHER, ping=True) == (LONG, SHORT)
+    assert keys.in_turn(OTHER) == [LONG, SHORT, HASHED]
+    keys.met(OTHER, ours=False)
+    assert keys.to(OTHER, ping=True) == (HASHED, LONG, SHORT)
     keys.heard(OTHER, HASHED)
     assert keys.to(OTHER, ping=True) == (HASHED,)
-    keys.set_keyring(Keyring([LONG], incoming=[SHORT, HASHED, derive_key(b"later")]))
-    assert keys.to(stranger, ping=True) == (LONG, SHORT, HASHED)
-    keys.set_keyring(BOTH)
-    assert keys.to(stranger, ping=True) == (LONG, SHORT)
+    keys.met(OTHER, ours=True)
+    assert [keys.to(OTHER, ping=True) for _ in range(4)] == [(LONG,)] * 3 + [(LONG, SHORT)]
+
+
+def test_an_earlier_release_understands_us_although_metallb_told_of_it() -> None:
+    member = Bench(keyring=ALL, meta=OURS)
+    told = hear(member, HASHED, alive("b", 60, meta=OURS), source=OTHER) + member.wait(0.3)
+    to = Endpoint("198.18.0.60", PORT)
+    assert read(told, LONG, to)
+    assert read(told, HASHED, to) == []
 
 
 def test_peers_are_bounded_and_one_key_needs_no_memory() -> None:
