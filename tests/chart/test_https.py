@@ -109,6 +109,7 @@ def test_one_value_moves_the_monitors_to_the_login(helm, monitor):
 @pytest.mark.parametrize(
     ("values", "said"),
     [
+        ({"metricsPort": 0}, "metricsPort: 0 is not allowed"),
         ({"secureMetricsPort": 7472}, "7472 is also prometheus.metricsPort"),
         ({"secureMetricsPort": 7946}, "7946 is also prometheus.secureMetricsPort"),
         ({"secureMetricsPort": 0, "plainMetrics": False}, "no port would have the metrics"),

@@ -268,7 +268,9 @@ def _flags(old: Workload, shipped: Workload, said: list[str]) -> dict[str, str |
             flags[name] = value
         else:
             said.append(f"the flag --{name} is left out, vipring does not have it")
-    if old.setting("port") not in ("", flags["port"], str(old.secure_port or "")):
+    if old.setting("port") == "0":
+        said.append(f"metrics were off, and are now served by plain HTTP on port {flags['port']}")
+    elif old.setting("port") not in ("", flags["port"], str(old.secure_port or "")):
         said.append(f"metrics move from port {old.setting('port')} to plain HTTP on port {flags['port']}")
     elif flags["port"] != shipped.flags["port"]:
         said.append(f"it keeps port {flags['port']}, so `vipring members` and `explain` need --url")

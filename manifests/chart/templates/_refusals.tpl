@@ -13,7 +13,9 @@ configInline: this chart does not write a configuration, and the upgrade would d
 {{- if $v.reporter.enabled }}
 {{- include "vipring.refusals.reporter" . }}
 {{- end }}
-{{- if eq (int $prometheus.secureMetricsPort) (int $prometheus.metricsPort) }}
+{{- if not $prometheus.metricsPort }}
+prometheus.metricsPort: 0 is not allowed, because the probes and `vipring status` need this port. Remove the key. To demand a login for metrics, set prometheus.plainMetrics=false.
+{{- else if eq (int $prometheus.secureMetricsPort) (int $prometheus.metricsPort) }}
 prometheus.secureMetricsPort: {{ $prometheus.metricsPort }} is also prometheus.metricsPort. Change one of them.
 {{- end }}
 {{- if not (or $prometheus.plainMetrics $prometheus.secureMetricsPort) }}

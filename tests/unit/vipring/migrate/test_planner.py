@@ -317,6 +317,11 @@ def test_old_kubernetes_and_lost_addresses():
     assert checks.lost(before, {"a/grown": {"2", "5"}, "a/moved": {"4"}}) == "Service a/moved has lost 3"
 
 
+def test_a_note_says_that_metrics_are_no_longer_off():
+    notes = Paper(Installation(flags=("--port=0",))).forward().notes
+    assert any("metrics were off, and are now served by plain HTTP on port 7472" in note for note in notes)
+
+
 def test_metrics_behind_the_charts_proxy_leave_loopback():
     assert "host" not in moved(Paper(Installation(14, True, flags=("--host=localhost",)))).speaker.flags
 
