@@ -42,9 +42,11 @@ _PODS: Final = "/api/v1/namespaces/default/pods"
 _SERVICES: Final = "/api/v1/namespaces/default/services"
 _SLICES: Final = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 _DNAT: Final = re.compile(
-    rf"(?:dnat to|--to-destination|\d :) \[?([\da-f.:]+)\]?(?::| \. ){backend.BULK_PORT}\b"
+    rf"(?:dnat to|--to-destination|\d :) \[?([\da-f.:]+)\]?(?::| \. ){backend.BULK_PORT}(?![\w:\]]| \. )"
 )
-"""A Pod's address in kube-proxy's rules: in a rule of either mode, or in an element of an nftables map."""
+"""A Pod's address in kube-proxy's rules: in a rule of either mode, or in an element of an nftables map.
+
+The end keeps the last group of an IPv6 address from passing for the port."""
 _CONTROLLER: Final = f"/apis/apps/v1/namespaces/{install.NAMESPACE}/deployments/controller"
 PORT_BLOCK: Final = 5000
 TRIAL_BLOCK: Final = 150
