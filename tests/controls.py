@@ -198,6 +198,8 @@ def patched(control):
 
 def _copy_checkout(copy):
     """Sources are copied with their bytecode, and the rest is linked. Nothing built from them may reach the checkout."""
+    # The controller's Pod does not run as root.
+    copy.chmod(0o755)
     for entry in ROOT.iterdir():
         if (entry / "__init__.py").exists() or entry.name == "manifests":
             shutil.copytree(entry, copy / entry.name, ignore=shutil.ignore_patterns("*-pytest-*.pyc"))
