@@ -25,10 +25,12 @@ from bench.compare import results, steps
 from bench.compare.metallb import CONTENT, MetalLB
 from bench.compare.results import Comparison, Product, Run
 from bench.pages import compare as page
-from bench.website import FAILURES, end_on_signals, first_of
+from bench.website import FAILURES
 from chaos import install
 from chaos.helm import build_image
 from chaos.website.site import OWNER, Layout, install_vipring, running_website
+from vipring.daemon.exceptions import leaves
+from vipring.terminal import end_as_interrupted
 
 RUNS: Final = 3
 
@@ -49,7 +51,7 @@ async def play(
                 await install_vipring(site)
                 await steps.measure(site, run, site.settled)
     except* (*FAILURES, OSError) as group:
-        run.error = str(first_of(group))
+        run.error = str(leaves(group)[0])
     run.load = round(os.getloadavg()[0], 1)
     return run
 
@@ -95,7 +97,7 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
 def main(argv: list[str] | None = None) -> int:
     """Measure, and print the tables."""
     args = parse(argv)
-    end_on_signals()
+    end_as_interrupted()
     try:
         found = compare(args.metallb and MetalLB.read(args.metallb), 1 if args.trial else RUNS, args.logs)
     except FAILURES as error:

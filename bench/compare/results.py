@@ -105,11 +105,6 @@ class Comparison(msgspec.Struct, frozen=True):
         ]
 
 
-def failed(outage: Outage) -> int:
-    """The number of failed requests."""
-    return sum(outage.errors.values())
-
-
 def recorded() -> Comparison:
     """The comparison that the pages show."""
     return msgspec.json.decode(FILE.read_bytes(), type=Comparison)

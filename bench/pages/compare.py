@@ -6,10 +6,10 @@ from operator import attrgetter
 from typing import Final
 
 from bench.compare import results
-from bench.compare.results import COMPONENTS, DIRECT, POLICIES, WEBSITE, Comparison, Product, Step, failed
+from bench.compare.results import COMPONENTS, DIRECT, POLICIES, WEBSITE, Comparison, Product, Step
 from bench.facts import ROOT
 from bench.pages import picture
-from bench.pages.marks import filled, short, table
+from bench.pages.marks import busy, filled, short, table
 from chaos.website.clients import THROUGH_TRAEFIK
 from chaos.website.objects import CLUSTER, LOCAL
 
@@ -34,7 +34,7 @@ def _outage(found: Comparison, product: Product, client: str) -> str:
         return _UNKNOWN
     seconds, count = (
         statistics.median(one.seconds for one in outages),
-        statistics.median(map(failed, outages)),
+        statistics.median(one.failed for one in outages),
     )
     return f"{_seconds(seconds)} s ({count:.0f} failed)"
 
@@ -126,7 +126,7 @@ def measured(found: Comparison) -> list[str]:
 
     def requests(step: Step, client: str) -> Callable[[Product], list[str]]:
         return lambda product: [
-            f"{failed(one)} in {_seconds(one.seconds)} s" if failed(one) else "0"
+            f"{one.failed} in {_seconds(one.seconds)} s" if one.failed else "0"
             for one in (effect.requests[client] for effect in found.effects(product, step))
         ]
 
@@ -165,8 +165,7 @@ def measured(found: Comparison) -> list[str]:
     return [
         *lines,
         *section("Idle", "mean of the Pods", costs),
-        f"Commit {short(found.commit)}. Kubernetes {found.kubernetes}. "
-        f"The load average was {statistics.median(loads):.0f} at the median, and {max(loads):.0f} at most.",
+        f"Commit {short(found.commit)}. Kubernetes {found.kubernetes}. {busy(loads)}",
         *([""] if failures else []),
         *failures,
     ]

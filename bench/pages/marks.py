@@ -1,6 +1,7 @@
 """How a page holds what is generated: between two marks, of which the first names the command that measures it."""
 
 import json
+import statistics
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
@@ -39,6 +40,11 @@ def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> list[str]:
 def short(commit: str) -> str:
     """Seven digits of a commit, and whether the checkout differed from it."""
     return commit[:7] + ("-dirty" if commit.endswith("-dirty") else "")
+
+
+def busy(loads: Sequence[float]) -> str:
+    """The sentence on the load averages of some runs."""
+    return f"The load average was {statistics.median(loads):.0f} at the median, and {max(loads):.0f} at most."
 
 
 def origin(result: bytes) -> str:

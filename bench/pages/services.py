@@ -6,7 +6,7 @@ from typing import Final
 
 from bench import series
 from bench.facts import ROOT
-from bench.pages.marks import filled, short, table
+from bench.pages.marks import busy, filled, short, table
 from bench.series import MAIN, OFF, PAIRWISE, SECOND_NETWORKS, Facts
 from chaos.relay.cases import CASES
 from chaos.relay.play import Figures
@@ -123,10 +123,7 @@ def origin(found: Found) -> str:
     """What was measured, and how busy the machine was."""
     loads = [result.load for facts in found.values() for result in facts.results] or [0.0]
     versions = ", ".join(sorted({facts.kubernetes for facts in found.values()}))
-    return (
-        f"Commit {_commits(found.values())}. Kubernetes {versions}. The load average was {statistics.median(loads):.0f} at the median, "
-        f"and {max(loads):.0f} at most."
-    )
+    return f"Commit {_commits(found.values())}. Kubernetes {versions}. {busy(loads)}"
 
 
 def record(suite: series.Suite, found: Found) -> list[str]:

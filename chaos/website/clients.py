@@ -55,6 +55,11 @@ class Outage(msgspec.Struct, frozen=True):
     sent: int
     errors: dict[str, int]
 
+    @property
+    def failed(self) -> int:
+        """The number of failed requests."""
+        return sum(self.errors.values())
+
 
 def outage(requests: Sequence[Request], client: str, fault: float) -> Outage:
     """A request that was under way at the fault counts too."""

@@ -55,7 +55,7 @@ class Result(msgspec.Struct, frozen=True, omit_defaults=True):
     def lines(self) -> list[str]:
         """For people."""
         clients = (
-            f"{name}: {one.seconds:.2f} s, {sum(one.errors.values())} of {one.sent} failed {one.errors or ''}"
+            f"{name}: {one.seconds:.2f} s, {one.failed} of {one.sent} failed {one.errors or ''}"
             for name, one in self.outages.items()
         )
         times = (f"{name}: {seconds:.2f} s" for name, seconds in self.times.items())

@@ -80,7 +80,7 @@ def played(tmp_path, monkeypatch):
 
     monkeypatch.setattr(command, "play", play)
     monkeypatch.setattr(command, "build_image", image)
-    monkeypatch.setattr(command, "end_on_signals", lambda: None)
+    monkeypatch.setattr(command, "end_as_interrupted", lambda: None)
     monkeypatch.setattr(command.services, "fresh_facts", lambda: Facts("0123456789ab", "v1.34.3", ()))
     monkeypatch.setattr(results, "FILE", tmp_path / "runs.json")
     monkeypatch.setattr(page, "write", lambda: None)

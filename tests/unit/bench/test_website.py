@@ -82,7 +82,7 @@ def test_a_trial_repeats_only_the_slow_case_and_keeps_the_reporter_off(monkeypat
 
     monkeypatch.setattr(website, "play", play)
     monkeypatch.setattr(website, "build_image", anyio.lowlevel.checkpoint)
-    monkeypatch.setattr(website.signal, "signal", lambda *_: None)
+    monkeypatch.setattr(website, "end_as_interrupted", lambda: None)
     monkeypatch.setattr(website.services, "fresh_facts", lambda: Facts("0123456789ab", "v1.34.3", ()))
     assert website.main(["--trial", "--reporter-off", "owner-dies", "drain"]) == 0
     assert played == [(name, ()) for name in ("owner-dies", "drain", "owner-dies", "owner-dies")]
