@@ -70,9 +70,12 @@ def status(pid, field):
     return Path(f"/proc/{pid}/status").read_text().partition(f"\n{field}:")[2].split()[0]
 
 
-def capped():
-    """The lab has no cgroups. So each process gets the cap as a limit on its data, and `peak` adds up those of a container."""
-    found = containers()
+def capped(ending=frozenset()):
+    """The lab has no cgroups. So each process gets the cap as a limit on its data, and `peak` adds up those of a container.
+
+    Containers with a process of `ending` are left out, because they may be gone before the limit is set.
+    """
+    found = {pids for pids in containers() if pids.isdisjoint(ending)}
     for pid in set().union(*found):
         owner = {"user": int(status(pid, "Uid")), "group": int(status(pid, "Gid"))}
         subprocess.run(["prlimit", f"--pid={pid}", f"--data={CAP}"], check=True, **owner)
@@ -152,8 +155,8 @@ async def test_a_tenants_largest_objects_harm_only_themselves(annotated, slices)
         old = set().union(*before)
 
         async def restarted():
-            now = capped()
-            return len(now) == 4 and old.isdisjoint(set().union(*now))
+            now = capped(ending=old)
+            return len(now) == 4 and now == containers()
 
         await until("the processes do not start again", restarted, 120)
         await lab.apply([install.echo_service("later")])
