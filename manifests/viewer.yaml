@@ -32,6 +32,12 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumloadbalancerippools]
   verbs: [list]
+- apiGroups: [networking.k8s.io]
+  resources: [ingresses, ingressclasses]
+  verbs: [list]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gatewayclasses]
+  verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -21,6 +21,7 @@ def test_a_viewer_is_refused_nothing_that_the_commands_read_and_changes_nothing(
     template = kubectl.json("daemonset/speaker")["spec"]["template"]
     template["metadata"]["name"], template["spec"]["nodeName"] = "speaker-a", "n1"
     kubectl("create", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "Pod", **template}))
+    kubectl("create", "ingress", "shop", "--rule=shop.example.com/=shop:80")
     page = (ROOT / "docs/commands.md").read_text()
     for line in re.findall(r"^kubectl (create .*)--group=ops", page, re.MULTILINE):
         kubectl(*shlex.split(line), f"--serviceaccount={NAMESPACE}:viewer")
@@ -38,6 +39,7 @@ def test_a_viewer_is_refused_nothing_that_the_commands_read_and_changes_nothing(
         assert not re.search("(?i)forbidden|may not", said.output), said.output
     report = bundle.read(saved)
     assert report.snapshot.unread == report.snapshot.inspection.unchecked == {}
+    assert report.snapshot.inspection.ingress_backends == (f"{NAMESPACE}/shop",)
     assert {"IPAddressPool", "Pod"} <= {each["kind"] for each in report.objects}
 
     def may(verb, resource, subresource=""):

@@ -46,6 +46,39 @@ class Workload(Object, frozen=True):
     status: _WorkloadStatus = _WorkloadStatus()
 
 
+class _Named(Object, frozen=True):
+    name: str = ""
+    namespace: str = ""
+
+
+class _Backend(Object, frozen=True):
+    service: _Named | None = None
+
+
+class _Path(Object, frozen=True):
+    backend: _Backend = _Backend()
+
+
+class _Http(Object, frozen=True):
+    paths: tuple[_Path, ...] = ()
+
+
+class _Rule(Object, frozen=True):
+    http: _Http = _Http()
+
+
+class _IngressSpec(Object, frozen=True):
+    default_backend: _Backend = _Backend()
+    rules: tuple[_Rule, ...] = ()
+
+
+class Ingress(Object, frozen=True):
+    """An Ingress, as far as it names Services."""
+
+    metadata: _Named = _Named()
+    spec: _IngressSpec = _IngressSpec()
+
+
 class _Ipvs(msgspec.Struct):
     strict_arp: bool = msgspec.field(name="strictARP", default=False)
 
@@ -152,6 +185,16 @@ def cpu_limits(speakers: Iterable[RunningPod]) -> dict[str, str]:
         for each in pod.spec.containers
         if each.name == pod.speaker_container and "cpu" in each.resources.limits
     }
+
+
+def ingress_backends(ingresses: Iterable[Ingress]) -> tuple[str, ...]:
+    """The keys of the Services that these Ingresses send requests to."""
+    keys: set[str] = set()
+    for each in ingresses:
+        routed = (path.backend for rule in each.spec.rules for path in rule.http.paths)
+        backends = (each.spec.default_backend, *routed)
+        keys.update(f"{each.metadata.namespace}/{one.service.name}" for one in backends if one.service)
+    return tuple(sorted(keys))
 
 
 def endpoint_nodes(slices: Iterable[EndpointSlice], services: Collection[str]) -> dict[str, tuple[str, ...]]:

@@ -30,6 +30,7 @@ WAIT_S: Final = 30.0
 With a lower value, checks of a large cluster go without their data."""
 _SYSTEM: Final = "kube-system"
 _PROXY_LABELS: Final = ("k8s-app=kube-proxy", "component=kube-proxy")
+_INGRESSES: Final = "/apis/networking.k8s.io/v1/ingresses"
 _CLASSES: Final = (
     ("IngressClass", "/apis/networking.k8s.io/v1/ingressclasses"),
     ("GatewayClass", "/apis/gateway.networking.k8s.io/v1/gatewayclasses"),
@@ -50,13 +51,17 @@ async def inspect(
         reads["the version of Kubernetes"] = reader.version
     else:
         reader.seen = replace(reader.seen, cpu_limits=facts.cpu_limits(speakers))
-        reads["Services on a single node"] = lambda: reader.endpoints(
-            {each.key for each in snapshot.services}
-        )
+        reads["Services on a single node"] = reader.endpoint_slices
+        reads["Services behind an Ingress"] = reader.ingresses
         if not snapshot.reporters:
             reads["ingress controllers"] = reader.ingress_classes
     unchecked = await failures_of(reads)
-    return replace(reader.seen, unchecked=dict(sorted(unchecked.items())))
+    services = {*(each.key for each in snapshot.services), *reader.seen.ingress_backends}
+    return replace(
+        reader.seen,
+        endpoint_nodes=facts.endpoint_nodes(reader.slices, services),
+        unchecked=dict(sorted(unchecked.items())),
+    )
 
 
 async def failures_of(
@@ -79,11 +84,12 @@ async def failures_of(
 
 
 class _Reader:
-    """Each method adds to `seen` as soon as it has a part, and raises ClusterError."""
+    """Each method adds to `seen` or `slices` as soon as it has a part, and raises ClusterError."""
 
     def __init__(self, client: ApiClient, seen: Inspection) -> None:
         self._client = client
         self.seen = seen
+        self.slices: list[EndpointSlice] = []
 
     async def version(self) -> None:
         version = await self._client.get("/version", Tree)
@@ -129,6 +135,9 @@ class _Reader:
                 found = (f"{kind} {each['metadata']['name']}" for each in listed[0])
                 self.seen = replace(self.seen, ingress_classes=(*self.seen.ingress_classes, *found))
 
-    async def endpoints(self, services: set[str]) -> None:
-        slices, _ = await self._client.list(Ref("EndpointSlice").path, EndpointSlice, limit=1000)
-        self.seen = replace(self.seen, endpoint_nodes=facts.endpoint_nodes(slices, services))
+    async def ingresses(self) -> None:
+        if listed := await if_there(self._client.list(_INGRESSES, facts.Ingress)):
+            self.seen = replace(self.seen, ingress_backends=facts.ingress_backends(listed[0]))
+
+    async def endpoint_slices(self) -> None:
+        self.slices, _ = await self._client.list(Ref("EndpointSlice").path, EndpointSlice, limit=1000)

@@ -109,7 +109,7 @@ class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     `before_install` stands for --pre, and `obstacles` are its unmet requirements. `cpu_limits` are the speakers', by node.
     `endpoint_nodes` has up to two nodes with ready endpoints for each Service. `connections` is null without --connect.
-    `ingress_classes` are the IngressClasses and GatewayClasses, by kind and name.
+    `ingress_classes` are the IngressClasses and GatewayClasses, by kind and name. `ingress_backends` are the Services behind an Ingress.
     `unchecked` says for each check that lacks its data why.
     """
 
@@ -122,5 +122,6 @@ class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     endpoint_nodes: dict[str, tuple[str, ...]] = {}
     flapping: tuple[Flapping, ...] = ()
     ingress_classes: tuple[str, ...] = ()
+    ingress_backends: tuple[str, ...] = ()
     connections: tuple[Connection, ...] | None = None
     unchecked: dict[str, str] = {}

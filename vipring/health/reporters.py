@@ -192,8 +192,10 @@ def check_reporter_wanted(snapshot: Snapshot) -> Iterator[Finding]:
     """Suggests the reporter where the relay leaves a gap. A single node has no other to take over."""
     if snapshot.inspection is None or snapshot.reporters or len(snapshot.speakers) < 2:
         return
-    if classes := snapshot.inspection.ingress_classes:
-        cause = f"some requests through {few(classes)} fail for 40 to 50 s after a node's death, because the relay covers only the first hop"
+    classes = snapshot.inspection.ingress_classes
+    if classes or snapshot.inspection.ingress_backends:
+        through = few(classes) if classes else "an Ingress"
+        cause = f"some requests through {through} fail for 40 to 50 s after a node's death, because the relay covers only the first hop"
     elif nodes := without_second_choice(snapshot):
         cause = f"some new connections fail for 40 to 50 s after a node's death, because the relay on {few(nodes)} cannot avoid its Pods"
     else:

@@ -153,6 +153,12 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
 - apiGroups: [cilium.io]
   resources: [ciliumloadbalancerippools]
   verbs: [list]
+- apiGroups: [networking.k8s.io]
+  resources: [ingresses, ingressclasses]
+  verbs: [list]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gatewayclasses]
+  verbs: [list]
 {{- end -}}
 
 {{- define "vipring.rules.Role.viewer" -}}

@@ -192,6 +192,36 @@ def test_ready_pods_on_one_node(endpoints, single):
     assert ids(snapshot(1), endpoint_nodes=nodes) == []
 
 
+def test_the_backends_of_an_ingress_are_the_services_that_it_names():
+    def backend(name):
+        return {"service": {"name": name, "port": {"number": 80}}}
+
+    paths = [
+        {"backend": each} for each in (backend("shop"), {"resource": {"name": "files"}}, backend("shop"))
+    ]
+    specs = {
+        "a": {"rules": [{"host": "x"}, {"http": {"paths": paths}}]},
+        "b": {"defaultBackend": backend("shop")},
+    }
+    trees = [{"metadata": {"namespace": name}, "spec": spec} for name, spec in specs.items()]
+    assert facts.ingress_backends(msgspec.convert(trees, list[facts.Ingress])) == ("a/shop", "b/shop")
+
+
+def test_a_service_behind_an_ingress_is_named_once_if_its_pods_are_on_one_node():
+    nodes = {"a/lone": ("n1",), "a/spread": ("n1", "n2"), "a/idle": (), SERVICE: ("n2",)}
+    seen = Inspection(endpoint_nodes=nodes, ingress_backends=(*nodes, "a/missing"))
+    found = [each for each in findings(replace(CLUSTER, inspection=seen)) if each.id == "SingleNodeService"]
+    assert [(each.object, each.severity, each.services) for each in found] == [
+        (f"Service {SERVICE} (n2)", "note", (SERVICE,)),
+        ("Service a/lone (n1), behind an Ingress", "note", ()),
+    ]
+
+
+def test_an_ingress_without_a_class_is_a_reason_for_the_reporter():
+    (found,) = findings(replace(CLUSTER, inspection=Inspection(ingress_backends=("a/shop",))))
+    assert (found.id, "through an Ingress" in found.cause) == ("ReporterOff", True)
+
+
 def test_an_address_that_only_one_node_can_announce():
     owner = next(each for each in CLUSTER.speakers if each.status.vips)
     vips = tuple(replace(vip, ranking=(owner.node,)) for vip in owner.status.vips)
