@@ -6,8 +6,6 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from msgspec.structs import replace
-
 from cluster.text import few
 from vipring.health.addresses import routing_nodes
 from vipring.health.catalog import Finding, finding
@@ -17,7 +15,6 @@ from vipring.health.words import named
 FLAPPING_S: Final = 600.0
 FLAPPING_MOVES: Final = 3
 """An address flaps if its owners fail this often within FLAPPING_S. The moves back are not counted."""
-_MORE_REPLICAS: Final = "run more replicas, and spread them over nodes"
 
 
 def check_single_nodes(snapshot: Snapshot) -> Iterator[Finding]:
@@ -28,7 +25,8 @@ def check_single_nodes(snapshot: Snapshot) -> Iterator[Finding]:
     rankings = {vip.address: vip.ranking for each in snapshot.heard().values() for vip in each.vips}
     # While speakers are missing, other findings say why few nodes can announce.
     whole = not any(each.ring.missing or not each.ring.enabled for each in snapshot.heard().values())
-    by_pods: dict[str, str] = {}
+    backends = snapshot.inspection.ingress_backends
+    by_pods = {key: endpoints[key][0] for key in backends if len(endpoints.get(key, ())) == 1}
     by_announcer: dict[str, str] = {}
     for row in snapshot.table.addresses:
         announcers = {*rankings.get(row.address, ()), *row.nodes}
@@ -37,15 +35,9 @@ def check_single_nodes(snapshot: Snapshot) -> Iterator[Finding]:
                 by_pods[key] = endpoints[key][0]
             elif whole and len(announcers) == 1:
                 by_announcer[key] = min(announcers)
-    behind_ingress = {
-        key: endpoints[key][0]
-        for key in snapshot.inspection.ingress_backends
-        if len(endpoints.get(key, ())) == 1 and key not in by_pods
-    }
-    yield from _single(by_pods, "all its ready Pods are there", _MORE_REPLICAS)
-    for each in _single(behind_ingress, "all its ready Pods are there", _MORE_REPLICAS):
-        # A finding's `services` are those with an address, which the page links to.
-        yield replace(each, object=f"{each.object}, behind an Ingress", services=())
+    yield from _single(
+        by_pods, "all its ready Pods are there", "run more replicas, and spread them over nodes"
+    )
     yield from _single(
         by_announcer, "no other node can announce it", "`vipring explain SERVICE` says why the others cannot"
     )

@@ -210,11 +210,10 @@ def test_the_backends_of_an_ingress_are_the_services_that_it_names():
 def test_a_service_behind_an_ingress_is_named_once_if_its_pods_are_on_one_node():
     nodes = {"a/lone": ("n1",), "a/spread": ("n1", "n2"), "a/idle": (), SERVICE: ("n2",)}
     seen = Inspection(endpoint_nodes=nodes, ingress_backends=(*nodes, "a/missing"))
-    found = [each for each in findings(replace(CLUSTER, inspection=seen)) if each.id == "SingleNodeService"]
-    assert [(each.object, each.severity, each.services) for each in found] == [
-        (f"Service {SERVICE} (n2)", "note", (SERVICE,)),
-        ("Service a/lone (n1), behind an Ingress", "note", ()),
-    ]
+    (found,) = (
+        each for each in findings(replace(CLUSTER, inspection=seen)) if each.id == "SingleNodeService"
+    )
+    assert (found.severity, found.services, found.nodes) == ("note", ("a/lone", SERVICE), ("n1", "n2"))
 
 
 def test_an_ingress_without_a_class_is_a_reason_for_the_reporter():

@@ -1,4 +1,4 @@
-"""What `doctor` reads to suggest the reporter, and what a bundle has of it."""
+"""What `doctor` reads about websites and the reporter, and what a bundle has of it."""
 
 import anyio
 import pytest
@@ -41,6 +41,23 @@ def test_a_missing_right_or_kind_is_no_gap(tmp_path, ingress, gateway, expected)
     objects = {INGRESS: ingress, GATEWAY: gateway, "/api/v1/namespaces/kube-system/pods": {"items": []}}
     seen = asking(tmp_path, objects, lambda client: inspect(client, snapshot(), []))
     assert (seen.ingress_classes, seen.unchecked) == (expected, {})
+
+
+def test_only_the_endpoints_behind_an_ingress_or_a_load_balancer_are_kept(tmp_path):
+    ingress = {"metadata": {"namespace": "a"}, "spec": {"defaultBackend": {"service": {"name": "shop"}}}}
+    slices = [
+        {
+            "metadata": {"namespace": "a", "labels": {"kubernetes.io/service-name": name}},
+            "endpoints": [{"nodeName": "n1"}],
+        }
+        for name in ("shop", "database")
+    ]
+    objects = {
+        "/apis/networking.k8s.io/v1/ingresses": {"items": [ingress]},
+        "/apis/discovery.k8s.io/v1/endpointslices": {"items": slices},
+    }
+    seen = asking(tmp_path, objects, lambda client: inspect(client, snapshot(), []))
+    assert seen.endpoint_nodes == {"a/shop": ("n1",)}
 
 
 def test_a_bundle_has_the_pod_log_and_status_of_a_reporter_without_secrets(tmp_path):
