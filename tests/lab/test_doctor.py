@@ -179,7 +179,6 @@ async def test_what_the_user_may_not_read_is_said_to_be_unchecked(lab):
         "other load balancers",
         "leftover webhooks",
         "Services on a single node",
-        "Services behind an Ingress",
     ):
         assert f"NotChecked: {check}: 403 Forbidden" in said.text
     assert "strictARP" not in said.text, "the speakers know that themselves"

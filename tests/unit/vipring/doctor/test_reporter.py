@@ -15,6 +15,7 @@ from vipring.kube.client import Where
 
 pytestmark = pytest.mark.system
 INGRESS = "/apis/networking.k8s.io/v1/ingressclasses"
+INGRESSES = "/apis/networking.k8s.io/v1/ingresses"
 GATEWAY = "/apis/gateway.networking.k8s.io/v1/gatewayclasses"
 ONE = {"items": [{"metadata": {"name": "traefik"}}]}
 
@@ -53,11 +54,16 @@ def test_only_the_endpoints_behind_an_ingress_or_a_load_balancer_are_kept(tmp_pa
         for name in ("shop", "database")
     ]
     objects = {
-        "/apis/networking.k8s.io/v1/ingresses": {"items": [ingress]},
+        INGRESSES: {"items": [ingress]},
         "/apis/discovery.k8s.io/v1/endpointslices": {"items": slices},
     }
     seen = asking(tmp_path, objects, lambda client: inspect(client, snapshot(), []))
     assert seen.endpoint_nodes == {"a/shop": ("n1",)}
+
+
+def test_a_missing_right_to_list_ingresses_is_a_gap(tmp_path):
+    seen = asking(tmp_path, {INGRESSES: 403}, lambda client: inspect(client, snapshot(), []))
+    assert seen.unchecked["Services behind an Ingress"].startswith("403")
 
 
 def test_a_bundle_has_the_pod_log_and_status_of_a_reporter_without_secrets(tmp_path):
