@@ -239,7 +239,8 @@ async def test_a_rolling_update_raises_no_error(lab):
     await eventually(look, bool, pause_s=0)
     everything = [each for _, all_ in seen for each in all_]
     print(f"{len(seen)} looks")
-    assert [each for each in everything if each["severity"] != "note"] == []
+    faults = [each for each in everything if each["severity"] != "note"]
+    assert not faults, json.dumps(faults)
     assert {code for code, _ in seen} == {0}
     assert "PodStarting" in {each["id"] for each in everything}
 

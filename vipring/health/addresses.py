@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from cluster.text import few
 from speaker.decide.diagnosis import why_nobody
 from speaker.decide.unannounced import POD_START_S
-from speaker.status import ESTABLISHED, AddressStatus, ServiceDiagnosis, SpeakerStatus, VipStatus
+from speaker.status import ESTABLISHED, AddressStatus, ServiceDiagnosis, SpeakerStatus, Unready, VipStatus
 from vipring.health.announcements import by_owner
 from vipring.health.catalog import Finding, finding
 from vipring.health.sentences import missing
@@ -20,6 +20,7 @@ from vipring.health.snapshot import ResourceFacts, Snapshot, seconds_between
 from vipring.health.speakers import FIRST_S, WAITING_S, conditions
 from vipring.health.spreading import shares_by_address
 from vipring.health.words import WAIT, counted, grouped, named
+from vipring.kube import codes
 
 MOVE_S: Final = 3.0
 """For this long after a move, two speakers may contradict each other: each answer may have been cached for a second."""
@@ -63,7 +64,14 @@ class _Words:
         for node, status in self.heard.items():
             for vip in status.vips:
                 self.of.setdefault(vip.address, {})[node] = vip
-        self.gone = {node for node, each in conditions(snapshot).items() if each.state in {"down", "absent"}}
+        known = conditions(snapshot)
+        self.leaving = {
+            node
+            for node, status in self.heard.items()
+            if codes.unready(status) == Unready.LEAVING and known[node].state == "starting"
+        }
+        """These still name themselves as the owners of what they have handed over. One that is stuck is left out."""
+        self.gone = {node for node, each in known.items() if each.state in {"down", "absent"}}
         self.gone |= snapshot.missed().keys() - self.heard.keys()
         self._answer_s = {each.node: snapshot.age_s(each.answered) for each in snapshot.speakers}
         self._table_s = snapshot.age_s(snapshot.table_answered)
@@ -198,7 +206,7 @@ def _state(owner: str | None, view: VipStatus | None, words: _Words, *, ring: bo
         return "announced", ""
     settled = words.are_settled({owner: view}) if view is not None else words.is_settled_with_table(owner)
     # While a claim is held, another speaker answers.
-    if not settled or known.reason == "held":
+    if not settled or known.reason == "held" or owner in words.leaving:
         return "moving", known.reason
     detail = (
         f", {known.claim.reason}" if known.claim is not None and known.claim.state == known.reason else ""

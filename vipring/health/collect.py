@@ -409,8 +409,8 @@ class Collector:
             )
 
     async def _check_pods(self, answer: object, before: Speaker | Controller | Reporter | None) -> None:
-        """List the Pods again when one stops answering. If an update has ended it, that is no fault."""
-        if isinstance(answer, Silence) and before is not None and before.status is not None:
+        """List the Pods again when one falls silent, also at its first question. If an update has ended it, that is no fault."""
+        if isinstance(answer, Silence) and before is not None and not before.silence:
             await self._list("pods", self._list_pods, 0.0).wait()
 
     def _ask_table(self) -> list[anyio.Event]:

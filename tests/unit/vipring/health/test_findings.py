@@ -287,6 +287,18 @@ def test_an_owner_that_does_not_announce(age_s, kind) -> None:
 
 
 @pytest.mark.parametrize(
+    ("age_s", "kinds"),
+    [(1, {"AddressMoving", "PodStarting"}), (60, {"AddressNotAnnounced", "SpeakerNotReady"})],
+)
+def test_an_owner_that_has_handed_over_to_leave_is_no_fault_unless_it_is_stuck(age_s, kinds) -> None:
+    """The successor has answered just before it took over."""
+    handed_over = each_of(announcing=False, claim=None)
+    known = says(snapshot(3, 30), "n2", vips=handed_over, ready=False, not_ready="leaving")
+    known = speaker(known, "n2", pod={"terminating": True, "deleted": ago(age_s)})
+    assert {each.id for each in findings(known)} == kinds
+
+
+@pytest.mark.parametrize(
     ("known", "kind"),
     [
         (Snapshot(taken=ago(), failure="refused"), "ClusterUnreachable"),

@@ -17,6 +17,7 @@ from typer.testing import CliRunner
 from speaker.status import BRIEF, TABLE, ApiStatus, RelayStatus
 from tests.clusterapi import served
 from tests.clusters import Cluster
+from tests.unit.vipring.fakeapi import FakePod, fake_api
 from vipring.cli import app
 from vipring.health.collect import collect, collector
 from vipring.health.findings import findings
@@ -82,6 +83,16 @@ def test_a_death_shows_while_the_question_to_the_dead_speaker_hangs(tmp_path) ->
         ("announced", False)
     }
     assert (api.asked[victim, BRIEF], api.asked["services"], api.asked["nodes"]) == (2, 1, 1)
+
+
+def test_a_pod_that_ends_between_the_first_list_and_its_question_is_known_to_end(tmp_path) -> None:
+    class Ending(FakePod):
+        def listed(self):
+            return FakePod(self.node, self.answer, leaving=bool(api.asked)).listed()
+
+    with fake_api(tmp_path, Ending("n1", 503)) as api:
+        (found,) = collect(Where(kubeconfig=api.kubeconfig)).speakers
+    assert ("503" in found.silence, found.pod.terminating) == (True, True)
 
 
 def test_a_distant_api_server_makes_no_speaker_silent(tmp_path) -> None:
