@@ -76,13 +76,13 @@ def test_the_policies_follow_release_namespace_and_account(each_helm):
 )
 def test_off_it_adds_no_object_and_no_right(helm, values):
     # These are for the port of HTTPS, and for a viewer's doctor. That release lacks them.
-    newer = {"tokenreviews", "subjectaccessreviews", "ingresses", "gatewayclasses"}
+    newer = [["tokenreviews"], ["subjectaccessreviews"], ["ingresses", "ingressclasses"], ["gatewayclasses"]]
 
     def summary(chart):
         found = objects(helm("template", "metallb", chart, values=values))
         return {
             name: [each.get("roleRef"), each.get("subjects"), each.get("spec", {}).get("replicas")]
-            + [rule for rule in each.get("rules", ()) if rule["resources"][0] not in newer]
+            + [rule for rule in each.get("rules", ()) if rule["resources"] not in newer]
             for name, each in found.items()
         }
 

@@ -70,7 +70,7 @@ class _Words:
             for node, status in self.heard.items()
             if codes.unready(status) == Unready.LEAVING and known[node].state == "starting"
         }
-        """These still name themselves as the owners of what they have handed over. One that is stuck is left out."""
+        """These still name themselves as the owners of what they have handed over. A Pod that is stuck in Terminating is left out."""
         self.gone = {node for node, each in known.items() if each.state in {"down", "absent"}}
         self.gone |= snapshot.missed().keys() - self.heard.keys()
         self._answer_s = {each.node: snapshot.age_s(each.answered) for each in snapshot.speakers}

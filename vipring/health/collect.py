@@ -222,7 +222,8 @@ class Collector:
                 self._unread[kind] = (
                     str(error) or f"{self.client.shown}: no list within {self._where.timeout_s:g} s"
                 )
-            self._failure = self._unread.get("pods", "")
+            # The first snapshot lists the Pods twice if one is silent. Its first list is fresh enough to say why.
+            self._failure = "" if self._first and self.pods else self._unread.get("pods", "")
 
         before = self._questions.get(f"/{kind}")
         rest_s = REST * before.took_s if before is not None and kept_s and kind not in self._unread else 0.0

@@ -95,6 +95,13 @@ def test_a_pod_that_ends_between_the_first_list_and_its_question_is_known_to_end
     assert ("503" in found.silence, found.pod.terminating) == (True, True)
 
 
+def test_a_death_is_reported_although_the_second_list_of_pods_fails(tmp_path) -> None:
+    with served(cluster(dead=["n3"]), tmp_path) as api:
+        api.edit = lambda status: api.refused.update(pods=500) or status
+        known = collect(Where(kubeconfig=api.kubeconfig))
+    assert [each.id for each in findings(known)] == ["NodeDown", "NotChecked"]
+
+
 def test_a_distant_api_server_makes_no_speaker_silent(tmp_path) -> None:
     with served(cluster(8), tmp_path) as api:
         api.delay_s = 0.4
