@@ -1,4 +1,4 @@
-"""The failure detector of whole speakers: idle cost, failover times and false deaths, beside the last release and keepalived.
+"""The failure detector of whole speakers: idle cost, failover times and false deaths, beside 0.2.0 and keepalived.
 
 `python -m bench.heartbeat [--runs N] [--minutes M] [--json FILE] [CASE ...]`, about 90 minutes. Five nodes in network namespaces
 have the relay and 30 Services. A failover ends with another node's first gratuitous ARP, as the kernel stamps it.

@@ -76,6 +76,8 @@ class Facts(msgspec.Struct, frozen=True):
     results: tuple[Result, ...]
     repeated: tuple[int, ...] = ()
     """The places in `results` of runs that broke a promise and were played again. The later run is judged instead."""
+    releases: tuple[str, ...] = ()
+    """What `released.LATEST` was during the runs."""
 
 
 @dataclass
@@ -111,7 +113,10 @@ class Suite:
     ) -> None:
         """Write the facts of a series, with the commits of both `before` and `fresh`."""
         commits = dict.fromkeys([*before.commit.split(), fresh.commit])
-        after = Facts(" ".join(commits), fresh.kubernetes, tuple(results), (*before.repeated, *repeated))
+        releases = tuple(dict.fromkeys([*before.releases, *fresh.releases]))
+        after = Facts(
+            " ".join(commits), fresh.kubernetes, tuple(results), (*before.repeated, *repeated), releases
+        )
         self.directory.mkdir(exist_ok=True)
         self._file_of(name).write_bytes(msgspec.json.encode(after) + b"\n")
 

@@ -20,6 +20,7 @@ import msgspec
 
 from bench import facts, series
 from bench.pages import services as page
+from chaos import released
 from chaos.lab.kubernetes.programs import program
 from chaos.relay.play import Result
 from chaos.relay.site import Variant
@@ -65,7 +66,7 @@ def play_until_decided(suite: series.Suite, name: str, cases: Sequence[str]) -> 
 def fresh_facts() -> series.Facts:
     """What is about to be measured, without results."""
     kubernetes = subprocess.check_output([program("kube-proxy"), "--version"], text=True).split()[-1]
-    return series.Facts(facts.commit(), kubernetes, ())
+    return series.Facts(facts.commit(), kubernetes, (), releases=(released.LATEST,))
 
 
 def measure(

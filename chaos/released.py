@@ -25,9 +25,17 @@ SECOND: Final = "4d36986"
 """Format version 2: also resources and their CRDs, the Lease, and the Secret `vipring-migration`."""
 THIRD: Final = "47aa9022"
 """Version 0.2.0: also the relay and its table, journals, bundles and the chart."""
-LATEST: Final = "6c15b58c"
-"""Version 0.3.0. The next release takes this name, so a recorded figure or a known fault needs one of those above."""
-VERSIONS: Final = {COMMIT: "the first build of 0.1.0", SECOND: "0.1.0", THIRD: "0.2.0", LATEST: "0.3.0"}
+FOURTH: Final = "6c15b58c"
+"""Version 0.3.0, the last without a reporter."""
+LATEST: Final = "1c380372"
+"""Version 0.4.0. The next release takes this name, so a recorded figure or a known fault needs one of those above."""
+VERSIONS: Final = {
+    COMMIT: "the first build of 0.1.0",
+    SECOND: "0.1.0",
+    THIRD: "0.2.0",
+    FOURTH: "0.3.0",
+    LATEST: "0.4.0",
+}
 """What the manual calls each of them."""
 
 _ROOT: Final = Path(chaos.__file__).resolve().parent.parent

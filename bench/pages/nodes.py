@@ -8,6 +8,7 @@ from bench.pages.marks import filled, table
 from bench.pages.services import Found, fates, origin
 from chaos.relay.nodes import CASES
 from chaos.relay.site import CLOSED
+from chaos.released import VERSIONS
 
 PAGE: Final = ROOT / "docs" / "figures" / "nodes.md"
 
@@ -44,10 +45,11 @@ def measured(found: Found) -> list[str]:
     runs = {name: len(node_series.results(found, name)) for name in CASES}
     rows = [[CASES[name].summary, str(count), _effect(found, name)] for name, count in runs.items() if count]
     broken = [f"* {line}" for line in node_series.SUITE.complaints(found)]
+    releases = sorted({VERSIONS[each] for facts in found.values() for each in facts.releases})
     return [
         *table(["case", "runs", "effect on clients"], rows),
         "",
-        origin(found),
+        f"{origin(found)} The previous release was {' or '.join(releases)}.",
         *(["", "Promises that were not kept:", "", *broken] if broken else []),
     ]
 

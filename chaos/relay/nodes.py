@@ -310,7 +310,7 @@ CORDON_CASES: Final = (
     _drain("drain-spread-second", "the second node", 1, spread=True),
     Case(
         name="cordon-flag-upgrade",
-        summary=f"`helm upgrade` from {released.VERSIONS[released.LATEST]} turns on the flag while the owner is cordoned",
+        summary="`helm upgrade` from the previous release turns on the flag while the owner is cordoned",
         setting=partial(drain.owner_cordoned, setting=_on_release),
         act=drain.turn_flag_on,
     ),
@@ -359,7 +359,7 @@ _ALL: Final = (
     *CORDON_CASES,
     Case(
         name="helm-upgrade",
-        summary=f"`helm upgrade` from {released.VERSIONS[released.LATEST]}",
+        summary="`helm upgrade` from the previous release",
         setting=_on_release,
         act=_upgrade,
     ),
@@ -371,7 +371,7 @@ _ALL: Final = (
     ),
     Case(
         name="upgrade-standby-down",
-        summary=f"`helm upgrade` from {released.VERSIONS[released.LATEST]} while the other controller's node is down",
+        summary="`helm upgrade` from the previous release while the other controller's node is down",
         setting=_on_release,
         act=_standby_is_down,
         clients=(),

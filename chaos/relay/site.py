@@ -73,7 +73,7 @@ class Variant:
     helm: HelmVersion | None = None
     """With a version, real kubelets run the image, and this Helm installs the chart. IPv4 only."""
     speakers: Literal["default", "quick", "released"] = "default"
-    """Today's with a value of --failure-detection, or those of the latest release."""
+    """Today's with a value of --failure-detection, or those of 0.2.0."""
 
     @override
     def __str__(self) -> str:

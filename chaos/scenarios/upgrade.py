@@ -51,6 +51,7 @@ def _from(commit: str, name: str, *, only_ipv4: str = "") -> Scenario:
 
 
 FROM_LATEST = _from(released.LATEST, "upgrade-latest")
+FROM_FOURTH = _from(released.FOURTH, "upgrade-fourth")
 FROM_THIRD = _from(released.THIRD, "upgrade-third")
 SCENARIO = _from(released.SECOND, "upgrade")
 FROM_FIRST = _from(

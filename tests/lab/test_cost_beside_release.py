@@ -10,6 +10,7 @@ import pytest
 from bench import relay_planning, speaker_rest
 from bench.limits import undecided
 from bench.relay_verdict import CLUSTERS
+from chaos import released
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -29,7 +30,7 @@ def test_the_relays_planning_after_a_death():
 
 @pytest.mark.slow(seconds=10)
 def test_that_comparison_sees_the_slowdown_of_a_release(monkeypatch):
-    monkeypatch.setattr(relay_planning, "RELEASE", "6c15b58c")
+    monkeypatch.setattr(relay_planning, "RELEASE", released.FOURTH)
     assert planning_ratio() < 1 / relay_planning.MAX_RATIO
 
 

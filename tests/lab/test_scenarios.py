@@ -28,6 +28,7 @@ SLOW_S = {
     "drain": 30,
     "upgrade": 100,
     "upgrade-first": 70,
+    "upgrade-fourth": 100,
     "upgrade-third": 100,
 }
 """The scenarios that are marked slow, and about how long each takes."""

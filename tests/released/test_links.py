@@ -54,7 +54,8 @@ def printed(commit: str) -> set[str]:
         (released.COMMIT, set()),
         (released.SECOND, {"docs/migration-configmap.md", "docs/resources-fields.md"}),
         (released.THIRD, {"docs/helm.md", "docs/trouble.md#bfddown", "docs/trouble.md#strictarpoff"}),
-        (released.LATEST, {"docs/helm.md", "docs/trouble.md#otherproxy"}),
+        (released.FOURTH, {"docs/helm.md", "docs/trouble.md#otherproxy"}),
+        (released.LATEST, {"docs/helm.md", "docs/trouble.md#reportercannotwork"}),
     ],
     ids=list(released.VERSIONS),
 )
