@@ -11,11 +11,11 @@ from pathlib import Path
 
 from announcer.netlink import attribute
 from announcer.relay import nftables, rules, table
-from announcer.relay.messages import Available, Avoided, Reason, Restored
+from announcer.relay.messages import Available, Reason, Restored
 from announcer.relay.netlink import CREATE, Netfilter, Request, name
 from chaos import released
 from tests.lab.relay_cases import BOTH, Cases, avoided, connections, proofs, survive
-from tests.lab.relay_hosts import IP, PATIENCE_S, VERSIONS, VIP, Network, Node, packed, readable
+from tests.lab.relay_hosts import IP, PATIENCE_S, VERSIONS, VIP, Network, Node, readable
 from tests.lab.spread_cases import CLUSTER, Spreading, all_work, nodes_of
 from tests.namespaces import as_root
 
@@ -127,7 +127,8 @@ for version in (4, 6):
     events = []
     own = table.Table(version, events.append)
     for kind, *fields in eval(sys.argv[2]):
-        if elements.version_of_entry(entry := getattr(messages, kind)(*fields)) == version:
+        known = getattr(messages, kind)
+        if elements.version_of_entry(entry := known(*fields[: len(known._fields)])) == version:
             own.entries.stage(entry)
     own.commit(replace=sys.argv[2] != "[]")
     own.sync(0)
@@ -135,14 +136,23 @@ for version in (4, 6):
 """
 
 
-def run_release(node: Node, *entries) -> None:
-    """Have the code of 0.3.0 write the tables: its rules, and with entries a complete state."""
-    fields = [(type(each).__name__, *(each[:2] if isinstance(each, Avoided) else each)) for each in entries]
-    node.run(sys.executable, "-c", _RUN_RELEASE, str(released.sources("6c15b58c")), repr(fields))
+def run_release(commit: str, node: Node, *entries) -> None:
+    """Have the code of a release write the tables: its rules, and with entries a complete state."""
+    fields = [(type(each).__name__, *each) for each in entries]
+    node.run(sys.executable, "-c", _RUN_RELEASE, str(released.sources(commit)), repr(fields))
 
 
 @UPGRADES.add
 def upgrade_and_rollback_while_an_endpoint_is_avoided():
+    avoided_beside(released.LATEST)
+
+
+@UPGRADES.add
+def upgrade_and_rollback_while_an_endpoint_is_avoided_for_all_services():
+    avoided_beside(released.FOURTH)
+
+
+def avoided_beside(commit: str) -> None:
     net = Network()
     a, b, c = net.nodes
     net.group()
@@ -159,7 +169,7 @@ def upgrade_and_rollback_while_an_endpoint_is_avoided():
         return nodes_of(opened[-2:])
 
     for _ in range(2):
-        run_release(a, *a.state(b), *(Avoided(packed(each)) for each in c.endpoint.values()))
+        run_release(commit, a, *a.state(b), *avoided(c))
         assert new_connections() == {b}
         a.start()
         a.commit()
@@ -170,7 +180,7 @@ def upgrade_and_rollback_while_an_endpoint_is_avoided():
         assert new_connections() == {b}
         assert not any(isinstance(event, Restored) for event in a.events)
         a.child.stop()
-        run_release(a)
+        run_release(commit, a)
         assert all_work(opened), "before the release has a complete state"
 
 
