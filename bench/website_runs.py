@@ -66,7 +66,8 @@ def limits(case: Case, runs: Iterable[Run]) -> list[Limit]:
         for time, bound in case.at_most.items()
     )
     counts = (
-        Limit(f"{case.name}, {what}", sum(one.counts[what] for one in results), 0, "") for what in case.never
+        Limit(f"{case.name}, {what}", sum(one.counts.get(what, 0) for one in results), 0, "")
+        for what in case.never
     )
     return [*times, *counts]
 
@@ -87,6 +88,8 @@ def complaints(cases: Iterable[Case], found: Found) -> list[str]:
         results = measured(runs)
         if len(results) < case.runs:
             lines.append(f"{case.name}: {len(results)} of {case.runs} runs were measured")
+        if any(what not in one.counts for one in results for what in case.never):
+            lines.append(f"{case.name}: a run lacks some of the counts")
         lines += [limit.line() for limit in limits(case, runs) if limit.failed]
         lines += [
             f"{case.name}, {time}: less than {bound:g} s, so the clients miss the outage"

@@ -31,7 +31,6 @@ REQUESTS_PER_S: Final = 30
 TIMEOUT_S: Final = 1.0
 """No longer than the first retransmission of a SYN takes: a lost SYN is a failed request."""
 _POOL: Final = 10
-_REQUEST: Final = f"GET / HTTP/1.1\r\nHost: {HOST}\r\n\r\n".encode()
 
 
 class Client(NamedTuple):
@@ -47,12 +46,16 @@ class Client(NamedTuple):
     sources: Sequence[str] = ("",)
     tied_to: str = ""
     """For session affinity: it uses the first of `sources` whose answer has this body."""
+    host: str = HOST
+    per_s: float = REQUESTS_PER_S
 
 
 class _Sender:
     def __init__(self, client: Client, out: TextIO) -> None:
         self._client = client
         self._out = out
+        self._text = f"GET / HTTP/1.1\r\nHost: {client.host}\r\n\r\n".encode()
+        self._family = socket.AF_INET6 if ":" in client.address else socket.AF_INET
         self._source = client.sources[0]
         self._ports = itertools.cycle(range(*client.source_ports))
         self._idle: deque[socket.socket] = deque()
@@ -67,7 +70,7 @@ class _Sender:
             while True:
                 tasks.create_task(self._request())
                 # Without jitter, the clients would fall into step with a proxy's round robin.
-                due = max(due + random.uniform(0.5, 1.5) / REQUESTS_PER_S, time.monotonic())
+                due = max(due + random.uniform(0.5, 1.5) / self._client.per_s, time.monotonic())
                 await asyncio.sleep(due - time.monotonic())
 
     async def _find_source(self) -> None:
@@ -93,11 +96,11 @@ class _Sender:
         loop = asyncio.get_running_loop()
         with contextlib.ExitStack() as stack:
             new = not self._idle
-            sock = stack.enter_context(socket.socket() if new else self._idle.popleft())
+            sock = stack.enter_context(socket.socket(self._family) if new else self._idle.popleft())
             async with asyncio.timeout(TIMEOUT_S):
                 if new:
                     await self._connect(sock)
-                await loop.sock_sendall(sock, _REQUEST)
+                await loop.sock_sendall(sock, self._text)
                 data = b""
                 while (answer := _parse(data)) is None:
                     if not (more := await loop.sock_recv(sock, 4096)):

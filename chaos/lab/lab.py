@@ -18,6 +18,7 @@ import struct
 import subprocess
 import sys
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import Self, TypeVar
@@ -134,7 +135,8 @@ class Lab:
             for name in PROGRAMS:
                 await anyio.to_thread.run_sync(program, name)
         if self.settings.kubelet:
-            await anyio.to_thread.run_sync(provide, self.run_dir, self._archives.values())
+            providing = partial(provide, keepalived=self.settings.api_vip)
+            await anyio.to_thread.run_sync(providing, self.run_dir, self._archives.values())
         else:
             await self._unpack_archives()
         listener = listening_socket("127.0.0.1")
@@ -147,13 +149,12 @@ class Lab:
         tasks = await self._stack.enter_async_context(anyio.create_task_group())
         self._stack.callback(tasks.cancel_scope.cancel)
         tasks.start_soon(self._listen)
+        within_s = _KUBELETS_WITHIN_S if self.settings.kubelet else _START_WITHIN_S
         try:
-            with anyio.fail_after(_START_WITHIN_S):
+            with anyio.fail_after(within_s):
                 await self._started.wait()
         except TimeoutError:
-            raise DeadlineError(
-                f"the lab did not start within {_START_WITHIN_S:g} s; see {self._log()}"
-            ) from None
+            raise DeadlineError(f"the lab did not start within {within_s:g} s; see {self._log()}") from None
         if self._failure:
             error = NotAllowedError if "may make neither" in self._failure else LabError
             raise error(f"the lab did not start: {self._failure}")
@@ -161,7 +162,6 @@ class Lab:
         self._applier = Applier(self._api)
         self._say(f"API server on 127.0.0.1:{port}")
         await self._start_routers()
-        within_s = _KUBELETS_WITHIN_S if self.settings.kubelet else _START_WITHIN_S
         await self.wait(self._nodes_ready, within_s, f"nodes {', '.join(self.nodes)} Ready")
         if self.settings.kubelet:
             await self.wait(self._proxies_work, within_s, "kube-proxy on every node")
@@ -324,7 +324,7 @@ class Lab:
         """Send a signal to the main process of the container named `what` on a node; returns when, monotonic seconds.
 
         With `children` to the processes that it started instead, the main process excepted. Kubernetes' own
-        kube-proxy counts as a container. With real kubelets, `what` is `kubelet` or `containerd`.
+        kube-proxy counts as a container. With real kubelets, `what` is a daemon such as `kubelet`.
         """
         self.plan.node(node)
         op: Op = "kill_children" if children else "kill"

@@ -21,6 +21,8 @@ ROUTER = IPv4Address("198.18.0.1")
 ROUTER6 = DATA_NETWORK6[1]
 API_ADDRESS = IPv4Address("198.19.0.1")
 API_PORT = 6443
+API_VIP = IPv4Address("198.18.0.100")
+"""The address that keepalived moves between the API servers of a stacked control plane."""
 MAX_NODES = 60
 MTU = 1500
 VXLAN_MTU = 1450

@@ -4,31 +4,25 @@ from __future__ import annotations
 
 import socket
 from collections.abc import AsyncIterator, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
-from ipaddress import IPv4Network, IPv6Network
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 import anyio
-from anyio.abc import SocketListener, SocketStream
+from anyio.abc import SocketListener
 from anyio.streams.stapled import MultiListener
 
 from chaos.lab.apiserver.logs import FileLogs
 from chaos.lab.apiserver.podio import PodIo
 from chaos.lab.apiserver.server import ApiServer, listening_socket
-from chaos.lab.apiserver.store import SERVICE_NETWORK, SERVICE_NETWORK6
+from chaos.lab.errors import LabError
 from chaos.lab.kernel import inside
-from chaos.lab.kubernetes.plane import HOUSEKEEPING, ControlPlane
+from chaos.lab.kubernetes import stacked
+from chaos.lab.kubernetes.forwarder import Forwarder
+from chaos.lab.kubernetes.plane import FOR_NODES, ControlPlane
 from chaos.lab.plan import API_ADDRESS, API_PORT, CLIENT
 from chaos.lab.pods.containerlogs import ContainerLogs
 from chaos.lab.settings import LabSettings
-
-_CONTROLLERS: Final = (
-    *HOUSEKEEPING,
-    *("daemonset", "deployment", "replicaset"),
-    *("endpoint", "endpointslice"),
-    *("nodelifecycle", "taint-eviction-controller", "podgc"),
-)
 
 
 class Served(NamedTuple):
@@ -38,6 +32,8 @@ class Served(NamedTuple):
     admin_token: str
     token_for: Callable[[str], str]
     plane: ControlPlane | None = None
+    forwarder: Forwarder | None = None
+    """Only with a stacked control plane."""
 
 
 def serving(
@@ -48,11 +44,9 @@ def serving(
     if settings.api_in_client:
         with inside(CLIENT.name):
             listeners.append(listening_socket(*outside.getsockname()[:2]))
+    if settings.stacked:
+        return _stacked(settings, run_dir, listeners)
     return (_real if settings.kubernetes == "real" else _embedded)(settings, run_dir, listeners)
-
-
-def _networks(settings: LabSettings) -> tuple[IPv4Network | IPv6Network, ...]:
-    return (SERVICE_NETWORK, SERVICE_NETWORK6) if settings.ipv6 else (SERVICE_NETWORK,)
 
 
 @asynccontextmanager
@@ -62,7 +56,8 @@ async def _embedded(
     listeners = [*outside, listening_socket(str(API_ADDRESS), API_PORT)]
     logs = ContainerLogs(run_dir / "logs")
     pods = PodIo(logs=FileLogs(logs.path_of, logs.running))
-    async with ApiServer(listeners, pods=pods, service_networks=_networks(settings), rbac=True) as server:
+    networks = settings.service_networks()
+    async with ApiServer(listeners, pods=pods, service_networks=networks, rbac=True) as server:
         yield Served(server.ca_pem, server.admin_token, server.add_token)
 
 
@@ -72,34 +67,34 @@ async def _real(settings: LabSettings, run_dir: Path, outside: list[socket.socke
         run_dir,
         address=str(API_ADDRESS),
         port=API_PORT,
-        service_networks=_networks(settings),
-        controllers=_CONTROLLERS,
-        server_flags=[f"--default-unreachable-toleration-seconds={round(settings.eviction_s)}"],
-        manager_flags=[f"--node-monitor-grace-period={settings.node_grace_s}s"],
+        service_networks=settings.service_networks(),
+        controllers=FOR_NODES,
+        server_flags=settings.server_flags(),
+        manager_flags=settings.manager_flags(),
         kubelets=settings.kubelet,
-        elected=[["nsenter", f"--net=/run/netns/{host}"] if host else [] for host in settings.managers],
+        throttled=settings.throttled_manager,
     ) as plane:
-        listeners = [await SocketListener.from_socket(each) for each in outside]
-        async with MultiListener(listeners) as listener, anyio.create_task_group() as tasks:
-            tasks.start_soon(listener.serve, _relay)
+        async with _forwarding(outside, Forwarder([API_ADDRESS])):
             yield Served(plane.ca_pem, plane.token, lambda _: plane.token, plane)
-            tasks.cancel_scope.cancel()
 
 
-async def _relay(client: SocketStream) -> None:
-    """Carry one connection to kube-apiserver, which cannot take over a listening socket."""
+@asynccontextmanager
+async def _stacked(
+    settings: LabSettings, run_dir: Path, outside: list[socket.socket]
+) -> AsyncIterator[Served]:
+    """No API server answers before the nodes have started."""
+    if not settings.kubelet:
+        raise LabError("a stacked control plane needs real kubelets")
+    ca_pem, token = stacked.write_credentials(run_dir, settings)
+    forwarder = Forwarder(node.internal_ip for node in reversed(settings.plan().nodes))
+    async with _forwarding([*outside, listening_socket(str(API_ADDRESS), API_PORT)], forwarder):
+        yield Served(ca_pem, token, lambda _: token, forwarder=forwarder)
 
-    async def copy(source: SocketStream, target: SocketStream) -> None:
-        with suppress(anyio.BrokenResourceError, OSError):
-            async for data in source:
-                await target.send(data)
+
+@asynccontextmanager
+async def _forwarding(sockets: list[socket.socket], forwarder: Forwarder) -> AsyncIterator[None]:
+    listeners = [await SocketListener.from_socket(each) for each in sockets]
+    async with MultiListener(listeners) as listener, anyio.create_task_group() as tasks:
+        tasks.start_soon(listener.serve, forwarder.serve)
+        yield
         tasks.cancel_scope.cancel()
-
-    with suppress(OSError):
-        async with (
-            client,
-            await anyio.connect_tcp(API_ADDRESS, API_PORT) as server,
-            anyio.create_task_group() as tasks,
-        ):
-            tasks.start_soon(copy, client, server)
-            tasks.start_soon(copy, server, client)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from ipaddress import IPv4Network, IPv6Network
 from typing import Literal
 
 import msgspec
 
+from chaos.lab.apiserver.store import SERVICE_NETWORK, SERVICE_NETWORK6
 from chaos.lab.plan import LabPlan, Network, PodNetwork, RouterKind
 
 
@@ -60,11 +62,29 @@ class LabSettings(msgspec.Struct, frozen=True):
     api_in_client: bool = True
     """The API server also listens on the client's loopback, so the kubeconfig works there. That takes one of the client's ports."""
     kubelet: bool = False
-    """Real kubelets run the Pods with containerd, and kube-proxy is a DaemonSet. It needs `kubernetes="real"`, root and no IPv6.
+    """Real kubelets run the Pods with containerd, and kube-proxy is a DaemonSet. It needs `kubernetes="real"` and root.
     Only the images of the lab's `archives` exist then. The kubelet's timers have their defaults, and no Pod may be privileged."""
-    managers: tuple[str, ...] = ()
-    """The hosts whose networks have a real controller manager, with leader election and the default rate limits. The first leads,
-    and "" is the API server's host. By default one manager runs there, without election and at 200 requests a second."""
+    throttled_manager: bool = False
+    """The real controller manager has its default rate limits and leader election. Otherwise it sends 200 requests a second."""
+    stacked: bool = False
+    """With `kubelet`, each node runs etcd, an API server, a controller manager and a scheduler, which die and boot with it.
+    They talk over the data network. The lab's kubeconfig leads to a node that is on and connected."""
+    etcd_election_s: float = 1.0
+    """With `stacked`, etcd's election timeout. Its heartbeats come ten times as often. k3s sets 5."""
+    api_vip: bool = False
+    """With `stacked`, kube-proxy reaches the API servers at an address of keepalived. Otherwise it uses its own node's."""
+
+    def service_networks(self) -> tuple[IPv4Network | IPv6Network, ...]:
+        """Where the ClusterIPs come from."""
+        return (SERVICE_NETWORK, SERVICE_NETWORK6) if self.ipv6 else (SERVICE_NETWORK,)
+
+    def server_flags(self) -> list[str]:
+        """The timers of a real API server."""
+        return [f"--default-unreachable-toleration-seconds={round(self.eviction_s)}"]
+
+    def manager_flags(self) -> list[str]:
+        """The timers of a real controller manager."""
+        return [f"--node-monitor-grace-period={self.node_grace_s}s"]
 
     def plan(self) -> LabPlan:
         """The names and addresses of this lab. Raises LabError."""

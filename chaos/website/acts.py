@@ -6,7 +6,7 @@ import contextlib
 import os
 import signal
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from typing import Any, Final
 
 import anyio
@@ -18,24 +18,22 @@ from chaos.helm import RELEASE
 from chaos.kubectl import Kubectl
 from chaos.scenarios.acts import pods, ringport
 from chaos.stage import until
-from chaos.website import apiproxy, clients, crowd
+from chaos.website import clients, crowd, idle
 from chaos.website.changes import Changes, first_times, watching
 from chaos.website.objects import APP
 from chaos.website.results import Count, Result, Time, worst
-from chaos.website.site import OWNER, WITHIN_S, Site, processes
+from chaos.website.site import WITHIN_S, Site, processes
 
 CLEAN_S: Final = 5.0
 """A case ends when nothing has been wrong for so long."""
 GIVE_UP_S: Final = 150.0
 _MARKS_WITHIN_S: Final = 30.0
-_API_ENDPOINT_S: Final = 25.0
-"""Real API servers drop a dead one from default/kubernetes: its lease lasts 15 s, and they look every 10 s."""
 _REPORTERS: Final = f"/apis/apps/v1/namespaces/{install.NAMESPACE}/deployments/{RELEASE}-reporter"
 _APPLICATION: Final = f"/apis/apps/v1/namespaces/default/deployments/{APP}"
 
 
 @contextlib.asynccontextmanager
-async def _recorded(site: Site) -> AsyncIterator[Changes]:
+async def recorded(site: Site) -> AsyncIterator[Changes]:
     """Watch, and add the changes to the lab's file changes.jsonl. The file's times are those of the logs."""
     async with watching(site.lab.api) as changes:
         try:
@@ -46,7 +44,8 @@ async def _recorded(site: Site) -> AsyncIterator[Changes]:
                 file.write(msgspec.json.Encoder().encode_lines(timed))
 
 
-def _mark_times(changes: Changes, node: str, fault: float) -> dict[Time, float]:
+def mark_times(changes: Changes, node: str, fault: float) -> dict[Time, float]:
+    """When the node's Pods were marked and withdrawn."""
     times: dict[Time, float] = {}
     # Kubernetes withdraws the other endpoints much later.
     marked = {one.pod for one in changes.marks()}
@@ -57,7 +56,8 @@ def _mark_times(changes: Changes, node: str, fault: float) -> dict[Time, float]:
     return {name: round(at - fault, 3) for name, at in sorted(times.items(), key=lambda pair: pair[1])}
 
 
-def _mark_counts(changes: Changes, node: str, due: int) -> dict[Count, int]:
+def mark_counts(changes: Changes, node: str, due: int) -> dict[Count, int]:
+    """`due` Pods in `default` should have got a mark."""
     marked = len({one.pod for one in changes.marks() if (one.node, one.namespace) == (node, "default")})
     return {
         Count.MARKED: marked,
@@ -69,55 +69,46 @@ def _mark_counts(changes: Changes, node: str, due: int) -> dict[Count, int]:
 # -- a node loses power -------------------------------------------------------------------------------------
 
 
-async def power_cut(
-    site: Site, *, node: str, watch_s: float = 0.0, full: bool = False, ports: int = clients.FRESH_PORTS
-) -> Result:
-    """The clients go on for `watch_s` at least. A `full` node has 110 Pods. `ports` is as for `running_clients`."""
+async def power_cut(site: Site, *, node: str, watch_s: float = 0.0, full: bool = False) -> Result:
+    """The clients go on for `watch_s` at least. A `full` node has 110 Pods."""
     lab = site.lab
     await site.settled()
     if full:
         await crowd.fill(site, node)
         await site.settled()
-    if site.layout.control_plane:
-        await apiproxy.lead_to(lab, lab.nodes)
     doomed = (await site.pod(APP, node)).metadata.name
     due = (crowd.PODS if full else 1) + site.layout.traefik_deployment
-    async with (
-        clients.running_clients(site, doomed, ports) as running,
-        _recorded(site) as changes,
-        anyio.create_task_group() as tasks,
-    ):
-        await _warm_up(running, doomed)
+    async with clients.running_clients(site, doomed) as running, recorded(site) as changes:
+        await warm_up(running, dict.fromkeys(running.names, doomed))
         if full:
             await crowd.renew_lease(site, node)
-        if site.layout.control_plane:
-            await _require_connections(site)
-            tasks.start_soon(_drop_api_endpoint, site)
         cut = await lab.power_off(node)
-        print(f"  {node} lost power at {_wall_clock(cut)}", flush=True)
+        print(f"  {node} lost power at {wall_clock(cut)}", flush=True)
         await anyio.sleep(watch_s)
         await _until_withdrawn(changes, due if site.layout.reporters else 0)
         ended = await running.clean_for(CLEAN_S, since=cut, until=cut + GIVE_UP_S)
         outages = {name: clients.outage(running.requests(), name, cut) for name in running.names}
-        tasks.cancel_scope.cancel()
     times = {kind: one.seconds for kind, one in worst(outages).items()}
-    counts = _mark_counts(changes, node, due) | {Count.CUT_SHORT: int(not ended)}
-    return Result(times | _mark_times(changes, node, cut), counts, outages)
+    counts = mark_counts(changes, node, due) | {Count.CUT_SHORT: int(not ended)}
+    return Result(times | mark_times(changes, node, cut), counts, outages)
 
 
-def _wall_clock(at: float) -> str:
+def wall_clock(at: float) -> str:
+    """A monotonic time as the logs show it."""
     seconds = time.time() - time.monotonic() + at
     return f"{time.strftime('%H:%M:%S', time.gmtime(seconds))}.{int(seconds % 1 * 1000):03}Z"
 
 
-async def _warm_up(running: clients.Clients, doomed: str) -> None:
-    """Wait until nothing fails, and the Pod that will die serves every client."""
+async def warm_up(running: clients.Clients, doomed: Mapping[str, str]) -> None:
+    """Wait until nothing fails, and each client has reached its Pod that will die."""
     began = time.monotonic()
 
     async def served() -> bool:
-        return {one.client for one in running.requests() if one.pod == doomed} == set(running.names)
+        return {one.client for one in running.requests() if one.pod == doomed[one.client]} == set(
+            running.names
+        )
 
-    await until(f"some clients never reach {doomed}", served, WITHIN_S)
+    await until("some clients never reach the node that will die", served, WITHIN_S)
     if not await running.clean_for(1.5, since=began, until=began + WITHIN_S):
         raise ChaosError("requests fail before the fault")
 
@@ -132,17 +123,6 @@ async def _until_withdrawn(changes: Changes, pods: int) -> None:
         await until("some Pods stay endpoints", withdrawn, _MARKS_WITHIN_S)
 
 
-async def _require_connections(site: Site) -> None:
-    for pod in await site.reporters():
-        if not await apiproxy.connections(site.lab, OWNER, pod.status.pod_ip):
-            raise ChaosError(f"the reporter on {pod.spec.node_name} does not use the API server on {OWNER}")
-
-
-async def _drop_api_endpoint(site: Site) -> None:
-    await anyio.sleep(_API_ENDPOINT_S)
-    await apiproxy.publish(site.lab, [node for node in site.lab.nodes if node != OWNER])
-
-
 # -- a node's links fail for a while ------------------------------------------------------------------------
 
 
@@ -155,15 +135,16 @@ async def link_cut(
     watch_s: float = CLEAN_S,
 ) -> Result:
     """The node reaches the API server by `mgmt`, and all else by `data`. Pods must then stay ready for `watch_s`."""
+    await site.boot()
     if not site.ring_is_fresh:
         await pods.renew_speakers(site.stage, node)
     await site.settled()
     site.ring_is_fresh = False
-    async with _recorded(site) as changes:
+    async with idle.counting(site, node) as connections, recorded(site) as changes:
         cut = min([await site.lab.disconnect(node, network) for network in networks])
         await anyio.sleep(cut + seconds - time.monotonic())
         back = min([await site.lab.connect(node, network) for network in networks])
-        print(f"  {node} was cut off from {_wall_clock(cut)} to {_wall_clock(back)}", flush=True)
+        print(f"  {node} was cut off from {wall_clock(cut)} to {wall_clock(back)}", flush=True)
 
         async def recovered() -> bool:
             since = changes.ready_since()
@@ -173,9 +154,11 @@ async def link_cut(
             await until("some Pods stay unready", recovered, GIVE_UP_S)
     since = changes.ready_since()
     ready_s = round(max(0.0, (since or time.monotonic()) - back), 3)
+    due = len(site.layout.marked_apps)
     counts = {Count.RESTARTED: len(changes.restarted()), Count.CUT_SHORT: int(since is None)}
     return Result(
-        _mark_times(changes, node, cut) | {Time.READY: ready_s}, _mark_counts(changes, node, 1) | counts
+        mark_times(changes, node, cut) | {Time.READY: ready_s},
+        mark_counts(changes, node, due) | counts | dict(connections),
     )
 
 
@@ -183,13 +166,13 @@ async def link_cut(
 
 
 async def harmless(site: Site, *, node: str, fault: Callable[[Site, str], Awaitable[None]]) -> Result:
-    """Count the marks from before the fault until the cluster has settled again."""
+    """Count the marks and the resets from before the fault until the cluster has settled again."""
     await site.settled()
     site.ring_is_fresh = False
-    async with _recorded(site) as changes:
+    async with idle.counting(site, node) as connections, recorded(site) as changes:
         await fault(site, node)
         await site.settled()
-    return Result(counts={Count.WRONGED: len(changes.wronged())})
+    return Result(counts={Count.WRONGED: len(changes.wronged()), **connections})
 
 
 async def _while_called_dead(

@@ -7,13 +7,14 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
-from chaos.website import acts
+from chaos.family import Family
+from chaos.website import acts, deaths
 from chaos.website.results import Count, Result, Time
 from chaos.website.site import OWNER, Layout, Site
 
 Act = Callable[[Site], Awaitable[Result]]
 
-REUSED_PORTS: Final = 100
+_IN_NO_CUT: Final = (Count.WRONGED, Count.CUT_SHORT, Count.RESET_OTHERS, Count.OWN_RESETS)
 
 
 @dataclass(frozen=True)
@@ -29,6 +30,10 @@ class Case:
     never: tuple[Count, ...] = ()
 
 
+Series = tuple[Layout, tuple[Case, ...]]
+"""Cases that are played in one lab. Only in an ordinary cluster may a case follow a power cut."""
+
+
 def failing_for(traefik_s: float, cluster_ip_s: float) -> dict[Time, float]:
     """Limits for the three kinds of requests."""
     return {Time.TRAEFIK: traefik_s, Time.CLUSTER_IP: cluster_ip_s, Time.AFFINITY: cluster_ip_s}
@@ -38,13 +43,20 @@ def _death(name: str, summary: str, limits: Mapping[Time, float], act: Act, runs
     return Case(name, summary, act, runs, limits, never=(Count.UNMARKED, Count.WRONGED, Count.CUT_SHORT))
 
 
-def _cut(name: str, summary: str, act: Act, *, must_mark: bool, runs: int = 3) -> Case:
-    never = (Count.WRONGED, Count.RESTARTED, Count.CUT_SHORT, *[Count.UNMARKED] * must_mark)
-    return Case(name, summary, act, runs, {Time.READY: 2.0}, never=never)
+def _cut(name: str, summary: str, act: Act, *never: Count, runs: int = 3) -> Case:
+    return Case(name, summary, act, runs, {Time.READY: 2.0}, never=(*_IN_NO_CUT, Count.RESTARTED, *never))
 
 
 def _harmless(name: str, summary: str, node: str, fault: Callable[[Site, str], Awaitable[None]]) -> Case:
-    return Case(name, summary, partial(acts.harmless, node=node, fault=fault), never=(Count.WRONGED,))
+    never = (Count.WRONGED, Count.RESET_PODS, Count.RESET_API, Count.RESET_OTHERS, Count.COUNTED)
+    return Case(name, summary, partial(acts.harmless, node=node, fault=fault), never=never)
+
+
+def _variant(name: str, summary: str, layout: Layout, *, judged: bool = False) -> Series:
+    """The worst death, once."""
+    if judged:
+        return layout, (_death(name, summary, _OPEN_CONNECTIONS, deaths.worst_death, 1),)
+    return layout, (Case(name, summary, deaths.worst_death),)
 
 
 def _rollout(name: str, summary: str) -> Case:
@@ -55,42 +67,58 @@ _OWNER_DIES: Final = partial(acts.power_cut, node=OWNER)
 _PLAIN: Final = failing_for(1.5, 2.5)
 _NOT_ON_OWNER: Final = Layout(reporters=("n2", "n3"))
 _ON_OWNER: Final = Layout(reporters=(OWNER, "n2"))
-_CONTROL_PLANE: Final = replace(_ON_OWNER, control_plane=True)
-
-Series = tuple[Layout, tuple[Case, ...]]
-"""Cases that are played in one lab. A power cut is always the last."""
+_ORDINARY: Final = replace(_ON_OWNER, ordinary=True)
+_OPEN_CONNECTIONS: Final = {
+    **dict.fromkeys((Time.TWO_TIERS, Time.GRPC, Time.POOLED, Time.WEBSOCKET, Time.SILENT), 7.0),
+    Time.REUSED_PORTS: 1.0,
+}
 
 _SERIES: Final[tuple[Series, ...]] = (
+    (
+        _ORDINARY,
+        (
+            _death(
+                "worst-death",
+                "the owner loses power with etcd's leader and the API server of both other Traefiks",
+                {Time.SITES: 4.5, **_OPEN_CONNECTIONS},
+                deaths.worst_death,
+            ),
+            Case("random-death", "a random node loses power, and nothing is steered", deaths.random_death, 6),
+            _death(
+                "short-throttle",
+                "`worst-death` with Traefik's throttle at 100 ms",
+                {Time.SITES: 2.5, **_OPEN_CONNECTIONS},
+                partial(deaths.worst_death, traefik_flags=("--providers.providersthrottleduration=100ms",)),
+            ),
+            # The deaths come first, because a wrong verdict delays the next resets.
+            Case(
+                "cut-20",
+                "a node of the ordinary cluster is cut off for 20 s",
+                partial(acts.link_cut, node="n2", seconds=20),
+                never=(*_IN_NO_CUT, Count.UNMARKED, Count.LEFT_OPEN),
+            ),
+            _harmless("hung-speaker", "a speaker hangs", "n3", acts.hang_speaker),
+            _harmless(
+                "rolling-update", "all speakers and the application's Pods are replaced", OWNER, acts.update
+            ),
+            _harmless("ring-cut", "the ring's port is blocked on a node", "n2", acts.cut_ring),
+            _harmless("drain", "a node with a reporter is drained", "n2", acts.drain),
+            _harmless(
+                "killed-speaker", "a speaker is killed, and so is its successor", OWNER, acts.kill_speaker
+            ),
+        ),
+    ),
+    _variant("ipv6", "`worst-death` with IPv6", replace(_ORDINARY, family=Family.IPV6), judged=True),
+    _variant(
+        "iptables", "with kube-proxy in iptables mode", replace(_ORDINARY, proxy_mode="iptables"), judged=True
+    ),
+    _variant("k3s-timers", "with k3s's election timeout of 5 s", replace(_ORDINARY, etcd_election_s=5.0)),
+    _variant("keepalived", "with kube-proxy behind keepalived's address", replace(_ORDINARY, api_vip=True)),
+    _variant("bgp", "with BGP and BFD", replace(_ORDINARY, bgp=True)),
     (_NOT_ON_OWNER, (_death("owner-dies", "the owner loses power", _PLAIN, _OWNER_DIES),)),
     (
         Layout(reporters=(OWNER, "n3")),
         (_death("other-dies", "another node loses power", _PLAIN, partial(acts.power_cut, node="n2")),),
-    ),
-    (
-        _CONTROL_PLANE,
-        (
-            _death(
-                "leader-dies",
-                "the owner loses power with a reporter, the controller manager's leader, and the other reporter's API server",
-                failing_for(4.0, 4.0),
-                # Until the standby has taken over.
-                partial(_OWNER_DIES, watch_s=30),
-            ),
-        ),
-    ),
-    (
-        replace(_CONTROL_PLANE, traefik_watches_owner=True),
-        (Case("traefik-watch", "the same, and Traefik's watches went to that API server too", _OWNER_DIES),),
-    ),
-    (
-        _CONTROL_PLANE,
-        (
-            Case(
-                "port-reuse",
-                f"the same as `leader-dies`, and each client reuses {REUSED_PORTS} source ports",
-                partial(_OWNER_DIES, ports=REUSED_PORTS),
-            ),
-        ),
     ),
     (
         _NOT_ON_OWNER,
@@ -141,31 +169,29 @@ _SERIES: Final[tuple[Series, ...]] = (
                 "cut-1",
                 "a node is cut off for 1 s",
                 partial(acts.link_cut, node="n2", seconds=1),
-                must_mark=False,
+                Count.RESET_PODS,
             ),
-            _cut("cut-3", "for 3 s", partial(acts.link_cut, node=OWNER, seconds=3), must_mark=True),
+            _cut(
+                "cut-3",
+                "for 3 s",
+                partial(acts.link_cut, node=OWNER, seconds=3),
+                Count.UNMARKED,
+                Count.RESET_PODS,
+            ),
             # A kubelet compares its Pods' status with the API server's every 10 s.
             _cut(
                 "cut-10",
                 "for 10 s",
                 partial(acts.link_cut, node="n2", seconds=10, watch_s=12),
-                must_mark=True,
+                Count.UNMARKED,
+                Count.LEFT_OPEN,
             ),
             _cut(
                 "cut-data",
                 "for 15 s, while its kubelet and its reporter still reach the API server",
                 partial(acts.link_cut, node=OWNER, seconds=15, networks=["data"]),
-                must_mark=True,
+                Count.UNMARKED,
                 runs=1,
-            ),
-            _harmless("hung-speaker", "a speaker hangs", "n3", acts.hang_speaker),
-            _harmless("ring-cut", "the ring's port is blocked on a node", "n2", acts.cut_ring),
-            _harmless(
-                "rolling-update", "all speakers and the application's Pods are replaced", OWNER, acts.update
-            ),
-            _harmless("drain", "a node with a reporter is drained", "n2", acts.drain),
-            _harmless(
-                "killed-speaker", "a speaker is killed, and so is its successor", OWNER, acts.kill_speaker
             ),
         ),
     ),
@@ -178,11 +204,19 @@ CASES: Final = {case.name: case for _, cases in _SERIES for case in cases}
 
 
 def labs_for(names: Collection[str], runs: int | None = None) -> list[Series]:
-    """The labs that play each of these cases `runs` times, or as often as it asks. All first runs come first."""
+    """The labs that play each of these cases `runs` times, or as often as it asks.
+
+    An ordinary cluster plays all runs of its cases. Elsewhere each run has a new lab, and all first runs come first.
+    """
     wanted = {name: runs or CASES[name].runs for name in names}
+
+    def due(layout: Layout, case: Case, run: int) -> int:
+        times = wanted.get(case.name, 0)
+        return times * (run == 0) if layout.ordinary else times > run
+
     return [
-        (layout, due)
+        (layout, played)
         for run in range(max(wanted.values()))
         for layout, cases in _SERIES
-        if (due := tuple(case for case in cases if wanted.get(case.name, 0) > run))
+        if (played := tuple(case for case in cases for _ in range(due(layout, case, run))))
     ]

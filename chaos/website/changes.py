@@ -15,10 +15,12 @@ from anyio.abc import TaskStatus
 from chaos.errors import ChaosError
 from chaos.website.objects import Object
 from cluster.client import ApiClient
+from cluster.errors import UnreachableError
 
 MARK: Final = "NodeDeclaredDead"
 """The reason that the reporter gives to a Pod's condition Ready."""
 _SLICES: Final = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
+_ATTEMPTS: Final = 5
 
 State = Literal["ready", "unready", "marked", "deleted"]
 
@@ -117,18 +119,23 @@ async def _follow(
     listed = await api.get(path, dict[str, Any])
     for item in listed["items"]:
         see(item, time.monotonic())
-    async with api.watch(path, {"resourceVersion": listed["metadata"]["resourceVersion"]}) as chunks:
-        task_status.started()
-        rest = b""
-        async for chunk in chunks:
-            lines, _, rest = (rest + chunk).rpartition(b"\n")
-            for event in msgspec.json.Decoder().decode_lines(lines):
-                if event["type"] == "ERROR":
-                    raise ChaosError(f"the watch of {path} has failed: {event['object']['message']}")
-                if event["type"] == "DELETED":
-                    event["object"]["metadata"].setdefault("deletionTimestamp", "")
-                see(event["object"], time.monotonic())
-    raise ChaosError(f"the watch of {path} has ended")
+    version = listed["metadata"]["resourceVersion"]
+    task_status.started()
+    # The API server may die with its node. Another one then goes on where it stopped.
+    for _attempt in range(_ATTEMPTS):
+        with contextlib.suppress(UnreachableError):
+            async with api.watch(path, {"resourceVersion": version}) as chunks:
+                rest = b""
+                async for chunk in chunks:
+                    lines, _, rest = (rest + chunk).rpartition(b"\n")
+                    for event in msgspec.json.Decoder().decode_lines(lines):
+                        if event["type"] == "ERROR":
+                            raise ChaosError(f"the watch of {path} has failed: {event['object']['message']}")
+                        if event["type"] == "DELETED":
+                            event["object"]["metadata"].setdefault("deletionTimestamp", "")
+                        see(event["object"], time.monotonic())
+                        version = event["object"]["metadata"]["resourceVersion"]
+    raise ChaosError(f"the watch of {path} has ended {_ATTEMPTS} times")
 
 
 @contextlib.asynccontextmanager

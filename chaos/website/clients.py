@@ -29,7 +29,8 @@ THROUGH_TRAEFIK: Final = {
 }
 TO_CLUSTER_IP: Final = "Pod to ClusterIP"
 WITH_AFFINITY: Final = "Pod to ClusterIP with affinity"
-FRESH_PORTS: Final = 7000
+REUSING: Final = "Pod to ClusterIP with reused ports"
+_FRESH_PORTS: Final = 7000
 """A failed SYN leaves a conntrack entry that leads to the dead Pod for two minutes. So many source ports last longer."""
 _FIRST_PORT: Final = 2000
 _SOURCES: Final = range(200, 250)
@@ -111,8 +112,8 @@ class Clients:
 
 
 @contextlib.asynccontextmanager
-async def running_clients(site: Site, tied_to: str, ports: int) -> AsyncIterator[Clients]:
-    """Affinity ties a client to the Pod `tied_to`. A client of new connections uses so many source `ports` in turn."""
+async def running_clients(site: Site, tied_to: str) -> AsyncIterator[Clients]:
+    """Affinity ties a client to the Pod `tied_to`."""
     lab = site.lab
     caller = await site.pod(CALLER, lab.nodes[-1])
     sources = [str(lab.plan.nodes[-1].pod_network[number]) for number in _SOURCES]
@@ -125,7 +126,7 @@ async def running_clients(site: Site, tied_to: str, ports: int) -> AsyncIterator
         "outside": (lab.entrance(CLIENT.name), through_traefik(site)),
         "pod": (entrance(caller), inside),
     }
-    async with running(lab.run_dir, places, ports) as clients:
+    async with running(lab.run_dir, places) as clients:
         yield clients
 
 
@@ -136,30 +137,30 @@ def through_traefik(site: Site) -> list[Client]:
 
 @contextlib.asynccontextmanager
 async def running(
-    directory: Path, places: Mapping[str, tuple[Sequence[str], Sequence[Client]]], ports: int = FRESH_PORTS
+    directory: Path, places: Mapping[str, tuple[Sequence[str], Sequence[Client]]]
 ) -> AsyncIterator[Clients]:
     """One process for each place, which has the words that enter its namespace, and its clients. `directory` gets the records."""
     processes = {}
     async with contextlib.AsyncExitStack() as stack:
         for name, (enter, clients) in places.items():
             path = directory / f"requests-{name}.jsonl"
-            path.touch()
-            listed = json.dumps(
-                [_with_ports(one, number, ports)._asdict() for number, one in enumerate(clients)]
-            )
+            path.write_bytes(b"")
+            listed = json.dumps([_with_ports(one, number)._asdict() for number, one in enumerate(clients)])
             script = [sys.executable, "-I", "-S", webclient.__file__, str(path), listed]
             command = [*enter, "setpriv", "--pdeathsig", "KILL", *script]
             process = await anyio.open_process(command, stdout=None, stderr=None, start_new_session=True)
             processes[path] = await stack.enter_async_context(process)
-            stack.callback(_kill, process)
+            stack.callback(kill, process)
         yield Clients([one.name for _, clients in places.values() for one in clients], processes)
 
 
-def _with_ports(client: Client, number: int, ports: int) -> Client:
-    first = _FIRST_PORT + number * FRESH_PORTS
-    return client._replace(source_ports=(first, first + (FRESH_PORTS if client.keep else ports)))
+def _with_ports(client: Client, number: int) -> Client:
+    """A client without source ports gets fresh ones."""
+    first = _FIRST_PORT + number * _FRESH_PORTS
+    return client if client.source_ports[0] else client._replace(source_ports=(first, first + _FRESH_PORTS))
 
 
-def _kill(process: Process) -> None:
+def kill(process: Process) -> None:
+    """End a client unless it has ended."""
     if process.returncode is None:
         process.kill()

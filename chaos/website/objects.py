@@ -1,4 +1,4 @@
-"""The Kubernetes objects of the website: nginx behind an Ingress, Traefik, and a Pod that calls ClusterIPs. Pure."""
+"""The Kubernetes objects of the website: nginx behind Ingresses, Traefik, two tiers, and Pods for clients."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+from chaos.instruments import tiers
 from chaos.instruments.webclient import HOST
 from chaos.lab.kubelet.config import BUSYBOX_IMAGE
 
@@ -20,18 +21,26 @@ LOCAL: Final = "local"
 CLUSTER: Final = "cluster"
 """Traefik's Services, named after their traffic policy."""
 CALLER: Final = "caller"
+"""A DaemonSet of nginx, and its Service. The reporter spares its Pods, and clients run in their network namespaces."""
+SITES: Final = tuple(f"site-{number}" for number in range(1, 10))
+"""More Services of APP's Pods, each with an Ingress."""
+FRONT: Final = "front"
+BACK: Final = "back"
+"""The Deployments, Services and Ingresses of chaos/instruments/tiers.py."""
+PYTHON: Final = "/usr/bin/python3"
+"""It has Debian's python3-grpcio."""
 APP_PORT: Final = 8080
 _TRAEFIK_PORT: Final = 8000
 _PING_PORT: Final = 8080
 _RBAC: Final = "rbac.authorization.k8s.io"
-_NGINX: Final = f"""
+_NGINX: Final = """
 daemon off; master_process off; pid /tmp/pid; error_log stderr;
-events {{ worker_connections 2048; }}
-http {{
-  access_log off; keepalive_timeout 1h;
+events { worker_connections 2048; }
+http {
+  access_log off; keepalive_timeout 1h; keepalive_requests 1000000;
   client_body_temp_path /tmp/a; proxy_temp_path /tmp/b; fastcgi_temp_path /tmp/c; uwsgi_temp_path /tmp/d; scgi_temp_path /tmp/e;
-  server {{ listen {APP_PORT}; location / {{ return 200 "$hostname"; }} }}
-}}
+  server { listen %s; location / { return 200 "$hostname"; } }
+}
 """
 
 
@@ -52,33 +61,75 @@ def load_balancer(name: str, app: str, target_port: int, address: str, policy: s
     return service(name, {"app": app}, target_port, **spec)
 
 
-def application(replicas: int) -> list[Object]:
-    """nginx, spread evenly over the nodes, with its Services and its Ingress."""
-    command = ["/usr/sbin/nginx", "-e", "stderr", "-c", "/conf/nginx.conf"]
-    pod = _server(command, {"port": APP_PORT})
-    pod["volumes"] += [{"name": "tmp", "emptyDir": {}}, {"name": "conf", "configMap": {"name": APP}}]
+def host(site: str) -> str:
+    """The host name of a site's Ingress."""
+    return f"{site}.test"
+
+
+def _ingress(name: str, host_name: str) -> Object:
+    path = {"path": "/", "pathType": "Prefix", "backend": {"service": {"name": name, "port": {"number": 80}}}}
+    rules = [{"host": host_name, "http": {"paths": [path]}}]
+    return named("networking.k8s.io/v1", "Ingress", name, spec={"rules": rules})
+
+
+def _with_files(pod: Object, config_map: str) -> Object:
+    """The Pod with a ConfigMap in /conf, and with /tmp."""
+    pod["volumes"] += [{"name": "tmp", "emptyDir": {}}, {"name": "conf", "configMap": {"name": config_map}}]
     pod["containers"][0]["volumeMounts"] += [{"name": one, "mountPath": f"/{one}"} for one in ("tmp", "conf")]
-    path = {"path": "/", "pathType": "Prefix", "backend": {"service": {"name": APP, "port": {"number": 80}}}}
+    return pod
+
+
+def application(replicas: int, *, ipv6: bool = False) -> list[Object]:
+    """APP, spread evenly over the nodes, with its Services and its Ingress, and CALLER."""
+    command = ["/usr/sbin/nginx", "-e", "stderr", "-c", "/conf/nginx.conf"]
+    pod = _with_files(_server(command, {"port": APP_PORT}), APP)
+    listen = f"[::]:{APP_PORT} ipv6only=off" if ipv6 else APP_PORT
     return [
-        named("v1", "ConfigMap", APP, data={"nginx.conf": _NGINX}),
+        named("v1", "ConfigMap", APP, data={"nginx.conf": _NGINX % listen}),
         _workload(APP, pod, replicas),
-        service(APP, {"app": APP}, APP_PORT),
+        _workload(CALLER, pod, None),
+        *(service(name, {"app": name}, APP_PORT) for name in (APP, CALLER)),
         service(STICKY, {"app": APP}, APP_PORT, sessionAffinity="ClientIP"),
-        named(
-            "networking.k8s.io/v1",
-            "Ingress",
-            APP,
-            spec={"rules": [{"host": HOST, "http": {"paths": [path]}}]},
-        ),
+        _ingress(APP, HOST),
     ]
 
 
-def traefik(program: Path, addresses: Mapping[str, str], replicas: int | None) -> list[Object]:
-    """Traefik with its defaults, except that it calls nobody. LOCAL and CLUSTER get the `addresses`.
+def sites(replicas: int) -> list[Object]:
+    """SITES, FRONT and BACK."""
+    back = service(BACK, {"app": BACK}, tiers.HTTP_PORT)
+    back["spec"]["ports"].append({"name": "grpc", "port": tiers.GRPC_PORT})
+    ready = {"port": tiers.HTTP_PORT, "path": "/ready"}
+    pods = {name: _server([PYTHON, "/conf/tiers.py", name], ready) for name in (BACK, FRONT)}
+    return [
+        # The front end finds this Service in its environment, so it comes first.
+        back,
+        service(FRONT, {"app": FRONT}, tiers.HTTP_PORT),
+        *(service(name, {"app": APP}, APP_PORT) for name in SITES),
+        *(_ingress(name, host(name)) for name in (*SITES, FRONT, BACK)),
+        named(
+            "v1", "ConfigMap", "tiers", data={"tiers.py": Path(tiers.__file__).read_text(encoding="utf-8")}
+        ),
+        *(_workload(name, _with_files(pod, "tiers"), replicas) for name, pod in pods.items()),
+    ]
 
-    Without `replicas` it is a DaemonSet.
-    """
-    command = [
+
+def entrances(owner: str) -> tuple[str, str]:
+    """Two more LoadBalancer Services whose addresses a node owns: one of its own Traefik, and one of APP."""
+    return f"{TRAEFIK}-{owner}", f"{APP}-{owner}"
+
+
+def entrance_services(owner: str, addresses: Mapping[str, str]) -> list[Object]:
+    """The Services of `entrances`."""
+    own, direct = entrances(owner)
+    return [
+        load_balancer(own, TRAEFIK, _TRAEFIK_PORT, addresses[own], LOCAL),
+        load_balancer(direct, APP, APP_PORT, addresses[direct], CLUSTER),
+    ]
+
+
+def traefik_command(flags: Sequence[str] = ()) -> list[str]:
+    """Traefik with its defaults and these flags, except that it calls nobody."""
+    return [
         "/traefik",
         "--global.checknewversion=false",
         "--global.sendanonymoususage=false",
@@ -86,7 +137,13 @@ def traefik(program: Path, addresses: Mapping[str, str], replicas: int | None) -
         f"--entrypoints.traefik.address=:{_PING_PORT}",
         "--ping",
         "--providers.kubernetesingress",
+        *flags,
     ]
+
+
+def traefik(program: Path, addresses: Mapping[str, str], replicas: int | None) -> list[Object]:
+    """Traefik, whose Services LOCAL and CLUSTER get the `addresses`. Without `replicas` it is a DaemonSet."""
+    command = traefik_command()
     pod = _server(command, {"port": _PING_PORT, "path": "/ping"})
     pod["volumes"].append({"name": TRAEFIK, "hostPath": {"path": str(program)}})
     pod["containers"][0]["volumeMounts"].append({"name": TRAEFIK, "mountPath": command[0], "readOnly": True})

@@ -16,6 +16,14 @@ class Time(StrEnum):
     TRAEFIK = "requests through Traefik fail"
     CLUSTER_IP = "requests to a ClusterIP fail"
     AFFINITY = "requests with affinity fail"
+    SITES = "the nine plain sites fail"
+    TWO_TIERS = "the site of two tiers fails"
+    FRESH_PORTS = "a client with fresh ports fails"
+    REUSED_PORTS = "a client with 100 ports fails longer by"
+    GRPC = "a gRPC call hangs"
+    POOLED = "a pooled connection hangs"
+    WEBSOCKET = "a silent WebSocket hangs"
+    SILENT = "a silent client of a living owner hangs"
     FIRST_SLICE = "first endpoint withdrawn"
     FIRST_MARK = "first mark"
     LAST_SLICE = "last endpoint withdrawn"
@@ -32,6 +40,13 @@ class Count(StrEnum):
     WRONGED = "wrongly marked or withdrawn"
     RESTARTED = "restarted or deleted"
     CROWDED = "rollouts that left a node without a reporter"
+    IDLE = "idle connections"
+    RESET_PODS = "broken to the node's Pods of a Deployment"
+    RESET_API = "broken to its API server"
+    RESET_OTHERS = "other connections broken"
+    LEFT_OPEN = "connections to its marked Pods or API server left open"
+    COUNTED = "resets in the speakers' metric"
+    OWN_RESETS = "resets by the node's own speaker"
     CUT_SHORT = "runs that ended before the recovery"
 
 
@@ -51,6 +66,8 @@ class Result(msgspec.Struct, frozen=True, omit_defaults=True):
     counts: dict[Count, int] = {}
     outages: dict[str, Outage] = {}
     error: str = ""
+    note: str = ""
+    """What the node had when it died."""
 
     def lines(self) -> list[str]:
         """For people."""
@@ -60,4 +77,4 @@ class Result(msgspec.Struct, frozen=True, omit_defaults=True):
         )
         times = (f"{name}: {seconds:.2f} s" for name, seconds in self.times.items())
         counts = ", ".join(f"{count} {name}" for name, count in self.counts.items())
-        return [line for line in (*clients, *times, counts, self.error) if line]
+        return [line for line in (self.note, *clients, *times, counts, self.error) if line]

@@ -26,11 +26,12 @@ _PACKAGES: Final = {
 }
 
 
-def provide(run_dir: Path, archives: Iterable[Path]) -> None:
+def provide(run_dir: Path, archives: Iterable[Path], *, keepalived: bool = False) -> None:
     """Find or build the programs, and fill the folder IMAGES. Raises LabError."""
     if os.geteuid() != 0:
         raise LabError("real kubelets need root")
-    if missing := [package for name, package in _PACKAGES.items() if shutil.which(name) is None]:
+    packages = _PACKAGES | ({"keepalived": "keepalived"} if keepalived else {})
+    if missing := [package for name, package in packages.items() if shutil.which(name) is None]:
         raise LabError(f"real kubelets need more programs: apt-get install {' '.join(missing)}")
     for name in NODE_PROGRAMS:
         program(name)

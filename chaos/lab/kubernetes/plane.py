@@ -8,7 +8,7 @@ import shutil
 import signal
 import subprocess
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, datetime
 from ipaddress import IPv4Network, IPv6Network
@@ -19,7 +19,7 @@ import httpx2
 
 from chaos.lab.apiserver.server import listening_socket
 from chaos.lab.apiserver.store import SERVICE_NETWORK, SERVICE_NETWORK6
-from chaos.lab.apiserver.tls import make_certificate
+from chaos.lab.apiserver.tls import ServerCertificate, make_certificate
 from chaos.lab.errors import DeadlineError, LabError
 from chaos.lab.kubeconfig import kubeconfig_text, write_private
 from chaos.lab.kubernetes.audit import POLICY, AuditLog
@@ -28,6 +28,13 @@ from cluster.credentials import client_tls
 
 HOUSEKEEPING: Final = ("serviceaccount", "root-ca-cert-publisher", "namespace", "garbagecollector", "job")
 """The control loops that a cluster without nodes needs."""
+FOR_NODES: Final = (
+    *HOUSEKEEPING,
+    *("daemonset", "deployment", "replicaset"),
+    *("endpoint", "endpointslice"),
+    *("nodelifecycle", "taint-eviction-controller", "podgc"),
+)
+"""Those that a lab with nodes needs."""
 _LOOPBACK: Final = "127.0.0.1"
 _ALONE: Final = ("--leader-elect=false", "--secure-port=0")
 _UNTHROTTLED: Final = (*_ALONE, "--kube-api-qps=200", "--kube-api-burst=200")
@@ -35,7 +42,7 @@ _START_WITHIN_S: Final = 120.0
 # The plugin adds a projected volume. The lab's nodes mount tokens without one.
 _FOR_SIMULATED_NODES: Final = ("--allow-privileged", "--disable-admission-plugins=ServiceAccount")
 # A privileged Pod could write the machine's sysctls and cgroups.
-_FOR_KUBELETS: Final = ("--allow-privileged=false", "--kubelet-preferred-address-types=InternalIP")
+FOR_KUBELETS: Final = ("--allow-privileged=false", "--kubelet-preferred-address-types=InternalIP")
 
 
 class ControlPlane:
@@ -43,8 +50,7 @@ class ControlPlane:
 
     `directory` gets their files and their output, NAME.out. Without `controllers` no controller manager runs.
     With `kubelets` a scheduler runs too, Pods get their tokens as a volume, and none may be privileged.
-    `elected` has the words before the command of each controller manager, such as `nsenter`. These managers have the default
-    rate limits and leader election, which the first wins.
+    A `throttled` controller manager has the default rate limits and leader election.
     `token` and `kubeconfig` are an administrator's.
     """
 
@@ -59,7 +65,7 @@ class ControlPlane:
         server_flags: Sequence[str] = (),
         manager_flags: Sequence[str] = (),
         kubelets: bool = False,
-        elected: Sequence[Sequence[str]] = (),
+        throttled: bool = False,
     ) -> None:
         free, etcd, peer = _free_ports(3)
         names = [address, _LOOPBACK, *(str(network[1]) for network in service_networks)]
@@ -77,13 +83,12 @@ class ControlPlane:
             f"--advertise-address={address}",
             f"--secure-port={port or free}",
             f"--service-cluster-ip-range={','.join(map(str, service_networks))}",
-            *(_FOR_KUBELETS if kubelets else _FOR_SIMULATED_NODES),
+            *(FOR_KUBELETS if kubelets else _FOR_SIMULATED_NODES),
             *server_flags,
         ]
         self._kubelets = kubelets
         self._controllers = controllers
-        self._manager_flags = [*(["--secure-port=0"] if elected else _UNTHROTTLED), *manager_flags]
-        self._manager_prefixes = elected or [()]
+        self._manager_flags = [*(["--secure-port=0"] if throttled else _UNTHROTTLED), *manager_flags]
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self._database = ExitStack()
         self._server = ExitStack()
@@ -92,6 +97,7 @@ class ControlPlane:
 
     def __enter__(self) -> Self:
         write_private(self.kubeconfig, kubeconfig_text(self.url, self.ca_pem, self.token))
+        write_credentials(self.directory, self._certificate, self.token)
         with ExitStack() as stack:
             stack.callback(self._stop)
             self._start()
@@ -134,8 +140,8 @@ class ControlPlane:
         if self._kubelets:
             scheduler = [str(program("kube-scheduler")), f"--kubeconfig={self.kubeconfig}", *_ALONE]
             self._clients.enter_context(self.running("kube-scheduler", scheduler))
-        for prefix in self._manager_prefixes if self._controllers else ():
-            self._clients.enter_context(self.running("kube-controller-manager", [*prefix, *self._manager()]))
+        if self._controllers:
+            self._clients.enter_context(self.running("kube-controller-manager", self._manager()))
             self._wait_for("/api/v1/namespaces/default/serviceaccounts/default", "kube-controller-manager")
 
     def _stop(self) -> None:
@@ -207,53 +213,79 @@ class ControlPlane:
         return self.directory / name
 
     def _etcd(self) -> list[str]:
-        etcd = str(program("etcd"))
-        known = subprocess.run([etcd, "--help"], capture_output=True, text=True, check=False)
-        # kubeadm's interval, where etcd has the flag: before 3.6 there are no notifications without a request.
-        progress = "--watch-progress-notify-interval"
-        return [
-            etcd,
-            "--name=lab",
-            f"--data-dir={self.directory / 'etcd'}",
-            f"--listen-client-urls={self.etcd_url}",
-            f"--advertise-client-urls={self.etcd_url}",
-            f"--listen-peer-urls={self._peer_url}",
-            f"--initial-advertise-peer-urls={self._peer_url}",
-            f"--initial-cluster=lab={self._peer_url}",
-            "--unsafe-no-fsync",
-            "--log-level=warn",
-            *([f"{progress}=5s"] if f"\n  {progress}" in known.stdout + known.stderr else []),
-        ]
+        return etcd_command("lab", self.directory / "etcd", self.etcd_url, {"lab": self._peer_url})
 
     def _apiserver(self) -> list[str]:
-        certificate = self._file("server.crt", self._certificate.certificate_pem)
-        key = self._file("server.key", self._certificate.key_pem)
-        tokens = self._file("tokens.csv", f"{self.token},admin,1,system:masters\n")
         return [
-            str(program("kube-apiserver")),
-            f"--etcd-servers={self.etcd_url}",
-            f"--tls-cert-file={certificate}",
-            f"--tls-private-key-file={key}",
-            f"--token-auth-file={tokens}",
-            "--authorization-mode=RBAC",
-            "--service-account-issuer=https://kubernetes.default.svc",
-            f"--service-account-key-file={certificate}",
-            f"--service-account-signing-key-file={key}",
+            *server_command(self.directory, self.etcd_url),
             "--endpoint-reconciler-type=none",
-            "--profiling=false",
             f"--audit-policy-file={self._file('audit.json', json.dumps(POLICY))}",
             f"--audit-log-path={self.audit.path}",
             *self._server_flags,
         ]
 
     def _manager(self) -> list[str]:
-        return [
-            str(program("kube-controller-manager")),
-            f"--kubeconfig={self.kubeconfig}",
-            f"--root-ca-file={self._file('ca.crt', self.ca_pem)}",
-            f"--controllers={','.join(self._controllers)}",
-            *self._manager_flags,
-        ]
+        command = manager_command(self.directory, self._controllers)
+        return [*command, f"--kubeconfig={self.kubeconfig}", *self._manager_flags]
+
+
+def write_credentials(directory: Path, certificate: ServerCertificate, token: str) -> None:
+    """Write the files that `server_command` and `manager_command` name. The token is an administrator's."""
+    files = {
+        "server.crt": certificate.certificate_pem,
+        "server.key": certificate.key_pem,
+        "ca.crt": certificate.ca_pem,
+        "tokens.csv": f"{token},admin,1,system:masters\n",
+    }
+    for name, text in files.items():
+        write_private(directory / name, text)
+
+
+def etcd_command(name: str, data: Path, url: str, peers: Mapping[str, str]) -> list[str]:
+    """The member `name`, which serves its clients at `url`. `peers` has the peer URL of every member."""
+    etcd = str(program("etcd"))
+    known = subprocess.run([etcd, "--help"], capture_output=True, text=True, check=False)
+    # kubeadm's interval, where etcd has the flag: before 3.6 there are no notifications without a request.
+    progress = "--watch-progress-notify-interval"
+    return [
+        etcd,
+        f"--name={name}",
+        f"--data-dir={data}",
+        f"--listen-client-urls={url}",
+        f"--advertise-client-urls={url}",
+        f"--listen-peer-urls={peers[name]}",
+        f"--initial-advertise-peer-urls={peers[name]}",
+        f"--initial-cluster={','.join(map('='.join, peers.items()))}",
+        "--unsafe-no-fsync",
+        "--log-level=warn",
+        *([f"{progress}=5s"] if f"\n  {progress}" in known.stdout + known.stderr else []),
+    ]
+
+
+def server_command(directory: Path, etcd_url: str) -> list[str]:
+    """kube-apiserver without its addresses."""
+    certificate, key = directory / "server.crt", directory / "server.key"
+    return [
+        str(program("kube-apiserver")),
+        f"--etcd-servers={etcd_url}",
+        f"--tls-cert-file={certificate}",
+        f"--tls-private-key-file={key}",
+        f"--token-auth-file={directory / 'tokens.csv'}",
+        "--authorization-mode=RBAC",
+        "--service-account-issuer=https://kubernetes.default.svc",
+        f"--service-account-key-file={certificate}",
+        f"--service-account-signing-key-file={key}",
+        "--profiling=false",
+    ]
+
+
+def manager_command(directory: Path, controllers: Sequence[str]) -> list[str]:
+    """kube-controller-manager without its kubeconfig."""
+    return [
+        str(program("kube-controller-manager")),
+        f"--root-ca-file={directory / 'ca.crt'}",
+        f"--controllers={','.join(controllers)}",
+    ]
 
 
 def _free_ports(count: int) -> list[int]:

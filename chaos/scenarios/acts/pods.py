@@ -33,25 +33,28 @@ class _Rolling(msgspec.Struct, frozen=True):
 
 async def speakers_rolled(stage: Stage) -> None:
     """Wait until every speaker Pod is of the DaemonSet's present template, and ready."""
-    await _rolled(stage, stage.daemon_set)
+    await rolled(stage, stage.daemon_set)
 
 
 async def roll(stage: Stage, daemon_set: str) -> None:
     """`kubectl rollout restart` of a DaemonSet, by its path. Returns when every node has a new Pod that is ready."""
     restart = {"spec": {"template": {"metadata": {"annotations": {"restarted": str(time.monotonic())}}}}}
     await stage.lab.api.patch(daemon_set, restart, msgspec.Raw)
-    await _rolled(stage, daemon_set)
+    await rolled(stage, daemon_set)
 
 
-async def _rolled(stage: Stage, daemon_set: str) -> None:
+async def rolled(stage: Stage, daemon_set: str) -> None:
+    """Wait until every Pod of a DaemonSet is of its present template, and ready."""
     generation = (await stage.lab.api.get(daemon_set, _Rolling)).metadata.generation
 
-    async def rolled() -> bool:
+    async def everywhere_new() -> bool:
         status = (await stage.lab.api.get(daemon_set, _Rolling)).status
         everywhere = status.updated_number_scheduled == status.number_ready == len(stage.nodes)
         return everywhere and status.observed_generation >= generation
 
-    await until(f"the Pods of {daemon_set.rpartition('/')[2]} are not renewed", rolled, _ROLLED_WITHIN_S)
+    await until(
+        f"the Pods of {daemon_set.rpartition('/')[2]} are not renewed", everywhere_new, _ROLLED_WITHIN_S
+    )
 
 
 async def renew_speaker(stage: Stage, node: str) -> None:

@@ -13,7 +13,7 @@ from bench.website_runs import Run, complaints
 from chaos.errors import ChaosError
 from chaos.website.cases import CASES, failing_for, labs_for
 from chaos.website.clients import THROUGH_TRAEFIK, TO_CLUSTER_IP, WITH_AFFINITY, Outage
-from chaos.website.results import Count, Result
+from chaos.website.results import Count, Result, Time
 from chaos.website.site import Layout
 
 OWNER_DIES = CASES["owner-dies"]
@@ -21,7 +21,8 @@ FAILED = Run("0123456789ab", "v1.34.3", 1.0, Result(error="the cluster does not 
 
 
 def run(traefik_s, cluster_ip_s=1.0, counts=None):
-    result = Result(failing_for(traefik_s, cluster_ip_s), dict.fromkeys(Count, 0) | (counts or {}))
+    ordinary = dict.fromkeys(website.ONCE.at_most, 0.5) | {Time.SITES: traefik_s}
+    result = Result(failing_for(traefik_s, cluster_ip_s) | ordinary, dict.fromkeys(Count, 0) | (counts or {}))
     return Run("0123456789ab", "v1.34.3", 1.0, result)
 
 
@@ -84,8 +85,8 @@ def test_a_trial_repeats_only_the_slow_case_and_keeps_the_reporter_off(monkeypat
     monkeypatch.setattr(website, "build_image", anyio.lowlevel.checkpoint)
     monkeypatch.setattr(website, "end_as_interrupted", lambda: None)
     monkeypatch.setattr(website.services, "fresh_facts", lambda: Facts("0123456789ab", "v1.34.3", ()))
-    assert website.main(["--trial", "--reporter-off", "owner-dies", "drain"]) == 0
-    assert played == [(name, ()) for name in ("owner-dies", "drain", "owner-dies", "owner-dies")]
+    assert website.main(["--trial", "--reporter-off", "owner-dies", "rollout-one-node"]) == 0
+    assert played == [(name, ()) for name in ("owner-dies", "rollout-one-node", "owner-dies", "owner-dies")]
 
 
 def test_the_page_keeps_slow_and_failed_runs(tmp_path):
@@ -102,27 +103,57 @@ def test_the_page_keeps_slow_and_failed_runs(tmp_path):
 def test_a_case_without_a_limit_shows_the_share_that_failed():
     names = (*THROUGH_TRAEFIK, TO_CLUSTER_IP, WITH_AFFINITY)
     outages = dict.fromkeys(names, Outage(120.0, 200, {"timeout": 10, "502": 6}))
-    found = {"port-reuse": [Run("0123456789ab", "v1.34.3", 1.0, Result(failing_for(120, 120), {}, outages))]}
+    found = {"no-reporter": [Run("0123456789ab", "v1.34.3", 1.0, Result(failing_for(120, 120), {}, outages))]}
     assert "| 120.0 s, 8 % of them |" in "\n".join(page.measured(found))
 
 
-def test_a_failure_is_the_result_of_its_case_and_ends_the_lab(monkeypatch):
+def test_a_failure_is_the_result_of_its_case_and_the_later_cases_get_a_new_lab(monkeypatch):
     async def well(_):
         return Result()
 
     async def failing(_):
         raise ExceptionGroup("", [ExceptionGroup("", [ChaosError("no speaker")])])
 
-    monkeypatch.setattr(website, "running_site", lambda *_: contextlib.nullcontext())
+    labs = []
+    monkeypatch.setattr(website, "running_site", lambda *_: labs.append(1) or contextlib.nullcontext())
     cases, results = tuple(replace(OWNER_DIES, act=act) for act in (well, failing, well)), []
     anyio.run(website.play, (Layout(), cases), None, None, lambda _, result: results.append(result))
-    assert results == [Result(), Result(error="no speaker")]
+    assert (results, len(labs)) == ([Result(), Result(error="no speaker"), Result()], 2)
+
+
+def test_a_lab_that_does_not_start_is_tried_once(monkeypatch):
+    def refusing(*_):
+        raise ChaosError("gRPC is missing")
+
+    monkeypatch.setattr(website, "running_site", refusing)
+    results = []
+    anyio.run(
+        website.play, (Layout(), (OWNER_DIES,) * 3), None, None, lambda _, result: results.append(result)
+    )
+    assert results == [Result(error="gRPC is missing")]
+
+
+def test_a_count_that_was_not_taken_keeps_no_promise():
+    uncounted = Run("0123456789ab", "v1.34.3", 1.0, Result(counts={Count.WRONGED: 0}))
+    assert broken(CASES["drain"], uncounted) == ["drain: a run lacks some of the counts"]
+
+
+def test_the_page_shows_each_random_death_and_the_open_connections():
+    def death(node, seconds):
+        result = Result({Time.SITES: seconds, Time.GRPC: 6.0}, {Count.WRONGED: 0}, note=node)
+        return Run("0123456789ab", "v1.34.3", 1.0, result)
+
+    text = "\n".join(page.measured({"random-death": [death("n2", 1.0), death("n3", 30.0)]}))
+    assert "| n2 | 1.0 s |" in text
+    assert "| n3 | 30.0 s |" in text
+    assert "| 6.0 s (6.0, 6.0) |" in text
+    assert "The node lives" not in text
 
 
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (["nothing"], "allowed are owner-dies"),
+        (["nothing"], "allowed are worst-death"),
         (["--reporter-off"], "needs --trial"),
         (["--once", "drain"], "--trial"),
     ],

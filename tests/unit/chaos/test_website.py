@@ -1,13 +1,21 @@
 """What the website's cases make of requests and of watch events, and which labs they need."""
 
 from collections import Counter
+from itertools import permutations
 
 import pytest
 
+from chaos.website import metrics
 from chaos.website.cases import CASES, labs_for
 from chaos.website.changes import MARK, Changes, first_times
-from chaos.website.clients import Outage, Request, clean_s, outage
+from chaos.website.clients import REUSING, TO_CLUSTER_IP, Outage, Request, clean_s, outage
 from chaos.website.crowd import OPT_IN
+from chaos.website.deaths import request_times
+from chaos.website.idle import Path, Target, tally
+from chaos.website.metrics import Series
+from chaos.website.objects import FRONT, SITES
+from chaos.website.results import Count, Time
+from chaos.website.site import ready_after
 from reporter import marks
 
 
@@ -103,6 +111,59 @@ def test_every_case_gets_its_runs_and_every_power_cut_a_lab_of_its_own():
 
 
 def test_chosen_cases_share_a_lab():
-    assert [[case.name for case in cases] for _, cases in labs_for(["drain", "cut-3"], 2)] == [
-        ["cut-3", "drain"]
+    assert [[case.name for case in cases] for _, cases in labs_for(["cut-10", "cut-3"], 2)] == [
+        ["cut-3", "cut-10"]
     ] * 2
+
+
+def test_the_ordinary_cluster_plays_all_deaths_before_any_wrong_verdict():
+    ((_, cases),) = labs_for(["drain", "short-throttle", "worst-death"])
+    assert [case.name for case in cases] == [*["worst-death"] * 3, *["short-throttle"] * 3, "drain"]
+
+
+def test_the_worst_site_counts_and_reused_ports_are_compared_with_fresh_ones():
+    seconds = dict.fromkeys(SITES, 1.0) | {SITES[4]: 3.0, FRONT: 6.0, TO_CLUSTER_IP: 2.0, REUSING: 2.5}
+    assert request_times({name: Outage(one, 0, {}) for name, one in seconds.items()}) == {
+        Time.SITES: 3.0,
+        Time.TWO_TIERS: 6.0,
+        Time.FRESH_PORTS: 2.0,
+        Time.REUSED_PORTS: 0.5,
+    }
+
+
+@pytest.mark.parametrize(
+    ("broken", "count", "left_open"),
+    [
+        (Path("n1", "n2", Target.CLUSTER_IP), Count.RESET_PODS, 5),
+        (Path("n3", "n2", Target.POD), Count.RESET_PODS, 5),
+        (Path("n1", "n2", Target.API), Count.RESET_API, 5),
+        (Path("n1", "n2", Target.SPARED), Count.RESET_OTHERS, 6),
+        (Path("n2", "n1", Target.API), Count.RESET_OTHERS, 6),
+        (Path("n1", "n3", Target.POD), Count.RESET_OTHERS, 6),
+    ],
+)
+def test_only_connections_to_the_nodes_marked_pods_and_api_server_may_break(broken, count, left_open):
+    paths = [Path(*pair, target) for pair in permutations(("n1", "n2", "n3"), 2) for target in Target]
+    found = {name: number for name, number in tally(paths, [broken], "n2").items() if number}
+    assert found == {Count.IDLE: 24, count: 1, Count.LEFT_OPEN: left_open}
+
+
+def test_resets_are_counted_across_restarts_of_a_speaker():
+    before = {Series("n1", "a", "apiServer"): 5, Series("n2", "b", "markedPod"): 5}
+    after = {
+        Series("n1", "a", "apiServer"): 6,
+        Series("n2", "b", "markedPod"): 2,
+        Series("n3", "new", "loadBalancer"): 4,
+    }
+    assert metrics.increase(before, after) == 7
+    assert metrics.increase(before, after, node="n2") == 2
+    assert metrics.increase(before, after, targets=metrics.BEYOND_LOAD_BALANCERS) == 3
+
+
+def test_a_pod_that_was_ready_before_the_boot_is_not_ready_after_it():
+    def started(second, ready=True):
+        state = {"running": {"startedAt": f"1970-01-01T00:00:{second}Z"}}
+        return {"status": {"containerStatuses": [{"ready": ready, "state": state}]}}
+
+    pods = (started(19), started(20), started(21, ready=False), {"status": {}})
+    assert [ready_after(one, 20) for one in pods] == [False, True, False, False]

@@ -1,0 +1,163 @@
+"""A power cut in the ordinary cluster, and what its sites and its open connections notice.
+
+All functions raise ChaosError, LabError or ClusterError.
+"""
+
+from __future__ import annotations
+
+import itertools
+import time
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+
+from chaos.errors import ChaosError
+from chaos.instruments import tiers
+from chaos.instruments.heldconnections import Connection
+from chaos.instruments.webclient import Client
+from chaos.stage import until
+from chaos.website import acts, clients, held, metrics, objects, steering
+from chaos.website.clients import REUSING, TO_CLUSTER_IP, Outage
+from chaos.website.objects import APP, BACK, CALLER, CLUSTER, FRONT, LOCAL, SITES
+from chaos.website.results import Count, Result, Time
+from chaos.website.site import OWNER, WITHIN_S, Site, entrance
+
+GIVE_UP_S: Final = 45.0
+"""Without resets, some connections hang for many minutes."""
+REUSED_PORTS: Final = 100
+_PER_SITE: Final = 10
+"""Requests a second."""
+_PORTS: Final = range(2000, 32000, 10_000)
+"""Deaths take turns with these blocks of source ports, because a failed SYN leaves a conntrack entry for two minutes."""
+
+
+async def worst_death(site: Site, *, traefik_flags: tuple[str, ...] = ()) -> Result:
+    """The owner dies with etcd's leader, and with the API server of the other Traefiks."""
+    await _prepare(site, traefik_flags)
+    await steering.lead_traefiks_to(site, OWNER)
+    await steering.move_etcd_leader(site.lab, OWNER)
+    return await _death(site, OWNER, steered=True)
+
+
+async def random_death(site: Site) -> Result:
+    """Any node dies, with whatever it happens to have."""
+    await _prepare(site, ())
+    node = site.rng.choice(site.lab.nodes)
+    print(f"  VIPRING_SEED={site.seed} has chosen {node}", flush=True)
+    result = await _death(site, node, steered=False)
+    return msgspec.structs.replace(result, note=f"{result.note} (seed {site.seed})")
+
+
+async def _prepare(site: Site, traefik_flags: tuple[str, ...]) -> None:
+    await site.boot()
+    await site.set_traefik_flags(traefik_flags)
+    await site.settled()
+
+
+async def _death(site: Site, node: str, *, steered: bool) -> Result:
+    lab = site.lab
+    survivors = [other for other in lab.nodes if other != node]
+    doomed = {app: (await site.pod(app, node)).metadata.name for app in (APP, BACK)}
+    caller = entrance(await site.pod(CALLER, survivors[-1]))
+    for other in survivors:
+        front = (await site.pod(FRONT, other)).status.pod_ip
+        await steering.fetch(lab, other, f"http://{front}:{tiers.HTTP_PORT}/tie/{doomed[BACK]}")
+    first_port = _PORTS[site.deaths % len(_PORTS)]
+    senders = {
+        "outside": (site.outside, _site_clients(site, first_port)),
+        "pod": (caller, _pod_clients(await site.cluster_ip(APP), first_port)),
+    }
+    holders = [(caller, await _inside(site, doomed)), (site.outside, _outside(site, node, doomed))]
+    async with (
+        clients.running(lab.run_dir, senders) as running,
+        held.holding(lab.run_dir, holders) as holding,
+        acts.recorded(site) as changes,
+    ):
+        await acts.warm_up(running, {name: doomed[BACK if name == FRONT else APP] for name in running.names})
+        before = await metrics.resets(site, survivors)
+        note = await _describe(site, node, steered=steered)
+        holding.require_open()
+        cut = await site.power_off(node)
+        print(f"  {node} lost power at {acts.wall_clock(cut)}", flush=True)
+
+        async def all_ended() -> bool:
+            return set(holding.ends()) == holding.names or time.monotonic() > cut + GIVE_UP_S
+
+        await until("connections stay open", all_ended, WITHIN_S)
+        clean = await running.clean_for(acts.CLEAN_S, since=cut, until=cut + GIVE_UP_S)
+        ends, watched_s = holding.ends(), time.monotonic() - cut
+        outages = {name: clients.outage(running.requests(), name, cut) for name in running.names}
+    hangs = {
+        Time(name): round(ends[name].at - cut if name in ends else watched_s, 3) for name in holding.names
+    }
+    counts = acts.mark_counts(changes, node, len(site.layout.marked_apps))
+    counts[Count.CUT_SHORT] = int(not clean or set(ends) != holding.names)
+    counts[Count.COUNTED] = metrics.increase(before, await metrics.resets(site, survivors))
+    times = request_times(outages) | dict(sorted(hangs.items())) | acts.mark_times(changes, node, cut)
+    return Result(times, counts, outages, note=note)
+
+
+def request_times(outages: Mapping[str, Outage]) -> dict[Time, float]:
+    """For how long each kind of request has failed."""
+    fresh_s = outages[TO_CLUSTER_IP].seconds
+    return {
+        Time.SITES: max(outages[name].seconds for name in SITES),
+        Time.TWO_TIERS: outages[FRONT].seconds,
+        Time.FRESH_PORTS: fresh_s,
+        Time.REUSED_PORTS: round(outages[REUSING].seconds - fresh_s, 3),
+    }
+
+
+async def _describe(site: Site, node: str, *, steered: bool) -> str:
+    """What the node takes along, just before the cut."""
+    leads = await steering.etcd_leader(site.lab) == node
+    served = len(await steering.traefiks_served_by(site, node))
+    note = f"{node}, etcd's {'leader' if leads else 'follower'}, API server of {served} of the other Traefiks"
+    if steered and not (leads and served == len(site.lab.nodes) - 1):
+        raise ChaosError(f"the steering has not held: {note}")
+    if site.layout.api_vip and not await steering.has_api_vip(site.lab, node):
+        raise ChaosError(f"kube-proxy does not use keepalived's address on {node}")
+    return note
+
+
+def _site_clients(site: Site, first_port: int) -> list[Client]:
+    """The sites take turns with Traefik's Services, and with new and kept connections."""
+    kinds = itertools.cycle((service, keep) for keep in (False, True) for service in (CLUSTER, LOCAL))
+    return [
+        Client(
+            name,
+            site.addresses[service],
+            keep=keep,
+            source_ports=(first, first + 1000),
+            host=objects.host(name),
+            per_s=_PER_SITE,
+        )
+        for name, (service, keep), first in zip((FRONT, *SITES), kinds, itertools.count(first_port, 1000))
+    ]
+
+
+def _pod_clients(cluster_ip: str, first_port: int) -> list[Client]:
+    fresh = first_port + REUSED_PORTS
+    return [
+        Client(REUSING, cluster_ip, source_ports=(first_port, fresh)),
+        Client(TO_CLUSTER_IP, cluster_ip, source_ports=(fresh, first_port + _PORTS.step)),
+    ]
+
+
+async def _inside(site: Site, doomed: Mapping[str, str]) -> list[Connection]:
+    return [
+        Connection(Time.GRPC, "grpc", await site.cluster_ip(BACK), tiers.GRPC_PORT, doomed[BACK]),
+        Connection(Time.POOLED, "pooled", await site.cluster_ip(APP), tied_to=doomed[APP]),
+    ]
+
+
+def _outside(site: Site, node: str, doomed: Mapping[str, str]) -> list[Connection]:
+    """These enter at an owner that survives. With BGP, no address has an owner."""
+    if site.layout.bgp:
+        return []
+    traefik, direct = (site.spare_addresses[name] for name in objects.entrances(site.other_owner(node)))
+    return [
+        Connection(Time.WEBSOCKET, "websocket", traefik, tied_to=doomed[BACK], host=objects.host(BACK)),
+        Connection(Time.SILENT, "idle", direct, tied_to=doomed[APP]),
+    ]

@@ -1,0 +1,101 @@
+"""Idle connections from every node to every other, and which of them a fault has broken."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+from collections import Counter
+from collections.abc import AsyncIterator, Collection, Mapping
+from enum import StrEnum
+from typing import NamedTuple
+
+from chaos.instruments.heldconnections import SURVIVED, Connection
+from chaos.lab.plan import API_PORT
+from chaos.website import held, metrics
+from chaos.website.objects import APP, APP_PORT, CALLER
+from chaos.website.results import Count
+from chaos.website.site import Site, entrance
+
+
+class Target(StrEnum):
+    """Where a connection leads. The reporter marks the Pods of a Deployment, and spares those of a DaemonSet."""
+
+    CLUSTER_IP = "a Deployment's ClusterIP"
+    POD = "a Pod's own address"
+    SPARED = "a DaemonSet's ClusterIP"
+    API = "the API server"
+
+
+class Path(NamedTuple):
+    """One connection from a Pod on `source` to something on `node`."""
+
+    source: str
+    node: str
+    target: Target
+
+    @property
+    def name(self) -> str:
+        """For people."""
+        return f"from {self.source} to {self.target} on {self.node}"
+
+
+def tally(paths: Collection[Path], broken: Collection[Path], node: str) -> dict[Count, int]:
+    """Sort the broken connections by whether the death of `node` would explain them."""
+
+    def kind(path: Path) -> Count:
+        if path.node != node or path.target is Target.SPARED:
+            return Count.RESET_OTHERS
+        return Count.RESET_API if path.target is Target.API else Count.RESET_PODS
+
+    found = Counter(map(kind, broken))
+    return {
+        Count.IDLE: len(paths),
+        **{one: found[one] for one in (Count.RESET_PODS, Count.RESET_API, Count.RESET_OTHERS)},
+        Count.LEFT_OPEN: sum(kind(path) is not Count.RESET_OTHERS for path in paths if path not in broken),
+    }
+
+
+async def _connections(site: Site) -> dict[Path, Connection]:
+    services = {app: await site.cluster_ip(app) for app in (APP, CALLER)}
+    found = {}
+    for source, node in itertools.permutations(site.lab.nodes, 2):
+        app, spared = await site.pod(APP, node), await site.pod(CALLER, node)
+        to = {
+            Target.CLUSTER_IP: Connection("", "idle", services[APP], tied_to=app.metadata.name),
+            Target.POD: Connection("", "idle", app.status.pod_ip, APP_PORT, app.metadata.name),
+            Target.SPARED: Connection("", "idle", services[CALLER], tied_to=spared.metadata.name),
+        }
+        if site.layout.ordinary:
+            to[Target.API] = Connection("", "api", site.lab.node_address(node), API_PORT)
+        for target, connection in to.items():
+            path = Path(source, node, target)
+            found[path] = connection._replace(name=path.name)
+    return found
+
+
+@contextlib.asynccontextmanager
+async def counting(site: Site, node: str) -> AsyncIterator[Mapping[Count, int]]:
+    """Hold the connections during a fault of `node`. The counts are there after the block.
+
+    A connection does not count if its Pod was deleted. Raises ChaosError, LabError or ClusterError.
+    """
+    lab, wanted = site.lab, await _connections(site)
+    places = [
+        (entrance(await site.pod(CALLER, source)), [wanted[path] for path in wanted if path.source == source])
+        for source in lab.nodes
+    ]
+    counts: dict[Count, int] = {}
+    async with held.holding(lab.run_dir, places) as holding:
+        before = await metrics.resets(site, lab.nodes)
+        holding.require_open()
+        yield counts
+        ends = await holding.finish()
+    after = await metrics.resets(site, lab.nodes)
+    staying = {"", *(pod.metadata.name for pod in await site.stage.pods(""))}
+    paths = [path for path in wanted if wanted[path].tied_to in staying]
+    broken = [path for path in paths if ends[path.name].what != SURVIVED]
+    for path in broken:
+        print(f"  the connection {path.name} has ended with {ends[path.name].what}", flush=True)
+    counts |= tally(paths, broken, node)
+    counts[Count.COUNTED] = metrics.increase(before, after, targets=metrics.BEYOND_LOAD_BALANCERS)
+    counts[Count.OWN_RESETS] = metrics.increase(before, after, node=node)

@@ -1,0 +1,115 @@
+"""Finds and chooses what a node of the ordinary cluster takes along: etcd's leader, and Traefik's API server.
+
+All functions raise ChaosError, LabError or ClusterError.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any, Final
+
+import anyio
+
+from chaos.errors import ChaosError
+from chaos.lab.apiserver.store import SERVICE_NETWORK
+from chaos.lab.kubernetes.stacked import ETCD_URL
+from chaos.lab.lab import Lab
+from chaos.lab.plan import API_PORT, API_VIP
+from chaos.stage import until
+from chaos.website.objects import TRAEFIK
+from chaos.website.site import WITHIN_S, Site
+
+_TABLE: Final = "ip steering"
+_WATCHES_S: Final = 3.0
+"""client-go pauses before it watches again."""
+
+
+async def output(lab: Lab, host: str, *command: str) -> str:
+    """What a program prints in a host's network namespace."""
+    code, said = await lab.run(host, command)
+    if code:
+        raise ChaosError(f"{' '.join(command)} on {host} has ended with {code}: {said.strip()}")
+    return said
+
+
+async def fetch(lab: Lab, host: str, url: str, *options: str) -> str:
+    """The body of a successful answer."""
+    return await output(lab, host, "curl", "-sSf", "--max-time", "30", "--noproxy", "*", url, *options)
+
+
+async def _etcd(lab: Lab, node: str, call: str, body: Mapping[str, str]) -> Any:
+    return json.loads(await fetch(lab, node, f"{ETCD_URL}/v3/maintenance/{call}", "--data", json.dumps(body)))
+
+
+async def _etcd_members(lab: Lab) -> tuple[str, dict[str, str]]:
+    """The leader's node, and the member ID of each node."""
+    found = {node: await _etcd(lab, node, "status", {}) for node in lab.nodes}
+    ids = {node: one["header"]["member_id"] for node, one in found.items()}
+    leaders = [node for node in ids if all(one.get("leader") == ids[node] for one in found.values())]
+    return "".join(leaders), ids
+
+
+async def etcd_leader(lab: Lab) -> str:
+    """The node of etcd's leader. It is empty while the members do not agree."""
+    return (await _etcd_members(lab))[0]
+
+
+async def move_etcd_leader(lab: Lab, node: str) -> None:
+    """Make this node's etcd the leader."""
+
+    async def moved() -> bool:
+        leader, ids = await _etcd_members(lab)
+        if leader not in {"", node}:
+            await _etcd(lab, leader, "transfer-leadership", {"targetID": ids[node]})
+        return leader == node
+
+    await until(f"etcd on {node} does not lead", moved, WITHIN_S)
+
+
+async def _other_traefiks(site: Site, node: str) -> dict[str, str]:
+    pods = await site.stage.pods(f"app={TRAEFIK}")
+    return {pod.spec.node_name: pod.status.pod_ip for pod in pods if pod.spec.node_name != node}
+
+
+def _sockets(source: str) -> list[str]:
+    return ["state", "established", f"sport = :{API_PORT} and dst {source}"]
+
+
+async def traefiks_served_by(site: Site, node: str) -> list[str]:
+    """The other nodes whose Traefik is connected to this node's API server, and to no other."""
+    lab, found = site.lab, []
+    for other, source in (await _other_traefiks(site, node)).items():
+        if [one for one in lab.nodes if await output(lab, one, "ss", "-Htn", *_sockets(source))] == [node]:
+            found.append(other)
+    return found
+
+
+async def lead_traefiks_to(site: Site, node: str) -> None:
+    """Close the connections of the other nodes' Traefiks to other API servers. A temporary rule leads the new ones here."""
+    lab, sources = site.lab, await _other_traefiks(site, node)
+
+    async def led() -> bool:
+        for other in set(lab.nodes) - {node}:
+            for source in sources.values():
+                await output(lab, other, "ss", "--kill", "-Htn", *_sockets(source))
+        await anyio.sleep(_WATCHES_S)
+        return len(await traefiks_served_by(site, node)) == len(sources)
+
+    for other, source in sources.items():
+        rule = f"ip saddr {source} ip daddr {SERVICE_NETWORK[1]} tcp dport 443 dnat to {lab.node_address(node)}:{API_PORT}"
+        chain = f"chain before {{ type nat hook prerouting priority dstnat - 10; {rule}; }}"
+        await output(lab, other, "nft", f"table {_TABLE} {{ {chain}; }}")
+    await until(f"Traefik does not connect to the API server on {node}", led, WITHIN_S)
+    for other in sources:
+        await output(lab, other, "nft", f"delete table {_TABLE}")
+
+
+async def has_api_vip(lab: Lab, node: str) -> bool:
+    """Whether keepalived's address is on this node, and every kube-proxy is connected to it."""
+    listed = await output(lab, node, "ss", "-Htn", "state", "established", f"src {API_VIP}:{API_PORT}")
+    return all(
+        f"{lab.node_address(other)}]:" in listed or f"{lab.node_address(other)}:" in listed
+        for other in lab.nodes
+        if other != node
+    )
