@@ -23,6 +23,7 @@ _WIRE_NAMES = {
     "load_balancer_ip": "loadBalancerIP",
     "pod_ip": "podIP",
     "host_ip": "hostIP",
+    "boot_id": "bootID",
 }
 
 
@@ -206,11 +207,18 @@ def host_ip_of(addresses: Sequence[NodeAddress]) -> str:
     return next((each.address for kind in usual for each in addresses if each.type == kind), "")
 
 
+class NodeInfo(Object, frozen=True):
+    """Node.status.nodeInfo."""
+
+    boot_id: str = ""
+
+
 class NodeStatus(Object, frozen=True):
     """Node.status."""
 
     conditions: list[NodeCondition] = []
     addresses: list[NodeAddress] = []
+    node_info: NodeInfo = NodeInfo()
 
 
 class NodeSpec(Object, frozen=True):

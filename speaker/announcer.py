@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from cluster.address import Address, Network
+from cluster.markedpods import MarkedNode
 from gossip.fastlane.watch import WireAnswer
 from gossip.member import MemberView
 from speaker.announcements import Announcements, Notice
@@ -222,6 +223,18 @@ class NodeWatcher(ABC):
     @abstractmethod
     def set_speakers(self, nodes: Collection[str]) -> None:
         """Replace the names of the nodes that have a speaker Pod."""
+
+
+class ConnectionResetter(ABC):
+    """Resets the connections that lead to a dead node."""
+
+    @abstractmethod
+    def set_api_servers(self, endpoints: Collection[tuple[str, int]]) -> None:
+        """Replace the addresses and ports of the Service `default/kubernetes`."""
+
+    @abstractmethod
+    def set_marked(self, nodes: Mapping[str, MarkedNode]) -> None:
+        """Replace what the reporter has published."""
 
 
 class Prober(ABC):

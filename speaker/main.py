@@ -162,8 +162,18 @@ class Speaker:
             announcers.append(
                 Layer2(node, ndp, decider, loop, version=6, frames_per_s=options.gratuitous_per_s)
             )
-        record, excluded = self._events.record_on_node, options.excluded_interfaces
-        announcers += (self._bgp, Relay(options.relay, relay, decider, loop, record, excluded=excluded))
+        relaying = Relay(
+            options.relay,
+            relay,
+            decider,
+            loop,
+            self._events.record_on_node,
+            excluded=options.excluded_interfaces,
+            resets=options.reset_connections,
+            ring=ring is not None,
+            rng=self._rng,
+        )
+        announcers += (self._bgp, relaying)
         self._gate = StartGate()
         pods = SpeakerPods(own_address=ring.bind_address if ring is not None else "")
         reach = Reachability(ring.port if ring is not None else DEFAULT_RING_PORT)

@@ -17,6 +17,8 @@ ALWAYS = "always"
 """The value of `--ignore-exclude-lb` that does not give way to the MetalLB that is found (speaker/ring/compatibility.py)."""
 CORDON_FLAG = "cordon-is-maintenance"
 CORDON_VARIABLE = "VIPRING_CORDON_IS_MAINTENANCE"
+RESET_FLAG = "reset-connections"
+RESET_VARIABLE = "VIPRING_RESET_CONNECTIONS"
 RELAY_MODES = ("auto", "on", "off")
 LOCAL_PREF_ALLOWED = (0, 2**32 - 1)
 MAX_SECRET_BYTES = 64 * 1024
@@ -72,6 +74,7 @@ class SpeakerOptions:
     `default_local_pref` is the LOCAL_PREF of advertisements that have none. `ready_without_bgp` makes a new speaker ready although it
     has none of the BGP sessions that other speakers have. `relay` is one of RELAY_MODES (docs/relay.md).
     `cordon_is_maintenance`: a cordoned node is in maintenance, once every speaker of the ring has this option.
+    `reset_connections`: connections to a dead node's API server and marked Pods are reset.
     """
 
     node_name: str
@@ -96,3 +99,4 @@ class SpeakerOptions:
     cordon_is_maintenance: bool = False
     excluded_interfaces: tuple[str, ...] = ()
     """The regular expressions of the ConfigMap `metallb-excludel2`. The relay expects no clients on those interfaces."""
+    reset_connections: bool = False

@@ -343,6 +343,8 @@ class RelayStatus(msgspec.Struct, frozen=True):
     """The IP versions that are relayed with the xtables target TEE, because the kernel lacks nft_dup."""
     parts: dict[str, RelayPartStatus] = {}
     """By `RelayPart`. Empty unless the state is `active`, and from earlier releases."""
+    resets: RelayPartStatus | None = None
+    """Whether connections to a dead node's API server and marked Pods are reset. Null without --reset-connections."""
 
 
 class Gap(StrEnum):

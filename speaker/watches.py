@@ -11,6 +11,7 @@ from typing import NamedTuple, Never, TypeVar
 import anyio
 import structlog
 
+from cluster import markedpods
 from cluster.address import Address, by_number
 from cluster.client import ApiClient
 from cluster.config.model import Config
@@ -18,18 +19,19 @@ from cluster.config.reading import MISSING, Refusal, applicable, no_pool, withou
 from cluster.config.sources import Reading
 from cluster.configwatch import ConfigWatch
 from cluster.errorlog import ErrorLogFilter
-from cluster.objects import EndpointSlice, Node, Pod, Service
+from cluster.objects import SERVICE_NAME, ConfigMap, EndpointSlice, Node, Pod, Service
 from cluster.reflector import Reflector
 from cluster.slicewatch import SliceWatch
 from cluster.slim import LOAD_BALANCERS, read_announceable, read_node
 from cluster.text import few
 from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
 from cluster.wire import KubeObject
-from speaker.announcer import ProcessOwner
+from speaker.announcer import ConnectionResetter, ProcessOwner
 from speaker.decide.grace import Grace
 from speaker.drill import Drill, end
 from speaker.lookup import ServiceLookup
 from speaker.options import SpeakerOptions
+from speaker.resettargets import api_servers, marked_nodes
 from speaker.state import SpeakerState
 
 T = TypeVar("T", bound=KubeObject)
@@ -130,7 +132,43 @@ class KubernetesWatches:
                 on_trouble=partial(self._trouble, "pods"),
             )
             made.append(partial(pods.run, self._handler("pods", self._pod)))
+            if options.reset_connections and options.relay != "off":
+                made += self._reset_watches(client)
         return made
+
+    def _reset_watches(self, client: ApiClient) -> list[Callable[[], Coroutine[object, object, Never]]]:
+        """The targets of resets. No announcement waits for these lists."""
+        (resetter,) = (each for each in self._state.announcers if isinstance(each, ConnectionResetter))
+        slices = Reflector(
+            client,
+            "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices",
+            EndpointSlice,
+            label_selector=f"{SERVICE_NAME}=kubernetes",
+            rng=self._rng,
+            on_trouble=partial(self._trouble, "apiservers"),
+        )
+        published = Reflector(
+            client,
+            f"/api/v1/namespaces/{self._namespace}/configmaps",
+            ConfigMap,
+            field_selector=f"metadata.name={markedpods.NAME}",
+            rng=self._rng,
+            on_trouble=partial(self._trouble, "markedpods"),
+        )
+
+        def read_slices() -> None:
+            resetter.set_api_servers(api_servers(slices.store.values()))
+
+        def read_published() -> None:
+            nodes, errors = marked_nodes(published.store.values())
+            resetter.set_marked(nodes)
+            if errors:
+                self._trouble("markedpods", ObjectSkipped(errors[0]))
+
+        return [
+            partial(slices.run, lambda _: self._put(read_slices)),
+            partial(published.run, lambda _: self._put(read_published)),
+        ]
 
     async def _watch_slices(
         self, slices: SliceWatch, handler: Callable[[Change[EndpointSlice]], None]

@@ -1,9 +1,10 @@
-"""Counts and deletes the conntrack entries of Services' addresses: linux/netfilter/nfnetlink_conntrack.h.
+"""Lists, counts and deletes conntrack entries: linux/netfilter/nfnetlink_conntrack.h.
 
 A large table takes seconds to read. So these are generators that pause often, and a Commit never waits for them.
 """
 
-from collections.abc import Container, Generator, Iterable, Iterator, Mapping
+import struct
+from collections.abc import Callable, Collection, Container, Generator, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 from typing import Final, NamedTuple
 
@@ -26,6 +27,67 @@ _ADDRESSES: Final = {4: (1, 2), 6: (3, 4)}
 """The attributes of a tuple's source and destination."""
 _ENTRIES_A_STEP: Final = 200
 """Entries that are read between two pauses. With a higher value, a Commit waits longer for its turn."""
+_TUPLES: Final = {4: struct.Struct("8x4s4x4s8xc7x4s4x4s"), 6: struct.Struct("8x16s4x16s8xc7x4s4x4s")}
+"""A tuple's addresses, protocol and padded ports, in the kernel's order. Decoding each attribute would take twice as long."""
+_PROTOCOL_AT: Final = {4: 32, 6: 56}
+"""Where an entry has that protocol. Other protocols have other tuples."""
+_RECORDS_A_STEP: Final = 5000
+
+
+class Connection(NamedTuple):
+    """A TCP entry. Each end is an address, a port, and two bytes of padding, as in the keys of a set."""
+
+    endpoint: bytes
+    """The server after kube-proxy's DNAT."""
+    client: bytes
+    server: bytes
+    """As the client sees it."""
+    number: bytes
+    """The entry's id. A later entry with the same ports may get it too, so compare the endpoint as well."""
+    zone: bytes
+
+    @property
+    def version(self) -> int:
+        """The IP version."""
+        return version_of(self.client[:-4])
+
+    @property
+    def key(self) -> bytes:
+        """The ends of the client's packets after DNAT."""
+        return self.client + self.endpoint
+
+    @property
+    def client_port(self) -> int:
+        """The port of `client`."""
+        return int.from_bytes(self.client[-4:-2])
+
+    @property
+    def endpoint_port(self) -> int:
+        """The port of `endpoint`."""
+        return int.from_bytes(self.endpoint[-4:-2])
+
+
+_RECORDS: Final = {4: struct.Struct("8s8s8s4s2s"), 6: struct.Struct("20s20s20s4s2s")}
+
+
+class Listing:
+    """Connections in 30 bytes each, or 66 with IPv6."""
+
+    def __init__(self) -> None:
+        self._records = {version: bytearray() for version in _RECORDS}
+
+    def add(self, version: int, connection: Connection) -> None:
+        """Add one."""
+        self._records[version] += b"".join(connection)
+
+    def leading_to(self, endpoints: Collection[bytes]) -> Iterator[Connection | None]:
+        """Those whose endpoint has one of these addresses, and None for each pause."""
+        for version in set(map(version_of, endpoints)):
+            for number, fields in enumerate(_RECORDS[version].iter_unpack(self._records[version]), 1):
+                if not number % _RECORDS_A_STEP:
+                    yield None
+                if fields[0][:-4] in endpoints:
+                    yield Connection._make(fields)
 
 
 class _Flow(NamedTuple):
@@ -66,9 +128,14 @@ def _tcp_state(fields: Mapping[int, bytes]) -> bytes:
 
 
 def delete_flows(
-    asked: Mapping[tuple[bytes, bytes], DeleteFlows], addresses: Mapping[int, Container[bytes]]
+    asked: Mapping[tuple[bytes, bytes], DeleteFlows],
+    addresses: Mapping[int, Container[bytes]],
+    reset: Callable[[Connection], None] | None = None,
 ) -> Generator[None, None, FlowsDeleted]:
-    """Obey these commands in one pass. Their keys are their address and endpoint. Only entries to `addresses` count."""
+    """Obey these commands in one pass. Their keys are their address and endpoint. Only entries to `addresses` count.
+
+    `reset` gets the established TCP connections, and must delete their entries.
+    """
 
     def is_meant(flow: _Flow, scope: bytes) -> bool:
         if (command := asked.get((scope, flow.endpoint))) is None:
@@ -86,9 +153,52 @@ def delete_flows(
                     yield
                 elif is_meant(flow, flow.address) or is_meant(flow, b""):
                     with suppress(FileNotFoundError):
-                        _delete(kernel, version, flow.fields)
+                        is_tcp = flow.protocol == _TCP and flow.status & _SEEN_REPLY
+                        if reset is not None and is_tcp and is_established(flow.fields):
+                            reset(_connection(version, flow.fields))
+                        else:
+                            _delete(kernel, version, flow.fields)
                         deleted[flow.protocol] += 1
     return FlowsDeleted(deleted[_TCP], deleted[_UDP])
+
+
+def list_connections(versions: Iterable[int]) -> Generator[None, None, Listing]:
+    """All TCP entries whose handshake is complete. After an error, those that were read until then."""
+    listing = Listing()
+    for version in versions:
+        with suppress(OSError):
+            for connection in _connections(version, _ASSURED, _ASSURED):
+                if connection is None:
+                    yield
+                else:
+                    listing.add(version, connection)
+    return listing
+
+
+def delete_unanswered(endpoints: Collection[tuple[bytes, int]]) -> Generator[None, None, None]:
+    """Delete the unreplied TCP entries that DNAT leads to these addresses and ports. Port 0 stands for all."""
+    with suppress(OSError), closing(Netfilter()) as kernel:
+        for version in {version_of(address) for address, _ in endpoints}:
+            for connection in _connections(version, _DNAT, _DNAT | _SEEN_REPLY):
+                if connection is None:
+                    yield
+                elif any(
+                    (connection.endpoint[:-4], port) in endpoints for port in (0, connection.endpoint_port)
+                ):
+                    delete(kernel, connection)
+
+
+def is_open(kernel: Netfilter, connection: Connection) -> bool:
+    """Whether this very entry still exists, and its client may be waiting for the server."""
+    fields = _find(kernel, connection)
+    return fields is not None and _tcp_state(fields) not in _CLOSED
+
+
+def delete(kernel: Netfilter, connection: Connection) -> None:
+    """Delete this very entry, if it still exists."""
+    with suppress(FileNotFoundError):
+        if (fields := _find(kernel, connection)) is not None:
+            _delete(kernel, connection.version, fields)
 
 
 def delete_closed(versions: Iterable[int]) -> Generator[None, None, FlowsDeleted]:
@@ -119,6 +229,49 @@ def _tuple_of(key: bytes, version: int) -> bytes:
     return attribute(_ORIGINAL | NESTED, attribute(1 | NESTED, addresses) + attribute(2 | NESTED, ports))
 
 
+def _find(kernel: Netfilter, connection: Connection) -> Mapping[int, bytes] | None:
+    version = connection.version
+    # A kernel without zones refuses that attribute.
+    zone = attribute(_ZONE, connection.zone) if any(connection.zone) else b""
+    try:
+        (entry,) = kernel.ask(
+            Request(_GET, version, _tuple_of(connection.client + connection.server, version) + zone)
+        )
+    except FileNotFoundError:
+        return None
+    fields = attributes(entry)
+    return fields if _connection(version, fields) == connection else None
+
+
+def _connection(version: int, fields: Mapping[int, bytes]) -> Connection:
+    client, server, _, client_port, server_port = _TUPLES[version].unpack_from(fields[_ORIGINAL])
+    endpoint, _, _, endpoint_port, _ = _TUPLES[version].unpack_from(fields[_REPLY])
+    ends = endpoint + endpoint_port, client + client_port, server + server_port
+    return Connection(*ends, fields[_ID], fields.get(_ZONE, bytes(2)))
+
+
+def _connections(version: int, status: int, mask: int) -> Iterator[Connection | None]:
+    """The TCP entries whose bits of status in `mask` are these, and None for each pause."""
+    protocol = _PROTOCOL_AT[version]
+    for entry in _entries(version, status, mask):
+        if entry is None:
+            yield None
+        elif entry[protocol : protocol + 1] == _TCP:
+            fields = attributes(entry)
+            if int.from_bytes(fields[_STATUS]) & mask == status:
+                yield _connection(version, fields)
+
+
+def _entries(version: int, status: int, mask: int) -> Iterator[bytes | None]:
+    """The entries whose bits of status in `mask` are these, and None for each pause. Kernels before 5.15 give all."""
+    only = attribute(_STATUS, status.to_bytes(4)) + attribute(_STATUS_MASK, mask.to_bytes(4))
+    with closing(Netfilter()) as kernel:
+        for number, entry in enumerate(kernel.dump(Request(_GET, version, only)), 1):
+            if not number % _ENTRIES_A_STEP:
+                yield None
+            yield entry
+
+
 def _delete(kernel: Netfilter, version: int, fields: Mapping[int, bytes]) -> None:
     # The id spares a newer entry with the same ports.
     which = b"".join(attribute(kind, fields[kind]) for kind in (_ID, _ZONE) if kind in fields)
@@ -128,17 +281,15 @@ def _delete(kernel: Netfilter, version: int, fields: Mapping[int, bytes]) -> Non
 def _flows(version: int, addresses: Container[bytes], status: int) -> Iterator[_Flow | None]:
     """The entries to these addresses that have all these bits of status, and None for each pause."""
     source, destination = _ADDRESSES[version]
-    # Kernels before 5.15 ignore this filter.
-    only = attribute(_STATUS, status.to_bytes(4)) + attribute(_STATUS_MASK, status.to_bytes(4))
-    with closing(Netfilter()) as kernel:
-        for number, entry in enumerate(kernel.dump(Request(_GET, version, only)), 1):
-            if not number % _ENTRIES_A_STEP:
-                yield None
-            # The original tuple comes first. Most entries are not ours, so the rest is decoded only for a match.
-            original = attributes(entry[4 : memoryview(entry)[:2].cast("H")[0]])
-            if (address := attributes(original[1])[destination]) in addresses:
-                fields = attributes(entry)
-                found = int.from_bytes(fields[_STATUS])
-                if found & status == status:
-                    endpoint = attributes(attributes(fields[_REPLY])[1])[source]
-                    yield _Flow(attributes(original[2])[1], address, endpoint, found, fields)
+    for entry in _entries(version, status, status):
+        if entry is None:
+            yield None
+            continue
+        # The original tuple comes first. Most entries are not ours, so the rest is decoded only for a match.
+        original = attributes(entry[4 : memoryview(entry)[:2].cast("H")[0]])
+        if (address := attributes(original[1])[destination]) in addresses:
+            fields = attributes(entry)
+            found = int.from_bytes(fields[_STATUS])
+            if found & status == status:
+                endpoint = attributes(attributes(fields[_REPLY])[1])[source]
+                yield _Flow(attributes(original[2])[1], address, endpoint, found, fields)

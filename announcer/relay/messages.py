@@ -16,6 +16,9 @@ The speaker always gives one, because an EndpointSlice may list any address, als
 """
 InterfaceIndex: TypeAlias = Annotated[int, range(1, 2**31)]
 Version: TypeAlias = Annotated[int, (4, 6)]
+Port: TypeAlias = Annotated[int, range(2**16)]
+Death: TypeAlias = Annotated[int, range(1, 2**63)]
+"""The number that the speaker has given to one verdict on a node."""
 
 BUCKETS: Final = 4096
 MAX_MAPS: Final = 64
@@ -122,7 +125,7 @@ class OtherPort(NamedTuple):
 
     address: Packed
     protocol: Annotated[int, range(256)]
-    port: Annotated[int, range(2**16)]
+    port: Port
     present: bool = True
 
 
@@ -173,7 +176,7 @@ class DeleteFlows(NamedTuple):
     udp: bool = False
     """Delete all such UDP entries too."""
     tcp: bool = False
-    """Delete the other TCP entries too."""
+    """Delete the other TCP entries too. Established connections are reset first, as by ResetConnections."""
     unreplied_udp: bool = False
     """Delete at least the UDP entries that have seen no reply."""
     address: Scope = b""
@@ -190,6 +193,42 @@ class DeleteClosed(NamedTuple):
     """Delete the entries of closed TCP connections that a later connection's packets have met. The answer is FlowsDeleted."""
 
     serial: int = 0
+
+
+class ListConnections(NamedTuple):
+    """Remember the TCP connections that are open now. ResetConnections for this death hits no others."""
+
+    death: Death
+
+
+class ResetConnections(NamedTuple):
+    """Reset the listed connections that lead to an endpoint, whichever address their clients chose.
+
+    The answers are ConnectionsReset, if there are such connections.
+    """
+
+    death: Death
+    endpoint: Packed
+    port: Port = 0
+    """0 stands for all ports."""
+    except_ports: tuple[Port, ...] = ()
+    """Connections from these ports are left alone."""
+
+
+class DeleteUnanswered(NamedTuple):
+    """Delete the unreplied TCP entries for which kube-proxy has picked an endpoint. Commands share passes over the table."""
+
+    endpoint: Packed
+    port: Port = 0
+    """0 stands for all ports."""
+
+
+class StopResets(NamedTuple):
+    """End the work of one ResetConnections. Without `endpoint`, end all of this death, and forget its connections."""
+
+    death: Death
+    endpoint: Scope = b""
+    port: Port = 0
 
 
 class ReadCounters(NamedTuple):
@@ -217,6 +256,7 @@ Entry: TypeAlias = (
     | OtherPort
     | NeighbourNumber
 )
+ResetCommand: TypeAlias = ListConnections | ResetConnections | DeleteUnanswered | StopResets
 Command: TypeAlias = (
     Entry
     | BucketMap
@@ -227,6 +267,7 @@ Command: TypeAlias = (
     | DeleteClosed
     | ReadCounters
     | CountConnections
+    | ResetCommand
 )
 
 
@@ -244,6 +285,9 @@ class Reason(StrEnum):
     CILIUM = "CiliumReplacement"
     ANTREA = "AntreaProxyAll"
     CALICO = "CalicoEBPF"
+    RELAY_OFF = "RelayOff"
+    NO_RING = "NoRing"
+    """These two are given only for the resets."""
 
 
 OTHER_PROXIES: Final = frozenset({Reason.CILIUM, Reason.ANTREA, Reason.CALICO})
@@ -292,6 +336,15 @@ class FlowsDeleted(NamedTuple):
     udp: int
 
 
+class ConnectionsReset(NamedTuple):
+    """So many more clients have got a reset. The first fields are those of the ResetConnections, or 0 for a DeleteFlows."""
+
+    death: int
+    endpoint: Packed
+    port: Port
+    connections: int
+
+
 class Counters(NamedTuple):
     """Packets of both IP versions since the process started. The numbers never fall."""
 
@@ -315,4 +368,6 @@ class Connections(NamedTuple):
     """-1 if conntrack cannot be read."""
 
 
-Event: TypeAlias = Available | Unavailable | Applied | Restored | FlowsDeleted | Counters | Connections
+Event: TypeAlias = (
+    Available | Unavailable | Applied | Restored | FlowsDeleted | Counters | Connections | ConnectionsReset
+)

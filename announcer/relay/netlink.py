@@ -12,11 +12,11 @@ from announcer.netlink import aligned, attribute
 FAMILY: Final = {4: socket.AF_INET, 6: socket.AF_INET6}
 NESTED: Final = 0x8000
 CREATE: Final = 0x400
+SO_SNDBUFFORCE: Final = 32
 
 _NETLINK_NETFILTER: Final = 12
 _SOL_NETLINK: Final = 270
 _NETLINK_CAP_ACK: Final = 10
-_SO_SNDBUFFORCE: Final = 32
 _REQUEST: Final = 0x1
 _ACK: Final = 0x4
 _DUMP: Final = 0x300
@@ -77,7 +77,7 @@ class Netfilter:
         data = b"".join(map(self._encode, requests))
         if len(data) > _RECEIVE_BYTES:
             # A transaction is one datagram. In a user namespace only the first option works, up to net.core.wmem_max.
-            for option in (socket.SO_SNDBUF, _SO_SNDBUFFORCE):
+            for option in (socket.SO_SNDBUF, SO_SNDBUFFORCE):
                 with suppress(PermissionError):
                     self._socket.setsockopt(socket.SOL_SOCKET, option, len(data))
         self._socket.send(data)

@@ -103,7 +103,7 @@ def _icmp_packet(source: bytes, destination: bytes, message: bytes) -> bytes:
     version = version_of(source)
     pseudo_header = b"" if version == 4 else source + destination + struct.pack("!HH", len(message), _ICMP[6])
     checksum = (-int.from_bytes(pseudo_header + message) % 0xFFFF).to_bytes(2)
-    return _ip_packet(source, destination, _ICMP[version], 255, message[:2] + checksum + message[4:])
+    return ip_packet(source, destination, _ICMP[version], 255, message[:2] + checksum + message[4:])
 
 
 def firewall_test(address: bytes) -> bytes:
@@ -115,10 +115,10 @@ def firewall_test(address: bytes) -> bytes:
     The test uses port 9 and one Service's address for each interface, so it misses rules for other ports or
     addresses.
     """
-    return _ip_packet(FOREIGN[version_of(address)].packed, address, _TCP, 1, _BARE_ACK)
+    return ip_packet(FOREIGN[version_of(address)].packed, address, _TCP, 1, _BARE_ACK)
 
 
-def _ip_packet(source: bytes, destination: bytes, protocol: int, ttl: int, payload: bytes) -> bytes:
+def ip_packet(source: bytes, destination: bytes, protocol: int, ttl: int, payload: bytes) -> bytes:
     """The kernel fills in the checksum of an IPv4 header."""
     if version_of(source) == 4:
         header = struct.pack("!BxH4xBB2x", 0x45, 20 + len(payload), ttl, protocol)

@@ -30,9 +30,11 @@ from announcer.relay.messages import (
     OwnNumber,
     ReadCounters,
     Remove,
+    ResetCommand,
 )
 from announcer.relay.otherproxy import OtherProxies
 from announcer.relay.protocol import COMMANDS, EVENTS
+from announcer.relay.resetter import Resetter
 from announcer.relay.table import Table
 
 CHECK_S: Final = 4.0
@@ -47,7 +49,7 @@ COUNT_SHARE: Final = 0.1
 def main() -> None:
     """Run until the channel to the speaker ends."""
     link = inherited_link()
-    setup(link, name="vipring-relay", capabilities={"NET_ADMIN"})
+    setup(link, name="vipring-relay", capabilities={"NET_ADMIN", "NET_RAW"})
     shell = _Shell(link)
     try:
         shell.run()
@@ -71,6 +73,7 @@ class _Shell:
         self._count_at = -math.inf
         """Earlier requests for a count are skipped. Infinite while one is under way."""
         self._jobs: deque[Generator[None, None, Event]] = deque()
+        self._resetter = Resetter(self._channel.send, self._working_versions)
 
     def run(self) -> None:
         poll = select.poll()
@@ -79,7 +82,11 @@ class _Shell:
             if self._jobs or self._deletions:
                 self._step()
             else:
-                poll.poll(None if self._check_at is None else max(self._check_at - monotonic(), 0) * 1000)
+                due = min(
+                    self._resetter.next_deadline(), math.inf if self._check_at is None else self._check_at
+                )
+                poll.poll(None if due == math.inf else max(due - monotonic(), 0) * 1000)
+            self._resetter.step()
             while commands := self._channel.read():
                 # A frame has commands of one type. Entries come by the thousand, so they are staged together.
                 if isinstance(commands[0], Entry):
@@ -135,6 +142,8 @@ class _Shell:
             case BucketMap():
                 self._tables[command.version].maps.stage(command)
                 self._staged.add(command.version)
+            case _ if isinstance(command, ResetCommand):
+                self._resetter.obey(command)
             case _:
                 self._stage([command])
 
@@ -169,13 +178,16 @@ class _Shell:
         """
         if self._deletions and self._deleting not in self._jobs:
             asked, self._deletions = self._deletions, {}
-            self._deleting = conntrack.delete_flows(asked, self._addresses())
+            self._deleting = conntrack.delete_flows(asked, self._addresses(), self._resetter.reset)
             self._jobs.appendleft(self._deleting)
         try:
             next(self._jobs[0])
         except StopIteration as done:
             self._jobs.popleft()
             self._channel.send(done.value)
+
+    def _working_versions(self) -> list[int]:
+        return [version for version, table in self._tables.items() if table.works]
 
     def _addresses(self) -> dict[int, Collection[bytes]]:
         return {version: table.entries.addresses for version, table in self._tables.items()}

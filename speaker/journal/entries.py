@@ -43,6 +43,9 @@ class NodeEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
 
     The `detail` of lastHeard has the failure detector's reasons for a late verdict, separated by spaces. That of waiting
     is what keeps this node from announcing until the next such entry: kubeProxy, serviceProxy, podNetwork, relay, or empty for nothing.
+
+    The log `local` also has connectionsReset, at the time of the first reset of a connection to the dead node `name`.
+    Its `detail` has words such as `apiServer=3`, which count them for apiServer, markedPod and loadBalancer.
     """
 
     at: float

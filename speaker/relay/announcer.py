@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import random
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final, assert_never
 
@@ -15,6 +16,7 @@ from typing_extensions import override
 
 from announcer.child.handle import Child, running
 from announcer.host import watch
+from announcer.host.ports import own_ports
 from announcer.host.sysctls import strict_interfaces
 from announcer.layer2.segment.interfaces import compile_exclude
 from announcer.relay import messages
@@ -23,9 +25,11 @@ from announcer.relay.probes import Probe, version_of
 from announcer.relay.probesocket import ProbeSocket
 from announcer.relay.segments import SEGMENTS, Listing
 from cluster.address import Address
+from cluster.markedpods import MarkedNode
 from gossip.member import MemberView
 from speaker.announcer import (
     Announcer,
+    ConnectionResetter,
     Failed,
     KubeProxyFound,
     Listener,
@@ -37,6 +41,7 @@ from speaker.announcer import (
     Prerequisite,
     ReadinessCheck,
     Spreader,
+    Witnessed,
 )
 from speaker.decide.changes import Decisions
 from speaker.decide.readonly import DecisionView
@@ -46,6 +51,8 @@ from speaker.relay.core import RelayCore
 from speaker.relay.draining import Draining
 from speaker.relay.gaps import Gaps
 from speaker.relay.neighbours import NeighbourChanged
+from speaker.relay.resetcounts import DeathSummary
+from speaker.relay.resets import ResetOptions
 from speaker.status import RelayStatus, SpeakerStatus, Unready
 
 if TYPE_CHECKING:
@@ -59,10 +66,11 @@ _POLL_S: Final = 0.005
 """How often a full channel, or a process that is exiting, is checked."""
 
 
-class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spreader):
+class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spreader, ConnectionResetter):
     """`mode` is the value of --relay. `child` is None without NET_ADMIN. `record` posts an Event on the Node.
 
     `excluded` are regular expressions for interfaces that are no second networks.
+    `resets` is the value of --reset-connections, and `ring` says whether the speaker has one.
     """
 
     def __init__(
@@ -74,12 +82,16 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         record: Callable[[str, str, str], bool],
         *,
         excluded: Sequence[str] = (),
+        resets: bool = False,
+        ring: bool = True,
+        rng: random.Random | None = None,
     ) -> None:
+        self._resets, self._ring = resets, ring
         self._excluded = compile_exclude(excluded)
         self._child = child
         self._decider = decider
         self._loop = loop
-        self._core = RelayCore(decider)
+        self._core = RelayCore(decider, ResetOptions(rng or random.Random(), own_ports) if resets else None)  # noqa: S311 - jitter
         self._availability = Availability(mode)
         self._draining = Draining(record)
         self._runs = child is not None and mode != "off"
@@ -125,6 +137,14 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     @override
     def set_speakers(self, nodes: Collection[str]) -> None:
         self._input(partial(self._core.set_speakers, nodes))
+
+    @override
+    def set_api_servers(self, endpoints: Collection[tuple[str, int]]) -> None:
+        self._input(partial(self._core.set_api_servers, endpoints))
+
+    @override
+    def set_marked(self, nodes: Mapping[str, MarkedNode]) -> None:
+        self._input(partial(self._core.set_marked, nodes))
 
     @override
     def set_wait(self, *, held: bool, expired: bool) -> None:
@@ -200,7 +220,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         """The relay's metrics."""
         from speaker.relay.metrics import relay_metrics
 
-        yield from relay_metrics(self._status(), self._counters)
+        yield from relay_metrics(self._status(), self._counters, self._core.reset_counts.totals)
 
     def _cannot_spread(self, address: Address) -> str:
         """Empty unless the address asks for spreading."""
@@ -222,6 +242,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             connections=self._draining.connections,
             reason_code=self._availability.reason_code,
             parts=self._availability.parts,
+            resets=self._availability.resets(ring=self._ring) if self._resets else None,
         )
 
     # Tasks
@@ -306,6 +327,8 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         for output in self._core.take_outputs():
             if isinstance(output, NeighbourChanged):
                 self._emit(logevents.neighbour_line(output))
+            elif isinstance(output, DeathSummary):
+                self._record(output)
             elif not isinstance(output, Probe):
                 commands.append(output)
             elif (probes := self._sockets.get(version_of(output.address))) is not None:
@@ -315,6 +338,10 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         deadline = self._deadline()
         if deadline is not None and (self._wakes_at is None or deadline < self._wakes_at):
             self._wake.set()
+
+    def _record(self, summary: DeathSummary) -> None:
+        self._emit(logevents.resets_line(summary))
+        self._emit(Witnessed(lambda journal: journal.connections_reset(*summary)))
 
     def _emit(self, output: Output) -> None:
         self._loop.put(partial(self._loop.emit, [output]))
@@ -336,6 +363,8 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             case messages.FlowsDeleted():
                 if event.tcp or event.udp:
                     self._emit(logevents.flows_line(event))
+            case messages.ConnectionsReset():
+                self._input(partial(self._core.receive_resets, event))
             case messages.Counters():
                 self._counters = event
             case messages.Connections():

@@ -20,6 +20,8 @@ _WHY: Final = {
     Reason.CILIUM: "Cilium's kube-proxy replacement forwards the Services' packets instead of kube-proxy",
     Reason.ANTREA: "Antrea's proxyAll forwards the Services' packets instead of kube-proxy",
     Reason.CALICO: "Calico's eBPF mode forwards the Services' packets instead of kube-proxy",
+    Reason.RELAY_OFF: "the speaker runs with --relay=off",
+    Reason.NO_RING: "the speaker runs without a ring, so it declares no node dead",
 }
 _ON: Final = RelayPartStatus(on=True)
 
@@ -89,6 +91,14 @@ class Availability:
             return {}
         found = {part: [self._part(part, version) for version in self._versions()] for part in RelayPart}
         return {part.value: next((one for one in each if not one.on), _ON) for part, each in found.items()}
+
+    def resets(self, *, ring: bool) -> RelayPartStatus:
+        """Whether connections to a dead node's API server and marked Pods can be reset. They need what the second choice needs."""
+        if self.mode == "off" or not ring:
+            reason = Reason.RELAY_OFF if self.mode == "off" else Reason.NO_RING
+            return RelayPartStatus(False, _WHY[reason], reason)
+        found = (self._part(RelayPart.SECOND_CHOICE, version) for version in self._versions())
+        return next((part for part in found if not part.on), _ON)
 
     def cannot_spread(self, version: int) -> str:
         """Why addresses of an IP version are not spread. Empty if they are, or the kernel has not been asked to."""

@@ -126,6 +126,10 @@ class Avoidance:
         _, found = self._by_address.get(address, _NOTHING)
         return [AvoidedEndpoint(ip_address(endpoint), *found[endpoint][:2]) for endpoint in sorted(found)]
 
+    def node_of(self, address: bytes, endpoint: bytes) -> str:
+        """The node of an avoided endpoint of a Service's address. Empty for another endpoint."""
+        return self._by_address.get(address, _NOTHING)[1].get(endpoint, _NEW)[0]
+
     def update(
         self,
         address: bytes,

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from types import MappingProxyType
 from typing import Final, NamedTuple, TypeAlias
 
-from announcer.relay.messages import Command, Commit, OwnNumber
+from announcer.relay.messages import Command, Commit, ConnectionsReset, DeleteFlows, OwnNumber
 from announcer.relay.probes import Probe
 from announcer.relay.segments import LocalSegment
 from cluster.address import Address
+from cluster.markedpods import MarkedNode
 from election.model import NodeView
 from gossip.member import MemberView
 from speaker.decide.changes import Decisions
@@ -19,10 +20,12 @@ from speaker.relay.neighbours import NeighbourChanged, Neighbours, ProbedNeighbo
 from speaker.relay.origins import node_numbers
 from speaker.relay.planner import Group, Planner
 from speaker.relay.proxywait import KubeProxyWait
+from speaker.relay.resetcounts import DeathSummary, ResetCounts, Target
+from speaker.relay.resets import ResetOptions, Resets
 from speaker.relay.topology import Link, NodeAddresses, link_of, node_segments
 from speaker.relay.witnesses import Witnesses
 
-Output: TypeAlias = Probe | Command | NeighbourChanged
+Output: TypeAlias = Probe | Command | NeighbourChanged | DeathSummary
 
 _VERSIONS: Final = frozenset({4, 6})
 
@@ -41,15 +44,17 @@ class RelayCore:
     """Says which probes to send, and which commands to give to the relay's process. Times are monotonic seconds.
 
     An earlier speaker's rules stay in the kernel until the first Commit. That waits for the whole state, since half a
-    group resets connections.
+    group resets connections. Without `resets`, it touches only the traffic of LoadBalancers.
     """
 
-    def __init__(self, view: DecisionView) -> None:
+    def __init__(self, view: DecisionView, resets: ResetOptions | None = None) -> None:
         self._view = view
         self._neighbours = Neighbours(view.node, self._service_on, self._client_of)
         self._planner = Planner(view)
         self._namespaces = self._planner.namespaces
         self._witnesses = Witnesses(self._neighbours, self._namespaces.on, self._namespaces.endpoints_on)
+        self.reset_counts: Final = ResetCounts()
+        self._resets = Resets(resets, self._neighbours, view.node_object, self.reset_counts)
         self.kube_proxy: Final = KubeProxyWait(view.in_use)
         self._held = False
         self._nodes: dict[str, NodeAddresses] = {}
@@ -61,6 +66,7 @@ class RelayCore:
         self._interfaces: Mapping[int, str] = {}
         self._strict: frozenset[str] = frozenset()
         self._available: dict[int, bool] = {}
+        self._second_chance_only: frozenset[int] = frozenset()
         self._decided = False
         self._work_due: float | None = None
         self._commands: list[Command] = []
@@ -112,11 +118,14 @@ class RelayCore:
         self._available[version] = available
         self.kube_proxy.set_missing(version, missing=no_kube_proxy)
         self._neighbours.set_versions((each for each, works in self._available.items() if works), now)
+        self._set_reset_versions(now)
         self._schedule(now)
 
     def set_second_chance_only(self, versions: frozenset[int], now: float) -> None:
         """Set the IP versions for which no endpoint is avoided and nothing is spread."""
         self._planner.set_second_chance_only(versions)
+        self._second_chance_only = versions
+        self._set_reset_versions(now)
         self._schedule(now)
 
     def set_wait(self, now: float, *, held: bool, expired: bool) -> None:
@@ -152,12 +161,25 @@ class RelayCore:
         self._neighbours.set_speakers(nodes)
         self._schedule(now)
 
+    def set_api_servers(self, endpoints: Collection[tuple[str, int]], now: float) -> None:
+        """Replace the addresses and ports of the Service `default/kubernetes`."""
+        self._resets.set_api_servers(endpoints, now)
+
+    def set_marked(self, nodes: Mapping[str, MarkedNode], now: float) -> None:
+        """Replace what the reporter has published."""
+        self._resets.set_marked(nodes, now)
+
+    def receive_resets(self, event: ConnectionsReset, now: float) -> None:
+        """The relay's process has reset connections."""
+        self.reset_counts.receive(event, now)
+
     def receive_reply(self, reply: Probe, now: float) -> None:
         """A probe was answered."""
         if reply.endpoint is None:
             self._neighbours.receive_reply(reply, now)
         else:
             self._witnesses.receive_reply(reply, now)
+            self._resets.receive_reply(reply)
         self._schedule(now)
 
     def handle_timer(self, now: float) -> None:
@@ -165,13 +187,18 @@ class RelayCore:
         self._neighbours.handle_timer(now)
         self._witnesses.follow(now)
         self._witnesses.handle_timer(now)
+        self._resets.follow(now)
+        self._resets.handle_timer(now)
+        self.reset_counts.handle_timer(now)
         self._planner.set_time(now)
         self._work_due = None
         if self._has_work():
             first = not self.complete
             self._planner.set_verdicts(self._neighbours.verdicts())
             self._namespaces.set_verdicts(self._witnesses.verdicts())
-            self._commands += self._planner.step(may_commit=self._may_commit())
+            commands = self._planner.step(may_commit=self._may_commit())
+            self._expect_resets(commands, now)
+            self._commands += commands
             self._witnesses.touch(self._namespaces.take_touched(self._witnesses.nodes), now)
             self._prove_paths(now)
             if first and self.complete:
@@ -190,13 +217,20 @@ class RelayCore:
         """When `handle_timer` is due. It is in the past while planning is left."""
         if self._work_due is not None:
             return self._work_due
-        deadlines = (each.next_deadline() for each in (self._neighbours, self._witnesses, self._planner))
+        parts = self._neighbours, self._witnesses, self._planner, self._resets, self.reset_counts
+        deadlines = (part.next_deadline() for part in parts)
         return min((each for each in deadlines if each is not None), default=None)
 
     def take_outputs(self) -> list[Output]:
         """The probes and commands to send, in order, and the changes to log."""
         commands, self._commands = self._commands, []
-        return [*self._neighbours.take_outputs(), *self._witnesses.take_outputs(), *commands]
+        return [
+            *self._neighbours.take_outputs(),
+            *self._witnesses.take_outputs(),
+            *commands,
+            *self._resets.take_outputs(),
+            *self.reset_counts.take_outputs(),
+        ]
 
     @property
     def complete(self) -> bool:
@@ -256,6 +290,16 @@ class RelayCore:
         return self._neighbours.describe()
 
     # Internals
+
+    def _set_reset_versions(self, now: float) -> None:
+        working = {version for version, works in self._available.items() if works}
+        self._resets.set_versions(working - self._second_chance_only, now)
+
+    def _expect_resets(self, commands: Iterable[Command], now: float) -> None:
+        for command in commands:
+            if isinstance(command, DeleteFlows) and command.tcp:
+                node = self._namespaces.avoidance.node_of(command.address, command.endpoint)
+                self.reset_counts.expect((0, command.endpoint, 0), node, Target.LOAD_BALANCER, now)
 
     def _service_on(self, link: Link) -> bytes | None:
         """The lowest address of a Service on this link, or else the lowest of its IP version."""
@@ -326,6 +370,7 @@ class RelayCore:
 
     def _schedule(self, now: float) -> None:
         self._witnesses.follow(now)
+        self._resets.follow(now)
         if self._work_due is None and self._has_work():
             self._work_due = now
 

@@ -59,10 +59,10 @@ def endpoints_to_try(node: str, slices: Iterable[EndpointSlice]) -> list[Endpoin
         if len(found) == MAX_ENDPOINTS:
             break
     chosen = (found or others).items()
-    return [EndpointAddress(address, port) for text, port in chosen if (address := _pod_address(text))]
+    return [EndpointAddress(address, port) for text, port in chosen if (address := pod_address(text))]
 
 
-def _pod_address(text: str) -> bytes | None:
+def pod_address(text: str) -> bytes | None:
     """The packed address, or None if no Pod can have it."""
     try:
         address = ip_address(text)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from announcer.relay.messages import FlowsDeleted, Restored
 from speaker.logevents import Line
 from speaker.relay.neighbours import NeighbourChanged
+from speaker.relay.resetcounts import DeathSummary
 
 
 def neighbour_line(change: NeighbourChanged) -> Line:
@@ -17,6 +18,11 @@ def restored_line(event: Restored) -> Line:
     """The rules were written again."""
     message = f"another program deleted the relay's IPv{event.version} rules; they were written again"
     return Line("warning", "relayRestored", {"msg": message})
+
+
+def resets_line(summary: DeathSummary) -> Line:
+    """Connections to a dead node were reset."""
+    return Line("info", "connectionsReset", {"member": summary.node, **summary.counts})
 
 
 def flows_line(event: FlowsDeleted) -> Line:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
@@ -12,8 +12,10 @@ from speaker.relay.neighbours import State
 from speaker.status import RelayStatus
 
 
-def relay_metrics(status: RelayStatus, counters: Counters) -> Iterator[Metric]:
-    """The metrics of one speaker's relay."""
+def relay_metrics(
+    status: RelayStatus, counters: Counters, resets: Mapping[str, int] | None = None
+) -> Iterator[Metric]:
+    """The metrics of one speaker's relay. `resets` counts connections by their kind of target."""
     yield GaugeMetricFamily(
         "vipring_relay_active", "1 while the relay works on this node.", value=int(status.state == "active")
     )
@@ -34,6 +36,12 @@ def relay_metrics(status: RelayStatus, counters: Counters) -> Iterator[Metric]:
         ("spread_packets", "Packets that were handed to the node of their bucket.", counters.spread),
     ):
         yield CounterMetricFamily(f"vipring_relay_{name}", text, value=value)
+    reset = CounterMetricFamily(
+        "vipring_relay_reset_connections", "TCP connections to dead nodes that were reset.", labels=["target"]
+    )
+    for target, count in (resets or {}).items():
+        reset.add_metric([target], count)
+    yield reset
     neighbours = GaugeMetricFamily(
         "vipring_relay_neighbours", "Probed addresses of other nodes.", labels=["state"]
     )

@@ -138,7 +138,7 @@ class _Target:
     echo_pending: bool = False
     excused: bool = False
     """The pending probe has had more time after a stall."""
-    answered: bool = False
+    answered_at: float = -math.inf
     outlives_speaker: bool = False
     """It has answered since the ring lost its member."""
     proof_due: float = -math.inf
@@ -147,6 +147,10 @@ class _Target:
     booting_until: float | None = None
     grace_until: float | None = None
     paths: PathProofs = field(default_factory=PathProofs)
+
+    @property
+    def answered(self) -> bool:
+        return self.answered_at > -math.inf
 
 
 class Neighbours:
@@ -275,7 +279,7 @@ class Neighbours:
             return
         if target.misses:
             self._unpinged = None
-        target.misses, target.echo_pending, target.answered = 0, False, True
+        target.misses, target.echo_pending, target.answered_at = 0, False, now
         target.outlives_speaker = target.place.node in self._lost
         if target.state is State.SILENT:
             target.failing_since = target.proof_due = now
@@ -355,6 +359,11 @@ class Neighbours:
                 if all(each.misses for each in targets)
             }
         return self._unpinged
+
+    def unheard_since(self, since: float) -> list[str]:
+        """The nodes that have answered no ping from this time on."""
+        by_node = self._by_node.items()
+        return [name for name, targets in by_node if all(each.answered_at < since for each in targets)]
 
     def given_up(self, name: str) -> bool:
         """Whether a node should be in the ring, and is not."""

@@ -21,7 +21,7 @@ case = CASES.add
 
 def begin() -> None:
     assert "nft_dup_ipv4" not in Path("/proc/modules").read_text(), "an earlier case has loaded the rules"
-    # Of the manifest's two capabilities, the relay's process keeps this one.
+    # Of the manifest's two capabilities, the rules need this one.
     privileges.keep_only({"NET_ADMIN"})
     for ip in IP.values():
         nftables.run_script(f"table {ip} kube-proxy {{ chain services {{ accept; }}; }}")

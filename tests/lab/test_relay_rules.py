@@ -13,6 +13,7 @@ from tests.lab import (
     relay_cases,
     relay_host_cases,
     relay_process_cases,
+    reset_cases,
     search_cases,
     second_network_cases,
     spread_cases,
@@ -53,6 +54,11 @@ def test_case(name: str) -> None:
 @pytest.mark.parametrize("name", marked(search_cases.CASES))
 def test_search(name: str) -> None:
     run_case(search_cases, name)
+
+
+@pytest.mark.parametrize("name", marked(reset_cases.CASES))
+def test_resets(name: str) -> None:
+    run_case(reset_cases, name)
 
 
 @pytest.mark.parametrize("name", marked(second_network_cases.CASES))

@@ -25,6 +25,8 @@ from speaker.options import (
     DEFAULT_RING_PORT,
     LOCAL_PREF_ALLOWED,
     RELAY_MODES,
+    RESET_FLAG,
+    RESET_VARIABLE,
     SECRET_FILE,
     SpeakerOptions,
 )
@@ -250,6 +252,12 @@ def speaker_parser() -> argparse.ArgumentParser:
         help="keep TCP connections open when an address moves, and avoid the Pods of a dead node (VIPRING_RELAY; auto); "
         "on: stay unready where that is not possible; off: remove the relay's rules",
     )
+    _switch(
+        parser,
+        f"--{RESET_FLAG}",
+        "reset the connections from this node and its Pods to a dead node's API server, and to the Pods that the reporter "
+        f"has marked there; needs the relay ({RESET_VARIABLE}; false)",
+    )
     parser.add_argument("--insecure-ring", action="store_true", help="run the ring without encryption")
     _without_effect(parser, *_IDLE_OF_SPEAKER)
     return parser
@@ -335,6 +343,7 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
         ready_without_bgp=source.switch("ready-without-bgp"),
         relay=source.one_of("relay", "VIPRING_RELAY", RELAY_MODES, "auto"),
         cordon_is_maintenance=source.switch(CORDON_FLAG, CORDON_VARIABLE),
+        reset_connections=source.switch(RESET_FLAG, RESET_VARIABLE),
         version=__version__,
     )
 

@@ -35,7 +35,7 @@ class Process:
             yield
         return Connections(serial, 0)
 
-    def _delete(self, asked, _addresses):
+    def _delete(self, asked, _addresses, _reset):
         self.deleted.append(list(asked.values()))
         yield
         return FlowsDeleted(0, 0)

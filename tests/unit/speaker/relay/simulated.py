@@ -244,7 +244,7 @@ class Cluster:
             machine = self[name]
             machine.powered, machine.kernel.staged, machine.replies = True, [], []
             decider = machine.decider = Decider(node=name, order=Order.CURRENT)
-            core = machine.core = RelayCore(decider)
+            core = machine.core = self.new_core(decider)
             if self.config is not None:
                 decider.set_config(self.config)
             for node in self.nodes.values():
@@ -260,6 +260,9 @@ class Cluster:
             decider.set_members(self._present() if self.ring else None, "joined")
             if self.ring:
                 core.set_members([view(each, "") for each in self._present()], self.now)
+
+    def new_core(self, decider):
+        return RelayCore(decider)
 
     def start_all(self):
         self.start(*self.simulated)
@@ -323,11 +326,14 @@ class Cluster:
             elif isinstance(output, NeighbourChanged):
                 self.changes.append((machine.name, output.node, output.state))
             else:
-                machine.kernel.apply(output)
-                if isinstance(output, Commit):
-                    self.after_commit()
+                self.perform(machine, output)
         if core.complete and not was_complete:
             self.report(machine.name, ALIVE)
+
+    def perform(self, machine, command):
+        machine.kernel.apply(command)
+        if isinstance(command, Commit):
+            self.after_commit()
 
     def _probe(self, sender, probe):
         self.probes["SYN" if probe.endpoint else probe.kind] += 1

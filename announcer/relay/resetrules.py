@@ -1,0 +1,55 @@
+"""The rules and the packet that reset a TCP connection in its dead server's name, also an idle one. Pure.
+
+A reset needs the client's exact sequence number, which conntrack does not reveal. So the client gets a keepalive probe,
+which it must acknowledge (RFC 9293, 3.10.7.4). A rule rejects that ACK, and the kernel takes the number from it.
+"""
+
+import struct
+from typing import Final
+
+from announcer.relay.probes import ip_packet
+from announcer.relay.words import Words
+
+SET: Final = "resetting"
+TIMEOUT_S: Final = 3
+"""An element expires after this time, so a process that has crashed leaves none. It must outlast all attempts."""
+CHAIN: Final = "reset_listed"
+
+_ACKNOWLEDGED: Final = int.from_bytes(b"vipr")
+_WINDOW: Final = int.from_bytes(b"in")
+UNTRACK: Final = f"tcp ackseq {_ACKNOWLEDGED:#x} tcp window {_WINDOW:#x} notrack"
+"""Conntrack would call a keepalive probe invalid, or translate it. The rule knows it by two fields that the client ignores."""
+_SEGMENT: Final = struct.Struct("!2s2sIIBBHHH")
+_TCP: Final = 6
+_ACK: Final = 0x10
+
+
+def text(words: Words) -> str:
+    """The set and the chains. The forward hook must jump to CHAIN too."""
+    end = f"{words.address} . inet_service"
+    connection = f"{words.ip} saddr . tcp sport . {words.ip} daddr . tcp dport"
+    return f"""
+    # The connections to reset: the client, and the endpoint that kube-proxy has picked.
+    set {SET} {{ type {end} . {end}; flags dynamic, timeout; timeout {TIMEOUT_S}s; }}
+    # The client's next packet removes the element. A SYN is never rejected, because a refusal is a sign of life.
+    chain {CHAIN} {{
+        {connection} @{SET} delete @{SET} {{ {connection} }} tcp flags & (syn | rst) == 0 reject with tcp reset
+    }}
+    # The node's own programs, after kube-proxy's DNAT (-100).
+    chain reset_local {{
+        type filter hook output priority -85;
+        meta l4proto tcp jump {CHAIN}
+    }}
+    """
+
+
+def keepalive(client: bytes, server: bytes, attempt: int) -> bytes:
+    """The IP packet of an empty segment from the server. Each end is an address, a port, and two bytes of padding.
+
+    The client ignores a segment that happens to fall into its window. So each attempt has a very different sequence number.
+    """
+    source, destination, ports = server[:-4], client[:-4], (server[-4:-2], client[-4:-2])
+    fields = *ports, (attempt << 30) % 2**32, _ACKNOWLEDGED, _SEGMENT.size // 4 << 4, _ACK, _WINDOW
+    pseudo_header = source + destination + struct.pack("!HH", _TCP, _SEGMENT.size)
+    checksum = -int.from_bytes(pseudo_header + _SEGMENT.pack(*fields, 0, 0)) % 0xFFFF
+    return ip_packet(source, destination, _TCP, 64, _SEGMENT.pack(*fields, checksum, 0))

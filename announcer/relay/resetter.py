@@ -1,0 +1,244 @@
+"""Resets the connections that the speaker names, by the rules of announcer/relay/resetrules.py.
+
+The work is done by generators that pause often, so a Commit never waits for it. Each yields how many seconds it wants to wait.
+"""
+
+import _socket as socket
+import heapq
+import itertools
+import math
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing, suppress
+from time import monotonic
+from typing import Final, NamedTuple, TypeAlias
+
+from announcer.relay import conntrack, nftables, resetrules
+from announcer.relay.conntrack import Connection
+from announcer.relay.elements import Change
+from announcer.relay.messages import (
+    ConnectionsReset,
+    DeleteUnanswered,
+    ListConnections,
+    ResetCommand,
+    ResetConnections,
+    StopResets,
+)
+from announcer.relay.netlink import FAMILY, SO_SNDBUFFORCE, Netfilter
+
+WAITS_S: Final = (0.1, 0.5, 0.6, 0.6)
+"""Each attempt is followed by one of these waits. Linux acknowledges only two such probes a second."""
+BATCH: Final = 1000
+"""The connections of one transaction. With a higher value, the first reset of a batch comes later."""
+MAX_UNDER_WAY: Final = 30_000
+"""Further connections wait. The kernel's set has room for 65,535."""
+SWEEP_SHARE: Final = 0.25
+"""The search for unanswered entries takes at most this share of the time. Before Linux 5.15, it reads the whole table."""
+_A_STEP: Final = 200
+_ALL_PORTS: Final = range(2**16)
+_SEND_BUFFER: Final = 2**24
+"""A probe for a client that is gone stays in it until ARP gives up."""
+
+_Job: TypeAlias = Iterator[float | None]
+
+
+class _Origin(NamedTuple):
+    """The command for which a connection is reset. These are the first fields of ConnectionsReset."""
+
+    death: int
+    endpoint: bytes
+    port: int
+
+
+class Resetter:
+    """Call `step` whenever `next_deadline` has come. `versions` gives the IP versions whose rules are in the kernel."""
+
+    def __init__(self, report: Callable[..., None], versions: Callable[[], Iterable[int]]) -> None:
+        self._report = report
+        self._versions = versions
+        self._jobs: list[tuple[float, int, _Job]] = []
+        self._numbers = itertools.count()
+        self._running: set[str] = set()
+        self._listings: dict[int, conntrack.Listing | None] = {}
+        """By death. None until a pass over the table has ended."""
+        self._orders: dict[_Origin, frozenset[int]] = {}
+        """Those that wait for their listing, each with the clients' ports to leave out."""
+        self._unanswered: set[tuple[bytes, int]] = set()
+        self._waiting: dict[Connection, _Origin] = {}
+        self._under_way: dict[Connection, _Origin] = {}
+
+    def obey(self, command: ResetCommand) -> None:
+        """Queue the work of a command."""
+        match command:
+            case ListConnections(death):
+                self._listings[death] = None
+                self._keep_running(self._list)
+            case ResetConnections(death, endpoint, port, except_ports):
+                if death in self._listings:
+                    self._orders[_Origin(death, endpoint, port)] = frozenset(except_ports)
+                    self._keep_running(self._select)
+            case DeleteUnanswered(endpoint, port):
+                self._unanswered.add((endpoint, port))
+                self._keep_running(self._sweep)
+            case StopResets():
+                self._stop(command)
+
+    def reset(self, connection: Connection) -> None:
+        """Reset a connection that a DeleteFlows has found."""
+        self._add(connection, _Origin(0, connection.endpoint[:-4], 0))
+
+    def next_deadline(self) -> float:
+        """When `step` is due. Infinite at rest."""
+        return self._jobs[0][0] if self._jobs else math.inf
+
+    def step(self) -> None:
+        """Do a little of the work that is due. Never raises."""
+        if self.next_deadline() <= monotonic():
+            job = heapq.heappop(self._jobs)[2]
+            with suppress(StopIteration):
+                self._start(job, next(job) or 0.0)
+
+    def _start(self, job: _Job, after_s: float = 0.0) -> None:
+        heapq.heappush(self._jobs, (monotonic() + after_s, next(self._numbers), job))
+
+    def _keep_running(self, work: Callable[[], _Job]) -> None:
+        """Start a job unless it runs. Each of these ends only when nothing is left for it."""
+
+        def job() -> _Job:
+            yield from work()
+            self._running.remove(work.__name__)
+
+        if work.__name__ not in self._running:
+            self._running.add(work.__name__)
+            self._start(job())
+
+    def _add(self, connection: Connection, origin: _Origin) -> None:
+        if connection not in self._under_way:
+            self._waiting.setdefault(connection, origin)
+            self._keep_running(self._begin_batches)
+
+    def _stop(self, command: StopResets) -> None:
+        def is_meant(origin: _Origin) -> bool:
+            return origin == _Origin(*command) if command.endpoint else origin.death == command.death
+
+        if not command.endpoint:
+            self._listings.pop(command.death, None)
+        self._orders = {origin: ports for origin, ports in self._orders.items() if not is_meant(origin)}
+        for connection in [found for found, origin in self._waiting.items() if is_meant(origin)]:
+            del self._waiting[connection]
+        stopped = [connection for connection, origin in self._under_way.items() if is_meant(origin)]
+        for connection in stopped:
+            del self._under_way[connection]
+        keys = {connection.key for connection in stopped}
+        for version in {connection.version for connection in stopped}:
+            with suppress(OSError), closing(Netfilter()) as kernel:
+                # Deleting an element that a packet has just removed would fail the transaction.
+                rest = [(key, b"") for key in _listed(kernel, version) - keys]
+                nftables.write(kernel, version, [Change(resetrules.SET, True, [], rest)], {})
+
+    # Jobs
+
+    def _list(self) -> _Job:
+        """Deaths that are reported together share a pass."""
+        while deaths := [death for death, listing in self._listings.items() if listing is None]:
+            listing = yield from conntrack.list_connections(self._versions())
+            self._listings.update({death: listing for death in deaths if death in self._listings})
+            self._keep_running(self._select)
+
+    def _select(self) -> _Job:
+        while death := next((each.death for each in self._orders if self._listings[each.death]), 0):
+            orders = {origin: ports for origin, ports in self._orders.items() if origin.death == death}
+            listing = self._listings[death]
+            assert listing is not None
+            for connection in listing.leading_to({origin.endpoint for origin in orders}):
+                if connection is None:
+                    yield None
+                    continue
+                for port in (0, connection.endpoint_port):
+                    origin = _Origin(death, connection.endpoint[:-4], port)
+                    # A StopResets may have come during a pause.
+                    if origin in orders and connection.client_port not in self._orders.get(
+                        origin, _ALL_PORTS
+                    ):
+                        self._add(connection, origin)
+            self._orders = {key: ports for key, ports in self._orders.items() if orders.get(key) != ports}
+
+    def _sweep(self) -> _Job:
+        while self._unanswered:
+            started, endpoints, self._unanswered = monotonic(), self._unanswered, set()
+            yield from conntrack.delete_unanswered(endpoints)
+            yield (monotonic() - started) * (1 / SWEEP_SHARE - 1)
+
+    def _begin_batches(self) -> _Job:
+        while self._waiting:
+            if len(self._under_way) >= MAX_UNDER_WAY:
+                yield WAITS_S[0]
+                continue
+            version = next(iter(self._waiting)).version
+            batch = [each for each in itertools.islice(self._waiting, BATCH) if each.version == version]
+            self._under_way.update({connection: self._waiting.pop(connection) for connection in batch})
+            self._start(self._reset(version, batch))
+            yield None
+
+    def _reset(self, version: int, batch: list[Connection]) -> _Job:
+        """Each entry is deleted once its client has sent a packet, or the attempts are used up."""
+        with suppress(OSError), closing(Netfilter()) as kernel:
+            for connection in self._unstopped(batch):
+                if connection is None:
+                    yield None
+                elif not conntrack.is_open(kernel, connection):
+                    del self._under_way[connection]
+            with suppress(OSError):
+                yield from self._attempt(kernel, version, batch)
+            yield from self._finish(kernel, batch)
+        for connection in batch:
+            self._under_way.pop(connection, None)
+
+    def _attempt(self, kernel: Netfilter, version: int, batch: list[Connection]) -> _Job:
+        elements = [(connection.key, b"") for connection in batch if connection in self._under_way]
+        if elements:
+            nftables.write(kernel, version, [Change(resetrules.SET, False, [], elements)], {})
+        for attempt, wait_s in enumerate(WAITS_S):
+            if not (left := [connection for connection in batch if connection in self._under_way]):
+                return
+            yield from self._probe(version, left, attempt)
+            yield wait_s
+            listed = _listed(kernel, version)
+            answered = [connection for connection in left if connection.key not in listed]
+            counts = Counter(filter(None, map(self._under_way.get, answered)))
+            self._report(*(ConnectionsReset(*origin, count) for origin, count in counts.items()))
+            yield from self._finish(kernel, answered)
+
+    def _probe(self, version: int, connections: list[Connection], attempt: int) -> _Job:
+        """Without NET_RAW, only clients that send by themselves get their reset."""
+        kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK
+        with suppress(OSError), closing(socket.socket(FAMILY[version], kind, socket.IPPROTO_RAW)) as sender:
+            with suppress(PermissionError):
+                sender.setsockopt(socket.SOL_SOCKET, SO_SNDBUFFORCE, _SEND_BUFFER)
+            for connection in self._unstopped(connections):
+                if connection is None:
+                    yield None
+                    continue
+                client = socket.inet_ntop(FAMILY[version], connection.client[:-4]), 0
+                with suppress(OSError):
+                    sender.sendto(resetrules.keepalive(connection.client, connection.server, attempt), client)
+
+    def _finish(self, kernel: Netfilter, connections: list[Connection]) -> _Job:
+        for connection in self._unstopped(connections):
+            if connection is None:
+                yield None
+            else:
+                del self._under_way[connection]
+                conntrack.delete(kernel, connection)
+
+    def _unstopped(self, connections: list[Connection]) -> Iterator[Connection | None]:
+        """Those that are still under way, and None for each pause."""
+        for number, connection in enumerate(connections, 1):
+            if not number % _A_STEP:
+                yield None
+            if connection in self._under_way:
+                yield connection
+
+
+def _listed(kernel: Netfilter, version: int) -> set[bytes]:
+    return {key for key, _ in nftables.read(kernel, version, resetrules.SET).add}

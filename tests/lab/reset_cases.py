@@ -1,0 +1,232 @@
+"""Cases of tests/lab/test_relay_rules.py about resets of idle connections.
+
+Each needs namespaces of its own: `python -m tests.lab.reset_cases NAME`.
+"""
+
+import socket
+from collections import Counter
+
+from announcer.relay import resetrules
+from announcer.relay.messages import (
+    ConnectionsReset,
+    DeleteFlows,
+    DeleteUnanswered,
+    ListConnections,
+    ResetConnections,
+    StopResets,
+)
+from tests.lab.relay_cases import Cases, connections
+from tests.lab.relay_hosts import (
+    IP,
+    PATIENCE_S,
+    QUIET_S,
+    VERSIONS,
+    Connection,
+    Host,
+    Network,
+    Node,
+    packed,
+    readable,
+    wait,
+)
+
+CASES = Cases()
+case = CASES.add
+DEAF = (
+    "table inet deaf { chain input { type filter hook prerouting priority -300; meta l4proto tcp drop; }; }"
+)
+
+
+def two_nodes() -> tuple[Network, Node, Node]:
+    """The first node's kube-proxy picks the second node's Pod."""
+    net = Network(2)
+    a, b = net.nodes
+    net.group()
+    a.proxy(b)
+    return net, a, b
+
+
+def direct(net: Network, source: Host, server: Node, version: int) -> Connection:
+    client = source.socket(version)
+    client.connect((server.endpoint[version], 8080))
+    return net.accept(client)
+
+
+def every_kind(net: Network, a: Node, b: Node) -> list[Connection]:
+    """From outside, from a Pod and from the node itself. The last two also call the Pod's own address."""
+    by_service = [
+        net.connect(version, source=host) for version in VERSIONS for host in (net.client, a.pod, a)
+    ]
+    return by_service + [direct(net, host, b, version) for version in VERSIONS for host in (a.pod, a)]
+
+
+def orders(node: Node, death: int = 1, **options) -> list[ResetConnections]:
+    return [ResetConnections(death, packed(node.endpoint[version]), **options) for version in VERSIONS]
+
+
+def counted(node: Node, total: int) -> Counter:
+    """Wait until so many resets are reported, and return them by death."""
+    counts = Counter()
+    while counts.total() < total:
+        event = node.event(ConnectionsReset)
+        counts[event.death] += event.connections
+    return counts
+
+
+def is_reset(connection: Connection, seconds: float = PATIENCE_S) -> bool:
+    """Whether a client that sends nothing has got a reset."""
+    if not readable([connection.client], seconds):
+        return False
+    try:
+        connection.client.recv(1)
+    except ConnectionResetError:
+        return True
+    return False
+
+
+def listed(node: Node) -> int:
+    sets = (node.nft(f"list set {ip} vipring_relay {resetrules.SET}") for ip in IP.values())
+    return sum(text.count("expires") for text in sets)
+
+
+@case
+def idle_clients_of_every_kind_get_a_reset():
+    net, a, b = two_nodes()
+    opened = every_kind(net, a, b)
+    b.nft(DEAF)
+    a.child.send(ListConnections(1), *orders(b))
+    assert [is_reset(each) for each in opened] == [True] * len(opened)
+    assert counted(a, len(opened)) == {1: len(opened)}
+    wait("the deletion of the entries", lambda: a.established() == 0)
+    assert listed(a) == 0
+
+
+@case
+def the_relay_resets_an_idle_client_of_a_load_balancer_and_no_other():
+    net, a, b = two_nodes()
+    opened = connections(net)
+    others = [direct(net, a.pod, b, version) for version in VERSIONS]
+    b.nft(DEAF)
+    a.child.send(*(DeleteFlows(packed(b.endpoint[version]), tcp=True) for version in VERSIONS))
+    assert [is_reset(each) for each in opened] == [True, True]
+    assert counted(a, 2) == {0: 2}
+    b.nft("delete table inet deaf")
+    assert all(each.works() for each in others)
+
+
+@case
+def the_reset_reaches_a_client_whose_address_has_moved():
+    net = Network(3)
+    a, b, c = net.nodes
+    net.group(a, c)
+    a.proxy(b)
+    opened = connections(net)
+    net.move(c)
+    b.nft(DEAF)
+    a.child.send(ListConnections(1), *orders(b))
+    assert [is_reset(each) for each in opened] == [True, True]
+
+
+@case
+def later_connections_other_ports_and_excepted_clients_stay():
+    net, a, b = two_nodes()
+    doomed, excepted = connections(net), connections(net)
+    a.child.send(ListConnections(1), *orders(b, port=8081))
+    # Its reset shows that the list is complete.
+    ports = tuple(each.client.getsockname()[1] for each in (*excepted, doomed[1]))
+    a.child.send(*orders(b, port=8080, except_ports=ports))
+    assert is_reset(doomed[0])
+    later = connections(net)
+    a.child.send(*orders(b, port=8080, except_ports=ports[:2]))
+    assert is_reset(doomed[1])
+    assert counted(a, 2) == {1: 2}
+    assert all(each.works() for each in (*excepted, *later))
+    a.child.send(*orders(b, port=8080))
+    assert [is_reset(each) for each in excepted] == [True, True]
+    assert counted(a, 2) == {1: 2}
+    assert all(each.works() for each in later)
+
+
+@case
+def a_new_connection_with_the_ports_of_a_listed_one_stays():
+    net, a, b = two_nodes()
+    first, witness = connections(net), net.connect(4)
+    ports = [each.client.getsockname()[1] for each in first]
+    a.child.send(ListConnections(1), *orders(b, except_ports=tuple(ports)))
+    assert is_reset(witness)
+    for each in first:
+        each.server.close()
+        assert each.client.recv(1) == b""
+        each.client.close()
+    a.proxy(a)
+    again = [net.connect(version, port=port) for version, port in zip(VERSIONS, ports, strict=True)]
+    # Conntrack often gives the new entry the old one's id.
+    listeners = [net.client.socket(version, socket.SOCK_RAW, socket.IPPROTO_TCP) for version in VERSIONS]
+    a.child.send(*orders(b))
+    assert not readable(listeners, 3 * QUIET_S), "a keepalive probe or a reset has come"
+    assert all(each.works() for each in again)
+
+
+def unreachable_clients() -> tuple[Network, Node, list[Connection]]:
+    """Resets are under way for two clients that do not get the keepalive probes."""
+    net, a, b = two_nodes()
+    opened = connections(net)
+    net.client.nft(
+        "table inet deaf { chain input { type filter hook input priority 0; meta l4proto tcp counter drop; }; }"
+    )
+    a.child.send(ListConnections(1), *orders(b))
+    wait("the elements", lambda: listed(a) == 2)
+    return net, a, opened
+
+
+@case
+def a_stop_leaves_the_connections_whole():
+    net, a, opened = unreachable_clients()
+    a.child.send(StopResets(1))
+    assert a.established() == 2
+    assert listed(a) == 0
+    net.client.nft("delete table inet deaf")
+    a.child.send(*orders(net.nodes[1]))
+    assert not any(is_reset(each, QUIET_S) for each in opened)
+    assert all(each.works() for each in opened)
+
+
+@case
+def a_client_that_is_gone_gets_four_probes_and_its_port_works_again():
+    net, a, opened = unreachable_clients()
+    wait("the deletion of the entries", lambda: a.established() == 0)
+    assert "packets 8 " in net.client.nft("list table inet deaf")
+    assert not [event for event in a.events if isinstance(event, ConnectionsReset)]
+    ports = [each.client.getsockname()[1] for each in opened]
+    for each in opened:
+        for end in each[:2]:
+            end.setsockopt(socket.IPPROTO_TCP, 19, 1)  # TCP_REPAIR, so that it ends in silence
+            end.close()
+    net.client.nft("delete table inet deaf")
+    assert all(net.connect(version, port=port).works() for version, port in zip(VERSIONS, ports, strict=True))
+
+
+@case
+def a_crash_leaves_no_rule_in_effect():
+    net, a, opened = unreachable_clients()
+    a.child.stop()
+    wait("the expiry of the elements", lambda: listed(a) == 0)
+    net.client.nft("delete table inet deaf")
+    assert all(each.works() for each in opened)
+
+
+@case
+def an_unanswered_syn_gets_a_new_choice_and_no_refusal():
+    net, a, b = two_nodes()
+    established = connections(net)
+    b.pod.nft("table inet dead { chain input { type filter hook input priority 0; tcp flags syn drop; }; }")
+    waiting = [net.dial(version, source=host) for version in VERSIONS for host in (a.pod, a)]
+    assert not net.accept(waiting[0], QUIET_S)
+    a.proxy(a)
+    a.child.send(*(DeleteUnanswered(packed(b.endpoint[version])) for version in VERSIONS))
+    assert [net.accept(client).node for client in waiting] == [a] * 4
+    assert all(each.works() for each in established)
+
+
+if __name__ == "__main__":
+    CASES.main()
