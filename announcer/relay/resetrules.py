@@ -10,7 +10,7 @@ from typing import Final
 from announcer.relay.probes import ip_packet
 from announcer.relay.words import Words
 
-SET: Final = "resetting"
+SET: Final = "to_reset"
 TIMEOUT_S: Final = 3
 """An element expires after this time, so a process that has crashed leaves none. It must outlast all attempts."""
 CHAIN: Final = "reset_listed"

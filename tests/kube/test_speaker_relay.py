@@ -89,7 +89,7 @@ async def only_one_process_keeps_net_admin(lab):
         "speaker": NET_RAW,
         "vipring-arp": NET_RAW,
         "vipring-ndp": NET_RAW,
-        "vipring-relay": NET_ADMIN,
+        "vipring-relay": NET_ADMIN | NET_RAW,
     }
 
 

@@ -343,7 +343,7 @@ def privileges_and_library():
     net = Network(1)
     (a,) = net.nodes
     a.counters()
-    assert "CapPrm:\t0000000000001000" in Path(f"/proc/{a.child.pid}/status").read_text()
+    assert "CapPrm:\t0000000000003000" in Path(f"/proc/{a.child.pid}/status").read_text()
     assert "vipring" not in a.nft("list ruleset"), "nothing is written before a Commit"
     a.commit()
     assert "libnftables" not in Path(f"/proc/{a.child.pid}/maps").read_text()

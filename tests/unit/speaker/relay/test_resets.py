@@ -1,6 +1,7 @@
 """Which connections to a dead node are reset, and when. tests/lab/reset_cases.py shows what the commands do."""
 
 import random
+from itertools import pairwise
 
 import pytest
 
@@ -72,7 +73,7 @@ def test_unanswered_entries_are_deleted_from_the_mark_on_and_all_work_ends(clust
     cluster.wait(resets.ACTIVE_S + 1)
     swept = [at - marked for at, by, command in cluster.sweeps if by == "n1" and not command.port]
     assert swept[0] < 0.3
-    assert max(later - earlier for earlier, later in zip(swept, swept[1:], strict=False)) < 1
+    assert max(later - earlier for earlier, later in pairwise(swept)) < 1
     assert 30 < swept[-1] < resets.SWEEP_S + 1
     assert ("n1", StopResets(1)) in cluster.stops
     before = cluster.probes["SYN"], len(cluster.sweeps), len(cluster.resets)
