@@ -12,7 +12,16 @@ from rich.console import Console
 from reporter.status import Ending
 from speaker.journal.causes import Cause, in_words
 from vipring.history.merge import GROUP_S
-from vipring.history.model import DeathReport, Gap, MemberEvent, Move, SessionEvent, Timeline, Wait
+from vipring.history.model import (
+    DeathReport,
+    DeathResets,
+    Gap,
+    MemberEvent,
+    Move,
+    SessionEvent,
+    Timeline,
+    Wait,
+)
 from vipring.history.reports import UNKNOWN, spared_in_words
 from vipring.tables import conclude, footnote, say, some
 
@@ -73,11 +82,16 @@ _ENDINGS: Final[dict[str, str]] = {
     Ending.OVERRULED: "the other replica overruled it",
     UNKNOWN: "the reporter's record ends",
 }
+_TARGETS: Final = {
+    "apiServer": "to its API server",
+    "markedPod": "to its marked Pods",
+    "loadBalancer": "through LoadBalancers",
+}
 _STYLES: Final = {"outage": "red", "gap": "yellow", "member": "dim"}
 
 
 class Incident(NamedTuple):
-    """One line. `kind` is move, outage (a move with time without an owner), member, report, session or gap.
+    """One line. `kind` is move, outage (a move with time without an owner), member, report, resets, session or gap.
 
     `waits` has a line for each step that made a move slow.
     """
@@ -91,7 +105,7 @@ class Incident(NamedTuple):
 
 
 def incidents(timeline: Timeline) -> list[Incident]:
-    """The moves by group, the events of members and sessions, the reports, and the periods that nobody witnessed, in order."""
+    """The moves by group, the events of members and sessions, reports, resets, and unwitnessed periods, in order."""
     groups: dict[int, list[Move]] = {}
     for move in timeline.moves:
         groups.setdefault(move.group, []).append(move)
@@ -103,6 +117,7 @@ def incidents(timeline: Timeline) -> list[Incident]:
         *map(_of_sessions, _alike(timeline.sessions, lambda each: (each.peer, each.event, each.detail))),
         *map(_of_moves, groups.values()),
         *map(_of_report, timeline.reports),
+        *map(_of_resets, timeline.resets),
         *_two_owners(timeline),
     ]
     return sorted(found, key=lambda each: each.at)
@@ -152,6 +167,23 @@ def _of_report(report: DeathReport) -> Incident:
     spared = f"spared: {spared_in_words(report.spared)}" if report.spared else ""
     detail = "; ".join(filter(None, (", ".join(phases) if later else "", spared)))
     return Incident(at, "report", f"{report.node}: the reporter marked {pods} as not ready; {end}", detail)
+
+
+def _of_resets(resets: DeathResets) -> Incident:
+    total = sum(resets.connections.values())
+    targets = (
+        f"{resets.connections[each]} {_TARGETS.get(each, each)}"
+        for each in _TARGETS | resets.connections
+        if each in resets.connections
+    )
+    what = "1 connection to it was" if total == 1 else f"{total} connections to it were"
+    text = f"{resets.node or 'a dead node'}: {what} reset: {', '.join(targets)}"
+    detail = f"by {_nodes(resets.speakers)}"
+    if resets.declared_dead_at is None:
+        return Incident(resets.at, "resets", text, detail)
+    at = max(resets.at, resets.declared_dead_at)
+    phases = f"declared dead, first reset +{_seconds(at - resets.declared_dead_at)}"
+    return Incident(at, "resets", text, f"{phases}; {detail}")
 
 
 def _of_gap(gap: Gap) -> Incident:

@@ -15,6 +15,7 @@ from vipring.history.members import departures, member_events, session_events
 from vipring.history.model import AddressHistory, Move, Timeline
 from vipring.history.moves import History
 from vipring.history.reports import reporter_witnesses, reports
+from vipring.history.resets import resets
 from vipring.history.sources import Span, gaps, sources_of, witnesses
 from vipring.history.tenures import evidence, tenures
 from vipring.history.waits import Waits
@@ -67,6 +68,7 @@ def merge(journals: Journals, since: float) -> Timeline:
             if (each.ended_at or inf) >= period.start
         ),
         reporters=reporters,
+        resets=tuple(each for each in resets(sources, members, grouped) if each.at >= period.start),
     )
 
 

@@ -105,6 +105,21 @@ class DeathReport(msgspec.Struct, frozen=True, kw_only=True):
     reporters: tuple[str, ...] = ()
 
 
+class DeathResets(msgspec.Struct, frozen=True, kw_only=True):
+    """From `at` on, the speakers on the nodes in `speakers` reset connections that led to the dead `node`.
+
+    `connections` sums them by target: apiServer, markedPod or loadBalancer. A target without resets is absent.
+    `declared_dead_at` and `group` are those of a `DeathReport`.
+    """
+
+    at: float
+    node: str
+    connections: dict[str, int] = {}
+    speakers: tuple[str, ...] = ()
+    declared_dead_at: float | None = None
+    group: int | None = None
+
+
 class Gap(msgspec.Struct, frozen=True, kw_only=True):
     """A period for which the journal of `node` is missing. None stands for all nodes: nobody witnessed the period.
 
@@ -144,3 +159,4 @@ class Timeline(msgspec.Struct, frozen=True, kw_only=True):
     speakers: tuple[Witness, ...] = ()
     reports: tuple[DeathReport, ...] = ()
     reporters: tuple[Witness, ...] = ()
+    resets: tuple[DeathResets, ...] = ()

@@ -10,7 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from reporter.status import ReporterStatus, ReportStatus, Spared
-from speaker.journal.causes import Cause
+from vipring.history.deaths import APART_S, death_before
 from vipring.history.journals import Journals, Replica
 from vipring.history.model import DeathReport, MemberEvent, Move, Witness
 
@@ -20,9 +20,6 @@ KEPT: Final = 1000
 """Reports of one replica that a long-running reader keeps."""
 CACHED_S: Final = 1.0
 """An answer of /status may be this old."""
-APART_S: Final = 1.0
-"""Two clocks, or two replicas, may date one event this far apart."""
-_BACK: Final = frozenset({"joined", "started"})
 _SPARED: Final[dict[str, str]] = {
     Spared.OPTED_OUT: "opted out by a label",
     Spared.NO_REPLICA_SET: "of no ReplicaSet",
@@ -139,18 +136,5 @@ def _merged(alike: Sequence[DeathReport]) -> DeathReport:
 
 def _with_death(report: DeathReport, members: Iterable[MemberEvent], moves: Iterable[Move]) -> DeathReport:
     """Adds the ring's verdict that led to a report, and the group of the moves that followed from it."""
-    declared: float | None = None
-    for each in members:
-        if each.node == report.node and each.event == "dead" and each.at <= report.at + APART_S:
-            declared = each.at if declared is None or each.at <= report.at else declared
-        elif each.node == report.node and each.event in _BACK and each.at <= report.at:
-            declared = None
-    if declared is None:
-        return report
-    groups = (
-        move.group
-        for move in moves
-        if (move.previous, move.cause) == (report.node, Cause.NODE_DEAD)
-        and any(each.name == "declaredDead" and abs(each.at - declared) < APART_S for each in move.phases)
-    )
-    return replace(report, declared_dead_at=round(declared, 3), group=next(groups, None))
+    death = death_before(report.node, report.at, members, moves)
+    return replace(report, declared_dead_at=death.declared_at, group=death.group)

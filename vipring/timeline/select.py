@@ -53,6 +53,7 @@ def until(timeline: Timeline, end: float) -> Timeline:
             for each in timeline.reports
             if each.at <= end
         ),
+        resets=tuple(each for each in timeline.resets if each.at <= end),
         unwitnessed=tuple(
             replace(gap, end=min(gap.end, end)) for gap in timeline.unwitnessed if gap.start < end
         ),
@@ -65,7 +66,7 @@ def select(timeline: Timeline, name: str, keys: Sequence[str] = ()) -> Timeline 
     `keys` are the Services that the name may stand for, the likeliest first. Without them it is NAME in default, or NAMESPACE/NAME.
     """
     nodes = {each.node for each in timeline.speakers} | {each.node for each in timeline.members}
-    nodes |= {each.node for each in timeline.reports}
+    nodes |= {each.node for each in timeline.reports} | {each.node for each in timeline.resets}
     if name in nodes or any(name in (move.previous, move.owner) for move in timeline.moves):
         return _of_node(timeline, name)
     known = {key for each in timeline.addresses for key in each.services}
@@ -81,7 +82,7 @@ def as_address(text: str) -> str | None:
 
 
 def of_addresses(timeline: Timeline, addresses: Collection[str]) -> Timeline:
-    """The moves of these addresses, and the events of their owners. All reports stay, since any node may have their Pods.
+    """The moves of these addresses, and the events of their owners. Reports and resets stay, since any node may have their Pods.
 
     Without a layer 2 owner they may be advertised by BGP, where every node and session matters.
     """
@@ -103,7 +104,9 @@ def _of_node(timeline: Timeline, node: str) -> Timeline:
         if each.address in moved or any(node in (period.owners or ()) for period in each.periods)
     )
     reports = tuple(each for each in timeline.reports if each.node == node)
-    return _events_of(replace(timeline, moves=moves, addresses=addresses, reports=reports), {node})
+    resets = tuple(each for each in timeline.resets if node in (each.node, *each.speakers))
+    narrowed = replace(timeline, moves=moves, addresses=addresses, reports=reports, resets=resets)
+    return _events_of(narrowed, {node})
 
 
 def _events_of(timeline: Timeline, nodes: Collection[str]) -> Timeline:

@@ -1,0 +1,73 @@
+"""Sums up the connections that the speakers have reset, once for each death. Pure; times are those of sources.py."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from vipring.history.deaths import BACK, death_before
+from vipring.history.model import DeathResets, MemberEvent, Move
+from vipring.history.sources import Source
+
+SAME_DEATH_S: Final = 120.0
+"""A speaker resets connections for so long after its verdict. Later resets follow from another one."""
+_COUNT: Final = re.compile(r"([A-Za-z]+)=([0-9]{1,12})")
+
+
+class _Summary(NamedTuple):
+    """One entry of one speaker."""
+
+    at: float
+    node: str
+    speaker: str
+    counts: dict[str, int]
+
+
+def resets(
+    sources: Iterable[Source], members: Sequence[MemberEvent], moves: Sequence[Move]
+) -> list[DeathResets]:
+    """The resets of each death, in order. A speaker may have several entries for one death."""
+    returns: dict[str, list[float]] = {}
+    for event in members:
+        if event.event in BACK:
+            returns.setdefault(event.node, []).append(event.at)
+    deaths: list[list[_Summary]] = []
+    last: dict[str, list[_Summary]] = {}
+    for summary in sorted(_summaries(sources), key=lambda each: each.at):
+        death = last.get(summary.node)
+        if (
+            death is None
+            or summary.at - death[0].at > SAME_DEATH_S
+            or any(death[0].at < at <= summary.at for at in returns.get(summary.node, ()))
+        ):
+            death = last[summary.node] = []
+            deaths.append(death)
+        death.append(summary)
+    return [_summed(each, members, moves) for each in deaths]
+
+
+def _summaries(sources: Iterable[Source]) -> Iterator[_Summary]:
+    for run, started, *_ in sources:
+        for entry in run.local.entries:
+            if entry.event == "connectionsReset":
+                words = filter(None, map(_COUNT.fullmatch, entry.detail.split()))
+                if counts := {word[1]: count for word in words if (count := int(word[2]))}:
+                    yield _Summary(started + entry.at, entry.name, run.node, counts)
+
+
+def _summed(alike: Sequence[_Summary], members: Iterable[MemberEvent], moves: Iterable[Move]) -> DeathResets:
+    first = alike[0]
+    counts: Counter[str] = Counter()
+    for each in alike:
+        counts.update(each.counts)
+    death = death_before(first.node, first.at, members, moves)
+    return DeathResets(
+        at=round(first.at, 3),
+        node=first.node,
+        connections=dict(sorted(counts.items())),
+        speakers=tuple(sorted({each.speaker for each in alike})),
+        declared_dead_at=death.declared_at,
+        group=death.group,
+    )
