@@ -43,6 +43,8 @@ class Kind(NamedTuple):
     """It explains only findings that name none but its own Services."""
     caveat: str = ""
     """As a note, it keeps the verdict from saying that all is well. This is said instead."""
+    mention: str = ""
+    """A cause that explains it says this too."""
 
 
 _RING: Final = Subject.RING
@@ -53,6 +55,7 @@ _ALLOCATION: Final = Subject.ALLOCATION
 _ALL: Final = _SPEAKER | _CONFIG | _ALLOCATION
 NO_RELAY: Final = "without the relay a move breaks connections and a failover takes longer"
 NO_SECOND_CHOICE: Final = "after a node's death some new connections fail for 40 to 50 s"
+NO_RESETS: Final = "connections to a dead node's API server and marked Pods cannot be reset, and hang"
 _OF_NO_API: Final = ("SpeakerNotReady", "ControllerNotReady", "NoLeader")
 _OF_A_CUT: Final = ("TwoOwners", "AddressNotAnnounced", "AddressConflict")
 
@@ -66,7 +69,9 @@ CATALOG: Final[dict[str, Kind]] = {
     "DeadEndpoints": Kind("error"),
     "SpeakerAbsent": Kind("warning", ("SpeakerUnreachable", "AddressNotAnnounced"), subject=_SPEAKER),
     "SpeakerRestarting": Kind("warning", subject=_SPEAKER),
-    "RingOff": Kind("warning", ("SpeakerUnreachable", "RingPartitioned", "TwoOwners"), subject=_RING),
+    "RingOff": Kind(
+        "warning", ("SpeakerUnreachable", "RingPartitioned", "TwoOwners", "ResetsUnavailable"), subject=_RING
+    ),
     "RingSecretMismatch": Kind("warning", _OF_A_CUT, subject=_RING),
     "RingPartitioned": Kind("warning", _OF_A_CUT, subject=_RING),
     "SpeakerUnreachable": Kind("warning", _OF_A_CUT, subject=_RING),
@@ -124,12 +129,16 @@ CATALOG: Final[dict[str, Kind]] = {
     "MisspeltKey": Kind("note", subject=_CONFIG, caveat="an annotation or label is ignored"),
     "ServiceTooLarge": Kind("note", caveat="a Service is past a limit"),
     "NodeWithoutSpeaker": Kind("note", subject=_SPEAKER, caveat="a node has no speaker"),
-    "OtherProxy": Kind("note", ("RelayUnavailable",), subject=_RING, caveat=NO_RELAY),
-    "RelayUnavailable": Kind("note", subject=_RING, caveat=NO_RELAY),
+    "OtherProxy": Kind("note", ("RelayUnavailable", "ResetsUnavailable"), subject=_RING, caveat=NO_RELAY),
+    "RelayUnavailable": Kind("note", ("ResetsUnavailable",), subject=_RING, caveat=NO_RELAY),
     "RelayOff": Kind("note", subject=_RING, caveat=NO_RELAY),
-    "SecondChoiceOff": Kind("note", subject=_RING, caveat=NO_SECOND_CHOICE),
+    "SecondChoiceOff": Kind("note", ("ResetsUnavailable",), subject=_RING, caveat=NO_SECOND_CHOICE),
+    "ResetsUnavailable": Kind(
+        "note", subject=_RING, caveat="connections to a dead node can hang", mention=NO_RESETS
+    ),
     "AddressUnprotected": Kind("note", caveat=NO_RELAY),
     "ReporterOff": Kind("note"),
+    "ResetsOff": Kind("note"),
     "PingBlocked": Kind("note", subject=_RING),
     "SpeakerNotTolerated": Kind("note", subject=_RING),
     "ConfigUnused": Kind("note", subject=_CONFIG),

@@ -24,6 +24,7 @@ from vipring.health import (
     reachability,
     remoteowners,
     reporters,
+    resets,
     resilience,
     sessions,
     speakers,
@@ -76,6 +77,8 @@ CHECKS: Final[tuple[Check, ...]] = (
     reporters.check_reporters,
     reporters.check_marks,
     reporters.check_reporter_wanted,
+    resets.check_resets,
+    resets.check_resets_wanted,
     deadendpoints.check_dead_endpoints,
     sessions.check_sessions,
     sessions.check_routes,
@@ -96,7 +99,7 @@ _PLACE: Final = {kind: place for place, kind in enumerate(CATALOG)}
 def findings(snapshot: Snapshot) -> list[Finding]:
     """What is wrong, the worst first, and a cause before its consequences.
 
-    A finding that another one explains is left out. The cause takes over its Services, and its severity if that is worse.
+    A finding that another one explains is left out. The cause takes over its Services and `mention`, and its severity if that is worse.
     """
     checks = CHECKS
     if snapshot.inspection is not None and snapshot.inspection.before_install:
@@ -114,9 +117,10 @@ def findings(snapshot: Snapshot) -> list[Finding]:
         if place is None:
             kept.append(found)
         else:
-            cause = kept[place]
+            cause, mention = kept[place], CATALOG[found.id].mention
             kept[place] = replace(
                 cause,
+                cause=cause.cause if cause.cause.endswith(mention) else f"{cause.cause}; {mention}",
                 severity=min(cause.severity, found.severity, key=SEVERITIES.index),
                 services=tuple(sorted({*cause.services, *found.services})),
             )

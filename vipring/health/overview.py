@@ -14,6 +14,7 @@ from vipring.health.catalog import CATALOG, NO_RELAY, NO_SECOND_CHOICE, Finding
 from vipring.health.controllers import controller_conditions
 from vipring.health.findings import findings
 from vipring.health.reporters import marked_pods, reporter_conditions
+from vipring.health.resets import resets_code
 from vipring.health.snapshot import Snapshot
 from vipring.health.speakers import conditions
 from vipring.health.words import counted
@@ -29,6 +30,7 @@ class SpeakerRow(msgspec.Struct, frozen=True, kw_only=True):
 
     `ring` is its state as the others see it: alive, suspect, dead, left, absent, off, or empty if unknown. `watchers` send it
     heartbeats. `addresses` counts those that it announces on layer 2. `since` is its start.
+    `resets` is on or an `announcer.relay.messages.Reason`, and empty without --reset-connections.
     """
 
     node: str
@@ -43,6 +45,7 @@ class SpeakerRow(msgspec.Struct, frozen=True, kw_only=True):
     rtt_ms: float | None = None
     addresses: int = 0
     relay: str = ""
+    resets: str = ""
 
 
 class ControllerRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -223,6 +226,7 @@ def _speakers(snapshot: Snapshot) -> Iterator[SpeakerRow]:
             rtt_ms=member.rtt_ms,
             addresses=sum(vip.announcing for vip in status.vips) if status is not None else 0,
             relay=status.relay.state if status is not None and status.relay is not None else "",
+            resets=resets_code(status),
         )
     # The only speaker that was asked knows of the others from the ring.
     for member in members.values() if snapshot.by_url else ():

@@ -7,7 +7,7 @@ from itertools import product
 from typing import Final
 
 from cluster.text import few
-from speaker.status import RelayPart, RelayStatus, SpreadStatus
+from speaker.status import RelayPart, RelayPartStatus, RelayStatus, SpreadStatus
 from vipring.tables import shares_line
 
 _PARTS: Final[dict[str, str]] = {
@@ -43,9 +43,13 @@ def state_line(relay: RelayStatus) -> str:
         return ": ".join(filter(None, (relay.state, relay.reason)))
     alike: dict[str, list[str]] = {}
     for part, each in relay.parts.items():
-        state = "on" if each.on else f"off, because {each.reason}"
-        alike.setdefault(state, []).append(_PARTS.get(part, part))
+        alike.setdefault(part_line(each), []).append(_PARTS.get(part, part))
     return "; ".join(f"{' and '.join(names)} {state}" for state, names in alike.items())
+
+
+def part_line(part: RelayPartStatus) -> str:
+    """Whether a part works, and why not."""
+    return "on" if part.on else f"off, because {part.reason}"
 
 
 def _view(node: str, relay: RelayStatus) -> Iterator[str]:

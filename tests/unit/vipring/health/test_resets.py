@@ -1,0 +1,130 @@
+"""The findings on speakers that do not reset the connections to a dead node."""
+
+import pytest
+from msgspec.structs import replace
+
+from announcer.relay.messages import IPVS_MODE, Available, Reason, Unavailable
+from speaker.relay.availability import VERSIONS, Availability
+from speaker.status import RelayPartStatus, RelayStatus, Unready
+from tests.clusters import snapshot
+from tests.unit.vipring.health.snapshots import ALL, WELL, says, told
+from vipring import __version__
+from vipring.health.catalog import NO_RESETS
+from vipring.health.findings import findings
+from vipring.health.inspection import Inspection, KubeProxy
+from vipring.health.overview import overview
+from vipring.ui.details import of_node
+
+
+def relay(report="nftables", *, mode="auto", asked=True, ring=True, versions=VERSIONS):
+    """What a speaker says whose relay has found this mode of kube-proxy, or this Reason."""
+    known = Availability(mode)
+    for each in versions:
+        known.report(Unavailable(each, report) if isinstance(report, Reason) else Available(each, report))
+    return RelayStatus(
+        mode,
+        known.state,
+        known.reason,
+        reason_code=known.reason_code,
+        parts=known.parts,
+        resets=known.resets(ring=ring) if asked else None,
+    )
+
+
+def without_ring(ring):
+    return replace(ring, enabled=False)
+
+
+ALONE = replace(relay(), resets=RelayPartStatus(False, "a cause of its own", "OfALaterVersion"))
+
+
+def test_working_resets_are_no_finding():
+    known = says(WELL, *ALL, relay=relay())
+    assert told(known) == []
+    assert [each.resets for each in overview(known).speakers] == ["on"] * 3
+    assert [each.resets for each in overview(WELL).speakers] == [""] * 3
+
+
+@pytest.mark.parametrize(
+    ("report", "kind", "code"),
+    [
+        (Reason.CILIUM, "OtherProxy", "CiliumReplacement"),
+        (Reason.CALICO, "OtherProxy", "CalicoEBPF"),
+        (Reason.NO_NET_ADMIN, "RelayUnavailable", "NoNetAdmin"),
+        (Reason.NO_KUBE_PROXY, "RelayUnavailable", "NoKubeProxyRules"),
+        (IPVS_MODE, "SecondChoiceOff", "KubeProxyIPVS"),
+        ("nftables", "RingOff", "NoRing"),
+    ],
+)
+def test_the_finding_of_the_cause_names_this_consequence_too(report, kind, code):
+    ring = kind != "RingOff"
+    known = WELL if ring else says(WELL, "n2", "n3", ring=without_ring)
+    asked, unasked = (
+        says(known, "n2", "n3", relay=relay(report, asked=each, ring=ring)) for each in (True, False)
+    )
+    (found,), (before,) = findings(asked), findings(unasked)
+    assert (found.id, found.nodes) == (kind, ("n2", "n3"))
+    assert found == replace(before, cause=f"{before.cause}; {NO_RESETS}")
+    assert [each.resets for each in overview(asked).speakers] == ["", code, code]
+
+
+def test_a_cause_without_another_finding_is_one_note_that_casts_doubt():
+    known = says(says(WELL, "n2", "n3", relay=ALONE), "n1", relay=relay(Reason.CALICO))
+    assert told(known) == [("note", "OtherProxy", "n1"), ("note", "ResetsUnavailable", "n2", "n3")]
+    assert findings(known)[1].cause == f"a cause of its own, so {NO_RESETS}"
+    assert "connections to a dead node can hang" in overview(known).summary
+
+
+def test_a_relay_that_is_turned_off_is_the_users_choice():
+    asked, unasked = (says(WELL, *ALL, relay=relay(mode="off", asked=each)) for each in (True, False))
+    assert findings(asked) == findings(unasked)
+    assert told(asked) == [("note", "RelayOff", *ALL)]
+
+
+@pytest.mark.parametrize(
+    "known",
+    [
+        says(WELL, "n2", relay=relay(Reason.KERNEL, versions=[6])),
+        says(WELL, "n2", relay=relay(Reason.NO_KUBE_PROXY), ready=False, not_ready_code=Unready.KUBE_PROXY),
+        says(snapshot(1), "n1", relay=ALONE),
+    ],
+    ids=["starting", "waiting for kube-proxy", "single node"],
+)
+def test_no_word_of_what_passes_or_cannot_matter(known):
+    assert any(each.relay.resets and not each.relay.resets.on for each in known.heard().values())
+    assert [each for each in findings(known) if NO_RESETS in each.cause] == []
+
+
+def test_the_page_names_the_state():
+    known = says(says(WELL, "n2", relay=relay()), "n3", relay=relay(IPVS_MODE))
+    shown = overview(known)
+    assert [dict(of_node(row, known, shown).facts).get("Resets") for row in shown.speakers] == [
+        None,
+        "on",
+        "off, because kube-proxy runs in IPVS mode",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("changed", "nodes"),
+    [
+        ({}, ALL),
+        ({"version": "0.10.1"}, ALL),
+        ({"version": "1.0.0"}, ALL),
+        ({"version": "0.4.0"}, ("n1", "n3")),
+        ({"version": "unknown"}, ("n1", "n3")),
+        ({"relay": relay()}, ("n1", "n3")),
+        ({"relay": relay(IPVS_MODE, asked=False)}, ("n1", "n3")),
+        ({"relay": relay(Reason.CILIUM, asked=False)}, ("n1", "n3")),
+        ({"relay": relay(mode="off", asked=False)}, ("n1", "n3")),
+        ({"ring": without_ring}, ("n1", "n3")),
+    ],
+)
+def test_only_doctor_suggests_the_resets_where_they_would_work_beside_a_reporter(changed, nodes):
+    def suggested(known):
+        return [(each.severity, each.nodes) for each in findings(known) if each.id == "ResetsOff"]
+
+    known = says(says(WELL, *ALL, version=__version__, relay=relay(asked=False)), "n2", **changed)
+    seen = replace(known, inspection=Inspection(kube_proxy=KubeProxy()))
+    assert suggested(seen) == [("note", nodes)]
+    assert suggested(known) == suggested(replace(seen, reporters=())) == []
