@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from announcer.relay.probes import FOREIGN
 from chaos import install
 from chaos.lab.network.awkward import run
-from tests.lab.doctor_faults import dropping, fault, patched
+from tests.lab.doctor_faults import altered_speaker, dropping, fault, patched
 from tests.lab.doctor_lab import WEB
 
 LAN = f"/apis/metallb.io/v1beta1/namespaces/{install.NAMESPACE}/l2advertisements/lan"
@@ -74,6 +74,15 @@ async def ipvs_interface(lab):
     """Only the interface."""
     async with link(lab, "n2", "kube-ipvs0", "vethipvs"):
         yield "node n2:", "IPVS"
+
+
+@fault("SecondChoiceOff", slow=20)
+async def ipvs_interface_beside_resets(lab):
+    async with (
+        altered_speaker(lab, "n2", lambda each: each["args"].append("--reset-connections")),
+        link(lab, "n2", "kube-ipvs0", "vethipvs"),
+    ):
+        yield "node n2:", "IPVS", "cannot be reset"
 
 
 @fault("StrictArpOff")
