@@ -1,7 +1,8 @@
 # The reporter, which marks the Pods of a dead node as not ready (docs/website.md). Apply it after vipring.yaml.
-# It needs Kubernetes 1.30 or later.
+# It needs Kubernetes 1.30 or later. To let the speakers reset the connections that lead to a dead node, also run:
+#   kubectl set env -n metallb-system daemonset/speaker VIPRING_RESET_CONNECTIONS=true
 #
-# kubectl creates and deletes in this file's order. The policies stand between the role and its binding,
+# kubectl creates and deletes in this file's order. The policies stand between the roles and their bindings,
 # so the account gets its rights after them, and loses its rights before them.
 # The policies name the account and its namespace. For another namespace, replace the name everywhere in this file.
 apiVersion: v1
@@ -29,6 +30,26 @@ rules:
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: reporter
+  namespace: metallb-system
+  labels: {app: metallb}
+rules:
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [vipring-marked-pods]
+  verbs: [list, watch, patch]
+---
+# The reporter publishes the addresses of marked Pods here, for the speakers. It has no `data`, so an upgrade keeps them.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: vipring-marked-pods
+  namespace: metallb-system
+  labels: {app: metallb}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -175,6 +196,32 @@ spec:
         && e.?type.orValue('') + ' ' + e.?reason.orValue('') in ['Warning NodeDeclaredDead', 'Normal NodeAnswersAgain'])
 ---
 apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: metallb-system-reporter-configmap
+  labels: {app: metallb}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [configmaps], resourceNames: [vipring-marked-pods]}
+  matchConditions:
+  - name: reporter
+    expression: request.userInfo.username == 'system:serviceaccount:metallb-system:reporter'
+  variables:
+  - {name: map, expression: dyn(object)}
+  - {name: oldMap, expression: dyn(oldObject)}
+  - {name: meta, expression: dyn(object.metadata)}
+  - {name: oldMeta, expression: dyn(oldObject.metadata)}
+  validations:
+  - message: "vipring-reporter: of the ConfigMap, only the data may change"
+    expression: >-
+      [variables.meta, variables.oldMeta].all(side, side.all(k,
+        k == 'managedFields' || variables.meta[?k] == variables.oldMeta[?k]))
+      && [variables.map, variables.oldMap].all(side, side.all(k,
+        k in ['metadata', 'data'] || variables.map[?k] == variables.oldMap[?k]))
+---
+apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: metallb-system-reporter-pods
@@ -200,6 +247,30 @@ metadata:
 spec:
   policyName: metallb-system-reporter-events
   validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: metallb-system-reporter-configmap
+  labels: {app: metallb}
+spec:
+  policyName: metallb-system-reporter-configmap
+  validationActions: [Deny]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: reporter
+  namespace: metallb-system
+  labels: {app: metallb}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: reporter
+subjects:
+- kind: ServiceAccount
+  name: reporter
+  namespace: metallb-system
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -17,8 +17,9 @@ from typing import Final, TypeAlias
 
 from reporter import obstacles, planner, writes
 from reporter.detector import FAST_S, Detector, Request, Verdicts
-from reporter.objects import TERMINATING, Node, Pod, Service, Slice
+from reporter.objects import TERMINATING, ConfigMap, Node, Pod, Service, Slice
 from reporter.probes import Probe
+from reporter.publisher import Publisher
 from reporter.reports import NodeReport
 from reporter.selection import Selection
 from reporter.speakers import Ask, Opinion
@@ -114,6 +115,7 @@ class ReporterCore:
         self._wall = wall
         self._order = rng.getrandbits(32)
         self._throttle = Throttle()
+        self._publisher = Publisher(self.view)
         self._verdicts = Verdicts(frozenset(), {}, frozenset())
         self._reports: dict[str, NodeReport] = {}
         self._history: deque[NodeReport] = deque(maxlen=KEPT_REPORTS)
@@ -127,6 +129,7 @@ class ReporterCore:
         self._current_from = dict.fromkeys(URGENT, math.inf)
         self._started = False
         self._due = -math.inf
+        self._turned_at = -math.inf
 
     # Inputs
 
@@ -139,6 +142,11 @@ class ReporterCore:
         self._policy_fault = fault
         self._wake(now)
 
+    def set_publication_policy(self, fault: str, now: float) -> None:
+        """The same for the dry run on the ConfigMap of marked Pods."""
+        self._publisher.policy_fault = fault
+        self._wake(now)
+
     def set_watching(self, kind: str, watching: bool, now: float) -> None:
         """The watch of one of the URGENT kinds has opened or ended."""
         self._current_from[kind] = now + CATCH_UP_S if watching else math.inf
@@ -147,6 +155,7 @@ class ReporterCore:
     def set_node(self, new: Node | None, old: Node | None, now: float) -> None:
         """A Node was added (`old` is None), changed, or deleted (`new` is None)."""
         self.view.set_node(new, old)
+        self._publisher.node_changed(new, old, now)
         self._wake_if_busy(now)
 
     def set_speaker(self, new: Pod | None, old: Pod | None, now: float) -> None:
@@ -158,7 +167,11 @@ class ReporterCore:
         """The same for a Service with publishNotReadyAddresses."""
         self.view.set_service(new, old)
 
-    def set_slice(self, new: Slice | None, old: Slice | None, _now: float) -> None:
+    def set_configmap(self, new: ConfigMap | None, _old: ConfigMap | None, now: float) -> None:
+        """The same for the ConfigMap of marked Pods."""
+        self._publisher.set_stored(new, now)
+
+    def set_slice(self, new: Slice | None, old: Slice | None, now: float) -> None:
         """The same for an EndpointSlice."""
         self.view.set_slice(new, old)
         namespace = ""
@@ -167,11 +180,13 @@ class ReporterCore:
             namespace = piece.metadata.namespace
             changed ^= {uid for uid, state in piece.endpoints() if state != TERMINATING}
         self._planned.pop(namespace, None)
+        self._publisher.slice_changed(namespace, now)
         self.detector.probes.pods_changed(filter(None, (self.view.pod_in(namespace, uid) for uid in changed)))
 
     def set_pod(self, new: Pod | None, old: Pod | None, now: float) -> None:
         """The same for a running Pod."""
         self.view.set_pod(new, old)
+        self._publisher.pod_changed(new, old, now)
         if new is None:
             self.detector.probes.pods_changed([old] if old and self.view.memberships(old) else [])
             return
@@ -208,7 +223,8 @@ class ReporterCore:
         self, write: Write, status: int, now: float, *, error: str = "", retry_after_s: float = 0
     ) -> None:
         """A write has got this HTTP status, or 0 for no answer."""
-        self._throttle.ended(write, status, retry_after_s, now)
+        pacer = self._publisher if write.kind == "configmap" else self._throttle
+        pacer.ended(write, status, retry_after_s, now)
         if status == HTTPStatus.OK:
             result = "ok"
             self._refusals.pop(write.kind, None)
@@ -236,11 +252,13 @@ class ReporterCore:
     # Time and outputs
 
     def next_deadline(self) -> float:
-        """When `handle_timer` is due."""
-        return self._due
+        """When `handle_timer` is due, or `take_publication` may have a write."""
+        publication = self._publisher.next_deadline()
+        return min(self._due, publication) if publication > self._turned_at else self._due
 
     def handle_timer(self, now: float) -> None:
         """Send what is due, and bring verdicts, reports and obstacles up to date. An early call does nothing."""
+        self._turned_at = now
         if now < self._due:
             return
         if self._started:
@@ -278,7 +296,7 @@ class ReporterCore:
         After None, ask again after the next input or timer.
         """
         self.handle_timer(now)
-        if not self.confined or now < max(self._current_from.values()) or not self._throttle.is_open(now):
+        if not self._may_write(now) or not self._throttle.is_open(now):
             return None
         nodes = (*self._verdicts.dead, *self._verdicts.returned)
         namespaces = {name for node in nodes for name in self.view.pods_on(node)}
@@ -292,6 +310,14 @@ class ReporterCore:
                 return write
             self._planned[namespace] = now + REPLAN_S
         return None
+
+    def take_publication(self, now: float) -> Write | None:
+        """As `take_write`, for the ConfigMap. It has a connection and a pace of its own, so that no mark waits for it."""
+        return self._publisher.take_write(now) if self._may_write(now) else None
+
+    def _may_write(self, now: float) -> bool:
+        current = self._started and now >= max(self._current_from.values())
+        return current and self.confined and not self._throttle.is_paused(now)
 
     @property
     def confined(self) -> bool:
@@ -369,7 +395,8 @@ class ReporterCore:
             if pods and report.overruled_at is None and node_since is not None:
                 pods = [pod for pod in self._covered(node, pods) if report.may_mark(pod.metadata.uid, now)]
                 boot = self.detector.speakers.boot(node) or ""
-                mark = partial(writes.mark, boot=boot, node_since=node_since, wall=self._wall(now))
+                boot_id, wall = self.view.nodes[node].boot_id, self._wall(now)
+                mark = partial(writes.mark, boot=boot, node_since=node_since, wall=wall, boot_id=boot_id)
                 selection = Selection(self.view, node, self._verdicts.doubted)
                 two_nodes = len(self.detector.speakers) == 2
                 yield from planner.for_dead(self.view, pods, mark, selection, two_nodes=two_nodes)
@@ -397,7 +424,11 @@ class ReporterCore:
         self._refusals = {
             kind: each for kind, each in self._refusals.items() if now - each[0] < REFUSAL_SHOWN_S
         }
-        if self._refusals:
-            yield ObstacleStatus(Obstacle.WRITES_REFUSED, max(self._refusals.values())[1])
+        refusals = dict(self._refusals)
+        _, unpublished = refusals.pop("configmap", (now, ""))
+        if refusals:
+            yield ObstacleStatus(Obstacle.WRITES_REFUSED, max(refusals.values())[1])
         if self._started:
             yield from obstacles.of_detector(self.detector)
+            if self.confined and (fault := self._publisher.fault() or unpublished):
+                yield ObstacleStatus(Obstacle.CANNOT_PUBLISH, fault)

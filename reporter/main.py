@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import random
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from http import HTTPStatus
 from itertools import islice
@@ -17,6 +17,7 @@ import msgspec
 import structlog
 from anyio.abc import TaskGroup
 
+from cluster import markedpods
 from cluster.backoff import Backoff
 from cluster.client import ApiClient, process_access
 from cluster.errorlog import ErrorLogFilter
@@ -30,17 +31,18 @@ from reporter.connections import Connections
 from reporter.core import URGENT, ReporterCore
 from reporter.detector import Reconnect
 from reporter.marks import MANAGED_BY
-from reporter.objects import Node, Pod, Service, Slice
+from reporter.objects import ConfigMap, Node, Pod, Service, Slice
 from reporter.options import ReporterOptions
-from reporter.policy import policy_fault
+from reporter.policy import policy_fault, publication_fault
 from reporter.probes import Probe
 from reporter.speakers import Ask
 from reporter.status import Obstacle, ReporterStatus
 from reporter.throttle import NO_ANSWER, WRITERS
+from reporter.writes import Write
 
 log = structlog.get_logger()
 
-T = TypeVar("T", Node, Pod, Service, Slice)
+T = TypeVar("T", ConfigMap, Node, Pod, Service, Slice)
 W = TypeVar("W")
 
 WRITE_TIMEOUT_S: Final = 3.0
@@ -58,6 +60,8 @@ STALLED_S: Final = 10.0
 node."""
 SHOWN_OVERSIZED: Final = 100
 _KINDS: Final = ("nodes", "speakers", "services", "pods", "endpointslices")
+_PUBLICATION: Final = ("configmap", "dry run on the configmap")
+"""Trouble with these does not keep the reporter from marking Pods."""
 
 
 class Reporter:
@@ -125,7 +129,7 @@ class Reporter:
     async def run(self) -> None:
         """Run until `stop`. Raises ClusterError for credentials that cannot be used."""
         access = process_access(self._options.kubeconfig, os.environ)
-        namespace = self._options.namespace or access.namespace
+        core, namespace = self.core, self._options.namespace or access.namespace
         new_client = partial(ApiClient, access, user_agent="vipring-reporter", dead_peer_s=DEAD_PEER_S)
         urgent = Connections(new_client, partial(self._set_error, "connection"))
         # Without idle connections, no request of this client finds one that died with a node.
@@ -135,9 +139,12 @@ class Reporter:
             )
             tasks.start_soon(events.run)
             self._start_watches(tasks, client, urgent, namespace)
-            tasks.start_soon(self._check_policy, client, namespace)
-            for _ in range(WRITERS):
-                tasks.start_soon(urgent.run, self._write)
+            of_marks = partial(policy_fault, client, namespace, self._options.pod_name)
+            tasks.start_soon(self._check_policy, "dry run", of_marks, core.set_policy)
+            of_map = partial(publication_fault, client, namespace)
+            tasks.start_soon(self._check_policy, _PUBLICATION[1], of_map, core.set_publication_policy)
+            for take in (*[core.take_write] * WRITERS, core.take_publication):
+                tasks.start_soon(urgent.run, partial(self._write, take))
             tasks.start_soon(self._loop, urgent, events)
             await self._stop.wait()
             await events.flush(1.0)
@@ -184,10 +191,10 @@ class Reporter:
 
     # The API server
 
-    async def _write(self, client: ApiClient) -> None:
+    async def _write(self, take: Callable[[float], Write | None], client: ApiClient) -> None:
         """Send the core's writes, until one gets no answer."""
         while True:
-            write = self.core.take_write(time.monotonic())
+            write = take(time.monotonic())
             if write is None:
                 await self._turned.wait()
                 continue
@@ -206,25 +213,27 @@ class Reporter:
             if status == NO_ANSWER:
                 return
 
-    async def _check_policy(self, client: ApiClient, namespace: str) -> None:
+    async def _check_policy(
+        self, kind: str, check: Callable[[], Awaitable[str]], apply: Callable[[str, float], None]
+    ) -> None:
         """While the API server gives no verdict, the last one stays."""
         while True:
+            settled = False
             try:
-                self.core.set_policy(
-                    await policy_fault(client, namespace, self._options.pod_name), time.monotonic()
-                )
+                fault = await check()
             except ClusterError as error:
-                self._set_error("dry run", str(error))
+                self._set_error(kind, str(error))
             else:
-                self._set_error("dry run", "")
+                settled = not fault
+                apply(fault, time.monotonic())
+                self._set_error(kind, "")
             self._input.set()
-            settled = self.core.confined and "dry run" not in self._errors
             await anyio.sleep(POLICY_S if settled else POLICY_RETRY_S)
 
     def _start_watches(
         self, tasks: TaskGroup, client: ApiClient, urgent: Connections, namespace: str
     ) -> None:
-        """Each write waits for the watch to show the one before, so Pods and slices are watched on urgent connections."""
+        """Each write waits for the watch to show the one before, so what is written is watched on urgent connections."""
         core = self.core
 
         def watch(
@@ -255,13 +264,11 @@ class Reporter:
                     case Deleted():
                         apply(None, change.obj, time.monotonic())
                     case Synced():
-                        self._unlisted.remove(kind)
-                        if not self._unlisted:
-                            core.start(time.monotonic())
+                        self._listed(kind)
                 if not self._unlisted:
                     self._input.set()
 
-            if kind in URGENT:
+            if kind in URGENT or kind in _PUBLICATION:
                 tasks.start_soon(urgent.run, partial(reflector.run, handle))
             else:
                 tasks.start_soon(reflector.run, handle)
@@ -294,6 +301,20 @@ class Reporter:
             core.set_slice,
             labels=MANAGED_BY,
         )
+        watch(
+            _PUBLICATION[0],
+            f"/api/v1/namespaces/{namespace}/configmaps",
+            ConfigMap,
+            _reader(wire.ConfigMap, ConfigMap.of),
+            core.set_configmap,
+            fields=f"metadata.name={markedpods.NAME}",
+        )
+
+    def _listed(self, kind: str) -> None:
+        if kind in self._unlisted:
+            self._unlisted.remove(kind)
+            if not self._unlisted:
+                self.core.start(time.monotonic())
 
     def _watching(self, kind: str, watching: bool) -> None:
         self.core.set_watching(kind, watching, time.monotonic())
@@ -314,7 +335,8 @@ class Reporter:
         elif self._errors.pop(kind, None) is not None:
             self._troubles.over(kind)
             log.info("apiRecovered", kind=kind)
-        self.core.api_error = next((f"{name}: {text}" for name, text in sorted(self._errors.items())), "")
+        errors = (f"{name}: {text}" for name, text in self._errors.items() if name not in _PUBLICATION)
+        self.core.api_error = min(errors, default="")
 
 
 def _reader(model: type[W], reduce: Callable[[W], T | None]) -> Callable[[msgspec.Raw], T | None]:

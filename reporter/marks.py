@@ -23,12 +23,13 @@ class Mark(NamedTuple):
     """What any replica needs to remove a mark. It stands in the condition's message, as `key=value` words.
 
     `boot` is the node's last known boot. `pod_since` and `node_since` are the lastTransitionTime of the conditions `Ready`
-    of Pod and Node before the mark.
+    of Pod and Node before the mark. `boot_id` is the Node's status.nodeInfo.bootID, which unlike `boot` needs a login.
     """
 
     boot: str = ""
     pod_since: str = ""
     node_since: str = ""
+    boot_id: str = ""
 
     def message(self) -> str:
         """The condition's message."""
@@ -44,4 +45,4 @@ class Mark(NamedTuple):
 
 
 _MESSAGE_LENGTH: Final = 1024
-_KEYS: Final = ("boot", "podReadySince", "nodeReadySince")
+_KEYS: Final = ("boot", "podReadySince", "nodeReadySince", "nodeBootID")

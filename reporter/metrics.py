@@ -24,7 +24,9 @@ class _Collector(Collector):
         for node, pods in core.view.marked.items():
             marked.add_metric([node], len(pods))
         writes = CounterMetricFamily(
-            "vipring_reporter_writes", "Writes to Pods and EndpointSlices.", labels=["kind", "result"]
+            "vipring_reporter_writes",
+            "Writes to Pods, EndpointSlices and the ConfigMap.",
+            labels=["kind", "result"],
         )
         for labels, count in core.write_counts.items():
             writes.add_metric(labels, count)

@@ -5,11 +5,12 @@ The API server bounds names, uids, versions, times and the values of labels. Eac
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from ipaddress import ip_address
 from typing import Final, Self
 
 from cluster.address import is_special
+from cluster.markedpods import MAX_PORTS
 from cluster.objects import Object
 from reporter import wire
 from reporter.marks import RETURNED, Mark
@@ -21,8 +22,10 @@ TERMINATING: Final = 2
 """The states of an endpoint."""
 _UID_LENGTH: Final = 36
 _NAME_LENGTH: Final = 253
-_ANY_PORT: Final = 9
-"""For a Service without ports. A refused connection is an answer too."""
+_BOOT_LENGTH: Final = 64
+_NODE_ADDRESSES: Final = 256
+ANY_PORT: Final = 9
+"""For a Service without TCP ports. A refused connection is an answer too."""
 
 
 class Meta(Object, frozen=True):
@@ -50,11 +53,20 @@ class Node(Object, frozen=True):
     metadata: Meta
     ready_since: str | None
     address: str
+    addresses: tuple[str, ...] = ()
+    """All its IP addresses."""
+    boot_id: str = ""
 
     @classmethod
     def of(cls, node: wire.Node) -> Self:
         """What is held of a Node."""
-        return cls(Meta.of(node.metadata), node.ready_since, node.address[:_NAME_LENGTH])
+        return cls(
+            metadata=Meta.of(node.metadata),
+            ready_since=node.ready_since,
+            address=node.address[:_NAME_LENGTH],
+            addresses=_addresses(each.address for each in node.status.addresses[:_NODE_ADDRESSES]),
+            boot_id=node.status.node_info.boot_id[:_BOOT_LENGTH],
+        )
 
 
 class Pod(Object, frozen=True):
@@ -65,6 +77,8 @@ class Pod(Object, frozen=True):
     addresses: tuple[str, ...] = ()
     """Those that its kubelet reports, at most two. No probe goes to any other."""
     host_network: bool = False
+    host_ports: tuple[int, ...] = ()
+    """The node's TCP ports that its containers declare."""
     exempt: Spared | None = None
     """Why it is spared whatever its Services are."""
     ready: bool = False
@@ -79,11 +93,13 @@ class Pod(Object, frozen=True):
     def of(cls, pod: wire.Pod) -> Self:
         """What is held of a Pod."""
         ready = pod.status.condition()
+        ports = (port for each in (*pod.spec.containers, *pod.spec.init_containers) for port in each.ports)
         return cls(
             metadata=Meta.of(pod.metadata),
             node=pod.spec.node_name,
-            addresses=tuple(each.ip for each in pod.status.pod_ips[:2] if _may_probe(each.ip)),
+            addresses=_addresses(each.ip for each in pod.status.pod_ips[:2]),
             host_network=pod.spec.host_network,
+            host_ports=_ports(each.host_port for each in ports if each.protocol == "TCP"),
             exempt=_exempt(pod),
             ready=pod.ready,
             since=ready.last_transition_time or "",
@@ -93,13 +109,24 @@ class Pod(Object, frozen=True):
         )
 
 
-def _may_probe(text: str) -> bool:
-    """No Pod has such an address, but the reporter itself or a cloud's metadata service may."""
+def _addresses(texts: Iterable[str]) -> tuple[str, ...]:
+    """Each address once, and in one spelling, so that they can be compared as text."""
+    return tuple(dict.fromkeys(filter(None, map(_address, texts))))
+
+
+def _address(text: str) -> str:
+    """Empty for a special address. No Pod has one, but the reporter itself or a cloud's metadata service may."""
     try:
         address = ip_address(text)
     except ValueError:
-        return False
-    return not is_special(getattr(address, "ipv4_mapped", None) or address)
+        return ""
+    address = getattr(address, "ipv4_mapped", None) or address
+    return "" if "%" in text or is_special(address) else str(address)
+
+
+def _ports(numbers: Iterable[int | None]) -> tuple[int, ...]:
+    """The first MAX_PORTS valid ones."""
+    return tuple(dict.fromkeys(each for each in numbers if each and 0 < each < 2**16))[:MAX_PORTS]
 
 
 def _exempt(pod: wire.Pod) -> Spared | None:
@@ -133,6 +160,8 @@ class Slice(Object, frozen=True):
     uids: str
     """Of each endpoint's Pod, separated by blanks. One that no Pod can have is empty."""
     states: bytes
+    ports: tuple[int, ...] = ()
+    """Those for TCP."""
 
     @classmethod
     def of(cls, piece: wire.Slice) -> Self:
@@ -144,7 +173,7 @@ class Slice(Object, frozen=True):
             metadata=Meta.of(meta),
             service=f"{meta.namespace}/{meta.labels.service}",
             address_type=piece.address_type,
-            port=next((each.port for each in ports if each.port and 0 < each.port < 2**16), _ANY_PORT),
+            port=next((each.port for each in ports if each.port and 0 < each.port < 2**16), ANY_PORT),
             uids=" ".join(
                 uid if len(uid) <= _UID_LENGTH and uid.isascii() and " " not in uid else "" for uid in uids
             ),
@@ -152,6 +181,7 @@ class Slice(Object, frozen=True):
                 TERMINATING if each.conditions.terminating else READY if each.ready else UNREADY
                 for each in endpoints
             ),
+            ports=_ports(each.port for each in ports if each.protocol in (None, "TCP")),
         )
 
     @property
@@ -173,3 +203,15 @@ class Service(Object, frozen=True):
     def of(cls, service: wire.Service) -> Self | None:
         """What is held of a Service."""
         return cls(Meta.of(service.metadata)) if service.spec.publish_not_ready_addresses else None
+
+
+class ConfigMap(Object, frozen=True):
+    """The ConfigMap of marked Pods. The API server bounds its data at 1 MiB."""
+
+    metadata: Meta
+    data: dict[str, str]
+
+    @classmethod
+    def of(cls, config_map: wire.ConfigMap) -> Self:
+        """What is held of it."""
+        return cls(Meta.of(config_map.metadata), config_map.data or {})

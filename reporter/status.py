@@ -8,7 +8,7 @@ import msgspec
 
 
 class Obstacle(StrEnum):
-    """Why a reporter would not mark the Pods of a node that dies now."""
+    """Why a reporter would not mark the Pods of a node that dies now, or would not publish their addresses."""
 
     API = "api"
     """It cannot list or watch something."""
@@ -24,6 +24,8 @@ class Obstacle(StrEnum):
     """These `nodes` do not answer its probes although they are alive, so their silence would prove nothing."""
     PODS_UNREACHABLE = "podsUnreachable"
     """The same for all Pods of these `nodes`."""
+    CANNOT_PUBLISH = "cannotPublish"
+    """It marks Pods, but cannot publish their addresses. So the speakers reset no connection to them."""
 
 
 class ObstacleStatus(msgspec.Struct, frozen=True):

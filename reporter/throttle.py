@@ -62,9 +62,13 @@ class Throttle:
         self._spent_until = -math.inf
         self._paused_until = -math.inf
 
+    def is_paused(self, now: float) -> bool:
+        """Whether the API server has asked for a pause."""
+        return now < self._paused_until
+
     def is_open(self, now: float) -> bool:
         """Whether any write may be sent."""
-        return now >= self._paused_until and self._spent_until - now < BURST / WRITES_PER_S
+        return not self.is_paused(now) and self._spent_until - now < BURST / WRITES_PER_S
 
     def in_turn(self, namespaces: Iterable[str], now: float) -> list[str]:
         """Those that may get a write, the one that has had the least first."""

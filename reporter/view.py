@@ -1,10 +1,11 @@
 """What Kubernetes says, indexed for the reporter's questions. Pure.
 
-An endpoint counts only for a Pod of its slice's namespace. So no answer about one namespace depends on another.
+An endpoint counts only for a Pod of its slice's namespace. So no answer about one namespace's endpoints depends on another.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple, TypeVar
@@ -88,13 +89,21 @@ class ClusterView:
         self._speakers: dict[str, str] = {}
         self._publishing: set[str] = set()
         self._endpoints: dict[str, _Endpoints] = {}
+        self._pod_addresses: Counter[str] = Counter()
+        """Of the Pods without hostNetwork."""
+        self._node_addresses: dict[str, dict[str, str]] = {}
+        """By address and uid, the node of each Node and each Pod with hostNetwork."""
 
     def set_node(self, new: Node | None, old: Node | None) -> None:
         """A Node has changed."""
         if old is not None:
             self.nodes.pop(old.metadata.name, None)
+            for address in old.addresses:
+                _remove(self._node_addresses, address, old.metadata.uid)
         if new is not None:
             self.nodes[new.metadata.name] = new
+            for address in new.addresses:
+                self._node_addresses.setdefault(address, {})[new.metadata.uid] = new.metadata.name
 
     def set_speaker(self, new: Pod | None, old: Pod | None) -> None:
         """A speaker's Pod has changed."""
@@ -112,12 +121,22 @@ class ClusterView:
             _remove(self._on_node[old.node], meta.namespace, meta.uid)
             if not self._on_node[old.node]:
                 del self._on_node[old.node]
+            for address in old.addresses:
+                if old.host_network:
+                    _remove(self._node_addresses, address, meta.uid)
+                elif others := self._pod_addresses.pop(address) - 1:
+                    self._pod_addresses[address] = others
         if new is not None:
             meta = new.metadata
             self.pods[meta.uid] = new
             self._on_node.setdefault(new.node, {}).setdefault(meta.namespace, {})[meta.uid] = new
             if new.mark is not None:
                 self.marked.setdefault(new.node, {})[meta.uid] = new
+            for address in new.addresses:
+                if new.host_network:
+                    self._node_addresses.setdefault(address, {})[meta.uid] = new.node
+                else:
+                    self._pod_addresses[address] += 1
 
     def set_service(self, new: Service | None, old: Service | None) -> None:
         """A Service with publishNotReadyAddresses has changed."""
@@ -156,6 +175,16 @@ class ClusterView:
         """The Pod that an endpoint of this namespace stands for."""
         pod = self.pods.get(uid)
         return pod if pod is not None and pod.metadata.namespace == namespace else None
+
+    def holders(self, address: str) -> tuple[int, set[str]]:
+        """How many Pods have this address in a network of their own, and which nodes have it."""
+        return self._pod_addresses[address], set(self._node_addresses.get(address, {}).values())
+
+    def slices_of(self, pod: Pod) -> list[Slice]:
+        """The indexed slices that list a Pod, whatever their Services are."""
+        endpoints = self._endpoints.get(pod.metadata.namespace)
+        found = endpoints.by_pod.get(pod.metadata.uid, {}) if endpoints else {}
+        return [each.slice for each in found.values()]
 
     def memberships(self, pod: Pod) -> list[Membership]:
         """Where a Pod is an endpoint whose state follows its readiness. Empty if it or its namespace is `oversized`.

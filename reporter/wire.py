@@ -55,12 +55,19 @@ class PodIp(Object, frozen=True):
     ip: str = ""
 
 
+class NodeInfo(Object, frozen=True):
+    """Node.status.nodeInfo."""
+
+    boot_id: str = msgspec.field(default="", name="bootID")
+
+
 class Status(Object, frozen=True):
     """Pod.status or Node.status."""
 
     conditions: tuple[Condition, ...] = ()
     addresses: tuple[NodeAddress, ...] = ()
     pod_ips: tuple[PodIp, ...] = msgspec.field(default=(), name="podIPs")
+    node_info: NodeInfo = NodeInfo()
 
     def condition(self, kind: str = "Ready") -> Condition:
         """The condition of this type. All its fields are empty if there is none."""
@@ -105,10 +112,18 @@ class Mount(Object, frozen=True):
     read_only: bool = False
 
 
+class ContainerPort(Object, frozen=True):
+    """One entry of Container.ports. With hostNetwork, the API server sets `host_port` in each."""
+
+    host_port: int = 0
+    protocol: str = "TCP"
+
+
 class Container(Object, frozen=True):
     """One entry of Pod.spec.containers or initContainers."""
 
     volume_mounts: tuple[Mount, ...] = ()
+    ports: tuple[ContainerPort, ...] = ()
 
 
 class PodSpec(Object, frozen=True):
@@ -178,3 +193,10 @@ class Service(Object, frozen=True):
 
     metadata: Meta = Meta()
     spec: ServiceSpec = ServiceSpec()
+
+
+class ConfigMap(Object, frozen=True):
+    """A v1 ConfigMap."""
+
+    metadata: Meta = Meta()
+    data: dict[str, str] | None = None

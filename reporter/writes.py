@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Final, Literal
 
+from cluster.markedpods import NAME
 from reporter.marks import DEAD, RETURNED, Mark
-from reporter.objects import Meta, Pod, Slice
+from reporter.objects import ConfigMap, Meta, Pod, Slice
 
 STRATEGIC_PATCH: Final = "application/strategic-merge-patch+json"
+MERGE_PATCH: Final = "application/merge-patch+json"
 JSON_PATCH: Final = "application/json-patch+json"
 FORBIDDEN: Final = {"metadata": {"labels": {"vipring.io/dry-run": "true"}}}
 """A merge patch that the admission policy must refuse. Without the policy, the account could move Pods between Services."""
@@ -17,17 +19,17 @@ FORBIDDEN: Final = {"metadata": {"labels": {"vipring.io/dry-run": "true"}}}
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """One PATCH, which makes `pods` (uids) on `node` ready or not."""
+    """One PATCH, which makes `pods` (uids) on `node` ready or not. That of the ConfigMap has none of the three."""
 
-    kind: Literal["pod", "slice"]
+    kind: Literal["pod", "slice", "configmap"]
     path: str
     content_type: str
     body: object
     version: str
     namespace: str
-    node: str
-    pods: frozenset[str]
-    ready: bool
+    node: str = ""
+    pods: frozenset[str] = frozenset()
+    ready: bool = False
 
 
 def pod_path(namespace: str, name: str) -> str:
@@ -40,9 +42,26 @@ def slice_path(namespace: str, name: str) -> str:
     return f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices/{name}"
 
 
-def mark(pod: Pod, *, boot: str, node_since: str, wall: str) -> Write:
+def config_map_path(namespace: str) -> str:
+    """The path of the ConfigMap of marked Pods."""
+    return f"/api/v1/namespaces/{namespace}/configmaps/{NAME}"
+
+
+def publish(stored: ConfigMap, data: Mapping[str, str]) -> Write:
+    """Replace the ConfigMap's data."""
+    meta = stored.metadata
+    keys = sorted(key for key in {*stored.data, *data} if stored.data.get(key) != data.get(key))
+    body = {
+        "metadata": {"resourceVersion": meta.resource_version},
+        "data": {key: data.get(key) for key in keys},
+    }
+    path = config_map_path(meta.namespace)
+    return Write("configmap", path, MERGE_PATCH, body, meta.resource_version, meta.namespace)
+
+
+def mark(pod: Pod, *, boot: str, node_since: str, wall: str, boot_id: str = "") -> Write:
     """Mark a ready Pod. `wall` is the time in RFC 3339."""
-    message = Mark(boot, pod.since, node_since).message()
+    message = Mark(boot, pod.since, node_since, boot_id).message()
     return _pod(pod, {"status": "False", "reason": DEAD, "message": message, "lastTransitionTime": wall})
 
 

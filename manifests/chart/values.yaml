@@ -126,6 +126,8 @@ controller:
 reporter:
   # It writes to Pods and EndpointSlices of all namespaces. Its admission policies need Kubernetes 1.30 or later.
   enabled: false
+  # With the reporter, the speakers reset the connections to a dead node's API server and to its marked Pods.
+  resetConnections: true
   # All of them act. They share a node only if no other is usable.
   replicas: 2
   logLevel: info

@@ -12,6 +12,8 @@ from vipring.daemon.flags import parse_reporter
 
 PLAIN = objects((MANIFESTS / "reporter.yaml").read_text())
 POLICY, BINDING = "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"
+WITHOUT_RESETS = "1c380372"
+"""The last release without `reporter.resetConnections`."""
 MONITORED = {"serviceAccount": "prometheus", "namespace": "monitoring"}
 
 
@@ -54,7 +56,9 @@ def test_the_policies_follow_release_namespace_and_account(each_helm):
     values = on(serviceAccount={"create": False, "name": "own"}) | {"rbac": {"create": False}}
     found = objects(each_helm("template", "lb", CHART, "--namespace=edge", values=values))
     policies = of_kind(found, POLICY)
-    assert policies.keys() == {f"lb-metallb-reporter-{each}" for each in ("pods", "endpointslices", "events")}
+    assert policies.keys() == {
+        f"lb-metallb-reporter-{each}" for each in ("pods", "endpointslices", "events", "configmap")
+    }
     assert policies.keys() == {each["spec"]["policyName"] for each in of_kind(found, BINDING).values()}
     assert {one["expression"] for each in policies.values() for one in each["spec"]["matchConditions"]} == {
         "request.userInfo.username == 'system:serviceaccount:edge:own'"
@@ -89,19 +93,26 @@ def test_off_it_adds_no_object_and_no_right(helm, values):
     assert summary(CHART) == summary(released.sources(BEFORE) / "manifests/chart")
 
 
-def test_on_it_changes_no_other_object(helm, default):
+def test_on_it_adds_one_variable_to_the_speakers(helm, default):
     found = helm.render(on())
+    container(found, "speaker")["env"].remove({"name": "VIPRING_RESET_CONNECTIONS", "value": "true"})
+    assert {name: found[name] for name in default} == default
+
+
+def test_on_without_resets_it_changes_no_other_object(helm, default):
+    found = helm.render(on(resetConnections=False))
     assert {name: found[name] for name in default} == default
     added = [each for name, each in found.items() if name not in default]
     assert {each["metadata"]["labels"]["app.kubernetes.io/component"] for each in added} == {"reporter"}
     assert sorted(each["kind"] for each in added) == sorted(each["kind"] for each in PLAIN.values())
 
 
-@pytest.mark.parametrize("values", [{}, on()], ids=["off", "on"])
-def test_the_defaults_of_the_release_before_change_nothing(each_helm, tmp_path, values):
+@pytest.mark.parametrize("release", [BEFORE, WITHOUT_RESETS])
+@pytest.mark.parametrize("values", [{}, on(), on(resetConnections=False)], ids=["off", "on", "no resets"])
+def test_the_defaults_of_an_earlier_release_change_nothing(each_helm, tmp_path, values, release):
     # This is what `helm upgrade --reuse-values` does.
     chart = shutil.copytree(CHART, tmp_path / "chart")
-    shutil.copy(released.sources(BEFORE) / "manifests/chart/values.yaml", chart)
+    shutil.copy(released.sources(release) / "manifests/chart/values.yaml", chart)
     assert each_helm.render(values, chart=chart) == each_helm.render(values)
 
 

@@ -3,6 +3,7 @@
 import json
 import re
 import shlex
+from functools import partial
 
 import pytest
 from typer.testing import CliRunner
@@ -10,6 +11,7 @@ from typer.testing import CliRunner
 from chaos import released
 from chaos.lab.kubernetes.plane import HOUSEKEEPING, ControlPlane
 from reporter.marks import POLICY_PREFIX
+from reporter.writes import config_map_path
 from tests.chart.helm import BEFORE, CHART, Helm
 from tests.contract.client import APPS, CORE, eventually
 from tests.contract.kubectl import Kubectl
@@ -62,16 +64,22 @@ def await_confinement(plane, namespace, account):
 
 
 def left(kubectl):
-    names = kubectl(
-        "get", f"deployments,serviceaccounts,clusterroles,clusterrolebindings,{POLICIES}", "-o", "name"
-    )
-    return [name for name in names.split() if "reporter" in name]
+    kinds = "deployments,serviceaccounts,configmaps,roles,rolebindings,clusterroles,clusterrolebindings"
+    names = kubectl("get", f"{kinds},{POLICIES}", "-o", "name")
+    return [name for name in names.split() if "reporter" in name or "marked-pods" in name]
+
+
+def keeps_the_publication(api, namespace, upgrade):
+    path, data = config_map_path(namespace), {"n1": "published"}
+    api.patch(path, {"data": data})
+    upgrade()
+    return api.get(path).get("data") == data
 
 
 def test_with_kubectl_the_account_never_has_rights_without_the_policies(plane, api, installer):
     kubectl = Kubectl(installer, plane.directory, NAMESPACE)
     # Both the role and its binding are needed for a right.
-    order = ["rights", *["policies"] * 6, "rights"]
+    order = ["rights"] * 2 + ["policies"] * 8 + ["rights"] * 2
     since = plane.audit.mark()
     kubectl("apply", f"--filename={MANIFESTS}/reporter.yaml")
     assert changed(plane, since) == order
@@ -81,7 +89,12 @@ def test_with_kubectl_the_account_never_has_rights_without_the_policies(plane, a
         return [each["status"].get("typeChecking") for each in policies]
 
     eventually("the check of types", lambda: None not in checked())
-    assert checked() == [{}] * 3
+    assert checked() == [{}] * 4
+    changed_file = (MANIFESTS / "reporter.yaml").read_text().replace("labels: {app: metallb}", "labels: {}")
+    for flags in ([], ["--server-side"]):
+        assert keeps_the_publication(
+            api, NAMESPACE, partial(kubectl, "apply", *flags, "-f", "-", stdin=changed_file)
+        )
 
     since = plane.audit.mark()
     kubectl("delete", f"--filename={MANIFESTS}/reporter.yaml")
@@ -89,7 +102,7 @@ def test_with_kubectl_the_account_never_has_rights_without_the_policies(plane, a
 
 
 @pytest.mark.parametrize("version", ["helm4", pytest.param("helm3", marks=pytest.mark.slow(seconds=30))])
-def test_helm_adds_it_to_an_older_release_and_removes_its_rights_first(plane, installer, jobs, version):
+def test_helm_adds_it_to_an_older_release_and_removes_its_rights_first(plane, api, installer, jobs, version):
     helm = Helm(version, plane.directory, installer, version)
     kubectl = Kubectl(plane.kubeconfig, plane.directory, version)
     before = released.sources(BEFORE) / "manifests/chart"
@@ -105,9 +118,10 @@ def test_helm_adds_it_to_an_older_release_and_removes_its_rights_first(plane, in
     ):
         assert "ignored" not in helm(*upgrade, "--set=reporter.enabled=true")
         await_confinement(plane, version, "metallb-reporter")
+        assert removal[0] != "uninstall" or keeps_the_publication(api, version, partial(helm, *upgrade))
         since = plane.audit.mark()
         helm(*removal)  # the upgrade's hook meets three workloads
-        assert (changed(plane, since), left(kubectl)) == (["rights"] * 2 + ["policies"] * 6, []), removal
+        assert (changed(plane, since), left(kubectl)) == (["rights"] * 4 + ["policies"] * 8, []), removal
 
 
 def test_the_command_installs_it_in_another_namespace_and_the_manual_removes_it(plane, api):

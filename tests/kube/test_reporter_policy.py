@@ -12,10 +12,11 @@ from chaos.lab.kubernetes.plane import ControlPlane
 from cluster.client import ApiClient
 from cluster.events import EventRecorder
 from reporter import news, wire, writes
+from reporter.addresses import MAX_BYTES
 from reporter.core import Reported, Unmarked
 from reporter.marks import DEAD, LABEL, MANAGED_BY, POLICY_PREFIX, RETURNED
-from reporter.objects import Pod, Slice
-from reporter.policy import policy_fault
+from reporter.objects import ConfigMap, Pod, Slice
+from reporter.policy import policy_fault, publication_fault
 from reporter.reports import NodeReport
 from tests.contract.client import APPLY, DEADLINE_S, JSON_PATCH, MERGE, STRATEGIC, Api, eventually
 from tests.contract.server import Endpoint
@@ -24,6 +25,7 @@ from tests.kube.conftest import MANIFESTS, NAMESPACE
 PODS = "/api/v1/namespaces/default/pods"
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 EVENTS = "/api/v1/namespaces/default/events"
+MAP = writes.config_map_path(NAMESPACE)
 NAMES = (f"thing-{number}" for number in itertools.count())
 THEN, NOW = "2020-01-01T00:00:00Z", "2020-01-02T00:00:00Z"
 OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "1", "controller": True}
@@ -178,6 +180,7 @@ def account(plane, api, kubectl):
                 found.status(pod, {}),
                 found.edit(foreign),
                 found.write("POST", EVENTS, event(reason="X")),
+                found.write("PATCH", MAP, writes.FORBIDDEN, MERGE, dryRun="All"),
             )
             return not {"allowed", "RBAC"} & set(answers)
 
@@ -423,15 +426,62 @@ def test_events_stay_in_the_namespace_default(account):
 
 
 @pytest.mark.anyio
-async def test_both_dry_runs_are_refused_with_the_prefix_and_only_for_this_account(plane, account, api):
+async def test_the_dry_runs_are_refused_with_the_prefix_and_only_for_this_account(plane, account, api):
     own = api.get(f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/reporter")["spec"]["template"]
     own["metadata"]["name"] = "reporter-a"
     api.post(f"/api/v1/namespaces/{NAMESPACE}/pods", own)
     account.slice(labels={}, name="kubernetes")
     async with client_of(plane.kubeconfig_of(NAMESPACE, "reporter")) as client:
         assert await policy_fault(client, NAMESPACE, "reporter-a") == ""
+        assert await publication_fault(client, NAMESPACE) == ""
+        assert "not by the admission policy: 403" in await publication_fault(client, "default")
     async with client_of(plane.kubeconfig) as client:
         assert "was allowed" in await policy_fault(client, NAMESPACE, "reporter-a")
+        assert "was allowed" in await publication_fault(client, NAMESPACE)
+
+
+def publication(api, data):
+    return writes.publish(ConfigMap.of(msgspec.convert(api.get(MAP), wire.ConfigMap)), data)
+
+
+def test_the_data_of_the_configmap_are_added_changed_and_removed_by_one_replica(account, api):
+    largest = {f"n{number}": '"' * (MAX_BYTES // 200) for number in range(200)}
+    for data in ({"n1": "a", "n2": "b"}, {"n2": "c"}, largest, {}):
+        write = publication(api, data)
+        assert (account.send(write), account.send(write)) == ("allowed", "conflict")
+        assert api.get(MAP).get("data", {}) == data
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"immutable": True},
+        {"binaryData": {"x": "eA=="}},
+        {"metadata": {"labels": None}},
+        {"metadata": {"annotations": {"x": "y"}}},
+        {"metadata": {"finalizers": ["example.com/x"]}},
+        {"metadata": {"ownerReferences": [OWNER]}},
+    ],
+    ids=json.dumps,
+)
+def test_nothing_else_of_the_configmap_changes(account, change):
+    assert "only the data" in account.write("PATCH", MAP, {"data": {"n1": "a"}, **change}, MERGE)
+
+
+def test_the_account_reaches_no_other_configmap_and_cannot_create_its_own(account, api, kubectl):
+    maps, _, name = MAP.rpartition("/")
+    api.post(maps, {"metadata": {"name": "config"}})
+    assert account.write("GET", maps, fieldSelector=f"metadata.name={name}") == "allowed"
+    answers = {
+        account.write("GET", maps),
+        account.write("PATCH", f"{maps}/config", {"data": {"a": "b"}}, MERGE),
+        account.write("DELETE", MAP),
+    }
+    api.delete(MAP)
+    new = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}}
+    answers.add(account.write("PATCH", MAP, new, APPLY, fieldManager="x"))
+    kubectl("apply", f"--filename={MANIFESTS}/reporter.yaml")
+    assert answers == {"RBAC"}
 
 
 def test_the_account_has_no_other_right(account):
@@ -444,8 +494,8 @@ def test_the_account_has_no_other_right(account):
         if not resource.startswith(("selfsubject", "clustertrustbundles"))
     }
     assert granted == {
-        *itertools.product(["nodes", "pods", "services", "endpointslices"], ["list", "watch"]),
-        *itertools.product(["pods/status", "endpointslices", "events"], ["patch"]),
+        *itertools.product(["nodes", "pods", "services", "endpointslices", "configmaps"], ["list", "watch"]),
+        *itertools.product(["pods/status", "endpointslices", "events", "configmaps"], ["patch"]),
         ("events", "create"),
     }
 

@@ -31,6 +31,8 @@ _REMEDIES: Final[dict[str, str]] = {
     Obstacle.NO_QUORUM: "restore the nodes or the network between them; with two nodes, check the way to the gateway",
     Obstacle.NODE_UNREACHABLE: "let its Pods reach TCP port 7472 of these nodes: check firewalls and NetworkPolicies",
     Obstacle.PODS_UNREACHABLE: "let its Pods reach the endpoint port of one Pod on each of these nodes: check NetworkPolicies",
+    Obstacle.CANNOT_PUBLISH: "restore the ConfigMap vipring-marked-pods, with the reporter's Role and policy, "
+    "from the chart or manifests/reporter.yaml",
 }
 
 
@@ -162,6 +164,8 @@ def _obstacles(snapshot: Snapshot, blocked: list[Reporter]) -> Iterator[Finding]
         first, obstacle = found[0]
         nodes = sorted({node for _, each in found for node in each.nodes})
         effect = f"it cannot mark the Pods of {few(nodes)}" if nodes else "it cannot mark Pods"
+        if code == Obstacle.CANNOT_PUBLISH:
+            effect = "it marks Pods, but cannot publish their addresses, so open connections to them hang"
         yield _cannot_work(
             list(dict.fromkeys(each.pod.name for each, _ in found)),
             f"{effect}: {shown(obstacle.message, 500)}",

@@ -76,6 +76,7 @@ controller:
   extraContainers: []
 reporter:
   enabled: false
+  resetConnections: true
   replicas: 2
   logLevel: info
   extraArgs: []

@@ -142,3 +142,29 @@ spec:
       request.namespace == 'default' && [dyn(object), dyn(oldObject)].all(e, e == null
         || e.?involvedObject.?kind.orValue('') == 'Node' && e.?source.?component.orValue('') == 'vipring-reporter'
         && e.?type.orValue('') + ' ' + e.?reason.orValue('') in ['Warning NodeDeclaredDead', 'Normal NodeAnswersAgain'])
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: metallb-system-reporter-configmap
+  labels: {app: metallb}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [configmaps], resourceNames: [vipring-marked-pods]}
+  matchConditions:
+  - name: reporter
+    expression: request.userInfo.username == 'system:serviceaccount:metallb-system:reporter'
+  variables:
+  - {name: map, expression: dyn(object)}
+  - {name: oldMap, expression: dyn(oldObject)}
+  - {name: meta, expression: dyn(object.metadata)}
+  - {name: oldMeta, expression: dyn(oldObject.metadata)}
+  validations:
+  - message: "vipring-reporter: of the ConfigMap, only the data may change"
+    expression: >-
+      [variables.meta, variables.oldMeta].all(side, side.all(k,
+        k == 'managedFields' || variables.meta[?k] == variables.oldMeta[?k]))
+      && [variables.map, variables.oldMap].all(side, side.all(k,
+        k in ['metadata', 'data'] || variables.map[?k] == variables.oldMap[?k]))

@@ -126,6 +126,13 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
   verbs: [list, watch]
 {{- end -}}
 
+{{- define "vipring.rules.Role.reporter" -}}
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [vipring-marked-pods]
+  verbs: [list, watch, patch]
+{{- end -}}
+
 {{- define "vipring.rules.ClusterRole.viewer" -}}
 - apiGroups: [""]
   resources: [namespaces, nodes, pods, services]

@@ -77,6 +77,10 @@ spec:
         - name: METALLB_ML_SECRET_KEY_PATH
           value: {{ quote $ring.mlSecretKeyPath }}
         {{- end }}
+        {{- if and $v.reporter.enabled $v.reporter.resetConnections }}
+        - name: VIPRING_RESET_CONNECTIONS
+          value: "true"
+        {{- end }}
         {{- with include "vipring.https.env" $part }}{{ trim . | nindent 8 }}{{ end }}
         ports:
         - {name: monitoring, containerPort: {{ $v.prometheus.metricsPort }}}

@@ -2,7 +2,7 @@
 {{- $suffixes := dict
   "speaker" (dict "ClusterRole" ":speaker" "Role" "-pod-lister")
   "controller" (dict "ClusterRole" ":controller" "Role" "-controller")
-  "reporter" (dict "ClusterRole" ":reporter")
+  "reporter" (dict "ClusterRole" ":reporter" "Role" "-reporter")
 }}
 {{- range $part, $roles := $suffixes }}
 {{- if and $v.rbac.create (index $v $part).enabled }}

@@ -12,6 +12,13 @@ metadata: {{- include "vipring.metadata" (list $ $name (include "vipring.service
 {{ include (print "vipring." $name) $ }}
 {{- end }}
 {{- end }}
+{{- if $v.reporter.enabled }}
+---
+# The reporter writes its data. It has none here, so an upgrade keeps them.
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "vipring.metadata" (list . "reporter" "vipring-marked-pods" nil nil) | nindent 2 }}
+{{- end }}
 {{- if and $v.speaker.enabled (not $v.speaker.excludeInterfaces.enabled) }}
 ---
 # Replaces the speaker's built-in list.

@@ -5,6 +5,7 @@ from ipaddress import ip_address
 
 from msgspec.structs import replace
 
+from cluster.markedpods import NAME
 from cluster.objects import EndpointConditions, EndpointPort, NodeAddress
 from reporter import wire
 from reporter.wire import Condition, Labels, Meta, Owner, Status
@@ -12,6 +13,8 @@ from reporter.wire import Condition, Labels, Meta, Owner, Status
 GRACE_S = 15.0
 """Kubernetes waits 50 s. A shorter time lets short schedules reach it."""
 KUBELET_S = 10.0
+BOOT_S = 2.0
+"""After a boot, a kubelet reports its Pods this much later than its Node."""
 RESYNC_S = 1.0
 """The EndpointSlice controller waits this long before it corrects somebody else's write."""
 
@@ -65,7 +68,7 @@ class Kubernetes:
 
     def __init__(self, clock, nodes):
         self.clock = clock
-        self.stored = {kind: {} for kind in ("node", "speaker", "service", "pod", "slice")}
+        self.stored = {kind: {} for kind in ("node", "speaker", "service", "pod", "slice", "configmap")}
         self.watchers = []
         self.members = {}
         """The names of each Service's Pods."""
@@ -73,9 +76,12 @@ class Kubernetes:
         self.controller_runs = True
         self._version = 0
         self._heartbeats = dict.fromkeys(nodes, 0.0)
-        for node in nodes:
-            addresses = (NodeAddress("InternalIP", f"address-of-{node}"),)
-            self.put("node", wire.Node(Meta(node, uid=node), Status((self._ready("True"),), addresses)))
+        self.node_addresses = {node: str(ip_address("198.19.1.0") + int(node[1:])) for node in nodes}
+        self.put("configmap", wire.ConfigMap(meta_of(NAME)))
+        for node, address in self.node_addresses.items():
+            addresses = (NodeAddress("InternalIP", address),)
+            status = Status((self._ready("True"),), addresses, node_info=wire.NodeInfo("id-1"))
+            self.put("node", wire.Node(Meta(node, uid=node), status))
             self.put("speaker", wire.Pod(Meta(node, uid=node), wire.PodSpec(node)))
 
     def _ready(self, status, reason=""):
@@ -98,10 +104,15 @@ class Kubernetes:
                 pods.remove(name)
                 self.sync(service)
 
-    def add_pod(self, name, node, kind="plain"):
+    def add_pod(self, name, node, kind="plain", address=None):
         _, meta, spec = KINDS[kind]
         self.kinds[name] = kind
-        address = wire.PodIp(str(ip_address("198.18.0.0") + len(self.kinds)))
+        own = (
+            self.node_addresses[node]
+            if spec.host_network
+            else str(ip_address("198.18.0.0") + len(self.kinds))
+        )
+        address = wire.PodIp(address or own)
         status = Status((self._ready("True"), Condition("ContainersReady", "True")), pod_ips=(address,))
         self.put("pod", wire.Pod(meta_of(name, meta), replace(spec, node_name=node), status))
 
@@ -147,11 +158,18 @@ class Kubernetes:
             for pod in pods
         )
         if service not in self.stored["slice"] or self.stored["slice"][service].endpoints != endpoints:
-            self.put_slice(service, service, endpoints)
+            self.put_slice(service, service, endpoints, 80 + ord(service[-1]) % 3)
 
     def put_slice(self, name, service, endpoints, port=80):
         meta = meta_of(name, Meta(labels=Labels(service=meta_of(service).name)))
         self.put("slice", wire.Slice(meta, "IPv4", tuple(endpoints), (EndpointPort(port),)))
+
+    def set_boot(self, node, boot):
+        """Returns whether it is new."""
+        stored, info = self.stored["node"][node], wire.NodeInfo(boot)
+        if stored.status.node_info != info:
+            self.put("node", replace(stored, status=replace(stored.status, node_info=info)))
+        return stored.status.node_info != info
 
     def kubelet_reports(self, node):
         self._heartbeats[node] = self.clock.now
@@ -179,9 +197,16 @@ class Kubernetes:
         name = key_in(write)
         if (stored := self.stored[write.kind].get(name)) is None:
             return HTTPStatus.NOT_FOUND
+        if (
+            write.kind != "slice"
+            and write.body["metadata"]["resourceVersion"] != stored.metadata.resource_version
+        ):
+            return HTTPStatus.CONFLICT
+        if write.kind == "configmap":
+            merged = (stored.data or {}) | write.body["data"]
+            self.put("configmap", replace(stored, data={key: text for key, text in merged.items() if text}))
+            return HTTPStatus.OK
         if write.kind == "pod":
-            if write.body["metadata"]["resourceVersion"] != stored.metadata.resource_version:
-                return HTTPStatus.CONFLICT
             (ready,) = write.body["status"]["conditions"]
             fields = ready["status"], ready["reason"], ready["message"] or "", ready["lastTransitionTime"]
             self.set_ready(name, Condition(ready["type"], *fields))

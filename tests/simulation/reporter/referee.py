@@ -4,6 +4,7 @@ from typing import NamedTuple
 
 from reporter.marks import DEAD
 from tests.simulation.reporter.kubernetes import KINDS, key_in
+from tests.simulation.reporter.publication import PublicationReferee
 
 FRESH_S = 1.5
 """How old a reporter's knowledge of the node and of the speakers' votes may be."""
@@ -29,6 +30,7 @@ class Referee:
     def __init__(self, world):
         self.world = world
         self.faults = []
+        self.publication = PublicationReferee(world, self.faults)
         self.marks = []
         """Time, replica's node and Pod of each mark; `removals` has the same."""
         self.removals = []
@@ -80,6 +82,9 @@ class Referee:
 
         require(world.policy, "no write without the policy")
         require(world.clock.now >= self._paused.get(replica.core, 0), "a 429 is honoured")
+        if write.kind == "configmap":
+            self.publication.sent(replica, write)
+            return
         if write.kind == "slice" and key_in(write) in world.kubernetes.members:
             require(not world.kubernetes.publishes(key_in(write)), "publishNotReadyAddresses")
         if write.ready:
@@ -112,6 +117,8 @@ class Referee:
 
     def applied(self, replica, write):
         now, kubernetes = self.world.clock.now, self.world.kubernetes
+        if write.kind == "configmap":
+            self.publication.applied(replica)
         if write.kind == "pod":
             (pod,) = write.pods
             if not write.ready:

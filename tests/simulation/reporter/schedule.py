@@ -3,7 +3,7 @@
 import random
 from http import HTTPStatus
 
-from tests.simulation.reporter.kubernetes import KINDS, KUBELET_S
+from tests.simulation.reporter.kubernetes import BOOT_S, KINDS, KUBELET_S
 from tests.simulation.reporter.world import World
 
 
@@ -28,6 +28,10 @@ def cluster(seed):
         kubernetes.add_service(f"app{service}", pods, publishes=rng.random() < 0.1)
     if rng.random() < 0.3:
         kubernetes.add_service("overlap", sorted(set(rng.choices(sorted(kubernetes.kinds), k=3))))
+    if rng.random() < 0.2:
+        taken = rng.choice(list(kubernetes.stored["pod"].values())).status.pod_ips[0].ip
+        if taken not in kubernetes.node_addresses.values():
+            kubernetes.add_pod("tenant/twin", rng.choice(nodes), address=taken)
     for machine in world.machines.values():
         machine.hides_pods = rng.random() < 0.1
     return world.start()
@@ -111,7 +115,9 @@ def reporter_restart(world, _node):
 
 
 def reporter_stall(world, _node):
-    world.rng.choice(world.replicas).stalled_until = world.clock.now + world.rng.uniform(0.1, 3.0)
+    replica, now = world.rng.choice(world.replicas), world.clock.now
+    replica.stalled_since = replica.stalled_since if now < replica.stalled_until else now
+    replica.stalled_until = now + world.rng.uniform(0.1, 3.0)
     return lambda: None
 
 
@@ -173,9 +179,11 @@ def play(seed, faults=FAULTS):
         end = max(end, clock.now + lasts_s)
         clock.run(rng.choice([0.0, 0.2, 0.7, 2.0, 5.0]) * rng.random() * 2)
     # A write that was decided before the end may still arrive.
-    clock.run(max(0.0, end - clock.now) + 2.0 + KUBELET_S)
+    clock.run(max(0.0, end - clock.now) + 2.0 + KUBELET_S + BOOT_S + 2.0)
     if left := world.kubernetes.marked():
         world.referee.faults.append(f"marks are left on living nodes: {left}")
     if world.kubernetes.controller_runs and (left := world.kubernetes.unready_endpoints()):
         world.referee.faults.append(f"endpoints are left unready: {left}")
+    if left := world.referee.publication.published():
+        world.referee.faults.append(f"addresses are left published: {left}")
     return world

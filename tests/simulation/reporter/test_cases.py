@@ -14,34 +14,8 @@ from reporter.status import Ending, Obstacle
 from reporter.throttle import BURST, WRITES_PER_S
 from reporter.wire import Condition
 from tests.simulation.reporter import schedule
+from tests.simulation.reporter.cases import crowd, news, obstacles
 from tests.simulation.reporter.kubernetes import GRACE_S as KUBERNETES_GRACE_S
-from tests.simulation.reporter.world import World
-
-
-@pytest.fixture
-def website():
-    """Makes a cluster with one Pod of one Service on each node. No rule may be broken in it."""
-    made = []
-
-    def make(size=3, *, prepare=lambda _: None, **options):
-        world = World(1, size, **options)
-        for node in world.machines:
-            world.kubernetes.add_pod(f"app-{node}", node)
-        world.kubernetes.add_service("app", list(world.kubernetes.kinds))
-        prepare(world)
-        made.append(world)
-        return world.start()
-
-    yield make
-    assert [fault for world in made for fault in world.referee.faults] == []
-
-
-def news(replica, kind):
-    return [each for each in replica.news if isinstance(each, kind)]
-
-
-def obstacles(replica):
-    return {code: each.nodes for code, each in replica.core.obstacles.shown.items()}
 
 
 @pytest.mark.parametrize("size", [2, 3, 7, 200])
@@ -200,16 +174,6 @@ def test_the_last_endpoints_and_other_kinds_of_pods_are_spared(website):
     )
 
 
-def crowd(pods):
-    def prepare(world):
-        for number in range(pods):
-            world.kubernetes.add_pod(f"p{number}", "n3")
-            world.kubernetes.add_service(f"p{number}", [f"p{number}", "app-n1"])
-        world.kubernetes.controller_runs = False
-
-    return prepare
-
-
 def test_the_replicas_share_the_writes_of_a_full_node(website):
     world = website(prepare=crowd(109))
     schedule.power_cut(world, "n3")
@@ -343,7 +307,7 @@ def test_replicas_that_disagree_for_good_do_not_undo_each_other_in_a_loop(
     assert least <= len(world.referee.marks) <= most
     loops = [fault for fault in world.referee.faults if "in a loop" in fault]
     assert bool(loops) != stops
-    world.referee.faults = [fault for fault in world.referee.faults if fault not in loops]
+    world.referee.faults[:] = [fault for fault in world.referee.faults if fault not in loops]
 
 
 def test_a_full_node_returns_without_a_fight_against_the_endpointslice_controller(website):

@@ -5,11 +5,12 @@ VIPRING_SEED=N begins with schedule N.
 
 import pytest
 
-from reporter import planner
+from reporter import planner, publisher
 from reporter.detector import Detector
 from reporter.probes import Probes
 from reporter.selection import removable
 from reporter.speakers import Speakers
+from reporter.view import ClusterView
 from tests.seed import chosen_seed
 from tests.simulation.reporter.schedule import FAULTS, partition, play
 
@@ -25,13 +26,15 @@ def first_fault(seeds, faults):
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("schedules", [200, pytest.param(2000, marks=pytest.mark.slow(seconds=150))])
 def test_no_rule_is_broken(schedules):
-    first, marking, removing = chosen_seed(), 0, 0
+    first, marking, removing, publishing = chosen_seed(), 0, 0, 0
     for seed in range(first, first + schedules):
         referee = play(seed).referee
         assert not referee.faults, f"VIPRING_SEED={seed}"
         marking += bool(referee.marks)
         removing += bool(referee.removals)
+        publishing += bool(referee.publication.versions)
     assert marking > schedules / 4, "a reporter that never acts breaks no rule"
+    assert publishing > schedules / 5
     assert removing > schedules / 10
 
 
@@ -41,6 +44,11 @@ def test_no_rule_is_broken_by_partitions_alone():
     """Among all faults, the races between two sides are too rare for the short run."""
     first = chosen_seed()
     assert not first_fault(range(first, first + 100), [partition])
+
+
+def _only_new_marks(self, new, old, now, original=publisher.Publisher.pod_changed):
+    if new is not None and new.mark is not None:
+        original(self, new, old, now)
 
 
 def _without_lock(*arguments, two_nodes, original=planner.for_dead):
@@ -68,8 +76,11 @@ def _without_lock(*arguments, two_nodes, original=planner.for_dead):
             lambda view, pod, _: pod.mark and removable(view, pod, pod.mark.boot),
             "same boot",
         ),
+        (ClusterView, "holders", lambda *_: (1, set()), "a marked Pod's own address"),
+        (publisher.Publisher, "pod_changed", _only_new_marks, "left published"),
+        (publisher, "APART_S", 0.0, "versions are paced"),
     ],
-    ids=["firewall", "votes", "majority", "own probes", "two nodes", "boot"],
+    ids=["firewall", "votes", "majority", "own probes", "two nodes", "boot", "rival", "removal", "pace"],
 )
 def test_the_referee_notices_a_missing_safeguard(monkeypatch, owner, name, broken, rule):
     monkeypatch.setattr(owner, name, broken)

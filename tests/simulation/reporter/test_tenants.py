@@ -10,9 +10,11 @@ import pytest
 
 from cluster.objects import EndpointConditions
 from reporter import throttle, view, wire
+from reporter.publisher import APART_S
 from tests.seed import chosen_seed
 from tests.simulation.reporter import schedule
 from tests.simulation.reporter.kubernetes import Endpoint
+from tests.simulation.reporter.publication import items
 from tests.simulation.reporter.world import World
 
 LATER_S = 0.25
@@ -109,7 +111,7 @@ ACTS = [each for name, each in vars(Tenant).items() if not name.startswith("_")]
 
 
 def play(seed, acts):
-    """When each Pod and endpoint of the namespace `default` became ready or not, and the world at the end."""
+    """When each Pod and endpoint of the namespace `default` became ready or not, or was published, and the world at the end."""
     rng = random.Random(seed)
     size = rng.choice([2, 3, 3, 5])
     world = World(seed, size, reporters=["n1", "n2"][: rng.randint(1, 2)], dice=Even)
@@ -134,6 +136,12 @@ def play(seed, acts):
     def note(kind, new, old):
         if new is None or new.metadata.namespace != "default":
             return
+        if kind == "configmap":
+            own = {kubernetes.stored["pod"][name].status.pod_ips[0].ip: name for name in served}
+            found, former = ({each[2] for each in items(one.data or {})} for one in (new, old))
+            for address in (found ^ former) & own.keys():
+                changes[kind, own[address], address in found].append(world.clock.now)
+            return
         for one, before in (
             zip(new.endpoints, old.endpoints, strict=True) if kind == "slice" else [(new, old)]
         ):
@@ -157,7 +165,9 @@ def compare(seed, acts):
     (alone, _), (shared, world) = play(seed, []), play(seed, acts)
     assert shared.keys() == alone.keys(), where
     for change, times in alone.items():
-        assert shared[change] == pytest.approx(times, abs=LATER_S), f"{where}: {change}"
+        # A version that only the tenant needed makes the next one wait.
+        later_s = LATER_S + APART_S * (change[0] == "configmap")
+        assert shared[change] == pytest.approx(times, abs=later_s), f"{where}: {change}"
     assert not world.referee.faults, where
     assert not [each for each in world.probed if each.address == ELSEWHERE or not 0 < each.port < 2**16], (
         where

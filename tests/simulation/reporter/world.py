@@ -16,7 +16,7 @@ from reporter.probes import Probe
 from reporter.speakers import ASK_TIMEOUT_S, POLL_TIMEOUT_S, Ask, Opinion
 from reporter.throttle import WRITERS
 from speaker.liveness import WAIT_S
-from tests.simulation.reporter.kubernetes import KUBELET_S, Kubernetes, key_in
+from tests.simulation.reporter.kubernetes import BOOT_S, KUBELET_S, Kubernetes, key_in
 from tests.simulation.reporter.referee import Referee
 
 VERDICT_S = 0.45
@@ -27,6 +27,7 @@ _HELD = {
     "service": objects.Service,
     "pod": objects.Pod,
     "slice": objects.Slice,
+    "configmap": objects.ConfigMap,
 }
 
 
@@ -108,6 +109,9 @@ class World:
 
     def _kubelet(self, machine):
         if machine.on and machine.reaches_api:
+            if self.kubernetes.set_boot(machine.name, f"id-{machine.boot}"):
+                self.clock.after(BOOT_S, self._kubelet, machine)
+                return
             self.kubernetes.kubelet_reports(machine.name)
         self.clock.after(KUBELET_S, self._kubelet, machine)
 
@@ -190,7 +194,7 @@ class Replica:
         self.world, self.node, self.clock = world, node, world.clock
         self.core = None
         self.news = []
-        self.stalled_until = 0.0
+        self.stalled_since = self.stalled_until = 0.0
         world.kubernetes.watchers.append(self._watched)
 
     def start(self):
@@ -217,7 +221,8 @@ class Replica:
 
     def check_policy(self):
         if self.core is not None:
-            self.core.set_policy("" if self.world.policy else "allowed", self.clock.now)
+            for apply in (self.core.set_policy, self.core.set_publication_policy):
+                apply("" if self.world.policy else "allowed", self.clock.now)
             self._turn()
 
     def _later(self, delay_s, call, *arguments):
@@ -237,9 +242,9 @@ class Replica:
         core.handle_timer(now)
         while self._connected() and self._writing < WRITERS and (write := core.take_write(now)) is not None:
             self._writing += 1
-            self.world.referee.sent(self, write)
-            delay_s = 2.0 if key_in(write) in self.world.slow else self._latency()
-            self.clock.after(delay_s, self._arrives, core, write)
+            self._send(write)
+        if self._connected() and (write := core.take_publication(now)) is not None:
+            self._send(write)
         for output in core.take_outputs():
             self.world.requests[type(output).__name__] += 1
             if isinstance(output, Probe):
@@ -346,6 +351,11 @@ class Replica:
         new, old = (each and _HELD[kind].of(each) for each in versions)
         getattr(self.core, f"set_{kind}")(new, old, self.clock.now)
 
+    def _send(self, write):
+        self.world.referee.sent(self, write)
+        delay_s = 2.0 if key_in(write) in self.world.slow else self._latency()
+        self.clock.after(delay_s, self._arrives, self.core, write)
+
     def _arrives(self, core, write):
         world = self.world
         status = world.api_answer or world.kubernetes.patch(write)
@@ -354,8 +364,8 @@ class Replica:
         lost = world.api_answer == 0
 
         def ended():
-            self._writing -= 1
-            if status == HTTPStatus.TOO_MANY_REQUESTS:
+            self._writing -= write.kind != "configmap"
+            if status == HTTPStatus.TOO_MANY_REQUESTS and write.kind != "configmap":
                 world.referee.throttled(self, 2.0)
             core.write_ended(write, 0 if lost else status, self.clock.now, error="no", retry_after_s=2.0)
 
