@@ -35,6 +35,6 @@ def marked_nodes(published: Iterable[ConfigMap]) -> tuple[dict[str, MarkedNode],
         for node, text in (config_map.data or {}).items():
             try:
                 nodes[node] = MarkedNode.parse(text)
-            except msgspec.DecodeError as error:
+            except (msgspec.DecodeError, RecursionError) as error:
                 errors.append(f"ConfigMap {config_map.metadata.key}, key {node}: {error}")
     return nodes, errors

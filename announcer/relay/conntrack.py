@@ -130,11 +130,11 @@ def _tcp_state(fields: Mapping[int, bytes]) -> bytes:
 def delete_flows(
     asked: Mapping[tuple[bytes, bytes], DeleteFlows],
     addresses: Mapping[int, Container[bytes]],
-    reset: Callable[[Connection], None] | None = None,
+    reset: Callable[[Connection], None],
 ) -> Generator[None, None, FlowsDeleted]:
     """Obey these commands in one pass. Their keys are their address and endpoint. Only entries to `addresses` count.
 
-    `reset` gets the established TCP connections, and must delete their entries.
+    `reset` gets the open TCP connections, and must delete their entries.
     """
 
     def is_meant(flow: _Flow, scope: bytes) -> bool:
@@ -153,8 +153,7 @@ def delete_flows(
                     yield
                 elif is_meant(flow, flow.address) or is_meant(flow, b""):
                     with suppress(FileNotFoundError):
-                        is_tcp = flow.protocol == _TCP and flow.status & _SEEN_REPLY
-                        if reset is not None and is_tcp and is_established(flow.fields):
+                        if flow.protocol == _TCP and _is_open(flow.fields):
                             reset(_connection(version, flow.fields))
                         else:
                             _delete(kernel, version, flow.fields)
@@ -185,19 +184,20 @@ def delete_unanswered(endpoints: Collection[tuple[bytes, int]]) -> Generator[Non
                 elif any(
                     (connection.endpoint[:-4], port) in endpoints for port in (0, connection.endpoint_port)
                 ):
-                    delete(kernel, connection)
+                    delete(kernel, connection, if_unanswered=True)
 
 
 def is_open(kernel: Netfilter, connection: Connection) -> bool:
     """Whether this very entry still exists, and its client may be waiting for the server."""
     fields = _find(kernel, connection)
-    return fields is not None and _tcp_state(fields) not in _CLOSED
+    return fields is not None and _is_open(fields)
 
 
-def delete(kernel: Netfilter, connection: Connection) -> None:
+def delete(kernel: Netfilter, connection: Connection, *, if_unanswered: bool = False) -> None:
     """Delete this very entry, if it still exists."""
     with suppress(FileNotFoundError):
-        if (fields := _find(kernel, connection)) is not None:
+        fields = _find(kernel, connection)
+        if fields is not None and not (if_unanswered and _is_answered(fields)):
             _delete(kernel, connection.version, fields)
 
 
@@ -227,6 +227,15 @@ def _tuple_of(key: bytes, version: int) -> bytes:
     addresses = b"".join(map(attribute, _ADDRESSES[version], (end[:-4] for end in ends)))
     ports = attribute(1, _TCP) + b"".join(map(attribute, (2, 3), (end[-4:-2] for end in ends)))
     return attribute(_ORIGINAL | NESTED, attribute(1 | NESTED, addresses) + attribute(2 | NESTED, ports))
+
+
+def _is_answered(fields: Mapping[int, bytes]) -> bool:
+    return bool(int.from_bytes(fields[_STATUS]) & _SEEN_REPLY)
+
+
+def _is_open(fields: Mapping[int, bytes]) -> bool:
+    """A client that has closed only its own direction still waits."""
+    return _is_answered(fields) and _tcp_state(fields) not in _CLOSED
 
 
 def _find(kernel: Netfilter, connection: Connection) -> Mapping[int, bytes] | None:

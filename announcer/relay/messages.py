@@ -343,6 +343,8 @@ class ConnectionsReset(NamedTuple):
     endpoint: Packed
     port: Port
     connections: int
+    unanswered: int = 0
+    """So many have got none, because they answered no probe, or the rules could not be changed."""
 
 
 class Counters(NamedTuple):

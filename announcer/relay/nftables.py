@@ -167,6 +167,15 @@ def has_set(kernel: Netfilter, version: int, set_name: str) -> bool:
         return False
 
 
+def has_element(kernel: Netfilter, version: int, set_name: str, key: bytes) -> bool:
+    """Whether a set of the relay's table has an element. Unlike a dump, this is exact while packets change the set."""
+    try:
+        (request,) = _about(_GET_ELEMENTS, version, set_name, _encoded([(key, b"")]))
+        return bool(kernel.ask(request))
+    except FileNotFoundError:
+        return False
+
+
 def read(kernel: Netfilter, version: int, set_name: str) -> Change:
     """The change that gives a set the elements that this one of the relay's table has."""
     change = Change(set_name, True, [], [])

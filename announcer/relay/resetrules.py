@@ -17,7 +17,7 @@ CHAIN: Final = "reset_listed"
 
 _ACKNOWLEDGED: Final = int.from_bytes(b"vipr")
 _WINDOW: Final = int.from_bytes(b"in")
-UNTRACK: Final = f"tcp ackseq {_ACKNOWLEDGED:#x} tcp window {_WINDOW:#x} notrack"
+UNTRACK: Final = f"tcp ackseq & 0x7fffffff == {_ACKNOWLEDGED:#x} tcp window {_WINDOW:#x} notrack"
 """Conntrack would call a keepalive probe invalid, or translate it. The rule knows it by two fields that the client ignores."""
 _SEGMENT: Final = struct.Struct("!2s2sIIBBHHH")
 _TCP: Final = 6
@@ -47,9 +47,11 @@ def keepalive(client: bytes, server: bytes, attempt: int) -> bytes:
     """The IP packet of an empty segment from the server. Each end is an address, a port, and two bytes of padding.
 
     The client ignores a segment that happens to fall into its window. So each attempt has a very different sequence number.
+    Conntrack on a NAT router passes only an acknowledgement of the past. So that number changes by half of its range.
     """
     source, destination, ports = server[:-4], client[:-4], (server[-4:-2], client[-4:-2])
-    fields = *ports, (attempt << 30) % 2**32, _ACKNOWLEDGED, _SEGMENT.size // 4 << 4, _ACK, _WINDOW
+    numbers = (attempt << 30) % 2**32, _ACKNOWLEDGED | attempt % 2 << 31
+    fields = *ports, *numbers, _SEGMENT.size // 4 << 4, _ACK, _WINDOW
     pseudo_header = source + destination + struct.pack("!HH", _TCP, _SEGMENT.size)
     checksum = -int.from_bytes(pseudo_header + _SEGMENT.pack(*fields, 0, 0)) % 0xFFFF
     return ip_packet(source, destination, _TCP, 64, _SEGMENT.pack(*fields, checksum, 0))

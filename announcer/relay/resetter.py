@@ -19,6 +19,7 @@ from announcer.relay.elements import Change
 from announcer.relay.messages import (
     ConnectionsReset,
     DeleteUnanswered,
+    FlowsDeleted,
     ListConnections,
     ResetCommand,
     ResetConnections,
@@ -32,6 +33,8 @@ BATCH: Final = 1000
 """The connections of one transaction. With a higher value, the first reset of a batch comes later."""
 MAX_UNDER_WAY: Final = 30_000
 """Further connections wait. The kernel's set has room for 65,535."""
+MAX_LISTINGS: Final = 4
+"""Each is a copy of the conntrack table. Further deaths use the latest, and so miss the connections opened since."""
 SWEEP_SHARE: Final = 0.25
 """The search for unanswered entries takes at most this share of the time. Before Linux 5.15, it reads the whole table."""
 _A_STEP: Final = 200
@@ -66,6 +69,7 @@ class Resetter:
         self._unanswered: set[tuple[bytes, int]] = set()
         self._waiting: dict[Connection, _Origin] = {}
         self._under_way: dict[Connection, _Origin] = {}
+        self._passed: list[Connection] = []
 
     def obey(self, command: ResetCommand) -> None:
         """Queue the work of a command."""
@@ -85,7 +89,23 @@ class Resetter:
 
     def reset(self, connection: Connection) -> None:
         """Reset a connection that a DeleteFlows has found."""
+        self._passed.append(connection)
         self._add(connection, _Origin(0, connection.endpoint[:-4], 0))
+
+    def report_deletions(self, event: FlowsDeleted) -> None:
+        """Report the end of a DeleteFlows, once the connections that it has passed to `reset` are deleted too."""
+        passed, self._passed = self._passed, []
+
+        def job() -> _Job:
+            for connection in passed:
+                while connection in self._waiting or connection in self._under_way:
+                    yield WAITS_S[0]
+            self._report(event)
+
+        if passed:
+            self._start(job())
+        else:
+            self._report(event)
 
     def next_deadline(self) -> float:
         """When `step` is due. Infinite at rest."""
@@ -123,25 +143,31 @@ class Resetter:
 
         if not command.endpoint:
             self._listings.pop(command.death, None)
+        # The speaker repeats those that it still wants.
+        self._unanswered.clear()
         self._orders = {origin: ports for origin, ports in self._orders.items() if not is_meant(origin)}
         for connection in [found for found, origin in self._waiting.items() if is_meant(origin)]:
             del self._waiting[connection]
         stopped = [connection for connection, origin in self._under_way.items() if is_meant(origin)]
         for connection in stopped:
             del self._under_way[connection]
-        keys = {connection.key for connection in stopped}
         for version in {connection.version for connection in stopped}:
+            # Deleting an element that a packet has removed would fail the transaction, so each is added first.
+            added = _addition(connection for connection in stopped if connection.version == version)
+            deleted = Change(resetrules.SET, False, [key for key, _ in added.add], [])
             with suppress(OSError), closing(Netfilter()) as kernel:
-                # Deleting an element that a packet has just removed would fail the transaction.
-                rest = [(key, b"") for key in _listed(kernel, version) - keys]
-                nftables.write(kernel, version, [Change(resetrules.SET, True, [], rest)], {})
+                nftables.write(kernel, version, [added, deleted], {})
 
     # Jobs
 
     def _list(self) -> _Job:
         """Deaths that are reported together share a pass."""
         while deaths := [death for death, listing in self._listings.items() if listing is None]:
-            listing = yield from conntrack.list_connections(self._versions())
+            kept = [*dict.fromkeys(filter(None, self._listings.values()))]
+            if len(kept) < MAX_LISTINGS:
+                listing = yield from conntrack.list_connections(self._versions())
+            else:
+                listing = kept[-1]
             self._listings.update({death: listing for death in deaths if death in self._listings})
             self._keep_running(self._select)
 
@@ -190,24 +216,28 @@ class Resetter:
                     del self._under_way[connection]
             with suppress(OSError):
                 yield from self._attempt(kernel, version, batch)
-            yield from self._finish(kernel, batch)
+            yield from self._finish(kernel, batch, were_reset=False)
         for connection in batch:
             self._under_way.pop(connection, None)
 
     def _attempt(self, kernel: Netfilter, version: int, batch: list[Connection]) -> _Job:
-        elements = [(connection.key, b"") for connection in batch if connection in self._under_way]
-        if elements:
-            nftables.write(kernel, version, [Change(resetrules.SET, False, [], elements)], {})
+        expires = -math.inf
         for attempt, wait_s in enumerate(WAITS_S):
             if not (left := [connection for connection in batch if connection in self._under_way]):
                 return
+            if monotonic() >= expires:
+                expires = monotonic() + resetrules.TIMEOUT_S
+                nftables.write(kernel, version, [_addition(left)], {})
             yield from self._probe(version, left, attempt)
             yield wait_s
-            listed = _listed(kernel, version)
-            answered = [connection for connection in left if connection.key not in listed]
-            counts = Counter(filter(None, map(self._under_way.get, answered)))
-            self._report(*(ConnectionsReset(*origin, count) for origin, count in counts.items()))
-            yield from self._finish(kernel, answered)
+            answered = []
+            for connection in self._unstopped(left):
+                if connection is None:
+                    yield None
+                elif not nftables.has_element(kernel, version, resetrules.SET, connection.key):
+                    # An element that has expired proves nothing.
+                    answered += [connection] if monotonic() < expires else []
+            yield from self._finish(kernel, answered, were_reset=True)
 
     def _probe(self, version: int, connections: list[Connection], attempt: int) -> _Job:
         """Without NET_RAW, only clients that send by themselves get their reset."""
@@ -223,7 +253,14 @@ class Resetter:
                 with suppress(OSError):
                     sender.sendto(resetrules.keepalive(connection.client, connection.server, attempt), client)
 
-    def _finish(self, kernel: Netfilter, connections: list[Connection]) -> _Job:
+    def _finish(self, kernel: Netfilter, connections: list[Connection], *, were_reset: bool) -> _Job:
+        counts = Counter(filter(None, map(self._under_way.get, connections))).items()
+        self._report(
+            *(
+                ConnectionsReset(*origin, *((count, 0) if were_reset else (0, count)))
+                for origin, count in counts
+            )
+        )
         for connection in self._unstopped(connections):
             if connection is None:
                 yield None
@@ -240,5 +277,5 @@ class Resetter:
                 yield connection
 
 
-def _listed(kernel: Netfilter, version: int) -> set[bytes]:
-    return {key for key, _ in nftables.read(kernel, version, resetrules.SET).add}
+def _addition(connections: Iterable[Connection]) -> Change:
+    return Change(resetrules.SET, False, [], [(key, b"") for key in {each.key for each in connections}])

@@ -183,8 +183,8 @@ class _Shell:
         try:
             next(self._jobs[0])
         except StopIteration as done:
-            self._jobs.popleft()
-            self._channel.send(done.value)
+            is_deletion = self._jobs.popleft() is self._deleting
+            (self._resetter.report_deletions if is_deletion else self._channel.send)(done.value)
 
     def _working_versions(self) -> list[int]:
         return [version for version, table in self._tables.items() if table.works]

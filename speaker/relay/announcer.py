@@ -341,7 +341,8 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
 
     def _record(self, summary: DeathSummary) -> None:
         self._emit(logevents.resets_line(summary))
-        self._emit(Witnessed(lambda journal: journal.connections_reset(*summary)))
+        if (at := summary.first_at) is not None:
+            self._emit(Witnessed(lambda journal: journal.connections_reset(summary.node, summary.counts, at)))
 
     def _emit(self, output: Output) -> None:
         self._loop.put(partial(self._loop.emit, [output]))

@@ -21,8 +21,15 @@ def restored_line(event: Restored) -> Line:
 
 
 def resets_line(summary: DeathSummary) -> Line:
-    """Connections to a dead node were reset."""
-    return Line("info", "connectionsReset", {"member": summary.node, **summary.counts})
+    """What became of the connections to a dead node."""
+    withheld = {"withheld": " ".join(sorted(summary.withheld))} if summary.withheld else {}
+    fields: dict[str, str | int | None] = {
+        "member": summary.node,
+        **summary.counts,
+        "unanswered": summary.unanswered,
+        **withheld,
+    }
+    return Line("info", "connectionsReset", fields)
 
 
 def flows_line(event: FlowsDeleted) -> Line:

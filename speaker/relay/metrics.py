@@ -12,9 +12,7 @@ from speaker.relay.neighbours import State
 from speaker.status import RelayStatus
 
 
-def relay_metrics(
-    status: RelayStatus, counters: Counters, resets: Mapping[str, int] | None = None
-) -> Iterator[Metric]:
+def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, int]) -> Iterator[Metric]:
     """The metrics of one speaker's relay. `resets` counts connections by their kind of target."""
     yield GaugeMetricFamily(
         "vipring_relay_active", "1 while the relay works on this node.", value=int(status.state == "active")
@@ -39,7 +37,7 @@ def relay_metrics(
     reset = CounterMetricFamily(
         "vipring_relay_reset_connections", "TCP connections to dead nodes that were reset.", labels=["target"]
     )
-    for target, count in (resets or {}).items():
+    for target, count in resets.items():
         reset.add_metric([target], count)
     yield reset
     neighbours = GaugeMetricFamily(

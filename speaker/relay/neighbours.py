@@ -360,10 +360,10 @@ class Neighbours:
             }
         return self._unpinged
 
-    def unheard_since(self, since: float) -> list[str]:
-        """The nodes that have answered no ping from this time on."""
-        by_node = self._by_node.items()
-        return [name for name, targets in by_node if all(each.answered_at < since for each in targets)]
+    def heard_since(self, since: float) -> dict[str, bool]:
+        """Whether each other Node has answered a ping from this time on. Deleted ones are left out."""
+        by_node = (each for each in self._by_node.items() if each[0] in self._nodes)
+        return {name: any(target.answered_at >= since for target in targets) for name, targets in by_node}
 
     def given_up(self, name: str) -> bool:
         """Whether a node should be in the ring, and is not."""

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, TypeAlias
 
 from announcer.relay.messages import ConnectionsReset
 
-QUIET_S: Final = 6.0
+QUIET_S: Final = 7.0
 """A death is summed up when no reset has come for so long. It exceeds the grace period, so that one summary has all targets."""
 EXPECTED_S: Final = 120.0
 """How long after the latest command its answers are still expected."""
@@ -26,12 +26,28 @@ class Target(StrEnum):
     """A Pod behind a LoadBalancer's address, marked or not."""
 
 
-class DeathSummary(NamedTuple):
-    """The connections to a node that were reset from the time `at` on, by `Target`."""
+class Withheld(StrEnum):
+    """Why some connections were left alone."""
+
+    NO_MAJORITY = "noMajority"
+    TARGET_ANSWERS = "targetAnswers"
+
+
+def _zeros() -> dict[str, int]:
+    return {target.value: 0 for target in Target}
+
+
+@dataclass(slots=True)
+class DeathSummary:
+    """The connections to a node that were reset, by `Target`. `unanswered` more got no reset, although it was tried."""
 
     node: str
-    counts: Mapping[str, int]
-    at: float
+    due: float
+    first_at: float | None = None
+    """When the first was reset."""
+    counts: dict[str, int] = field(default_factory=_zeros)
+    unanswered: int = 0
+    withheld: set[Withheld] = field(default_factory=set)
 
 
 class ResetCounts:
@@ -41,9 +57,19 @@ class ResetCounts:
         self.totals: Final = _zeros()
         self._expected: dict[Order, tuple[str, Target]] = {}
         self._expected_until: float | None = None
-        self._open: dict[str, tuple[dict[str, int], float, float]] = {}
-        """By node: the counts, and the times of the first and the last reset."""
+        self._open: dict[str, DeathSummary] = {}
         self._outputs: list[DeathSummary] = []
+
+    def begin(self, node: str, now: float) -> DeathSummary:
+        """A node gets a summary in QUIET_S, even if nothing is reset."""
+        summary = self._open.setdefault(node, DeathSummary(node, now))
+        summary.due = now + QUIET_S
+        return summary
+
+    def withhold(self, node: str, reason: Withheld) -> None:
+        """Add a reason to a node's summary, unless that is out."""
+        if node in self._open:
+            self._open[node].withheld.add(reason)
 
     def expect(self, order: Order, node: str, target: Target, now: float) -> None:
         """A command may reset connections to this node."""
@@ -54,29 +80,25 @@ class ResetCounts:
         if (expected := self._expected.get((event.death, event.endpoint, event.port))) is None:
             return
         node, target = expected
-        counts, first, _ = self._open.get(node) or (_zeros(), now, now)
-        counts[target] += event.connections
+        summary = self.begin(node, now)
+        summary.counts[target] += event.connections
+        summary.unanswered += event.unanswered
         self.totals[target] += event.connections
-        self._open[node] = counts, first, now
+        if event.connections and summary.first_at is None:
+            summary.first_at = now
 
     def handle_timer(self, now: float) -> None:
         """Sum up the deaths whose resets have ended."""
-        for node, (counts, first, last) in list(self._open.items()):
-            if now >= last + QUIET_S:
-                del self._open[node]
-                self._outputs.append(DeathSummary(node, counts, first))
+        ended = [node for node, summary in self._open.items() if now >= summary.due]
+        self._outputs += map(self._open.pop, ended)
         if self._expected_until is not None and now >= self._expected_until:
             self._expected, self._expected_until = {}, None
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` is due."""
-        return min((last + QUIET_S for _, _, last in self._open.values()), default=self._expected_until)
+        return min((summary.due for summary in self._open.values()), default=self._expected_until)
 
     def take_outputs(self) -> list[DeathSummary]:
         """The summaries to log."""
         outputs, self._outputs = self._outputs, []
         return outputs
-
-
-def _zeros() -> dict[str, int]:
-    return {target.value: 0 for target in Target}

@@ -28,8 +28,8 @@ from announcer.relay.probes import EndpointAddress, Kind, Probe, version_of
 from cluster.markedpods import MarkedNode
 from cluster.objects import Node
 from speaker.relay.endpoints import pod_address
-from speaker.relay.neighbours import GRACE_S, Neighbours, Verdicts
-from speaker.relay.resetcounts import ResetCounts, Target
+from speaker.relay.neighbours import GRACE_S, LATE_S, Neighbours, Verdicts
+from speaker.relay.resetcounts import ResetCounts, Target, Withheld
 
 SYN_GAP_S: Final = 0.05
 MISSES: Final = 3
@@ -179,12 +179,14 @@ class Resets:
             patient = node in self._returned and self._returned[node][0] == boot
             death = self._deaths[node] = _Death(node, next(self._numbers), boot, now, now + GRACE_S, patient)
             self._outputs.append(ListConnections(death.number))
+            self._counts.begin(node, now)
         self._update_targets(new, now)
 
     def receive_reply(self, reply: Probe) -> None:
         """A SYN was answered. Its target is left alone until the next verdict."""
         if (target := self._by_sequence.get(reply.sequence)) is not None:
             self._stop(target)
+            self._counts.withhold(target.death.node, Withheld.TARGET_ANSWERS)
 
     def handle_timer(self, now: float) -> None:
         """Send the SYNs and commands that are due. Pass in the waiting replies first."""
@@ -283,28 +285,35 @@ class Resets:
         if due:
             due.sort(key=lambda target: (target.kind is not Target.API_SERVER, target.due))
             self._round = _Round(due[:TARGETS_A_ROUND], now)
-            for node in self._unheard(self._round):
-                if node not in self._deaths:
+            for node, heard in self._heard(self._round).items():
+                if not heard and node not in self._deaths:
                     self._neighbours.doubt(node, now)
             self._send(self._round, now)
 
-    def _unheard(self, probing: _Round) -> list[str]:
+    def _heard(self, probing: _Round) -> dict[str, bool]:
         """An answer from before a verdict does not count: this node may have been cut off since."""
         verdicts = (target.death.at for target in probing.targets)
-        return self._neighbours.unheard_since(max(probing.started - PING_VALID_S, *verdicts))
+        return self._neighbours.heard_since(max(probing.started - PING_VALID_S, *verdicts))
 
     def _send(self, probing: _Round, now: float) -> None:
         self._outputs += (target.probe for target in probing.targets)
         probing.due, probing.sent = now + SYN_GAP_S, probing.sent + 1
-        if probing.in_majority or 2 * len(self._unheard(probing)) <= self._neighbours.verdicts().probed + 1:
+        if probing.in_majority or self._reaches_half(probing):
             probing.in_majority += 1
+
+    def _reaches_half(self, probing: _Round) -> bool:
+        """This node counts too."""
+        heard = self._heard(probing)
+        return 2 * (1 + sum(heard.values())) >= 1 + len(heard)
 
     def _count_miss(self, probing: _Round, now: float) -> None:
         probing.targets = [target for target in probing.targets if target.due < math.inf]
         self._round = None
-        if not probing.targets:
+        # After a stall of this process, the node may be back. A short one costs another SYN, and a long one a new round.
+        late_s = now - probing.due
+        if not probing.targets or late_s > PING_VALID_S:
             return
-        if probing.in_majority >= MISSES:
+        if probing.in_majority >= MISSES and (late_s <= LATE_S or probing.sent >= MAX_SYNS):
             for target in probing.targets:
                 self._found_silent(target, probing.started, now)
         elif probing.in_majority or probing.sent < MAX_SYNS:
@@ -316,6 +325,7 @@ class Resets:
                 death.grace_until, death.patient = now + GRACE_S, True
             for target in probing.targets:
                 target.due = now + SWEEP_GAP_S
+                self._counts.withhold(target.death.node, Withheld.NO_MAJORITY)
 
     def _found_silent(self, target: _Target, since: float, now: float) -> None:
         assert self._options is not None

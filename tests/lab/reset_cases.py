@@ -95,7 +95,7 @@ def idle_clients_of_every_kind_get_a_reset():
     opened = every_kind(net, a, b)
     b.nft(DEAF)
     a.child.send(ListConnections(1), *orders(b))
-    assert [is_reset(each) for each in opened] == [True] * len(opened)
+    assert (found := [is_reset(each) for each in opened]) == [True] * len(opened), found
     assert counted(a, len(opened)) == {1: len(opened)}
     wait("the deletion of the entries", lambda: a.established() == 0)
     assert listed(a) == 0
@@ -112,6 +112,25 @@ def the_relay_resets_an_idle_client_of_a_load_balancer_and_no_other():
     assert counted(a, 2) == {0: 2}
     b.nft("delete table inet deaf")
     assert all(each.works() for each in others)
+
+
+@case
+def clients_behind_a_nat_router_and_half_closed_ones_get_a_reset():
+    net, a, b = two_nodes()
+    net.router.nft(
+        """table inet router {
+            chain translate { type nat hook postrouting priority 100; iifname client masquerade; }
+            chain filter { type filter hook forward priority 0; ct state invalid drop; }
+        }"""
+    )
+    opened = [connection for _ in range(10) for connection in connections(net)]
+    opened += [net.connect(version, source=a.pod) for version in VERSIONS]
+    for each in opened[-2:]:
+        each.client.shutdown(socket.SHUT_WR)
+        assert each.server.recv(1) == b""
+    b.nft(DEAF)
+    a.child.send(*(DeleteFlows(packed(b.endpoint[version]), tcp=True) for version in VERSIONS))
+    assert (found := [is_reset(each) for each in opened]) == [True] * len(opened), found
 
 
 @case
@@ -196,7 +215,7 @@ def a_client_that_is_gone_gets_four_probes_and_its_port_works_again():
     net, a, opened = unreachable_clients()
     wait("the deletion of the entries", lambda: a.established() == 0)
     assert "packets 8 " in net.client.nft("list table inet deaf")
-    assert not [event for event in a.events if isinstance(event, ConnectionsReset)]
+    assert [a.event(ConnectionsReset)[3:] for _ in opened] == [(0, 1), (0, 1)]
     ports = [each.client.getsockname()[1] for each in opened]
     for each in opened:
         for end in each[:2]:

@@ -26,6 +26,7 @@ from speaker.bgp.metrics import bfd_metrics, bgp_metrics
 from speaker.metrics import registry as speaker_registry
 from speaker.readiness import SENTENCES
 from speaker.relay.metrics import relay_metrics
+from speaker.relay.resetcounts import ResetCounts
 from speaker.status import RelayStatus
 from tests.released.loglines import log_lines, modules, text_of
 from tests.unit.pages import names, rows
@@ -114,7 +115,9 @@ def test_every_metric_is_explained_with_its_labels() -> None:
     # These three have the suffix of no type, and their label only with a sample.
     shown = {re.sub(r"^(metallb_layer2_\w+)$", r"\1{ip}", name) for name in metrics(speaker)}
     routers = {f"{metric.name}{{peer}}" for metric in (*bgp_metrics({}), *bfd_metrics({}, {}))}
-    relay = SimpleNamespace(collect=lambda: relay_metrics(RelayStatus("auto", "active"), RelayCounters()))
+    relay = SimpleNamespace(
+        collect=lambda: relay_metrics(RelayStatus("auto", "active"), RelayCounters(), ResetCounts().totals)
+    )
     reporter = reporter_registry(ReporterCore("n1", port=7472, rng=random.Random(1), wall=str))
     compare(
         "metrics.md", "metrics", {*shown, *routers, *metrics(relay), *metrics(controller), *metrics(reporter)}

@@ -69,7 +69,7 @@ def test_moves_and_takeovers_are_the_journals():
 
 def test_a_relay_that_is_switched_off_is_not_unavailable():
     def unavailable(word):
-        metrics = relay_metrics(RelayStatus("auto", word), Counters())
+        metrics = relay_metrics(RelayStatus("auto", word), Counters(), {})
         return next(each.samples[0].value for each in metrics if each.name == "vipring_relay_unavailable")
 
     assert [unavailable(word) for word in ("off", "starting", "active", "unavailable")] == [0, 0, 0, 1]

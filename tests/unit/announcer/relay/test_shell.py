@@ -26,8 +26,8 @@ class Process:
         monkeypatch.setattr(shell, "monotonic", lambda: self.now)
         monkeypatch.setattr(conntrack, "count_connections", self._count)
         monkeypatch.setattr(conntrack, "delete_flows", self._delete)
+        monkeypatch.setattr(shell.Channel, "send", lambda _, *events: self.events.extend(events))
         self.shell = shell._Shell(link)
-        monkeypatch.setattr(self.shell._channel, "send", self.events.append)
 
     def _count(self, serial, _addresses):
         for _ in range(3):

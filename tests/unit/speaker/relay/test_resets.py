@@ -10,11 +10,12 @@ from cluster.markedpods import MarkedAddress, MarkedNode
 from cluster.objects import ConfigMap, Endpoint, EndpointPort, EndpointSlice, ObjectMeta
 from speaker.relay import resets
 from speaker.relay.neighbours import GRACE_S, Neighbours
+from speaker.relay.resetcounts import Withheld
 from speaker.resettargets import api_servers, marked_nodes
 from tests.seed import chosen_seed
 from tests.unit.speaker.relay.common import VIP
 from tests.unit.speaker.relay.partitioned import API_PORT, OWN_PORT, Partitioned, node_ip
-from tests.unit.speaker.relay.simulated import pod_ip
+from tests.unit.speaker.relay.simulated import ALIVE, pod_ip
 
 
 @pytest.fixture
@@ -58,7 +59,7 @@ def test_the_api_server_goes_first_then_the_speakers_own_connections_then_marked
     assert 5 < pod.at - began < 5.5
     assert len({each.at for each in cluster.resets if each.to_api and not each.command.except_ports}) == 2
     counts = {"apiServer": 2, "markedPod": 1, "loadBalancer": 0}
-    assert sorted((by, *summary[:2]) for by, summary in cluster.summaries) == [
+    assert sorted((by, summary.node, summary.counts) for by, summary in cluster.summaries) == [
         ("n1", "n3", counts),
         ("n2", "n3", counts),
     ]
@@ -112,6 +113,9 @@ def test_a_node_that_is_cut_off_resets_nothing(cluster, seconds):
     cut(cluster, "n3", seconds)
     assert {each.by for each in cluster.resets} == {"n1", "n2"}
     assert {by for _, by, _ in cluster.sweeps} == {"n1", "n2"}
+    own = [summary for by, summary in cluster.summaries if by == "n3"]
+    assert sorted((each.node, each.first_at) for each in own) == [("n1", None), ("n2", None)]
+    assert seconds < 2 or all(Withheld.NO_MAJORITY in each.withheld for each in own)
 
 
 def test_when_the_network_returns_by_and_by_the_later_nodes_get_a_grace_period(cluster):
@@ -122,6 +126,32 @@ def test_when_the_network_returns_by_and_by_the_later_nodes_get_a_grace_period(c
     cluster.sides = {}
     cluster.wait(10)
     assert not [each for each in cluster.resets if each.by == "n3"]
+
+
+@pytest.mark.parametrize("stall_s", [0.3, 10])
+@pytest.mark.parametrize("syns", range(1, 5))
+def test_a_speaker_that_has_stalled_probes_again(cluster, stall_s, syns):
+    cluster.stop("n2", ALIVE)
+    cluster.sides = {"n3": 1}
+    cluster.wait(0.5)
+    while cluster.probes["SYN"] < syns:
+        cluster.run(0.01)
+    assert not cluster.resets
+    cluster["n1"].stalled_until = cluster.now + stall_s
+    cluster.sides = {}
+    cluster.run(stall_s + 1)
+    assert not cluster.resets
+
+
+def test_deleted_nodes_do_not_count_towards_half_of_the_cluster():
+    cluster = Partitioned(7)
+    for name in ("n4", "n5", "n6", "n7"):
+        cluster.die(name)
+        cluster.remove_node(name)
+    cluster.wait(10)
+    cluster.die("n3")
+    cluster.wait(1)
+    assert {each.by for each in cluster.resets if each.node == "n3"} == {"n1", "n2"}
 
 
 def test_the_survivor_of_two_nodes_acts():
@@ -231,7 +261,7 @@ def test_the_objects_are_read():
     slices = [EndpointSlice(endpoints=[Endpoint(["198.18.0.1"]), Endpoint()], ports=ports), EndpointSlice()]
     assert api_servers(slices) == {("198.18.0.1", 6443)}
     good = MarkedNode("b", (MarkedAddress("198.19.0.1", (80,)),))
-    data = {"n1": good.text(), "n2": good.text().replace("80", "0"), "n3": "{"}
+    data = {"n1": good.text(), "n2": good.text().replace("80", "0"), "n3": '{"x":' + "[" * 100_000}
     nodes, errors = marked_nodes([ConfigMap(ObjectMeta("marked", "own"), data), ConfigMap()])
     assert nodes == {"n1": good}
     assert len(errors) == 2
@@ -288,7 +318,7 @@ def test_the_guards_hold_in_random_schedules(schedules):
 @pytest.mark.parametrize(
     ("owner", "name", "broken", "fault"),
     [
-        (Neighbours, "unheard_since", lambda *_: [], "minority"),
+        (Neighbours, "heard_since", lambda *_: {}, "minority"),
         (resets.Resets, "receive_reply", lambda *_: None, "works"),
         (resets.Resets, "_boot", lambda *_: "0", "this boot"),
         (resets, "GRACE_S", 2.0, "grace period"),
