@@ -1,6 +1,6 @@
 """Gives a node its own disk, boot and uptime, and keeps its programs from changing the machine.
 
-All of it happens in the node's own mount namespace. Every function raises OSError.
+All of it happens in the lab's mount namespaces. Every function raises OSError.
 """
 
 from __future__ import annotations
@@ -25,12 +25,22 @@ _KUBELETS_SYSCTLS: Final = {
 """The kubelet exits if these differ and it cannot write them. So plain files show them to this node alone."""
 
 
+def keep_images_in_memory(disk: Path) -> None:
+    """The engine calls this in its own mount namespace, so the images outlive a loss of power.
+
+    Unpacking three nodes' images on a real disk, and deleting them, takes longer than all else in a lab's start and end.
+    """
+    images = disk / "lib" / "containerd"
+    images.mkdir(parents=True)
+    kernel.mount("tmpfs", str(images), "tmpfs", data="mode=0711")
+
+
 def isolate(disk: Path) -> None:
     """`disk` outlives a loss of power, and /run does not. The uptime starts at zero."""
     kernel.mount("tmpfs", "/run", "tmpfs", data="mode=0755")
     for name in ("lib", "log"):
         (disk / name).mkdir(parents=True, exist_ok=True)
-        kernel.mount(str(disk / name), f"/var/{name}", flags=kernel.MS_BIND)
+        kernel.mount(str(disk / name), f"/var/{name}", flags=_TREE)
     kernel.mount("/dev/null", "/dev/kmsg", flags=kernel.MS_BIND)
     _protect_sysctls()
     _protect_sysfs()
