@@ -136,7 +136,7 @@ kube-tools: $(STAMP)  ## Helm 3 and 4, kustomize and actionlint for the tests (f
 
 # An API server computes more than it waits, so each gets a core.
 test-kube: SYSTEM_JOBS = $(JOBS)
-test-kube: setup kube-programs kube-tools  ## tests on a real Kubernetes
+test-kube: setup kube-programs kube-tools $(if $(filter all,$(SLOW)),node-programs)  ## tests on a real Kubernetes
 	$(call stages,$(LAB_STAGES),-m kube $(if $(PATHS),,tests/kube))
 
 test-kernels: tools kernel-tools $(STAMP)  ## the relay and the responders on Debian's Linux 5.10, 6.1 and 6.12 in QEMU (up to 90 minutes; ARGS="-k 5.10")

@@ -120,6 +120,19 @@ CONTROLS = {
         ("reporter/detector.py", "FAST_S: Final = 0.1", "FAST_S: Final = 1.0"),
         (r"assert \[\] == \['app-n2'\]",),
     ),
+    "resets": Control(
+        "With the reporter, connections to a dead node are reset and do not hang.",
+        "kube/test_website.py::test_a_power_cut_in_the_ordinary_cluster_leaves_nothing_hanging",
+        ("speaker/relay/resets.py", "dead = verdicts.silent & verdicts.heard", "dead = frozenset()"),
+        (
+            r"BROKEN +worst-death, the nine plain sites fail: [2-4]\d",
+            *(
+                rf"BROKEN +worst-death, {client} hangs: 4\d"
+                for client in ("a gRPC call", "a pooled connection", "a silent WebSocket")
+            ),
+        ),
+        slow_s=180,
+    ),
     "cordon": Control(
         "With --cordon-is-maintenance, a drain moves the addresses before the reboot.",
         "unit/speaker/test_cordon.py::test_a_cordon_moves_the_address_only_with_the_flag[Cluster]",

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from prometheus_client.parser import text_string_to_metric_families
 
 from chaos import install
+from chaos.errors import ChaosError
 from chaos.stage import STATUS_PORT
 from chaos.website.site import Site
 
@@ -30,7 +31,7 @@ def parse(text: str) -> dict[str, int]:
             return {
                 one.labels["target"]: int(one.value) for one in family.samples if one.name.endswith("_total")
             }
-    return {}  # PENDING raise ChaosError(f"a speaker has no metric {METRIC}_total")
+    raise ChaosError(f"a speaker has no metric {METRIC}_total")
 
 
 async def resets(site: Site, nodes: Iterable[str]) -> dict[Series, int]:
