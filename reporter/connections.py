@@ -6,7 +6,7 @@ A connection to the dead one hangs, and so does every few new ones for some seco
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import Final, Never
+from typing import Final, Never, TypeAlias
 
 import anyio
 
@@ -16,6 +16,7 @@ from cluster.errors import ApiError, ClusterError
 STAGGER_S: Final = 0.1, 5.0
 """The first and the longest pause before a further connection joins the race."""
 _GROWTH: Final = 1.3
+_Work: TypeAlias = Callable[[ApiClient], Awaitable[object]]
 
 
 class Connections:
@@ -31,21 +32,26 @@ class Connections:
         for scope in self._scopes:
             scope.cancel()
 
-    async def run(self, work: Callable[[ApiClient], Awaitable[object]]) -> Never:
+    async def run(self, work: _Work) -> Never:
         """Run `work` with a client whose server has just answered, and again whenever it returns or is cancelled."""
         while True:
-            async with anyio.create_task_group() as tasks:
-                self._scopes.add(tasks.cancel_scope)
-                won, (pause_s, longest_s) = anyio.Event(), STAGGER_S
-                while not won.is_set():
-                    tasks.start_soon(self._attempt, work, won, tasks.cancel_scope)
-                    with anyio.move_on_after(pause_s):
-                        await won.wait()
-                    pause_s = min(longest_s, pause_s * _GROWTH)
-            self._scopes.discard(tasks.cancel_scope)
+            with anyio.CancelScope() as scope:
+                self._scopes.add(scope)
+                await self.once(work, self._on_error)
+            self._scopes.discard(scope)
+
+    async def once(self, work: _Work, on_error: Callable[[str], None] = lambda _: None) -> None:
+        """Run `work` with a client whose server has just answered. `renew` does not cancel it."""
+        async with anyio.create_task_group() as tasks:
+            won, (pause_s, longest_s) = anyio.Event(), STAGGER_S
+            while not won.is_set():
+                tasks.start_soon(self._attempt, work, on_error, won, tasks.cancel_scope)
+                with anyio.move_on_after(pause_s):
+                    await won.wait()
+                pause_s = min(longest_s, pause_s * _GROWTH)
 
     async def _attempt(
-        self, work: Callable[[ApiClient], Awaitable[object]], won: anyio.Event, race: anyio.CancelScope
+        self, work: _Work, on_error: Callable[[str], None], won: anyio.Event, race: anyio.CancelScope
     ) -> None:
         async with self._new_client() as client:
             try:
@@ -54,10 +60,10 @@ class Connections:
                 pass  # A refusal is an answer too.
             except ClusterError as error:
                 if not won.is_set():
-                    self._on_error(str(error))
+                    on_error(str(error))
                 return
             if not won.is_set():
                 won.set()
-                self._on_error("")
+                on_error("")
                 await work(client)
                 race.cancel()

@@ -16,6 +16,7 @@ from http import HTTPStatus
 from typing import Final, TypeAlias
 
 from reporter import obstacles, planner, writes
+from reporter.delivery import Outlook
 from reporter.detector import FAST_S, Detector, Request, Verdicts
 from reporter.objects import TERMINATING, ConfigMap, Node, Pod, Service, Slice
 from reporter.probes import Probe
@@ -108,6 +109,7 @@ class ReporterCore:
         self.detector: Final = Detector(self.view, own_node=node, port=port, rng=rng)
         self.obstacles: Final = obstacles.Obstacles()
         self.report_count = 0
+        self.repeat_count = 0
         self.write_counts: Final[Counter[tuple[str, str]]] = Counter()
         """By kind and result."""
         self.api_error = ""
@@ -219,12 +221,39 @@ class ReporterCore:
         self.detector.receive_answer(probe, now)
         self._wake_if_busy(now)
 
-    def write_ended(
-        self, write: Write, status: int, now: float, *, error: str = "", retry_after_s: float = 0
-    ) -> None:
+    # For the `Delivery` of a write
+
+    def outlook(self, write: Write, now: float) -> Outlook:
+        """A write is repeated only if it would be decided again now."""
+        self.handle_timer(now)
+        if write.kind == "configmap":
+            return self._publisher.outlook(write, now) if self._may_write(now) else Outlook.HELD
+        if not planner.is_current(self.view, write):
+            return Outlook.REPLACED
+        if write.node in self._verdicts.dead if write.ready else write.node not in self._reports:
+            return Outlook.WITHDRAWN
+        namespace, steps = write.namespace, self.view.steps
+        if not (
+            self._may_write(now) and self._throttle.is_open(now) and self._throttle.has_budget(namespace, now)
+        ):
+            return Outlook.HELD
+        wanted = any(each.includes(write) for each in self._wanted(namespace, now))
+        self._throttle.planned(namespace, self.view.steps - steps, now)
+        return Outlook.WANTED if wanted else Outlook.HELD
+
+    def write_repeated(self, write: Write, now: float) -> None:
+        """A repeat counts against the same budgets as a write."""
+        self.repeat_count += 1
+        if write.kind != "configmap":
+            self._throttle.spend(write.namespace, now)
+
+    def write_throttled(self, write: Write, retry_after_s: float, now: float) -> None:
+        """A 429 pauses all writes. One for the ConfigMap pauses only that."""
+        (self._publisher if write.kind == "configmap" else self._throttle).pause(retry_after_s, now)
+
+    def write_ended(self, write: Write, status: int, now: float, *, error: str = "") -> None:
         """A write has got this HTTP status, or 0 for no answer."""
-        pacer = self._publisher if write.kind == "configmap" else self._throttle
-        pacer.ended(write, status, retry_after_s, now)
+        (self._publisher if write.kind == "configmap" else self._throttle).ended(write, status, now)
         if status == HTTPStatus.OK:
             result = "ok"
             self._refusals.pop(write.kind, None)
@@ -291,7 +320,7 @@ class ReporterCore:
         return outputs
 
     def take_write(self, now: float) -> Write | None:
-        """The next write, which the caller sends at once and reports to `write_ended`.
+        """The next write, which the caller sends at once, with a `Delivery`.
 
         After None, ask again after the next input or timer.
         """

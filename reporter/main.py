@@ -7,7 +7,6 @@ import random
 import time
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
-from http import HTTPStatus
 from itertools import islice
 from typing import Final, TypeVar
 
@@ -29,15 +28,17 @@ from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Tro
 from reporter import network, news, wire
 from reporter.connections import Connections
 from reporter.core import URGENT, ReporterCore
+from reporter.delivery import Delivery
 from reporter.detector import Reconnect
 from reporter.marks import MANAGED_BY
 from reporter.objects import ConfigMap, Node, Pod, Service, Slice
 from reporter.options import ReporterOptions
 from reporter.policy import policy_fault, publication_fault
 from reporter.probes import Probe
+from reporter.sender import deliver
 from reporter.speakers import Ask
 from reporter.status import Obstacle, ReporterStatus
-from reporter.throttle import NO_ANSWER, WRITERS
+from reporter.throttle import WRITERS
 from reporter.writes import Write
 
 log = structlog.get_logger()
@@ -45,11 +46,8 @@ log = structlog.get_logger()
 T = TypeVar("T", ConfigMap, Node, Pod, Service, Slice)
 W = TypeVar("W")
 
-WRITE_TIMEOUT_S: Final = 3.0
-"""After this long a write is given up, and so is its connection.
-With a lower value, no write to a slow API server is confirmed. A higher one waits longer for a dead server."""
 DEAD_PEER_S: Final = 10
-"""After this long the kernel gives up any other connection to a dead API server.
+"""After this long the kernel gives up a connection to a dead API server.
 With a higher value, a watch stays stale for longer."""
 POLICY_S: Final = 30.0
 """The interval between dry runs. The reporter may go on writing for this long after the policy is deleted."""
@@ -144,7 +142,7 @@ class Reporter:
             of_map = partial(publication_fault, client, namespace)
             tasks.start_soon(self._check_policy, _PUBLICATION[1], of_map, core.set_publication_policy)
             for take in (*[core.take_write] * WRITERS, core.take_publication):
-                tasks.start_soon(urgent.run, partial(self._write, take))
+                tasks.start_soon(urgent.run, partial(self._write, take, urgent))
             tasks.start_soon(self._loop, urgent, events)
             await self._stop.wait()
             await events.flush(1.0)
@@ -191,27 +189,20 @@ class Reporter:
 
     # The API server
 
-    async def _write(self, take: Callable[[float], Write | None], client: ApiClient) -> None:
-        """Send the core's writes, until one gets no answer."""
-        while True:
-            write = take(time.monotonic())
-            if write is None:
+    async def _write(
+        self, take: Callable[[float], Write | None], urgent: Connections, client: ApiClient
+    ) -> None:
+        """Send the core's writes, until one gets no answer on this client's connection."""
+        answered = True
+        while answered:
+            now = time.monotonic()
+            if (write := take(now)) is None:
                 await self._turned.wait()
                 continue
-            status, text, retry_after_s = NO_ANSWER, "", 0.0
             try:
-                with anyio.move_on_after(WRITE_TIMEOUT_S):
-                    await client.patch(write.path, write.body, msgspec.Raw, write.content_type)
-                    status = HTTPStatus.OK
-            except ClusterError as error:
-                status, text, retry_after_s = error.status, str(error), error.wait_s
+                answered = await deliver(Delivery(write, self.core, now), client, urgent)
             finally:
-                self.core.write_ended(
-                    write, status, time.monotonic(), error=text, retry_after_s=retry_after_s
-                )
                 self._input.set()
-            if status == NO_ANSWER:
-                return
 
     async def _check_policy(
         self, kind: str, check: Callable[[], Awaitable[str]], apply: Callable[[str, float], None]

@@ -37,6 +37,9 @@ class _Collector(Collector):
             obstacle.add_metric([code.value], int(code in core.obstacles.shown))
         yield from (marked, writes, obstacle)
         yield CounterMetricFamily("vipring_reporter_reports", "Nodes found dead.", value=core.report_count)
+        yield CounterMetricFamily(
+            "vipring_reporter_repeats", "Repeats of writes that had no answer yet.", value=core.repeat_count
+        )
 
 
 def registry(core: ReporterCore) -> CollectorRegistry:

@@ -52,6 +52,20 @@ def for_returned(view: ClusterView, pods: Iterable[Pod], boot: str) -> Iterator[
         yield writes.set_endpoints(piece, node, uids, ready=True)
 
 
+def is_current(view: ClusterView, write: Write) -> bool:
+    """Whether the view still has the version that a write to a Pod or a slice names."""
+    pod = view.pods.get(min(write.pods))
+    if pod is None:
+        return False
+    if write.kind == "pod":
+        return pod.metadata.resource_version == write.version
+    found = (each.metadata for each in view.slices_of(pod))
+    return any(
+        (writes.slice_path(each.namespace, each.name), each.resource_version) == (write.path, write.version)
+        for each in found
+    )
+
+
 def _slices(view: ClusterView, pods: Iterable[Pod], *, ready: bool) -> Iterator[tuple[Slice, str, set[str]]]:
     """The slices in which some of one node's Pods are not in this state, each with the node and those Pods."""
     found: dict[str, tuple[Slice, str, set[str]]] = {}

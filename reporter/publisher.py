@@ -14,6 +14,7 @@ from cluster.backoff import MAX_RETRY_AFTER_S
 from cluster.markedpods import NAME
 from reporter import addresses, writes
 from reporter.addresses import Entry
+from reporter.delivery import Outlook
 from reporter.objects import ConfigMap, Node, Pod
 from reporter.throttle import STALE
 from reporter.view import ClusterView
@@ -49,7 +50,8 @@ class Publisher:
         self._wanted: dict[str, str] = {}
         self._has_news = False
         """`_wanted` has changed since it was last stored."""
-        self._under_way = False
+        self._under_way: tuple[dict[str, str], dict[str, list[Entry]]] | None = None
+        """`_wanted` and `_entries` when the write was decided."""
         self._replaced = ""
         """A version that is known to be gone, although the watch has not shown the next."""
         self._overrule_s = OVERRULE_S[0]
@@ -106,21 +108,36 @@ class Publisher:
         if not self._has_news and now < self._stored_at + self._overrule_s:
             self._due = self._stored_at + self._overrule_s
             return None
-        self._under_way = True
+        self._under_way = self._wanted, dict(self._entries)
         return writes.publish(stored, self._wanted)
 
-    def ended(self, write: Write, status: int, retry_after_s: float, now: float) -> None:
+    def outlook(self, write: Write, now: float) -> Outlook:
+        """Whether the write may be repeated. Further marks do not withdraw it, or a slow one would never end."""
+        if self._stored is None or self._stored.metadata.resource_version != write.version:
+            return Outlook.REPLACED
+        self._plan()
+        _, written = self._under_way or ({}, {})
+        if not all(set(entries) <= set(self._entries.get(node, ())) for node, entries in written.items()):
+            return Outlook.WITHDRAWN
+        return Outlook.HELD if self.policy_fault or now < self._not_before else Outlook.WANTED
+
+    def pause(self, retry_after_s: float, now: float) -> None:
+        """The API server has answered 429."""
+        self._not_before = max(self._not_before, now + min(retry_after_s or 1.0, MAX_RETRY_AFTER_S))
+
+    def ended(self, write: Write, status: int, now: float) -> None:
         """The write has got this HTTP status, or NO_ANSWER."""
-        self._under_way, self._due = False, now
+        written, _ = self._under_way or ({}, {})
+        self._under_way, self._due = None, now
         if status == HTTPStatus.OK or status in STALE:
             self._replaced, self._retry_s = write.version, RETRY_S[0]
         else:
-            self._not_before = now + max(self._retry_s, min(retry_after_s, MAX_RETRY_AFTER_S))
+            self._not_before = max(self._not_before, now + self._retry_s)
             self._retry_s = min(RETRY_S[1], 2 * self._retry_s)
         if status == HTTPStatus.OK:
             if not self._has_news:
                 self._overrule_s = min(OVERRULE_S[1], 2 * self._overrule_s)
-            self._has_news = False
+            self._has_news = self._wanted != written
 
     def _outdate(self, nodes: Iterable[str], now: float) -> None:
         for node in nodes:

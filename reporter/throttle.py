@@ -23,7 +23,7 @@ SHARES: Final = 2
 """All namespaces together get this many times the burst and the rate.
 With one, a single namespace could use up the writes of all."""
 WRITERS: Final = 6
-"""Writes under way at once, each on its own connection.
+"""Writes under way at once, each on its own connection. Their repeats take further ones.
 It must exceed NAMESPACE_WRITERS, or one namespace's slow writes could block all others."""
 NAMESPACE_WRITERS: Final = 4
 """The most of them for one namespace, whose writes may all be slow."""
@@ -73,15 +73,18 @@ class Throttle:
     def in_turn(self, namespaces: Iterable[str], now: float) -> list[str]:
         """Those that may get a write, the one that has had the least first."""
         loads = (
-            (self._under_way[name], self._written_until.get(name, now) - now, name)
+            (self._under_way[name], self._written_until.get(name, now), name)
             for name in namespaces
-            if self._planned_until.get(name, now) - now < STEPS / STEPS_PER_S
+            if self.has_budget(name, now)
         )
-        return [
-            name
-            for writers, spent_s, name in sorted(loads)
-            if writers < NAMESPACE_WRITERS and spent_s < BURST / WRITES_PER_S
-        ]
+        return [name for writers, _, name in sorted(loads) if writers < NAMESPACE_WRITERS]
+
+    def has_budget(self, namespace: str, now: float) -> bool:
+        """Whether a namespace has used up neither its planning nor its writes."""
+        return (
+            self._planned_until.get(namespace, now) - now < STEPS / STEPS_PER_S
+            and self._written_until.get(namespace, now) - now < BURST / WRITES_PER_S
+        )
 
     def planned(self, namespace: str, steps: int, now: float) -> None:
         """Planning for a namespace has taken so many steps."""
@@ -97,12 +100,19 @@ class Throttle:
     def sent(self, write: Write, now: float) -> None:
         """A write is under way."""
         self._used[write.path] = write.version
-        name = write.namespace
-        self._under_way[name] += 1
+        self._under_way[write.namespace] += 1
+        self.spend(write.namespace, now)
+
+    def spend(self, name: str, now: float) -> None:
+        """One request for this namespace is sent."""
         self._written_until[name] = max(self._written_until.get(name, now), now) + 1 / WRITES_PER_S
         self._spent_until = max(self._spent_until, now) + 1 / (SHARES * WRITES_PER_S)
 
-    def ended(self, write: Write, status: int, retry_after_s: float, now: float) -> None:
+    def pause(self, retry_after_s: float, now: float) -> None:
+        """The API server has answered 429."""
+        self._paused_until = max(self._paused_until, now + min(retry_after_s or 1.0, MAX_RETRY_AFTER_S))
+
+    def ended(self, write: Write, status: int, now: float) -> None:
         """A write has got this HTTP status, or NO_ANSWER."""
         self._under_way -= Counter([write.namespace])
         if status in STALE:
@@ -110,7 +120,6 @@ class Throttle:
         if status != HTTPStatus.OK and self._used.get(write.path) == write.version:
             del self._used[write.path]
         if status == HTTPStatus.TOO_MANY_REQUESTS:
-            self._paused_until = max(self._paused_until, now + min(retry_after_s or 1.0, MAX_RETRY_AFTER_S))
             return
         repeats, key = self._repeats.setdefault(write.node, {}), (write.path, write.pods, write.ready)
         first_s, longest_s = REPEAT_S

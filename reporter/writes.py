@@ -31,6 +31,11 @@ class Write:
     pods: frozenset[str] = frozenset()
     ready: bool = False
 
+    def includes(self, other: Write) -> bool:
+        """Whether it changes all that the other does, in the same version of the same object."""
+        same = (self.path, self.version, self.ready) == (other.path, other.version, other.ready)
+        return same and self.pods >= other.pods
+
 
 def pod_path(namespace: str, name: str) -> str:
     """The path of a Pod's status."""

@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+from reporter.delivery import MAX_REPEATS
 from reporter.marks import DEAD
 from tests.simulation.reporter.kubernetes import KINDS, key_in
 from tests.simulation.reporter.publication import PublicationReferee
@@ -34,6 +35,8 @@ class Referee:
         self.marks = []
         """Time, replica's node and Pod of each mark; `removals` has the same."""
         self.removals = []
+        self.attempts = []
+        """Time and write of each."""
         self._truths = []
         self._paused = {}
         self._accusations = {}
@@ -80,6 +83,10 @@ class Referee:
         def require(holds, rule):
             self._require(holds, replica, write, rule)
 
+        self.attempts.append((world.clock.now, write))
+        require(
+            sum(each is write for _, each in self.attempts[-200:]) <= 1 + MAX_REPEATS, "repeats are bounded"
+        )
         require(world.policy, "no write without the policy")
         require(world.clock.now >= self._paused.get(replica.core, 0), "a 429 is honoured")
         if write.kind == "configmap":

@@ -136,6 +136,17 @@ def api_trouble(world, _node):
     return lambda: setattr(world, "api_answer", None)
 
 
+def etcd_election(world, _node):
+    world.etcd_has_leader = False
+    return lambda: setattr(world, "etcd_has_leader", True)
+
+
+def etcd_leader_dies(world, node):
+    world.clock.after(world.rng.uniform(1, 5), etcd_election(world, node))
+    world.resets = world.rng.randint(0, 3)
+    return world.rng.choice([control_plane_node_dies, cable_cut])(world, node)
+
+
 def policy_deleted(world, _node):
     def set_policy(exists):
         world.policy = exists
@@ -163,6 +174,8 @@ FAULTS = [
         reporter_stall,
         control_plane_node_dies,
         api_trouble,
+        etcd_election,
+        etcd_leader_dies,
         policy_deleted,
     ],
 ]

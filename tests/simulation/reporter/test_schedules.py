@@ -6,6 +6,8 @@ VIPRING_SEED=N begins with schedule N.
 import pytest
 
 from reporter import planner, publisher
+from reporter.core import ReporterCore
+from reporter.delivery import Outlook
 from reporter.detector import Detector
 from reporter.probes import Probes
 from reporter.selection import removable
@@ -15,9 +17,9 @@ from tests.seed import chosen_seed
 from tests.simulation.reporter.schedule import FAULTS, partition, play
 
 
-def first_fault(seeds, faults):
+def first_fault(seeds, faults, rule=""):
     for seed in seeds:
-        if broken := play(seed, faults).referee.faults:
+        if broken := [each for each in play(seed, faults).referee.faults if rule in each]:
             return f"VIPRING_SEED={seed}: {broken[0]}"
     return ""
 
@@ -79,10 +81,22 @@ def _without_lock(*arguments, two_nodes, original=planner.for_dead):
         (ClusterView, "holders", lambda *_: (1, set()), "a marked Pod's own address"),
         (publisher.Publisher, "pod_changed", _only_new_marks, "left published"),
         (publisher, "APART_S", 0.0, "versions are paced"),
+        (ReporterCore, "outlook", lambda *_: Outlook.WANTED, "a majority of the speakers"),
     ],
-    ids=["firewall", "votes", "majority", "own probes", "two nodes", "boot", "rival", "removal", "pace"],
+    ids=[
+        "firewall",
+        "votes",
+        "majority",
+        "own probes",
+        "two nodes",
+        "boot",
+        "rival",
+        "removal",
+        "pace",
+        "repeat",
+    ],
 )
 def test_the_referee_notices_a_missing_safeguard(monkeypatch, owner, name, broken, rule):
     monkeypatch.setattr(owner, name, broken)
     of_partitions = name in ("_hears_majority", "for_dead")
-    assert rule in first_fault(range(1, 1000), [partition] if of_partitions else FAULTS)
+    assert first_fault(range(1, 1000), [partition] if of_partitions else FAULTS, rule)

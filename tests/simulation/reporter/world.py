@@ -10,11 +10,11 @@ from itertools import count
 
 from reporter import objects
 from reporter.core import URGENT, ReporterCore
+from reporter.delivery import Delivery
 from reporter.detector import Reconnect
-from reporter.main import WRITE_TIMEOUT_S
 from reporter.probes import Probe
 from reporter.speakers import ASK_TIMEOUT_S, POLL_TIMEOUT_S, Ask, Opinion
-from reporter.throttle import WRITERS
+from reporter.throttle import NO_ANSWER, WRITERS
 from speaker.liveness import WAIT_S
 from tests.simulation.reporter.kubernetes import BOOT_S, KUBELET_S, Kubernetes, key_in
 from tests.simulation.reporter.referee import Referee
@@ -92,6 +92,12 @@ class World:
         """The Pods that answer no probe."""
         self.slow = set()
         """The objects whose writes take two seconds."""
+        self.held_s = 0.0
+        """How long a webhook holds every write."""
+        self.etcd_has_leader = True
+        """Without one, a write gets no answer and has no effect."""
+        self.resets = 0
+        """How many of the next attempts get a reset."""
         self.probed = set()
         self.requests = Counter()
         self.referee = Referee(self)
@@ -208,7 +214,7 @@ class Replica:
         self.core = ReporterCore(self.node, port=7472, rng=rng, wall=lambda at: f"t{at:.3f}")
         self.connection_dead = False
         self._backlog = {kind: [] for kind in self.world.kubernetes.stored}
-        self._writing, self._timer = 0, math.inf
+        self._deliveries, self._timer = {}, math.inf
         for kind, stored in self.world.kubernetes.stored.items():
             for each in stored.values():
                 self._tell(kind, each, None)
@@ -240,8 +246,9 @@ class Replica:
     def _turn(self):
         core, now = self.core, self.clock.now
         core.handle_timer(now)
-        while self._connected() and self._writing < WRITERS and (write := core.take_write(now)) is not None:
-            self._writing += 1
+        for delivery in list(self._deliveries):
+            self._follow(delivery)
+        while self._connected() and self._writers() < WRITERS and (write := core.take_write(now)) is not None:
             self._send(write)
         if self._connected() and (write := core.take_publication(now)) is not None:
             self._send(write)
@@ -252,6 +259,8 @@ class Replica:
             elif isinstance(output, Ask):
                 self._ask(output)
             elif isinstance(output, Reconnect):
+                for delivery in self._deliveries:
+                    delivery.give_up(now)
                 self._set_watching(False)
                 self._later(self._latency(), self._resume)
             else:
@@ -352,21 +361,52 @@ class Replica:
         getattr(self.core, f"set_{kind}")(new, old, self.clock.now)
 
     def _send(self, write):
-        self.world.referee.sent(self, write)
-        delay_s = 2.0 if key_in(write) in self.world.slow else self._latency()
-        self.clock.after(delay_s, self._arrives, self.core, write)
+        delivery = Delivery(write, self.core, self.clock.now)
+        self._deliveries[delivery] = None
+        self._attempt(delivery)
+        self._follow(delivery)
 
-    def _arrives(self, core, write):
+    def _writers(self):
+        return sum(each.write.kind != "configmap" for each in self._deliveries)
+
+    def _follow(self, delivery):
+        """What reporter/sender.py does."""
+        if delivery.handle_timer(self.clock.now):
+            self._later(self._latency(), self._repeat, delivery)
+        if delivery.over:
+            del self._deliveries[delivery]
+        elif self._deliveries[delivery] != (deadline := delivery.next_deadline()):
+            self._deliveries[delivery] = deadline
+            self._later(deadline - self.clock.now + 1e-6, lambda: None)
+
+    def _repeat(self, delivery):
+        if not self.world.machines[self.node].reaches_api and not delivery.over:
+            self._later(0.1, self._repeat, delivery)
+        elif delivery.take_repeat(self.clock.now):
+            self._attempt(delivery)
+
+    def _attempt(self, delivery):
         world = self.world
+        world.referee.sent(self, delivery.write)
+        if world.resets:
+            world.resets -= 1
+            self._later(self._latency(), lambda: delivery.receive(NO_ANSWER, self.clock.now))
+        elif world.etcd_has_leader:
+            held_s = 2.0 if key_in(delivery.write) in world.slow else world.held_s
+            self.clock.after(held_s or self._latency(), self._arrives, self.core, delivery, held_s)
+
+    def _arrives(self, core, delivery, held_s):
+        world, write = self.world, delivery.write
+        if held_s and delivery.over:
+            return  # The API server drops a held request whose client has gone.
         status = world.api_answer or world.kubernetes.patch(write)
         if status == HTTPStatus.OK:
             world.referee.applied(self, write)
-        lost = world.api_answer == 0
 
-        def ended():
-            self._writing -= write.kind != "configmap"
-            if status == HTTPStatus.TOO_MANY_REQUESTS and write.kind != "configmap":
+        def answered():
+            if status == HTTPStatus.TOO_MANY_REQUESTS and write.kind != "configmap" and not delivery.over:
                 world.referee.throttled(self, 2.0)
-            core.write_ended(write, 0 if lost else status, self.clock.now, error="no", retry_after_s=2.0)
+            delivery.receive(status, self.clock.now, error="no", retry_after_s=2.0)
 
-        self.clock.after(WRITE_TIMEOUT_S if lost else self._latency(), self._if_alive, core, ended, ())
+        if world.api_answer != 0:
+            self.clock.after(self._latency(), self._if_alive, core, answered, ())

@@ -1,6 +1,7 @@
 """The reporter's sockets and HTTP, against servers on loopback."""
 
 import socket
+import time
 from functools import partial
 
 import anyio
@@ -9,13 +10,17 @@ import pytest
 from cluster.client import ApiClient
 from cluster.credentials import Access
 from cluster.errors import ApiError
-from reporter import network
+from reporter import delivery, network
 from reporter.connections import Connections
+from reporter.delivery import Delivery, Outlook
 from reporter.marks import POLICY_PREFIX
 from reporter.policy import policy_fault
 from reporter.probes import Probe
+from reporter.sender import deliver
 from reporter.speakers import Ask
+from reporter.writes import unmark
 from tests.unit.cluster.scripted import ScriptedServer, until
+from tests.unit.reporter.builders import OTHER
 
 pytestmark = pytest.mark.system
 
@@ -90,6 +95,56 @@ async def test_work_begins_on_the_first_connection_that_answers_and_again_after_
         await until(lambda: len(began) == 2)
         tasks.cancel_scope.cancel()
     assert (began[0] >= 3, began[1] >= 6, errors) == (True, True, ["", ""])
+
+
+class Owner:
+    """Wants each write for ever."""
+
+    def __init__(self):
+        self.ended = []
+
+    def outlook(self, _write, _now):
+        return Outlook.WANTED
+
+    def write_repeated(self, _write, _now):
+        pass
+
+    def write_ended(self, _write, status, _now, error):
+        self.ended.append(status)
+
+
+@pytest.mark.parametrize(("answered", "reusable"), [(0, True), (1, False)], ids=["the first", "a repeat"])
+async def test_attempts_go_on_beside_each_other_until_one_is_answered(monkeypatch, answered, reusable):
+    monkeypatch.setattr(delivery, "FIRST_PAUSE_S", 0.01)
+    monkeypatch.setattr(delivery, "TIMEOUT_S", 600.0)
+    patches, owner = [], Owner()
+
+    async def api(request, answer):
+        if request.method == "PATCH":
+            patches.append(request)
+            if len(patches) != answered + 1:
+                await anyio.sleep_forever()
+            await until(lambda: len(patches) >= 3)
+        await answer.json({})
+
+    async with ScriptedServer(api) as server, ApiClient(Access(server.url)) as first:
+        connections = Connections(partial(ApiClient, Access(server.url)), pytest.fail)
+        await first.raw("GET", "/version")
+        assert await deliver(Delivery(unmark(OTHER), owner, time.monotonic()), first, connections) == reusable
+    assert owner.ended == [200]
+
+
+async def test_a_broken_connection_is_followed_by_a_repeat_without_a_pause(monkeypatch):
+    monkeypatch.setattr(delivery, "FIRST_PAUSE_S", 600.0)
+    monkeypatch.setattr(delivery, "TIMEOUT_S", 600.0)
+    owner = Owner()
+    with socket.socket() as closed, anyio.fail_after(30):
+        closed.bind(("127.0.0.1", 0))
+        dead = ApiClient(Access(f"http://127.0.0.1:{closed.getsockname()[1]}"))
+        async with ScriptedServer(lambda _, answer: answer.json({})) as server, dead:
+            connections = Connections(partial(ApiClient, Access(server.url)), pytest.fail)
+            assert not await deliver(Delivery(unmark(OTHER), owner, time.monotonic()), dead, connections)
+    assert owner.ended == [200]
 
 
 @pytest.mark.parametrize(

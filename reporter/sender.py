@@ -1,0 +1,50 @@
+"""Sends the attempts of one write: the shell around `Delivery`."""
+
+from __future__ import annotations
+
+import time
+from http import HTTPStatus
+
+import anyio
+import msgspec
+
+from cluster.client import ApiClient
+from cluster.errors import ClusterError
+from reporter.connections import Connections
+from reporter.delivery import Delivery
+from reporter.throttle import NO_ANSWER
+
+
+async def deliver(delivery: Delivery, first: ApiClient, connections: Connections) -> bool:
+    """Send it with the client `first`, and its repeats on new connections. Returns whether `first` has got an answer."""
+    write, changed, answered = delivery.write, anyio.Event(), False
+
+    async def attempt(client: ApiClient) -> None:
+        nonlocal answered
+        status, text, retry_after_s = int(HTTPStatus.OK), "", 0.0
+        try:
+            await client.patch(write.path, write.body, msgspec.Raw, write.content_type)
+        except ClusterError as error:
+            status, text, retry_after_s = error.status, str(error), error.wait_s
+        answered |= client is first and status != NO_ANSWER
+        delivery.receive(status, time.monotonic(), error=text, retry_after_s=retry_after_s)
+        changed.set()
+
+    async def repeat(client: ApiClient) -> None:
+        changed.set()
+        if delivery.take_repeat(time.monotonic()):
+            await attempt(client)
+
+    try:
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(attempt, first)
+            while not delivery.over:
+                with anyio.move_on_after(delivery.next_deadline() - time.monotonic()):
+                    await changed.wait()
+                changed = anyio.Event()
+                if delivery.handle_timer(time.monotonic()):
+                    tasks.start_soon(connections.once, repeat)
+            tasks.cancel_scope.cancel()
+    finally:
+        delivery.give_up(time.monotonic())
+    return answered

@@ -1,0 +1,138 @@
+"""When an unanswered write is repeated, in virtual time."""
+
+from http import HTTPStatus
+from itertools import pairwise
+
+import pytest
+
+from reporter import delivery
+from reporter.core import Refused
+from reporter.delivery import FIRST_PAUSE_S, MAX_REPEATS, TIMEOUT_S
+from tests.simulation.reporter import schedule
+from tests.simulation.reporter.cases import crowd, news, obstacles
+
+
+def attempts(world, kind="pod"):
+    """When each was sent."""
+    return [at for at, write in world.referee.attempts if write.kind == kind]
+
+
+def until_the_first_attempt(world):
+    for _ in range(200):
+        if not attempts(world):
+            world.clock.run(0.01)
+    (at,) = attempts(world)
+    return at
+
+
+@pytest.mark.parametrize("election_s", [1.0, 1.3, 1.6, 1.9])
+def test_all_marks_follow_soon_after_etcds_election(website, election_s):
+    world = website(prepare=crowd(9))
+    schedule.control_plane_node_dies(world, "n3")
+    world.clock.after(election_s, schedule.etcd_election(world, ""))
+    world.clock.run(election_s + 0.8)
+    assert len(world.kubernetes.marked()) == len(world.kubernetes.unready_endpoints()) == 10
+
+
+def test_without_repeats_an_election_costs_the_timeout(website, monkeypatch):
+    monkeypatch.setattr(delivery, "MAX_REPEATS", 0)
+    world = website()
+    schedule.power_cut(world, "n3")
+    world.clock.after(1.5, schedule.etcd_election(world, ""))
+    world.clock.run(TIMEOUT_S)
+    assert world.kubernetes.marked() == []
+
+
+def test_repeats_have_growing_pauses_and_a_bound(website):
+    world = website(reporters=["n1"])
+    schedule.power_cut(world, "n3")
+    schedule.etcd_election(world, "")
+    until_the_first_attempt(world)
+    world.clock.run(TIMEOUT_S)
+    pauses = [later - at for at, later in pairwise(attempts(world))]
+    assert (len(pauses), pauses == sorted(pauses)) == (MAX_REPEATS, True)
+    assert pauses[0] == pytest.approx(FIRST_PAUSE_S, abs=0.03)
+    assert pauses[-1] > 3 * pauses[0]
+
+
+def test_the_first_attempt_succeeds_after_a_webhook_has_held_it(website):
+    world = website(reporters=["n1"])
+    world.held_s = 4.2
+    schedule.power_cut(world, "n3")
+    sent_at = until_the_first_attempt(world)
+    world.clock.run(10)
+    ((marked_at, _, _),) = world.referee.marks
+    assert marked_at - sent_at == pytest.approx(4.2)
+    assert [result for kind, result in world.replicas[0].core.write_counts if kind == "pod"] == ["ok"]
+    assert len(world.referee.publication.published()) == 1
+
+
+@pytest.mark.parametrize("status", [HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.INTERNAL_SERVER_ERROR])
+def test_the_error_of_a_repeat_does_not_end_the_first_attempt(website, status):
+    world = website(reporters=["n1"])
+    world.held_s = 4.2
+    schedule.power_cut(world, "n3")
+    until_the_first_attempt(world)
+    world.held_s, world.api_answer = 0, status
+    world.clock.run(4)
+    world.api_answer = None
+    world.clock.run(0.3)
+    counts = world.replicas[0].core.write_counts
+    assert (len(attempts(world)) > 1, [result for kind, result in counts if kind == "pod"]) == (True, ["ok"])
+
+
+def test_no_repeat_follows_once_the_node_answers(website):
+    world = website(reporters=["n1"])
+    heal = schedule.cable_cut(world, "n3")
+    elected = schedule.etcd_election(world, "")
+    until_the_first_attempt(world)
+    heal()
+    world.clock.run(0.2)
+    elected()
+    world.clock.run(TIMEOUT_S)
+    assert (len(attempts(world)), world.referee.marks) == (1, [])
+
+
+def test_a_lost_answer_is_no_fault_and_holds_nothing_up(website):
+    world = website(reporters=["n1"], prepare=crowd(9))
+    world.api_answer = 0
+    schedule.power_cut(world, "n3")
+    world.clock.run(4)
+    (replica,) = world.replicas
+    assert len(world.kubernetes.unready_endpoints()) == 10
+    assert {result for _, result in replica.core.write_counts} == {"conflict"}
+    assert (news(replica, Refused), obstacles(replica)) == ([], {})
+
+
+def test_a_reset_is_followed_by_a_repeat_at_once(website):
+    world = website(reporters=["n1"])
+    world.resets = 3
+    schedule.power_cut(world, "n3")
+    sent_at = until_the_first_attempt(world)
+    world.clock.run(1)
+    ((marked_at, _, _),) = world.referee.marks
+    assert (len(attempts(world)), marked_at - sent_at < FIRST_PAUSE_S / 2) == (4, True)
+
+
+def test_endless_resets_lead_to_growing_pauses(website):
+    world = website(reporters=["n1"])
+    world.resets = 10**6
+    schedule.power_cut(world, "n3")
+    world.clock.run(10)
+    assert MAX_REPEATS < len(attempts(world)) <= 6 * (1 + MAX_REPEATS)
+
+
+def test_a_lost_publication_is_repeated_only_while_its_marks_last(website):
+    world = website(reporters=["n1"])
+    heal = schedule.cable_cut(world, "n3")
+    until_the_first_attempt(world)
+    world.clock.run(0.1)
+    elected = schedule.etcd_election(world, "")
+    world.clock.run(1.5)
+    assert len(attempts(world, "configmap")) > 1
+    heal()
+    world.kubernetes.kubelet_reports("n3")
+    world.clock.run(0.1)
+    elected()
+    world.clock.run(TIMEOUT_S)
+    assert world.referee.publication.versions == []
