@@ -39,8 +39,10 @@ class Path(NamedTuple):
         return f"from {self.source} to {self.target} on {self.node}"
 
 
-def tally(paths: Collection[Path], broken: Collection[Path], node: str) -> dict[Count, int]:
-    """Sort the broken connections by whether the death of `node` would explain them."""
+def tally(
+    paths: Collection[Path], broken: Collection[Path], told: Collection[Path], node: str
+) -> dict[Count, int]:
+    """Sort the broken connections by whether the death of `node` would explain them. The `told` ones got their error while idle."""
 
     def kind(path: Path) -> Count:
         if path.node != node or path.target is Target.SPARED:
@@ -51,7 +53,7 @@ def tally(paths: Collection[Path], broken: Collection[Path], node: str) -> dict[
     return {
         Count.IDLE: len(paths),
         **{one: found[one] for one in (Count.RESET_PODS, Count.RESET_API, Count.RESET_OTHERS)},
-        Count.LEFT_OPEN: sum(kind(path) is not Count.RESET_OTHERS for path in paths if path not in broken),
+        Count.LEFT_OPEN: sum(kind(path) is not Count.RESET_OTHERS for path in paths if path not in told),
     }
 
 
@@ -89,13 +91,15 @@ async def counting(site: Site, node: str) -> AsyncIterator[Mapping[Count, int]]:
         before = await metrics.resets(site, lab.nodes)
         holding.require_open()
         yield counts
+        while_idle = holding.ends()
         ends = await holding.finish()
     after = await metrics.resets(site, lab.nodes)
     staying = {"", *(pod.metadata.name for pod in await site.stage.pods(""))}
     paths = [path for path in wanted if wanted[path].tied_to in staying]
     broken = [path for path in paths if ends[path.name].what != SURVIVED]
     for path in broken:
-        print(f"  the connection {path.name} has ended with {ends[path.name].what}", flush=True)
-    counts |= tally(paths, broken, node)
+        when = "while idle" if path.name in while_idle else "at its next request"
+        print(f"  the connection {path.name} has ended with {ends[path.name].what} {when}", flush=True)
+    counts |= tally(paths, broken, [path for path in paths if path.name in while_idle], node)
     counts[Count.COUNTED] = metrics.increase(before, after, targets=metrics.BEYOND_LOAD_BALANCERS)
     counts[Count.OWN_RESETS] = metrics.increase(before, after, node=node)

@@ -144,8 +144,14 @@ def test_the_worst_site_counts_and_reused_ports_are_compared_with_fresh_ones():
 )
 def test_only_connections_to_the_nodes_marked_pods_and_api_server_may_break(broken, count, left_open):
     paths = [Path(*pair, target) for pair in permutations(("n1", "n2", "n3"), 2) for target in Target]
-    found = {name: number for name, number in tally(paths, [broken], "n2").items() if number}
+    found = {name: number for name, number in tally(paths, [broken], [broken], "n2").items() if number}
     assert found == {Count.IDLE: 24, count: 1, Count.LEFT_OPEN: left_open}
+
+
+def test_a_connection_that_breaks_only_at_its_next_request_was_left_open():
+    paths = [Path("n1", "n2", Target.CLUSTER_IP)]
+    found = tally(paths, paths, [], "n2")
+    assert (found[Count.RESET_PODS], found[Count.LEFT_OPEN]) == (1, 1)
 
 
 def test_resets_are_counted_across_restarts_of_a_speaker():
