@@ -32,6 +32,8 @@ from tests.lab.relay_hosts import (
 
 CASES = Cases()
 case = CASES.add
+NEW_ROUTER = Cases()
+"""These depend on the router's kernel. Linux 5.10 drops the keepalive probe there."""
 DEAF = (
     "table inet deaf { chain input { type filter hook prerouting priority -300; meta l4proto tcp drop; }; }"
 )
@@ -106,16 +108,20 @@ def the_relay_resets_an_idle_client_of_a_load_balancer_and_no_other():
     net, a, b = two_nodes()
     opened = connections(net)
     others = [direct(net, a.pod, b, version) for version in VERSIONS]
-    b.nft(DEAF)
-    a.child.send(*(DeleteFlows(packed(b.endpoint[version]), tcp=True) for version in VERSIONS))
-    assert [is_reset(each) for each in opened] == [True, True]
+    assert reset_by_the_relay(a, b, opened) == [True, True]
     assert counted(a, 2) == {0: 2}
     b.nft("delete table inet deaf")
     assert all(each.works() for each in others)
 
 
-@case
-def clients_behind_a_nat_router_and_half_closed_ones_get_a_reset():
+def reset_by_the_relay(owner: Node, dead: Node, opened: list[Connection]) -> list[bool]:
+    dead.nft(DEAF)
+    owner.child.send(*(DeleteFlows(packed(dead.endpoint[version]), tcp=True) for version in VERSIONS))
+    return [is_reset(each) for each in opened]
+
+
+@NEW_ROUTER.add
+def clients_behind_a_nat_router_get_a_reset():
     net, a, b = two_nodes()
     net.router.nft(
         """table inet router {
@@ -124,13 +130,17 @@ def clients_behind_a_nat_router_and_half_closed_ones_get_a_reset():
         }"""
     )
     opened = [connection for _ in range(10) for connection in connections(net)]
-    opened += [net.connect(version, source=a.pod) for version in VERSIONS]
-    for each in opened[-2:]:
+    assert reset_by_the_relay(a, b, opened) == [True] * len(opened)
+
+
+@case
+def a_client_that_has_closed_its_own_direction_gets_a_reset():
+    net, a, b = two_nodes()
+    opened = connections(net)
+    for each in opened:
         each.client.shutdown(socket.SHUT_WR)
         assert each.server.recv(1) == b""
-    b.nft(DEAF)
-    a.child.send(*(DeleteFlows(packed(b.endpoint[version]), tcp=True) for version in VERSIONS))
-    assert (found := [is_reset(each) for each in opened]) == [True] * len(opened), found
+    assert reset_by_the_relay(a, b, opened) == [True, True]
 
 
 @case
@@ -248,4 +258,4 @@ def an_unanswered_syn_gets_a_new_choice_and_no_refusal():
 
 
 if __name__ == "__main__":
-    CASES.main()
+    Cases(CASES | NEW_ROUTER).main()
