@@ -33,7 +33,12 @@ def text(words: Words) -> str:
     set {SET} {{ type {end} . {end}; flags dynamic, timeout; timeout {TIMEOUT_S}s; }}
     # The client's next packet removes the element. A SYN is never rejected, because a refusal is a sign of life.
     chain {CHAIN} {{
-        {connection} @{SET} delete @{SET} {{ {connection} }} tcp flags & (syn | rst) == 0 reject with tcp reset
+        {connection} @{SET} delete @{SET} {{ {connection} }} tcp flags & (syn | rst) == 0 goto reset_client
+    }}
+    # With br_netfilter, a reset leaves by the bridge and skips NAT. So it must answer the packet as the client sent it.
+    chain reset_client {{
+        ct status dnat {words.undo_dnat}
+        meta l4proto tcp reject with tcp reset
     }}
     # The node's own programs, after kube-proxy's DNAT (-100).
     chain reset_local {{

@@ -19,12 +19,16 @@ from tests.lab.relay_cases import Cases, connections
 from tests.lab.relay_hosts import (
     IP,
     PATIENCE_S,
+    PODS,
+    PREFIX,
     QUIET_S,
+    ROUTER,
     VERSIONS,
     Connection,
     Host,
     Network,
     Node,
+    address,
     packed,
     readable,
     wait,
@@ -32,8 +36,8 @@ from tests.lab.relay_hosts import (
 
 CASES = Cases()
 case = CASES.add
-NEW_ROUTER = Cases()
-"""These depend on the router's kernel. Linux 5.10 drops the keepalive probe there."""
+ON_THE_HOST = Cases()
+"""The guests do not run these. As a router, Linux 5.10 drops the keepalive probe, and they do not load br_netfilter."""
 DEAF = (
     "table inet deaf { chain input { type filter hook prerouting priority -300; meta l4proto tcp drop; }; }"
 )
@@ -120,7 +124,25 @@ def reset_by_the_relay(owner: Node, dead: Node, opened: list[Connection]) -> lis
     return [is_reset(each) for each in opened]
 
 
-@NEW_ROUTER.add
+@ON_THE_HOST.add
+def a_pod_behind_a_bridge_with_br_netfilter_gets_a_reset():
+    net, a, b = two_nodes()
+    own = [f"{address(version, PODS + 1, ROUTER)}/{PREFIX[version]}" for version in VERSIONS]
+    a.ip(
+        "link add pods up type bridge",
+        *(f"address delete {each} dev pod" for each in own),
+        "link set pod master pods",
+        *(f"address add {each} dev pods" for each in own),
+    )
+    for name in ("iptables", "ip6tables"):
+        a.sysctl(f"bridge/bridge-nf-call-{name}", 1)
+    opened = every_kind(net, a, b)
+    b.nft(DEAF)
+    a.child.send(ListConnections(1), *orders(b))
+    assert [is_reset(each) for each in opened] == [True] * len(opened)
+
+
+@ON_THE_HOST.add
 def clients_behind_a_nat_router_get_a_reset():
     net, a, b = two_nodes()
     net.router.nft(
@@ -258,4 +280,4 @@ def an_unanswered_syn_gets_a_new_choice_and_no_refusal():
 
 
 if __name__ == "__main__":
-    Cases(CASES | NEW_ROUTER).main()
+    Cases(CASES | ON_THE_HOST).main()

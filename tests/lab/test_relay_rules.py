@@ -56,7 +56,7 @@ def test_search(name: str) -> None:
     run_case(search_cases, name)
 
 
-@pytest.mark.parametrize("name", marked(reset_cases.CASES | reset_cases.NEW_ROUTER))
+@pytest.mark.parametrize("name", marked(reset_cases.CASES | reset_cases.ON_THE_HOST))
 def test_resets(name: str) -> None:
     run_case(reset_cases, name)
 
