@@ -29,6 +29,7 @@ OPTIONS = {
     "other_services": "",
     "relay": "",
     "relay_planning": "",
+    "resets": "",
     "fastlane": "",
     "controlplane": "",
     "new_service": "",

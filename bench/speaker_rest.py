@@ -6,7 +6,7 @@ last with 2000 that have an address of each family: then a second responder answ
 the figures settle for 45 s; then processor time counts over a window. The kubelet's two probes go on as the manifest asks
 for them. Medians and extremes of the five; MB are 10^6 bytes.
 
-Each cluster runs three times at once: with --relay=off, with the relay, and with the last release's code. The comparisons
+Each cluster runs three times at once: with --relay=off, with the relay and its resets, and with the last release's code. The comparisons
 between them need no quiet machine.
 """
 
@@ -202,7 +202,10 @@ def measure_side(
     kernel.unshare(kernel.CLONE_NEWNET)
     dual = family is Family.DUAL
     pools = POOLS if dual else POOLS[:1]
-    with Yard(nodes=NODES, services=services, dual=dual, pools=pools, relay=relay, release=release) as yard:
+    flags = ["--reset-connections"] if relay == "on" and release is None else []
+    with Yard(
+        nodes=NODES, services=services, dual=dual, pools=pools, relay=relay, flags=flags, release=release
+    ) as yard:
         yard.start_speakers()
         addresses = services * len(family.versions)
         until("all addresses announced", lambda: sum(map(yard.announced, yard.nodes)) >= addresses)

@@ -14,6 +14,7 @@ from bench import (
     new_service,
     other_services,
     relay,
+    resets,
     speaker_rest,
     spread_maps,
     spread_sync,
@@ -171,6 +172,31 @@ def other_services_table(text: bytes) -> list[str]:
         f"{origin(text)}, windows of {facts.seconds:g} s.",
         *exceeded(facts.limits),
     ]
+
+
+def resets_table(text: bytes) -> list[str]:
+    """The resets of a speaker with a large conntrack table."""
+    facts = msgspec.json.decode(text, type=resets.Facts)
+    rows = [
+        [
+            f"{run.entries:,}",
+            f"{run.reset:,} of {facts.doomed:,}",
+            f"{run.first_s:.1f} to {run.last_s:.1f} s",
+            str(run.wrongly_reset),
+            str(run.accusations),
+            f"{run.relay_mb:.1f} MB",
+        ]
+        for run in facts.runs
+    ]
+    head = [
+        "conntrack entries",
+        "reset",
+        "after the grace period",
+        "others reset",
+        "speaker suspected",
+        "highest relay RSS",
+    ]
+    return [*table(head, rows), "", f"{origin(text)}.", *exceeded(facts.limits)]
 
 
 def new_service_table(text: bytes) -> list[str]:
@@ -332,6 +358,7 @@ TABLES: Final[Mapping[str, Make]] = {
         ("speaker_rest", speaker_rest_table),
         ("other_services", other_services_table),
         ("relay", relay_table),
+        ("resets", resets_table),
         ("spread_maps", spread_maps_table),
         ("spread_sync", spread_sync_table),
         ("arp", arp_table),
