@@ -161,7 +161,7 @@ released-image: image-tools $(STAMP)
 test-nodes: setup kube-programs kube-tools node-programs  ## image and chart under real kubelets, as root, and docs/figures/nodes.md (16 minutes; ARGS=--help)
 	$(BIN)/python -m bench.nodes $(ARGS)
 
-test-website: setup kube-programs kube-tools node-programs  ## a website behind Traefik with the reporter, as root, and docs/figures/website.md (35 minutes; ARGS=--help)
+test-website: setup kube-programs kube-tools node-programs  ## a website behind Traefik with the reporter, as root, and docs/figures/website.md (an hour; ARGS=--help)
 	$(BIN)/python -m bench.website $(ARGS)
 
 test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination, of which test-interop plays the essence

@@ -205,6 +205,7 @@ def main(argv: list[str] | None = None) -> int:
         print(f"{runs[-1]}, load average {os.getloadavg()[0]:.1f}", flush=True)
     limits = (
         Limit("last reset after the grace period", median(run.last_s for run in runs), WITHIN_S, "s"),
+        Limit("runs with a reset during the grace period", sum(run.first_s < 0 for run in runs), 0, ""),
         Limit("connections left hanging", sum(doomed - run.reset for run in runs), 0, ""),
         Limit("other connections reset", sum(run.wrongly_reset for run in runs), 0, ""),
         Limit("accusations of the busy speaker", sum(run.accusations for run in runs), 0, ""),
