@@ -91,7 +91,8 @@ def test_with_kubectl_the_account_never_has_rights_without_the_policies(plane, a
     eventually("the check of types", lambda: None not in checked())
     assert checked() == [{}] * 4
     changed_file = (MANIFESTS / "reporter.yaml").read_text().replace("labels: {app: metallb}", "labels: {}")
-    for flags in ([], ["--server-side"]):
+    # The policies have defaulted fields, so a change to server-side apply must take them over.
+    for flags in ([], ["--server-side", "--force-conflicts"]):
         assert keeps_the_publication(
             api, NAMESPACE, partial(kubectl, "apply", *flags, "-f", "-", stdin=changed_file)
         )
