@@ -55,7 +55,7 @@ PROVEN_AFTER_S = 5.0
 # A server that gave no answer for this long may have been restored. A longer time misses a quick restore, and with a shorter one,
 # watches list during a rolling restart.
 OUTAGE_S = 2.0
-# The same for a comparison of versions that is answered, since a proxy may have held it. With a shorter time, a busy server gets lists.
+# The same for a request that is answered, since a proxy may have held it. With a shorter time, a busy server gets lists.
 HELD_S = 5.0
 # The longest pause between two attempts. With a longer one, a restore is not noticed within 30 s of the server's return.
 LONGEST_PAUSE_S = 20.0
@@ -202,6 +202,8 @@ class ListWatch(Generic[T]):
         self._buffer = bytearray()
         self._opened_at = 0.0
         self._unanswered_since: float | None = None
+        self._comparison_refused = False
+        """The interruption goes on, but a server that refuses even the comparison gets no list."""
         self._had_outage = False
         self._not_before = 0.0
         """The end of the server's Retry-After."""
@@ -287,11 +289,11 @@ class ListWatch(Generic[T]):
 
     def receive_page(self, page: Page[T], now: float) -> None:
         """A page of the list has come."""
-        late, self._unanswered_since = self._unanswered_s(now) >= HELD_S, None
-        if self._state is _State.COMPARING:
-            self._compare(page.resource_version, now, late=late)
+        if self._state not in {_State.LISTING, _State.COMPARING}:
             return
-        if self._state is not _State.LISTING:
+        self._answered(now)
+        if self._state is _State.COMPARING:
+            self._compare(page.resource_version, now)
             return
         for skipped in page.skipped:
             self._outputs.append(ObjectSkipped(skipped.error))
@@ -369,11 +371,16 @@ class ListWatch(Generic[T]):
         """A page or a watch was refused, got no answer, or broke off. `expired`: it was a 410."""
         if self._state not in {_State.LISTING, _State.COMPARING, _State.OPENING, _State.WATCHING}:
             return
-        if isinstance(error, ApiError) and error.status < HTTPStatus.INTERNAL_SERVER_ERROR:
-            self._unanswered_since = None
-        else:
+        if not isinstance(error, ApiError) or error.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             self._no_answer(now)
             self._had_outage |= not self._watching()
+        elif self._state is _State.COMPARING:
+            self._no_answer(now)
+            self._comparison_refused = True
+        else:
+            self._answered(now)
+            # etcd may be restored during the pause that follows.
+            self._must_compare |= error.status == HTTPStatus.TOO_MANY_REQUESTS
         if self._state is _State.WATCHING and now - self._opened_at >= PROVEN_AFTER_S:
             # What stands in between may cut a connection on which nothing happens. If it is more, no other will open.
             self._proven()
@@ -400,14 +407,21 @@ class ListWatch(Generic[T]):
         return self._state is _State.WATCHING
 
     def _no_answer(self, now: float) -> None:
+        self._comparison_refused = False
         if self._unanswered_since is None:
             self._unanswered_since = now
+
+    def _answered(self, now: float) -> None:
+        """An interruption is over. After a long one, what came before it may be of another history."""
+        if self._unanswered_s(now) >= HELD_S:
+            self._must_list, self._interrupted = True, self._asked_for > 0
+        self._unanswered_since = None
 
     def _unanswered_s(self, now: float) -> float:
         return -math.inf if self._unanswered_since is None else now - self._unanswered_since
 
     def _try_again(self, now: float) -> None:
-        if self._unanswered_s(now) < OUTAGE_S:
+        if self._unanswered_s(now) < OUTAGE_S or self._comparison_refused:
             self._proceed()
         elif self._must_list:
             self._interrupted = self._asked_for > 0
@@ -435,10 +449,10 @@ class ListWatch(Generic[T]):
             self._timeout_s = self._rng.randint(*WATCH_TIMEOUT_S)
             self._outputs.append(OpenWatch(self._version, self._timeout_s))
 
-    def _compare(self, version: str, now: float, *, late: bool) -> None:
+    def _compare(self, version: str, now: float) -> None:
         """A server whose version is below ours has been restored."""
         self._must_compare = False
-        if late or not (version == self._version or _is_before(self._version, version)):
+        if self._must_list or not (version == self._version or _is_before(self._version, version)):
             self._list_soon(now)
         else:
             self._proceed()

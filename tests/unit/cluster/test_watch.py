@@ -33,6 +33,7 @@ from cluster.wire import MAX_PAGES, Page, Skipped
 from tests.unit.cluster.support import bookmark, event, page, service, status
 
 DOWN = UnreachableError("GET /api/v1/services: ConnectError: refused")
+THROTTLED = ApiError(429, "TooManyRequests", "slow down")
 
 
 def shown(outputs: list[Output[Service]]) -> list[str]:
@@ -518,6 +519,60 @@ def test_a_server_that_throttles_is_not_listed_anew():
         m.fail(ApiError(429, "TooManyRequests", "slow down"), retry_after_s=5.0)
         m.wait()
         assert m.out() == ["version"]
+
+
+@pytest.mark.parametrize("refusal", [THROTTLED, ApiError(403, "Forbidden", "the roles are not read yet")])
+@pytest.mark.parametrize(("held_s", "then"), [(0, "watch 10"), (HELD_S, "page")])
+def test_a_refusal_does_not_erase_the_outage_before_it(refusal, held_s, then):
+    m = Machine()
+    m.watching()
+    m.fail()
+    assert m.next_request() == ["version"]
+    m.now += held_s
+    m.fail(refusal)
+    assert m.next_request() == ["version"]
+    assert (m.page(page(1100)) or m.next_request()) == [then]
+
+
+def test_a_proxy_that_answers_429_during_a_whole_restore_does_not_hide_it():
+    m = Machine()
+    m.watching(service("lost", 1))
+    m.fail()
+    began = m.now
+    while m.next_request() == ["version"] and m.now < began + HELD_S:
+        m.fail(THROTTLED, retry_after_s=1.0)
+    assert (m.page(page(1100)) or m.next_request()) == ["page"]
+    assert m.page(page(1100)) == ["-lost@1", "watch 1100"]
+
+
+@pytest.mark.parametrize(
+    ("held_s", "version", "then"), [(0, 10, "watch 10"), (0, 9, "page"), (HELD_S, None, "page")]
+)
+def test_a_throttled_watch_does_not_resume_unchecked(held_s, version, then):
+    m = Machine()
+    m.core.start()
+    m.page(page(10))
+    m.fail()
+    assert m.next_request() == ["watch 10"]
+    m.now += held_s
+    m.fail(THROTTLED, retry_after_s=30.0)
+    if version is not None:
+        assert m.next_request() == ["version"]
+    assert ((version and m.page(page(version))) or m.next_request()) == [then]
+
+
+@pytest.mark.parametrize("throttled", [True, False])
+def test_a_list_whose_page_was_held_during_an_outage_is_followed_by_another(throttled):
+    m = Machine()
+    m.core.start()
+    m.page(page(10, more="t"))
+    m.fail()
+    assert m.next_request() == ["page t"]
+    m.now += HELD_S
+    if throttled:
+        m.fail(THROTTLED)
+        assert m.next_request() == ["page t"]
+    assert m.page(page(10)) == ["synced", "page"]
 
 
 @pytest.mark.parametrize("retry_after_s", [0.0, 40.0])
