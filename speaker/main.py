@@ -15,7 +15,7 @@ import os
 import random
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from functools import partial
 from http import HTTPStatus
@@ -61,6 +61,7 @@ from speaker.bgp.startup import StartupCheck, own_sessions
 from speaker.boot.shell import BootKeeper, boot_id
 from speaker.decide.changes import Decisions, Offer
 from speaker.decide.decider import Decider
+from speaker.decide.diagnosis import Diagnosis
 from speaker.decide.lastaddresses import overwritten
 from speaker.decide.protocols import ANYCAST
 from speaker.journal.journal import Arrival
@@ -83,7 +84,7 @@ from speaker.ring.unreachable import Reachability
 from speaker.ringevents import RingEventHandler
 from speaker.serviceevents import ServiceEvents
 from speaker.startgate import StartGate
-from speaker.state import SpeakerState, StatusPage
+from speaker.state import SpeakerState, StatusPage, unwatched_service
 from speaker.statusobjects import StatusWriter
 from speaker.watches import KubernetesWatches
 
@@ -229,9 +230,18 @@ class Speaker:
 
     async def status(self, params: Mapping[str, str]) -> bytes:
         """The body of /status, for the parameters that `StatusPage` knows."""
+        build = await self.prepare_status(params)
+        return await build()
+
+    async def prepare_status(self, params: Mapping[str, str]) -> Callable[[], Awaitable[bytes]]:
+        """Ask the API server if the page needs that. The result builds the body, and waits for nothing."""
+        key = unwatched_service(self.state, params)
+        found = await self._watches.lookup.diagnose(key, self.state.decider.config) if key else None
+        return partial(self._build_status, params, found)
+
+    async def _build_status(self, params: Mapping[str, str], looked_up: Diagnosis | None) -> bytes:
         page = StatusPage(self.state, params)
-        if (key := page.unwatched) is not None:
-            page.looked_up = await self._watches.lookup.diagnose(key, self.state.decider.config)
+        page.looked_up = looked_up
         for number, _ in enumerate(page.fill(), start=1):
             if number % VIPS_A_TURN == 0:
                 await anyio.lowlevel.checkpoint()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Mapping
 
@@ -10,7 +11,7 @@ import msgspec
 
 from gossip.member import MemberView
 from gossip.outputs import MembershipEvent
-from speaker.liveness import PROBE_AGAIN_S, WAIT_S, Liveness
+from speaker.liveness import PROBE_AGAIN_S, PROBE_GAP_S, WAIT_S, Liveness, Members
 
 
 class MembersPage:
@@ -26,6 +27,8 @@ class MembersPage:
         self._table = table
         self._probe = probe
         self._changed = anyio.Event()
+        self._kept: tuple[Members, bytes] | None = None
+        self._kept_until = -math.inf
 
     def heard(self, event: MembershipEvent) -> None:
         """Take in an event of the ring."""
@@ -41,15 +44,25 @@ class MembersPage:
         """With the parameter `after`, it waits for another revision, or for WAIT_S."""
         with anyio.move_on_after(WAIT_S):
             while True:
-                if (view := self._liveness.to_probe(self._table(), time.monotonic())) is not None:
-                    self._probe(view)
-                found = self._liveness.document(self._table())
+                found, _ = self._document()
                 if found.revision != params.get("after"):
                     break
                 with anyio.move_on_after(PROBE_AGAIN_S if found.dead and len(found.alive) == 1 else None):
                     await self._changed.wait()
-        return msgspec.json.encode(self._liveness.document(self._table()))
+        return self._document()[1]
+
+    def _document(self) -> tuple[Members, bytes]:
+        """All requests share it until the next event. It also expires, so that requests keep the gateway probed."""
+        now = time.monotonic()
+        if self._kept is None or now >= self._kept_until:
+            table = self._table()
+            if (view := self._liveness.to_probe(table, now)) is not None:
+                self._probe(view)
+            found = self._liveness.document(table)
+            self._kept, self._kept_until = (found, msgspec.json.encode(found)), now + PROBE_GAP_S
+        return self._kept
 
     def _wake(self) -> None:
+        self._kept = None
         self._changed.set()
         self._changed = anyio.Event()

@@ -285,10 +285,9 @@ class StatusPage:
 
     def __init__(self, state: SpeakerState, params: Mapping[str, str]) -> None:
         self._state = state
-        self._view = params["view"] if params.get("view") in (BRIEF, TABLE) else ""
-        self._key = None if self._view else params.get("service")
+        self._view, self._key = _view_and_service(params)
         self.looked_up: Diagnosis | None = None
-        """For the Service that is `unwatched`."""
+        """For the Service that `unwatched_service` names."""
         self._past_limits: dict[str, tuple[str, ...]] = {}
         self._vips: list[VipStatus] = []
         self._routes: list[RouteStatus] = []
@@ -300,11 +299,6 @@ class StatusPage:
         self._spreader = next((each for each in state.announcers if isinstance(each, Spreader)), None)
         self._gaps = self._spreader.gaps() if self._spreader is not None else None
         self._unprotected: dict[UnprotectedStatus, list[str]] = {}
-
-    @property
-    def unwatched(self) -> str | None:
-        """The Service that is asked for, if the speaker holds nothing of it."""
-        return None if self._key in self._state.decider.services else self._key
 
     def fill(self) -> Iterator[None]:
         """Work through the addresses, and yield after each."""
@@ -421,6 +415,16 @@ class StatusPage:
             spread=tuple(self._spread_statuses(document)),
             unprotected=tuple(self._unprotected_statuses(document)),
         )
+
+
+def unwatched_service(state: SpeakerState, params: Mapping[str, str]) -> str | None:
+    """The Service that these parameters of /status ask for, if the speaker holds nothing of it."""
+    _, key = _view_and_service(params)
+    return None if key in state.decider.services else key
+
+
+def _view_and_service(params: Mapping[str, str]) -> tuple[str, str | None]:
+    return (params["view"], None) if params.get("view") in (BRIEF, TABLE) else ("", params.get("service"))
 
 
 def _has_address(service: Service) -> bool:

@@ -158,7 +158,13 @@ class Stage:
     # Processes
 
     def speaker(
-        self, number: int, secret: str = "first-secret", *, python: Sequence[str] = (), confined: bool = False
+        self,
+        number: int,
+        secret: str = "first-secret",
+        *,
+        python: Sequence[str] = (),
+        confined: bool = False,
+        flags: Sequence[str] = (),
     ) -> Process:
         """Start the speaker of node n<number> with the environment of MetalLB's manifest.
 
@@ -174,12 +180,18 @@ class Stage:
             "METALLB_ML_SECRET_KEY": secret,
         }
         before = CONFINED if confined else ()
-        args = ["speaker", "--port=7472", "--config=config"]
+        args = ["speaker", "--port=7472", "--config=config", *flags]
         return self._start(f"speaker-n{number}", args, env, python, before)
 
     def controller(self) -> Process:
         """Start the controller."""
         return self._start("controller", ["controller", "--port=7473", "--host=127.0.0.1"], {}, ())
+
+    def reporter(self) -> Process:
+        """Start a reporter on node n1."""
+        return self._start(
+            "reporter", ["reporter", "--port=7474", "--host=127.0.0.1", "--node-name=n1"], {}, ()
+        )
 
     def _start(
         self,

@@ -23,6 +23,10 @@ MAX_SLOW: Final = 8
 IDLE_S: Final = 10.0
 """How long a connection may be open without a request.
 With a higher value, idle clients hold more of MAX_CONNECTIONS."""
+MAX_REQUEST_BYTES: Final = 32 * 1024
+MAX_REQUEST_LINES: Final = 128
+"""The most that a client may have sent and that is not parsed yet, including pipelined requests.
+A token may have 16 KiB. With higher values, each connection holds more memory, and one request can delay the heartbeats."""
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
@@ -121,6 +125,11 @@ class Connection(H11Protocol):
 
     @override
     def data_received(self, data: bytes) -> None:
+        unparsed = self.conn.trailing_data[0] + data
+        if len(unparsed) > MAX_REQUEST_BYTES or unparsed.count(b"\n") > MAX_REQUEST_LINES:
+            self.logger.warning("Request is too large.")
+            self.give_up()
+            return
         try:
             super().data_received(data)
         except Exception as error:  # noqa: BLE001  (whatever a request does to the library, its client is named)

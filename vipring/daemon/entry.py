@@ -155,6 +155,7 @@ def _speaker(
             ready=made.ready,
             healthy=made.healthy,
             status=made.status,
+            prepare_status=made.prepare_status,
             journal=made.journal,
             members=made.members.body,
             status_from=options.status_from,

@@ -21,6 +21,7 @@ from prometheus_client import CollectorRegistry
 from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 from starlette.applications import Starlette
+from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
@@ -29,6 +30,7 @@ from uvicorn.server import ServerState
 
 from cluster.client import ApiClient, process_access
 from cluster.errorlog import ErrorLogFilter
+from vipring.daemon.abandoned import CancelAbandoned
 from vipring.daemon.authorizer import Verdict
 from vipring.daemon.certificates import Certificates
 from vipring.daemon.connections import Connection, Use, address, worst
@@ -180,7 +182,9 @@ class SecureMetrics(Collector):
             return PlainTextResponse(f"This port has only GET {METRICS}\n", 404, {"connection": "close"})
 
         application = Starlette(
-            routes=[Route(METRICS, metrics)], exception_handlers={404: unknown, 405: unknown}
+            routes=[Route(METRICS, metrics)],
+            middleware=[Middleware(CancelAbandoned)],
+            exception_handlers={404: unknown, 405: unknown},
         )
         application.router.redirect_slashes = False
         return application

@@ -1,6 +1,10 @@
-"""The listening socket of a resident process. It answers the kubelet's passing probes itself, because they come every second."""
+"""The listening socket of a resident process. It answers the kubelet's passing probes itself, because they come every second.
+
+It also paces the new connections, so that a burst of them does not delay the heartbeats.
+"""
 
 import contextlib
+import select
 import socket
 from collections.abc import Callable, Mapping
 from typing import Final
@@ -8,6 +12,10 @@ from typing import Final
 from typing_extensions import override
 
 _PASSED: Final = b"HTTP/1.1 200 OK\r\ncontent-length: 3\r\ncontent-type: text/plain; charset=utf-8\r\nconnection: close\r\n\r\nok\n"
+ACCEPTS_A_TURN: Final = 4
+"""The most connections that the HTTP server gets in one iteration of the event loop. Each costs about a millisecond."""
+_DROPS_A_TURN: Final = 256
+"""The most abandoned connections that one iteration closes unread."""
 _REQUEST_BYTES: Final = 1024
 """A longer request goes to the HTTP server."""
 _DEFER_S: Final = 1
@@ -24,17 +32,34 @@ class ProbeListener(socket.socket):
         super().__init__(fileno=listener.dup().detach())
         self.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, _DEFER_S)
         self._checks = {f"GET {path} HTTP/1.1".encode(): check for path, check in checks.items()}
+        self._accepted = 0
 
     @override
     def accept(self) -> tuple[socket.socket, object]:
-        """After a probe it raises BlockingIOError. The event loop calls again if more connections wait."""
-        connection, peer = super().accept()
+        """Raises BlockingIOError after a probe, and after ACCEPTS_A_TURN. The event loop calls again if more connections wait."""
+        accepted, self._accepted = self._accepted, 0
+        if accepted == ACCEPTS_A_TURN:
+            raise BlockingIOError
+        # A queue has formed, so the last place is for a client that still waits. Others may only have shut down their writing.
+        connection, peer = self._accept_waiting() if accepted == ACCEPTS_A_TURN - 1 else super().accept()
         if not self._is_passing_probe(connection):
+            self._accepted = accepted + 1
             return connection, peer
         with connection, contextlib.suppress(OSError):
             # Closing with unread data would send a reset.
             connection.recv(_REQUEST_BYTES)
             connection.send(_PASSED)
+        raise BlockingIOError
+
+    def _accept_waiting(self) -> tuple[socket.socket, object]:
+        """The next connection that its client has not closed. Those before it are closed unread."""
+        for _ in range(_DROPS_A_TURN):
+            connection, peer = super().accept()
+            closed = select.poll()
+            closed.register(connection, select.POLLRDHUP)
+            if not closed.poll(0):
+                return connection, peer
+            connection.close()
         raise BlockingIOError
 
     def _is_passing_probe(self, connection: socket.socket) -> bool:

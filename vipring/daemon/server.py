@@ -19,6 +19,7 @@ from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 from starlette.applications import Starlette
+from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
@@ -26,6 +27,7 @@ from starlette.types import Receive, Scope, Send
 from typing_extensions import override
 
 from vipring import __version__
+from vipring.daemon.abandoned import CancelAbandoned
 from vipring.daemon.connections import IDLE_S, Connection, Network, address, may_read
 from vipring.daemon.listener import ProbeListener
 from vipring.serve import BRIEF, HEALTHZ, JOURNAL, MEMBERS, METRICS, NOT_SHOWN, READYZ, STATUS
@@ -47,7 +49,9 @@ REST: Final = 3.0
 PIECE_BYTES: Final = 64 * 1024
 """A page is sent in pieces, each when the client has taken the one before: it is in memory once, however many read it."""
 BACKLOG: Final = 256
-"""Connections that wait to be accepted; all that wait are accepted in one go."""
+"""Connections that wait to be accepted."""
+
+Build = Callable[[], Awaitable[bytes]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -58,6 +62,9 @@ class Pages:
     `status_from` are the networks that may read it beside the node itself, None means all. The same limit holds for
     `journal`, which returns the body of /journal, or raises ValueError for a bad parameter. It also holds for
     `members`, which returns the body of /members, and may wait for a change first. Without `plain_metrics`, /metrics is not shown.
+
+    Pages are built one at a time, so `status` and `journal` must wait for nothing outside the process. Where /status has to,
+    `prepare_status` takes the place of `status`: it waits beside the other requests, and returns what builds the body.
     """
 
     registry: CollectorRegistry
@@ -68,6 +75,7 @@ class Pages:
     journal: Callable[[Mapping[str, str]], Awaitable[bytes]] | None = None
     members: Callable[[Mapping[str, str]], Awaitable[bytes]] | None = None
     plain_metrics: bool = True
+    prepare_status: Callable[[Mapping[str, str]], Awaitable[Build]] | None = None
 
 
 class _BuildInfo(Collector):
@@ -93,19 +101,20 @@ async def metrics_page(request: Request, registry: CollectorRegistry, kept: Kept
     async def build() -> bytes:
         return encode(registry)
 
-    body = await kept.get(content_type, build, request.is_disconnected)
+    body = await kept.get(content_type, build)
     return _Page(body, headers={"content-type": content_type})
 
 
 def application(pages: Pages) -> Starlette:
     """The ASGI application."""
 
-    kept = Kept()
+    # A scrape must not wait behind a queue of other pages.
+    kept, scrapes = Kept(), Kept()
 
     async def metrics(request: Request) -> Response:
         if not pages.plain_metrics:
             return PlainTextResponse(f"{METRICS} is off on this port, by --plain-metrics=false\n", 404)
-        return await metrics_page(request, pages.registry, kept)
+        return await metrics_page(request, pages.registry, scrapes)
 
     routes = [Route(METRICS, metrics), *_probes(pages)]
     if pages.status is not None:
@@ -117,9 +126,10 @@ def application(pages: Pages) -> Starlette:
             if (refusal := _not_shown(request, STATUS, pages.status_from)) is not None:
                 return refusal
             params = {name: value for name, value in request.query_params.items() if name in STATUS_PARAMS}
-            body = await (briefs if params.get("view") == BRIEF else kept).get(
-                f"status?{urlencode(params)}", partial(build, params), request.is_disconnected
-            )
+            cache, name = briefs if params.get("view") == BRIEF else kept, f"status?{urlencode(params)}"
+            if (body := cache.fresh(name)) is None:
+                prepare = pages.prepare_status
+                body = await cache.get(name, await prepare(params) if prepare else partial(build, params))
             return _Page(body, media_type="application/json")
 
         routes.append(Route(STATUS, status))
@@ -131,7 +141,7 @@ def application(pages: Pages) -> Starlette:
                 return refusal
             try:
                 # Never kept: the reader sets its clock by the time in the answer.
-                body = await kept.get(None, partial(read, request.query_params), request.is_disconnected)
+                body = await kept.get(None, partial(read, request.query_params))
             except ValueError as error:
                 return PlainTextResponse(f"{error}\n", status_code=400)
             return _Page(body, media_type="application/json")
@@ -139,7 +149,7 @@ def application(pages: Pages) -> Starlette:
         routes.append(Route(JOURNAL, journal))
     if pages.members is not None:
         routes.append(_members(pages.members, pages.status_from))
-    return Starlette(routes=routes)
+    return Starlette(routes=routes, middleware=[Middleware(CancelAbandoned)])
 
 
 def _members(
@@ -177,21 +187,18 @@ def _not_shown(request: Request, path: str, allowed: Collection[Network] | None)
 
 
 class _Page(Response):
-    """A body that is sent piece by piece, as long as the client is there."""
+    """A body that is sent piece by piece."""
 
     @override
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         # What is left of a request lives on until the garbage collector comes; the page must not.
         body, self.body = memoryview(self.body), b""
         await send({"type": "http.response.start", "status": self.status_code, "headers": self.raw_headers})
-        gone = Request(scope, receive).is_disconnected
         for start in range(0, len(body), PIECE_BYTES):
             piece = bytes(body[start : start + PIECE_BYTES])
             await send({"type": "http.response.body", "body": piece, "more_body": True})
             # Others have their turn.
             await anyio.lowlevel.checkpoint()
-            if await gone():
-                return
         await send({"type": "http.response.body", "body": b""})
 
 
@@ -205,28 +212,25 @@ class Kept:
         self._bodies: dict[str, tuple[float, bytes]] = {}
         self._rests_until = 0.0
 
-    async def get(
-        self,
-        page: str | None,
-        build: Callable[[], Awaitable[bytes]],
-        gone: Callable[[], Awaitable[bool]] | None = None,
-    ) -> bytes:
-        """The body of a page, at most `kept_s` old when its building ended. One without a name is not kept.
+    def fresh(self, page: str) -> bytes | None:
+        """The body of a page, if its building ended at most `kept_s` ago."""
+        now = time.monotonic()
+        self._bodies = {name: kept for name, kept in self._bodies.items() if now < kept[0]}
+        return self._bodies[page][1] if page in self._bodies else None
 
-        Nothing is built for a client that is `gone` when its turn comes: such clients could make a queue without end.
-        """
+    async def get(self, page: str | None, build: Build) -> bytes:
+        """The body of a page, which is built unless it is `fresh`. One without a name is not kept."""
         async with self._lock:
-            now = time.monotonic()
-            self._bodies = {name: kept for name, kept in self._bodies.items() if now < kept[0]}
-            if page is not None and page in self._bodies:
-                return self._bodies[page][1]
-            if gone is not None and await gone():
-                return b""
-            await anyio.sleep(max(0.0, self._rests_until - now))
+            if page is not None and (body := self.fresh(page)) is not None:
+                return body
+            await anyio.sleep(max(0.0, self._rests_until - time.monotonic()))
             began = time.monotonic()
-            body = await build()
-            ended = time.monotonic()
-            self._rests_until = ended + min(REST * (ended - began), self._kept_s)
+            try:
+                body = await build()
+            finally:
+                # Also after a build that its client has abandoned, or such clients could keep the process busy.
+                ended = time.monotonic()
+                self._rests_until = ended + min(REST * (ended - began), self._kept_s)
             if page is None:
                 return body
             size = len(body) + sum(len(kept) for _, kept in self._bodies.values())

@@ -1,5 +1,7 @@
 """What a speaker tells reporters at /members."""
 
+from types import SimpleNamespace
+
 import anyio
 import msgspec
 import pytest
@@ -86,3 +88,25 @@ async def test_a_request_waits_for_a_death_and_then_for_the_gateway():
         page.probed(link_proven=True)
         assert (await seen())[2:] == [({"n2"}, True)]
         tasks.cancel_scope.cancel()
+
+
+async def test_all_requests_share_one_document_for_each_change(monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: 0.0)
+    monkeypatch.setattr("speaker.memberspage.time", clock)
+    members, read, answers = table(view("n2", "198.18.0.2")), [], set()
+    page = MembersPage(Liveness("n1", "b"), lambda: read.append(1) or members, lambda _: None)
+    first = msgspec.json.decode(await page.body({}), type=Opinion)
+
+    async def wait():
+        answers.add(msgspec.json.decode(await page.body({"after": first.revision}), type=Opinion).dead)
+
+    async with anyio.create_task_group() as tasks:
+        for _ in range(10):
+            tasks.start_soon(wait)
+        await anyio.wait_all_tasks_blocked()
+        members["n2"] = DEAD
+        page.heard(MemberDead(DEAD, "n1"))
+    assert (answers, len(read)) == ({frozenset({"n2"})}, 2)
+    clock.monotonic = lambda: PROBE_GAP_S
+    await page.body({})
+    assert len(read) == 3

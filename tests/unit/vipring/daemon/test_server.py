@@ -20,10 +20,21 @@ import pytest
 import structlog
 from prometheus_client import CollectorRegistry, Gauge
 
+from cluster.errors import UnreachableError
+from speaker.main import Speaker
+from speaker.options import SpeakerOptions
 from speaker.status import BRIEF
-from vipring.daemon.connections import MAX_CONNECTIONS, MAX_SLOW, Connection
+from tests.unit.speaker.fakes import Process
+from vipring.daemon.connections import (
+    MAX_CONNECTIONS,
+    MAX_REQUEST_BYTES,
+    MAX_REQUEST_LINES,
+    MAX_SLOW,
+    Connection,
+)
+from vipring.daemon.listener import ACCEPTS_A_TURN, ProbeListener
 from vipring.daemon.logs import configure
-from vipring.daemon.server import MAX_KEPT_BYTES, Kept, Pages, listen, serve
+from vipring.daemon.server import MAX_KEPT_BYTES, REST, Kept, Pages, listen, serve
 
 
 @asynccontextmanager
@@ -73,6 +84,22 @@ async def test_the_kubelets_probe_gets_the_usual_answer_without_the_parser(missi
         usual = await client.get("/readyz")
     assert (kubelet.status_code, kubelet.text) == (usual.status_code, usual.text)
     assert dict(kubelet.headers) == {**usual.headers, "connection": "close"}
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("abandoned", [0, 50])
+def test_a_queue_of_connections_is_accepted_in_turns_and_the_abandoned_ones_are_skipped(abandoned):
+    with listen("127.0.0.1", 0) as listener, ProbeListener(listener, {}) as paced, ExitStack() as clients:
+        for number in range(abandoned + ACCEPTS_A_TURN + 1):
+            client = clients.enter_context(socket.create_connection(listener.getsockname()))
+            client.sendall(b"%d" % number)
+            if number < abandoned:
+                client.close()
+        turn = [int(clients.enter_context(paced.accept()[0]).recv(9)) for _ in range(ACCEPTS_A_TURN)]
+        assert turn == [*range(ACCEPTS_A_TURN - 1), abandoned or ACCEPTS_A_TURN - 1]
+        with pytest.raises(BlockingIOError):
+            paced.accept()
+        assert int(clients.enter_context(paced.accept()[0]).recv(9)) == turn[-1] + 1
 
 
 @pytest.mark.system
@@ -356,14 +383,99 @@ async def test_large_pages_are_not_kept_beside_each_other():
     assert list(kept._bodies) == ["c"]
 
 
-async def test_nothing_is_built_for_a_client_that_is_gone():
+async def test_a_build_that_is_abandoned_is_followed_by_a_rest_too(monkeypatch):
+    clock, rests = SimpleNamespace(monotonic=lambda: 0.0), []
+    monkeypatch.setattr("vipring.daemon.server.time", clock)
+    kept = Kept(kept_s=1000.0)
+
+    async def rest(seconds):
+        rests.append(seconds)
+
     async def build():
-        raise AssertionError("built")
+        clock.monotonic = lambda: 1.0
+        scope.cancel()
+        await anyio.lowlevel.checkpoint()
 
-    async def gone():
-        return True
+    monkeypatch.setattr(anyio, "sleep", rest)
+    for _ in range(2):
+        with anyio.CancelScope() as scope:
+            await kept.get("page", build)
+    assert rests == [0.0, REST]
 
-    assert await Kept().get("page", build, gone) == b""
+
+@pytest.mark.system
+@pytest.mark.parametrize("path", ["/members?after=1", "/status", "/status?view=brief", "/journal"])
+async def test_a_request_ends_with_its_connection(path, caplog):
+    began, ended = anyio.Event(), anyio.Event()
+
+    async def page(_params):
+        began.set()
+        try:
+            await anyio.sleep_forever()
+        finally:
+            ended.set()
+
+    async with served(replace(pages(None), status=page, journal=page, members=page)) as client:
+        async with await anyio.connect_tcp("127.0.0.1", client.base_url.port) as stream:
+            await stream.send(f"GET {path} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
+            await began.wait()
+        with anyio.fail_after(10):
+            await ended.wait()
+    assert caplog.records == []
+
+
+@pytest.mark.system
+async def test_a_lookup_holds_no_page_back_and_no_page_holds_the_metrics_back():
+    waits = {"lookup": anyio.Event(), "build": anyio.Event()}
+
+    async def list_page(*_arguments, **_options):
+        waits["lookup"].set()
+        with anyio.CancelScope(shield=True):
+            await done.wait()
+        raise UnreachableError("no answer")
+
+    async def journal(_params):
+        waits["build"].set()
+        await done.wait()
+        return b"{}"
+
+    speaker, done = Speaker(SpeakerOptions(node_name="n1"), Process()), anyio.Event()
+    speaker._watches.lookup.client = SimpleNamespace(list_page=list_page)
+    shown = replace(
+        pages(None), status=speaker.status, prepare_status=speaker.prepare_status, journal=journal
+    )
+    async with served(shown) as client, anyio.create_task_group() as tasks:
+        try:
+            tasks.start_soon(client.get, "/status?service=shop/web")
+            await waits["lookup"].wait()
+            assert (await client.get("/status")).json()["node"] == "n1"
+            tasks.start_soon(client.get, "/journal")
+            await waits["build"].wait()
+            assert (await client.get("/metrics")).status_code == 200
+        finally:
+            done.set()
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(
+    "more",
+    [
+        b"a: " + b"b" * MAX_REQUEST_BYTES + b"\r\n",
+        b"a: b\r\n" * MAX_REQUEST_LINES,
+        b"\r\nGET /healthz HTTP/1.1\r\nHost: x\r\n" * MAX_REQUEST_LINES,
+    ],
+    ids=["bytes", "headers", "pipelined"],
+)
+async def test_a_request_that_is_too_large_ends_its_connection(more):
+    async with (
+        served(pages(None)) as client,
+        await anyio.connect_tcp("127.0.0.1", client.base_url.port) as stream,
+    ):
+        await stream.send(b"GET /healthz HTTP/1.1\r\nHost: x\r\n" + more + b"\r\n")
+        with pytest.raises((anyio.EndOfStream, anyio.BrokenResourceError)):
+            await stream.receive()
+        token = {"Authorization": f"Bearer {'t' * 16384}"}
+        assert (await client.get("/healthz", headers=token)).status_code == 200
 
 
 @pytest.mark.system

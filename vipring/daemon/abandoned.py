@@ -1,0 +1,27 @@
+"""Ends a request when its client has gone, so that the limit on connections is also one on requests."""
+
+import anyio
+from starlette.types import ASGIApp, Receive, Scope, Send
+
+
+class CancelAbandoned:
+    """ASGI middleware. uvicorn lets a request run on without its connection, however long it waits.
+
+    It consumes the request's body, which no route reads.
+    """
+
+    def __init__(self, app: ASGIApp) -> None:
+        self._app = app
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Run the application until it has answered, or until the connection ends."""
+        async with anyio.create_task_group() as tasks:
+
+            async def cancel_on_disconnect() -> None:
+                while (await receive())["type"] != "http.disconnect":
+                    pass
+                tasks.cancel_scope.cancel()
+
+            tasks.start_soon(cancel_on_disconnect)
+            await self._app(scope, receive, send)
+            tasks.cancel_scope.cancel()
