@@ -50,6 +50,8 @@ _REQUEST_TIMEOUT_S = 30.0
 # For a Pod's log or a speaker's status. A page of a list has MAX_OBJECT_BYTES at most.
 _MAX_BODY_BYTES = 64 * 2**20
 _MAX_ERROR_BYTES = 64 * 2**10
+# OpenSSL's X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED.
+_OUT_OF_VALIDITY = (9, 10)
 
 
 def _keepalive_options(dead_peer_s: int) -> list[tuple[int, int, int]]:
@@ -421,7 +423,8 @@ def _unreachable(what: str, error: Exception) -> UnreachableError:
 
 def _reason(error: Exception) -> str:
     if (refused := refusal(error)) is not None:
-        return f"the server's certificate is refused: {refused.verify_message}"
+        clock = ", or the client's clock is wrong" if refused.verify_code in _OUT_OF_VALIDITY else ""
+        return f"the server's certificate is refused: {refused.verify_message}{clock}"
     # httpx2 often says nothing itself; the operating system's reason is at the end of the chain.
     system = (cause for cause in causes(error) if isinstance(cause, OSError) and cause.errno)
     texts = [_system_reason(cause) for cause in system]

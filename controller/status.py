@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 import msgspec
 
 from cluster.config.reading import MISSING
 from controller.allocator import FamilyUsage
 from controller.metrics import Duty, EventCounts
+
+SHOWN_HOST_BITS: Final = 16
 
 
 class ConfigStatus(msgspec.Struct, frozen=True):
@@ -14,6 +18,7 @@ class ConfigStatus(msgspec.Struct, frozen=True):
 
     `source` is configmap or resources, and `unused` a sentence on the other one. With `bgp_only` the error is that of a
     BGP object, and allocation goes on. `ignored` has a line for each bad value of an annotation in the configuration.
+    `host_bits` has one for each pool's CIDR with host bits, up to SHOWN_HOST_BITS.
     """
 
     loaded: bool
@@ -25,6 +30,7 @@ class ConfigStatus(msgspec.Struct, frozen=True):
     ignored: tuple[str, ...] = ()
     missing: bool | None = None
     """The error only says that there is no configuration. Null before 0.3.0."""
+    host_bits: tuple[str, ...] = ()
 
 
 class PoolStatus(msgspec.Struct, frozen=True):
@@ -92,6 +98,7 @@ def controller_status(
             unused=core.unused,
             bgp_only=core.refusal is not None and core.refusal.bgp_only,
             ignored=core.config.ignored if core.config is not None else (),
+            host_bits=core.config.host_bits[:SHOWN_HOST_BITS] if core.config is not None else (),
             missing=core.refusal == MISSING,
         ),
         pools=tuple(

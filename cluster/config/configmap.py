@@ -26,6 +26,7 @@ from cluster.config.prefixes import (
     Prefix,
     check_aggregation,
     find_overlap,
+    host_bits,
     largest_blocks,
     parse_prefixes,
 )
@@ -107,6 +108,7 @@ def parse_config(text: str) -> Config:
     prefixes: list[Prefix] = []
     pools: list[Pool] = []
     names: set[str] = set()
+    masked: list[str] = []
     for index, raw in enumerate(file.address_pools or ()):
         path = f"address-pools[{index}]"
         try:
@@ -119,13 +121,16 @@ def parse_config(text: str) -> Config:
             )
         names.add(pool.name)
         pools.append(pool)
+        masked += host_bits(raw.addresses or (), f"{path}.addresses")
     if (overlap := find_overlap(prefixes)) is not None:
         first, second = overlap
         raise ConfigError(
             f'{second.path}: CIDR "{second.network}" in pool {quoted(second.pool)} overlaps with already '
             f'defined CIDR "{first.network}" ({first.path}): pools must not share addresses'
         )
-    return Config(tuple(pools), peers, MappingProxyType(communities), tuple(remarks))
+    return Config(
+        tuple(pools), peers, MappingProxyType(communities), (*remarks, *masked), host_bits=tuple(masked)
+    )
 
 
 def _pool(raw: RawPool, path: str, communities: dict[str, int], prefixes: list[Prefix]) -> Pool:

@@ -289,7 +289,8 @@ class Config:
     """A whole configuration. The empty one is valid: no pools, no peers.
 
     `communities` are the named aliases, 32-bit values. The networks of the pools must not overlap. `remarks` say in a sentence each
-    what is in force though it is not what was written. `ignored` are those of them that name a bad value of an annotation.
+    what is in force though it is not what was written. `ignored` are those of them that name a bad value of an annotation,
+    and `host_bits` those on a pool's CIDR that covers other addresses than it seems to.
     """
 
     pools: tuple[Pool, ...] = ()
@@ -298,6 +299,7 @@ class Config:
     remarks: tuple[str, ...] = ()
     source: Source = "configmap"
     ignored: tuple[str, ...] = ()
+    host_bits: tuple[str, ...] = ()
     _homes: Lookup[Pool] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:

@@ -74,6 +74,17 @@ def parse_prefixes(text: str) -> list[Network]:
     return [ipaddress.ip_network((address, int(length)), strict=False)]
 
 
+def host_bits(entries: Iterable[str], path: str) -> Iterator[str]:
+    """A remark on each CIDR whose address is not the first of its network. The entries at `path` must be valid."""
+    for number, text in enumerate(entries):
+        written = parse_address(text.strip().partition("/")[0])
+        if written is not None and written != (network := parse_prefixes(text)[0])[0]:
+            yield (
+                f"{path}[{number}]: the host bits of {text.strip()} have no effect, "
+                f"so it means {network[0]} to {network[-1]}"
+            )
+
+
 def _range(text: str) -> list[Network]:
     first, last = (parse_address(end.strip()) for end in text.split("-", 1))
     if first is None or last is None:

@@ -181,6 +181,12 @@ async def misspelt_annotation(lab):
         yield "default/typo", "did you mean the annotation metallb.io/loadBalancerIPs?"
 
 
+@fault("PoolHostBits", slow=6)
+async def host_bits(lab):
+    async with created(lab, resource("IPAddressPool", "odd", addresses=["198.18.4.200/28"])):
+        yield "198.18.4.200/28", "198.18.4.192 to 198.18.4.207"
+
+
 @fault("AnnotationIgnored", slow=6)
 async def yes_in_place_of_true(lab):
     service = tcp_service("yes")

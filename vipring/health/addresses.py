@@ -260,7 +260,7 @@ def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
     macs = ((view.claim.mac, address) for address in taken for view in views[address].values() if view.claim)
     for mac, addresses in grouped(pair for pair in macs if pair[0]):
         cause = f"the machine with the MAC address {mac} answers too, as {few(owners(addresses))} has seen"
-        remedy = "find that machine in your switch or DHCP server, and change its address"
+        remedy = "take the address out of the pool, or find that machine in your switch or DHCP server and change its address"
         yield found("AddressConflict", addresses, cause, remedy, owners(addresses))
     if twice := [address for address, row in rows.items() if row.reason == _TWO_OWNERS]:
         nodes = sorted(

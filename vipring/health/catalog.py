@@ -57,6 +57,7 @@ NO_RELAY: Final = "without the relay a move breaks connections and a failover ta
 NO_SECOND_CHOICE: Final = "after a node's death some new connections fail for 40 to 50 s"
 NO_RESETS: Final = "connections to a dead node's API server and marked Pods cannot be reset, and hang"
 _OF_NO_API: Final = ("SpeakerNotReady", "ControllerNotReady", "NoLeader")
+_OF_A_DEATH: Final = ("SpeakerUnreachable", "NoLeader", "AddressNotAnnounced")
 _OF_A_CUT: Final = ("TwoOwners", "AddressNotAnnounced", "AddressConflict")
 
 CATALOG: Final[dict[str, Kind]] = {
@@ -65,7 +66,8 @@ CATALOG: Final[dict[str, Kind]] = {
     "StatusUnavailable": Kind("error", blind=True),
     "NotInstalled": Kind("error", blind=True),
     "CannotInstall": Kind("error"),
-    "NodeDown": Kind("warning", ("SpeakerUnreachable", "NoLeader", "AddressNotAnnounced"), subject=_SPEAKER),
+    "NodeDown": Kind("warning", _OF_A_DEATH, subject=_SPEAKER),
+    "NodeAddressChanged": Kind("warning", _OF_A_DEATH, subject=_SPEAKER),
     "DeadEndpoints": Kind("error"),
     "SpeakerAbsent": Kind("warning", ("SpeakerUnreachable", "AddressNotAnnounced"), subject=_SPEAKER),
     "SpeakerRestarting": Kind("warning", subject=_SPEAKER),
@@ -121,6 +123,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "ReporterCannotWork": Kind("warning", caveat="the reporter may miss a node's death"),
     "PodsMarked": Kind("note", caveat="some Pods are marked as not ready"),
     "ClassNotServed": Kind("note", caveat="a Service has no address"),
+    "PoolHostBits": Kind("note", subject=_CONFIG, caveat="a pool may have unintended addresses"),
     "PoolOutsideSubnet": Kind("note", caveat="clients may not reach a pool"),
     "BgpPoolInSubnet": Kind("note", caveat="hosts in the nodes' subnet cannot reach a pool"),
     "NodeAddressInPool": Kind("note", caveat="an address cannot fail over"),

@@ -47,6 +47,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     mistakes.check_near_misses,
     limits.check_limits,
     mistakes.check_classes,
+    mistakes.check_host_bits,
     mistakes.check_subnets,
     mistakes.check_subnet_ends,
     mistakes.check_node_addresses,

@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
+from datetime import datetime
 from typing import Final
+
+from msgspec.structs import replace
 
 from cluster.text import few
 from speaker.status import ServiceDiagnosis, Unready
 from vipring.health.catalog import Finding, finding
 from vipring.health.sentences import missing, refusal
-from vipring.health.snapshot import INVENTORY, RESOURCES, Snapshot
+from vipring.health.snapshot import INVENTORY, RESOURCES, Snapshot, seconds_between
 from vipring.health.speakers import NO_CONFIG, conditions
 from vipring.health.words import grouped, named, of_nodes, of_services
 from vipring.kube import codes
 
 TABLE_S: Final = 30.0
 """How long the last table of addresses serves while no speaker gives a new one."""
+WRONG_CLOCK_S: Final = 120.0
+"""A speaker whose clock differs from this machine's by more may take a valid certificate for invalid."""
 _BY_URL: Final = "ask a speaker with `vipring status --url http://NODE-IP:7472`"
 _CORRECT: Final = "correct it: a Pod that starts does not know the last valid version"
 _CORRECT_POOLS: Final = (
@@ -105,12 +111,13 @@ def check_api(snapshot: Snapshot) -> Iterator[Finding]:
             errors.setdefault(each.pod.node, f"{kind}: {error}")
             who.append(f"the controller {each.pod.name}")
     if errors:
-        yield of_nodes(
+        found = of_nodes(
             "ApiServerUnreachable",
             sorted(errors),
             f"{' and '.join(who)} cannot read from the API server, so changes wait: {next(iter(errors.values()))}",
             "check the API server, the way to it and the roles; do not restart speakers meanwhile",
         )
+        yield _with_wrong_clock(snapshot, found)
 
 
 def check_starts(snapshot: Snapshot) -> Iterator[Finding]:
@@ -122,7 +129,7 @@ def check_starts(snapshot: Snapshot) -> Iterator[Finding]:
         all_blind = len(blind) == len(heard) and not (
             snapshot.by_url and any(each.ring.alive > 1 for each in heard.values())
         )
-        yield of_nodes(
+        found = of_nodes(
             "StartedWithoutApi",
             [*errors],
             f"the speaker has started without the API server, so it announces nothing: {next(iter(errors.values()))}",
@@ -130,6 +137,29 @@ def check_starts(snapshot: Snapshot) -> Iterator[Finding]:
             "do not restart other speakers meanwhile",
             severity="error" if all_blind else None,
         )
+        yield _with_wrong_clock(snapshot, found)
+
+
+def _with_wrong_clock(snapshot: Snapshot, found: Finding) -> Finding:
+    """The finding, with the clocks of its nodes if they are wrong."""
+    wrong = {
+        each.node: f"{_minute(each.status.now)} on {each.node}, but {_minute(each.answered)} here"
+        for each in snapshot.speakers
+        if each.node in found.nodes
+        and each.status is not None
+        and WRONG_CLOCK_S < abs(seconds_between(each.status.now, each.answered)) < math.inf
+    }
+    if not wrong:
+        return found
+    return replace(
+        found,
+        cause=f"{found.cause}; the time is {next(iter(wrong.values()))}",
+        remedy=f"correct the clock of {few(wrong)}, because certificates depend on it; if the error stays, {found.remedy}",
+    )
+
+
+def _minute(time: str) -> str:
+    return f"{datetime.fromisoformat(time):%Y-%m-%d %H:%M} UTC"
 
 
 def check_config(snapshot: Snapshot) -> Iterator[Finding]:

@@ -57,6 +57,15 @@ def check_subnets(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding("BgpPoolInSubnet", f"pool {pool}", cause, remedy, services=keys)
 
 
+def check_host_bits(snapshot: Snapshot) -> Iterator[Finding]:
+    """Pools with a CIDR that begins below the address that is written."""
+    leader = snapshot.leader()
+    for line in leader.config.host_bits if leader is not None else ():
+        yield finding(
+            "PoolHostBits", "the configuration", line, "write the entry as the range FIRST-LAST that you mean"
+        )
+
+
 def check_subnet_ends(snapshot: Snapshot) -> Iterator[Finding]:
     """Layer 2 addresses that are the network or broadcast address of the nodes' IPv4 subnet."""
     subnets = [each for each in subnets_of(snapshot.heard().values()) if each.version == 4]

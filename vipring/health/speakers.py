@@ -10,6 +10,7 @@ from announcer.relay.messages import Reason
 from cluster.text import few
 from speaker.status import RelayPart, SpeakerStatus, Unready
 from vipring.health.catalog import Finding, Severity, finding
+from vipring.health.nodeaddresses import changed_addresses
 from vipring.health.sentences import WITHOUT_RING, lost_everywhere, why_not_ready
 from vipring.health.snapshot import PodFacts, Snapshot, Speaker, seconds_between
 from vipring.health.words import WAIT, grouped, of_nodes, pod_commands
@@ -174,6 +175,10 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
     """Speakers that are down, absent, silent, not ready, starting or in maintenance."""
     known = conditions(snapshot)
     speakers = {each.node: each for each in snapshot.speakers}
+    unheard = [node for node, each in known.items() if each.state in {"down", "absent", "silent"}]
+    for changed in changed_addresses(snapshot, (node for node in unheard if not speakers[node].refused)):
+        del known[changed.node]
+        yield changed
 
     def nodes(state: str) -> list[str]:
         return [node for node, each in known.items() if each.state == state]

@@ -56,6 +56,7 @@ _PLANNED: Final = frozenset(
         "ConfigUnused",
         "WrongNamespace",
         "MisspeltKey",
+        "PoolHostBits",
         "AnnotationIgnored",
         "BgpPoolInSubnet",
         "UnknownPool",

@@ -10,7 +10,7 @@ from cluster.address import Network
 from cluster.annotations import SPREAD, is_on
 from cluster.config.model import Pool, Reservation
 from cluster.config.ping import ANNOTATION as PING
-from cluster.config.prefixes import MAX_PREFIXES, Prefix, largest_blocks, parse_prefixes
+from cluster.config.prefixes import MAX_PREFIXES, Prefix, host_bits, largest_blocks, parse_prefixes
 from cluster.config.resources.checks import selectors, spec_of, unique
 from cluster.config.resources.kinds import Resource
 from cluster.config.resources.specs import PoolSpec, ServiceAllocation
@@ -29,6 +29,8 @@ class WrittenPool(NamedTuple):
     entries: list[list[Network]]
     blocks: list[list[Network]]
     """The `largest_blocks` of the entries."""
+    host_bits: tuple[str, ...] = ()
+    """A remark on each entry that has some."""
 
     def prefixes(self) -> Iterator[Prefix]:
         """Its networks, with the entries that they come from."""
@@ -60,7 +62,8 @@ def pool_of(resource: Resource, last_good: Pool | None = None) -> WrittenPool:
         ping=is_on(resource.metadata.annotations, PING, last_good is not None and last_good.ping),
         spread=is_on(resource.metadata.annotations, SPREAD, last_good is not None and last_good.spread),
     )
-    return WrittenPool(pool, resource.metadata.labels, entries, largest_blocks(entries))
+    masked = tuple(host_bits(spec.addresses, "spec.addresses"))
+    return WrittenPool(pool, resource.metadata.labels, entries, largest_blocks(entries), masked)
 
 
 def networks_in(resource: Resource) -> Iterator[Network]:

@@ -92,11 +92,12 @@ def read_resources(
     # Errors that refuse everything are named first.
     errors = tuple(sorted(reader.errors, key=lambda each: each.kind in _BGP_KINDS))
     bgp_only = all(each.kind in _BGP_KINDS for each in errors)
-    remarks = (*reader.ignored, *(reader.remarks if bgp_only else ()))
+    remarks = (*reader.ignored, *reader.host_bits, *(reader.remarks if bgp_only else ()))
     config = dataclasses.replace(
         config,
         remarks=tuple(each.line for each in remarks),
         ignored=tuple(each.line for each in reader.ignored),
+        host_bits=tuple(each.line for each in reader.host_bits),
     )
     found: Config | Refusal = config
     if errors:
@@ -122,6 +123,7 @@ class _Reader:
         self.remarks: list[Finding] = []
         self.ignored: list[Finding] = []
         """The remarks on bad values of annotations."""
+        self.host_bits: list[Finding] = []
         self._in_conflict: set[tuple[Kind, str]] = set()
         self.advertisements: tuple[Attached[Advertisement], ...] = ()
 
@@ -200,6 +202,7 @@ class _Reader:
         for name, each in self._each(POOL, lambda one: pool_of(one, last.get(one.metadata.name))).items():
             annotations = self._resources[POOL][name].metadata.annotations
             self.ignored += [Finding(POOL, name, text) for text in bad_flags(annotations, *FLAGS)]
+            self.host_bits += [Finding(POOL, name, text) for text in each.host_bits]
             if count + len(each.pool.networks) > MAX_PREFIXES:
                 text = f"spec.addresses: all pools together must make at most {MAX_PREFIXES} CIDRs"
                 self.errors.append(Finding(POOL, name, text))

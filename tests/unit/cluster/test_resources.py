@@ -8,6 +8,7 @@ import pytest
 from msgspec import inspect
 
 from cluster.config import schema
+from cluster.config.configmap import parse_config
 from cluster.config.model import (
     BfdProfile,
     BgpAdvertisement,
@@ -177,3 +178,21 @@ def test_the_manual_has_every_field_of_both_generations():
     assert not names - set(re.findall(r"[\w-]+", PAGE.read_text().partition("## Errors")[0]))
     config_map = PAGE.with_name("configmap.md").read_text().partition("## When both")[0]
     assert not keys - set(re.findall(r"[\w-]+", config_map))
+
+
+@pytest.mark.parametrize(
+    ("entry", "means"),
+    [
+        ("198.18.0.200/28", "198.18.0.192 to 198.18.0.207"),
+        ("198.18.0.240/24", "198.18.0.0 to 198.18.0.255"),
+        ("2001:2::1:1/112", "2001:2::1:0 to 2001:2::1:ffff"),
+        ("198.18.0.192/28", None),
+        ("198.18.0.201/32", None),
+        ("198.18.0.201-198.18.0.210", None),
+    ],
+)
+def test_host_bits_get_a_remark_with_the_real_range_in_both_formats(entry, means):
+    text = f"address-pools: [{{name: a, protocol: layer2, addresses: ['{entry}']}}]"
+    for found in (config(pool(addresses=f"'{entry}'"), l2()), parse_config(text)):
+        assert found.remarks == found.host_bits
+        assert [entry in line and line.endswith(means) for line in found.host_bits] == [True] * bool(means)

@@ -97,6 +97,23 @@ async def test_a_ca_that_was_taken_away_is_trusted_no_longer(tmp_path: Path) -> 
 
 
 @pytest.mark.system
+@pytest.mark.parametrize(
+    ("days", "host", "clock"),
+    [((1, 2), "127.0.0.1", True), ((-2, -1), "127.0.0.1", True), ((-1, 1), "198.18.0.1", False)],
+)
+async def test_a_certificate_outside_its_validity_points_to_the_clock(days, host, clock) -> None:
+    ca = issue("kubernetes")
+    api = issue("api", ca, ca=False, days=days, host=host)
+    async with (
+        ScriptedServer(hello, api.server_context()) as server,
+        ApiClient(Access(server.url, tls=ClientTls(ca_data=ca.pem))) as client,
+    ):
+        with pytest.raises(UnreachableError, match="certificate is refused") as refused:
+            await client.raw("GET", "/x")
+    assert ("clock" in str(refused.value)) == clock
+
+
+@pytest.mark.system
 async def test_a_handshake_that_is_cancelled_leaves_no_socket() -> None:
     """The test fails by a ResourceWarning."""
     listener = await anyio.create_tcp_listener(local_host="127.0.0.1")

@@ -265,3 +265,12 @@ def test_rewording_a_message_changes_no_finding():
         "ConfigMissing",
         "ConfigRefused",
     } <= ids
+
+
+def test_a_pool_with_host_bits_is_a_note_that_the_verdict_mentions():
+    known = snapshot()
+    seen = overview(leader_says(known, config=replace(known.leader().config, host_bits=("a line",))))
+    assert [(each.severity, each.id, each.cause) for each in seen.findings] == [
+        ("note", "PoolHostBits", "a line")
+    ]
+    assert (seen.verdict, seen.summary.startswith("All is well")) == ("well", False)
