@@ -13,6 +13,7 @@ from cluster.annotations import (
     EXCLUDE_LABEL,
     MAINTENANCE_LABEL,
     POOL_ANNOTATIONS,
+    SINGLE_DATAGRAMS,
     SPREAD,
 )
 from cluster.config.nexthops import ANNOTATION as NEXT_HOPS
@@ -24,7 +25,8 @@ from cluster.text import shown
 
 _READ: Final = {
     **dict.fromkeys(
-        (*ADDRESS_ANNOTATIONS, *POOL_ANNOTATIONS, *SHARING_ANNOTATIONS), ("annotation", "Service")
+        (*ADDRESS_ANNOTATIONS, *POOL_ANNOTATIONS, *SHARING_ANNOTATIONS, SINGLE_DATAGRAMS),
+        ("annotation", "Service"),
     ),
     SPREAD: ("annotation", "Service", "IPAddressPool", "ConfigMap"),
     PING: ("annotation", "IPAddressPool", "ConfigMap"),

@@ -16,7 +16,14 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.address import lenient_address
-from cluster.annotations import ADDRESS_ANNOTATIONS, FROM_POOL, POOL_ANNOTATIONS, RESERVED, SPREAD
+from cluster.annotations import (
+    ADDRESS_ANNOTATIONS,
+    FROM_POOL,
+    POOL_ANNOTATIONS,
+    RESERVED,
+    SINGLE_DATAGRAMS,
+    SPREAD,
+)
 from cluster.limits import MAX_EXTERNAL_IPS, MAX_INGRESS, MAX_LABEL_TEXT, MAX_LABELS, MAX_PORTS, Limit
 from cluster.objects import (
     MANAGED_BY,
@@ -40,7 +47,15 @@ LOAD_BALANCERS: Final = "spec.type=LoadBalancer"
 """A field selector for Services. Kubernetes before 1.31 refuses it."""
 DEPRECATED_PREFIX: Final = "metallb.universe.tf/"
 """The controller warns of every annotation that begins so."""
-_READ: Final = (*ADDRESS_ANNOTATIONS, *POOL_ANNOTATIONS, *SHARING_ANNOTATIONS, FROM_POOL, RESERVED, SPREAD)
+_READ: Final = (
+    *ADDRESS_ANNOTATIONS,
+    *POOL_ANNOTATIONS,
+    *SHARING_ANNOTATIONS,
+    FROM_POOL,
+    RESERVED,
+    SPREAD,
+    SINGLE_DATAGRAMS,
+)
 _MAX_DEPRECATED: Final = 8
 _MAX_TEXT: Final = 1024
 """Characters of a value or a selector. No address or pool has so many, and the others are only compared."""

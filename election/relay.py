@@ -2,6 +2,7 @@
 
 A group is the start of the election's order for an address. It ignores what changes in a planned move: ring
 membership, maintenance and the readiness of endpoints. So it contains the owners before and after the move.
+Under policy Local, nodes without an endpoint fill a group up to SMALL. So no edit of a Service changes a small cluster's groups.
 """
 
 from __future__ import annotations
@@ -32,26 +33,44 @@ class GroupRule(NamedTuple):
     size: int
     nodes: frozenset[str] | None = None
     weights: Mapping[str, int] = _NO_WEIGHTS
+    candidates: frozenset[str] | None = None
+    """Those of `nodes` that may announce the address (None: all). They rank before the others, whatever their weights."""
+
+    def candidates_among(self, nodes: frozenset[str]) -> frozenset[str]:
+        """Those of these nodes that may announce the address."""
+        allowed = self.nodes if self.candidates is None else self.candidates
+        return nodes if allowed is None else nodes & allowed
+
+    def preference(self, node: str) -> tuple[bool, int]:
+        """What ranks a node before its digest does. The lowest comes first."""
+        return self.candidates is not None and node not in self.candidates, -self.weights.get(node, 0)
 
 
 def group_rule(elected: Sequence[ServiceView], routed: Sequence[ServiceView], order: Order) -> GroupRule:
     """The rule of an address, from its Services as layer 2 and BGP see them. Each list is sorted by key; one may be empty."""
-    admitted = [_admitted(each, each.scope.nodes if each.scope else None, order) for each in elected]
-    admitted += [_admitted(each, each.routed, Order.CURRENT) for each in routed]
-    limited = [nodes for nodes in admitted if nodes is not None]
-    nodes = None
-    if len(limited) == len(admitted):
-        # No copy of a single set: thousands of addresses share it.
-        nodes = limited[0] if len(limited) == 1 else frozenset[str]().union(*limited)
+    services = [(each, each.scope.nodes if each.scope else None, order) for each in elected]
+    services += [(each, each.routed, Order.CURRENT) for each in routed]
+    nodes = _union([allowed for _, allowed, _ in services])
+    candidates = _union([_candidates(*each) for each in services])
     first = (elected or routed)[0]
-    size = LARGE if routed else SMALL
+    text, weights = str(first.addresses[0]), first.weights
     if elected and order is Order.V09:
-        return GroupRule(first.key, size, nodes)
-    return GroupRule(str(first.addresses[0]), size, nodes, first.weights or _NO_WEIGHTS)
+        text, weights = first.key, _NO_WEIGHTS
+    size = LARGE if routed else SMALL
+    return GroupRule(text, size, nodes, weights or _NO_WEIGHTS, None if candidates is nodes else candidates)
 
 
-def _admitted(service: ServiceView, allowed: frozenset[str] | None, order: Order) -> frozenset[str] | None:
-    """The nodes that can have connections of a Service. An endpoint that is not ready may still have some."""
+def _union(sets: Sequence[frozenset[str] | None]) -> frozenset[str] | None:
+    """None stands for all nodes."""
+    limited = [nodes for nodes in sets if nodes is not None]
+    if len(limited) < len(sets):
+        return None
+    # No copy of a single set: thousands of addresses share it.
+    return limited[0] if len(limited) == 1 else frozenset[str]().union(*limited)
+
+
+def _candidates(service: ServiceView, allowed: frozenset[str] | None, order: Order) -> frozenset[str] | None:
+    """The nodes that a planned move can give a Service's connections. An endpoint that is not ready counts too."""
     if order is Order.CURRENT and not service.local:
         return allowed
     hosts = frozenset(each.node for each in service.endpoints if each.node is not None)
@@ -69,12 +88,15 @@ class Shortlist:
     """The first nodes of one segment in an address's order: the group and a few spares.
 
     A node that leaves usually costs no hash, and one that joins costs two. In a small cluster, one that returns costs none.
+    `former` owners are members besides those of the rule, as far as a LARGE group has room. The first ones are preferred.
     """
 
-    __slots__ = ("_exhaustive", "_hashed", "_nodes", "_ranked", "_rule", "_uncounted")
+    __slots__ = ("_exhaustive", "_former", "_hashed", "_nodes", "_ranked", "_rule", "_uncounted", "_visits")
 
-    def __init__(self, rule: GroupRule) -> None:
-        self._rule = rule
+    def __init__(self, rule: GroupRule, former: tuple[str, ...] = ()) -> None:
+        self._rule, self._former = rule, former
+        self._visits: tuple[str, ...] = ()
+        """Some nodes in the order of their digests, so that `group` need not hash them again."""
         self._nodes = self._uncounted = frozenset[str]()
         self._ranked: tuple[str, ...] = ()
         self._hashed: tuple[str, ...] = ()
@@ -101,7 +123,7 @@ class Shortlist:
     def loses_only_others(self, nodes: frozenset[str], uncounted: frozenset[str]) -> bool:
         """If `update` would only lose nodes beyond the list, do that and return True. After a death, that holds for most lists."""
         removed, added = _difference(self._nodes, nodes)
-        if added or uncounted is not self._uncounted or not removed.isdisjoint(self._ranked):
+        if added or uncounted is not self._uncounted or not removed.isdisjoint(self._ranked + self._former):
             return False
         self._nodes = nodes
         return True
@@ -112,14 +134,24 @@ class Shortlist:
         Weights choose the members, but never their order. So nodes that see different weights still relay in one direction.
         """
         members = self._ranked[: self._length() if self._uncounted else self._rule.size]
-        if self._rule.weights:
-            return tuple(sorted(members, key=digests(members, self._rule.text).__getitem__))
-        return members
+        if self._by_digest_alone:
+            return members
+        if (candidates := self._rule.candidates) is not None:
+            # Earlier releases have only the candidates, and allow a SMALL group no more hops than that.
+            ranked = sorted(members, key=lambda node: node not in candidates and node in self._uncounted)
+            members = tuple(ranked[: max(SMALL, len(candidates.intersection(members)))])
+        former = (node for node in self._former if node in self._nodes and node not in members)
+        members = (*members, *former)[:LARGE]
+        if not set(members).issubset(self._visits):
+            hashed = digests((*self._ranked, *self._former), self._rule.text)
+            self._visits = tuple(sorted(hashed, key=hashed.__getitem__))
+        return tuple(filter(members.__contains__, self._visits))
 
     def next_hop(self, group: Sequence[str], node: str) -> str | None:
         """The member of `group()` to which `node` relays. Others may count it as one, so it relays from its own place in the order."""
         rule = self._rule
-        if node in group or not (rule.weights or (rule.nodes is not None and node not in rule.nodes)):
+        admitted = rule.nodes is None or node in rule.nodes
+        if node in group or (admitted and self._by_digest_alone):
             # Any other node ranks after the last member.
             return next_hop(group, node)
         place = bisect(group, digest(node, rule.text), key=lambda each: digest(each, rule.text))
@@ -133,9 +165,12 @@ class Shortlist:
         return () if node is None else ranked
 
     def leaving(self, nodes: frozenset[str]) -> frozenset[str]:
-        """The admitted nodes that `update` would lose with these `nodes`, whether they are members or not."""
-        removed = _difference(self._nodes, nodes)[0]
-        return removed if self._rule.nodes is None else removed & self._rule.nodes
+        """The candidates that `update` would lose with these `nodes`, whether they are members or not."""
+        return self._rule.candidates_among(_difference(self._nodes, nodes)[0])
+
+    @property
+    def _by_digest_alone(self) -> bool:
+        return not (self._rule.weights or self._former) and self._rule.candidates is None
 
     def _length(self) -> int:
         """The length of the full group. It is more than that of `_ranked` if that has too few nodes."""
@@ -158,11 +193,11 @@ class Shortlist:
             if not self._ranked:
                 return 0
             # Unknown nodes may rank between the last one and a node after it.
-            last, weights = self._ranked[-1], rule.weights
-            limit = -weights.get(last, 0), digest(last, rule.text)
+            last = self._ranked[-1]
+            limit = rule.preference(last), digest(last, rule.text)
             hashed = digests(added, rule.text)
             added = frozenset(
-                node for node, value in hashed.items() if (-weights.get(node, 0), value) < limit
+                node for node, value in hashed.items() if (rule.preference(node), value) < limit
             )
             hashes += 1
         if not added:
@@ -181,8 +216,8 @@ class Shortlist:
 def _ranked(rule: GroupRule, nodes: Iterable[str]) -> tuple[str, ...]:
     hashed = digests(nodes, rule.text)
     ranked = sorted(hashed, key=hashed.__getitem__)
-    if rule.weights:
-        ranked.sort(key=lambda node: -rule.weights.get(node, 0))
+    if rule.weights or rule.candidates is not None:
+        ranked.sort(key=rule.preference)
     return tuple(ranked)
 
 

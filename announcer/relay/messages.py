@@ -65,6 +65,14 @@ class Avoided(NamedTuple):
     address: Scope = b""
 
 
+class SingleDatagrams(NamedTuple):
+    """A UDP datagram to this port is relayed like a SYN if kube-proxy picks an Avoided endpoint. Key: both."""
+
+    address: Packed
+    port: Port
+    present: bool = True
+
+
 class Dropped(NamedTuple):
     """The first packet of a flow to `address` is dropped if kube-proxy picks `endpoint`, unless it is relayed."""
 
@@ -250,6 +258,7 @@ Entry: TypeAlias = (
     | Origin
     | InGrace
     | Avoided
+    | SingleDatagrams
     | Dropped
     | Rejected
     | SpreadAddress
@@ -353,7 +362,7 @@ class Counters(NamedTuple):
     relayed: int = 0
     """Second chance: packets of a connection that this node does not have, handed to the next hop."""
     second_choices: int = 0
-    """SYNs that were relayed because kube-proxy picked an avoided endpoint, or none for a spread address."""
+    """SYNs and single datagrams that were relayed because kube-proxy picked an avoided endpoint, or none for a spread address."""
     unknown: int = 0
     """Packets whose connection no node of the relay group had."""
     dropped: int = 0

@@ -1,14 +1,15 @@
 """docs/figures/relay.md: failed requests and broken connections, beside those with `--relay=off`."""
 
 import statistics
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
-from bench import series
+from bench import dns_and_edit_series, series
 from bench.facts import ROOT
 from bench.pages.marks import busy, filled, short, table
 from bench.series import MAIN, OFF, PAIRWISE, SECOND_NETWORKS, Facts
-from chaos.relay.cases import CASES
+from chaos.relay import dns, edits
+from chaos.relay.cases import CASES, Case
 from chaos.relay.play import Figures
 from chaos.relay.site import CLOSED, Variant
 
@@ -178,9 +179,47 @@ def measured(found: Found) -> list[str]:
     ]
 
 
+def dns_and_edits(found: Found) -> list[str]:
+    """The tables of bench/dns_and_edits.py. Each has a row for each lab that plays its cases."""
+
+    def queries(variant: Variant, case: str) -> str:
+        seen = [one for one in series.figures(found, [variant], case, "queries") if one.service != CLOSED]
+        return f"{_seconds([one.last_failure_s for one in seen])} ({fates(seen)})" if seen else "-"
+
+    def counts(variant: Variant, case: str) -> str:
+        return _total(found, [variant], case, _NEW, _OPEN)
+
+    def of(cases: Mapping[str, Case], cell: Callable[[Variant, str], str]) -> list[str]:
+        rows = [
+            [
+                f"{each.nodes} nodes, {_label(each)}{', spread' * each.spread}",
+                *(cell(each, case) for case in cases),
+            ]
+            for each, played in dns_and_edit_series.SERIES.values()
+            if not cases.keys().isdisjoint(played)
+        ]
+        return table(["cluster", *(case.summary for case in cases.values())], rows)
+
+    return [
+        "**DNS queries.** The time from the power cut to the start of the last failed query, and how many failed.",
+        "",
+        *of(dns.CASES, queries),
+        "",
+        "**A change of the traffic policy.** Failed requests; broken connections.",
+        "",
+        *of(edits.CASES, counts),
+        "",
+        *record(dns_and_edit_series.SUITE, found),
+    ]
+
+
 def rendered(page: str) -> str:
     """The page with what was measured."""
-    return filled(page, {"bench.services": lambda: measured(series.SUITE.measured())})
+    makers = {
+        "bench.services": lambda: measured(series.SUITE.measured()),
+        "bench.dns_and_edits": lambda: dns_and_edits(dns_and_edit_series.SUITE.measured()),
+    }
+    return filled(page, makers)
 
 
 def write() -> None:

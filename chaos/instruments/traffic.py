@@ -5,6 +5,7 @@ It runs as a script in the client's network namespace, with the standard library
     python -I -S chaos/instruments/traffic.py requests 198.18.1.0 7 --ports 10000 20000 --out FILE
 
 * `requests` opens 50 connections a second and exchanges one line on each. It takes the source ports in turn.
+* `queries` does the same with one datagram each, as a resolver does. It records them as requests.
 * `connections` keeps 100 connections open. Every second one sends four lines a second, the others only at the end.
   With `--all-busy` they all send all the time.
 * `arrivals` opens five such connections a second, and keeps them all. One that cannot be opened is not recorded.
@@ -94,6 +95,10 @@ class Client:
         """New connections at a steady rate."""
         await self._repeat(self._request, REQUESTS_PER_S)
 
+    async def queries(self) -> None:
+        """Single datagrams at a steady rate."""
+        await self._repeat(lambda: self._request(socket.SOCK_DGRAM), REQUESTS_PER_S)
+
     async def flows(self) -> None:
         """New UDP flows at a steady rate."""
         await self._repeat(self._flow, FLOWS_PER_S)
@@ -147,19 +152,16 @@ class Client:
             raise ConnectionError
         return answer.decode().split()
 
-    async def _request(self) -> None:
+    async def _request(self, kind: socket.SocketKind = socket.SOCK_STREAM) -> None:
         number, started, pod, error = next(self._numbers), time.monotonic(), "", ""
-        with self._socket() as sock:
+        with self._socket(kind) as sock:
             try:
                 async with asyncio.timeout(REQUEST_TIMEOUT_S):
                     await self._loop.sock_connect(sock, self._target)
                     pod, _ = await self._exchange(sock)
             except OSError as failure:
-                error = (
-                    "slow"
-                    if isinstance(failure, TimeoutError) and _all_acknowledged(sock)
-                    else _reason(failure)
-                )
+                waited = isinstance(failure, TimeoutError) and kind == socket.SOCK_STREAM
+                error = "slow" if waited and _all_acknowledged(sock) else _reason(failure)
             self.record("request", number, started, sock.getsockname()[1], pod, error)
 
     async def _arrival(self) -> None:
@@ -270,7 +272,7 @@ def main() -> None:
     """Run one mode until SIGTERM."""
     parser = argparse.ArgumentParser(prog="traffic", description="Use a Service as its clients do.")
     parser.add_argument(
-        "mode", choices=["requests", "connections", "arrivals", "flows", "download", "upload"]
+        "mode", choices=["requests", "queries", "connections", "arrivals", "flows", "download", "upload"]
     )
     parser.add_argument("address")
     parser.add_argument("port", type=int)

@@ -14,12 +14,13 @@ from chaos import released
 from chaos.errors import ChaosError
 from chaos.family import Family
 from chaos.lab.errors import LabError
-from chaos.relay import cases, nodes, spread
+from chaos.relay import cases, dns, edits, nodes, spread
 from chaos.relay.play import describe, play
 from chaos.relay.site import SPREAD, Variant, running_site
 from cluster.errors import ClusterError
 
-_CASES: Final = cases.CASES | spread.CASES | nodes.CASES
+_WITHOUT_KUBELETS: Final = cases.CASES | dns.CASES | edits.CASES | spread.CASES
+_CASES: Final = _WITHOUT_KUBELETS | nodes.CASES
 
 
 async def _run(args: argparse.Namespace) -> None:
@@ -69,7 +70,7 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument("--announce", choices=["layer2", "bgp", "next-hops"], default="layer2")
     parser.add_argument("--family", type=Family, choices=[Family.IPV4, Family.IPV6], default=Family.IPV4)
     parser.add_argument("--proxy-mode", choices=["nftables", "iptables"], default="nftables")
-    parser.add_argument("--nodes", type=int, choices=range(3, 10), default=4, metavar="N")
+    parser.add_argument("--nodes", type=int, choices=range(2, 10), default=4, metavar="N")
     parser.add_argument(
         "--second-network",
         choices=["unlisted", "unaddressed"],
@@ -92,7 +93,7 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     args = parser.parse_args(argv)
     if unknown := [name for name in args.cases if name not in _CASES]:
         parser.error(f"unknown case {unknown[0]}; --help lists the cases")
-    if not args.helm and (needy := [name for name in args.cases if name not in cases.CASES | spread.CASES]):
+    if not args.helm and (needy := [name for name in args.cases if name not in _WITHOUT_KUBELETS]):
         parser.error(f"{needy[0]} needs real kubelets; add --helm=helm4")
     if args.helm and args.family is not Family.IPV4:
         parser.error("--helm works with IPv4 only")

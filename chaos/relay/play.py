@@ -19,6 +19,7 @@ from chaos.relay.site import CLOSED, LOCAL, WITHIN_S, Site
 from chaos.relay.surveys import Survey
 from chaos.stage import until
 
+_REQUESTS: Final = frozenset({"requests", "queries"})
 _BFD_BOUND_S: Final = 1.2
 """The router has removed a dead node from its ECMP paths after so long."""
 _UNREADY_S: Final = 2.0
@@ -75,7 +76,7 @@ class Result(msgspec.Struct, frozen=True):
         times = [
             one.last_failure_s
             for one in self.figures
-            if self.power_lost and one.mode in {"requests", "flows"} and one.service != CLOSED
+            if self.power_lost and one.mode in {*_REQUESTS, "flows"} and one.service != CLOSED
         ]
         return max(times, default=None)
 
@@ -99,10 +100,10 @@ async def play(site: Site, case: Case) -> Result:
         if not site.variant.helm:
             await site.kube_proxy_follows()
         # The other clients start only when requests succeed.
-        await start(key for key in case.clients if key[0] == "requests")
+        await start(key for key in case.clients if key[0] in _REQUESTS)
         requests = [client for (_, service), client in clients.items() if service != CLOSED]
         await _whole(requests, time.monotonic(), 0.5)
-        await start(key for key in case.clients if key[0] != "requests")
+        await start(key for key in case.clients if key[0] not in _REQUESTS)
         before = {name: await count(site) for name, count in case.never.items()}
         was_up, called = set(site.up), time.monotonic()
         fault = await case.act(site) or called
@@ -139,7 +140,7 @@ def _count(
     site: Site, key: tuple[str, str], record: TrafficRecord, fault: float, dead: Collection[str]
 ) -> Figures:
     match key[0]:
-        case "requests":
+        case "requests" | "queries":
             failed = record.failed(fault)
             # kube-proxy may drop the endpoint before the address has moved, and the next owner's may be gone too.
             unready = site.unready.issuperset([site.owner] if key[1] == LOCAL else site.up)
@@ -217,7 +218,7 @@ def broken_promises(case: Case, result: Result, *, recovery_s: float, some_hang:
         elif one.mode == "requests" and not case.keeps_connections:
             # A request that is under way is an open connection too.
             kept = one.failed == one.errors.get("ECONNRESET", 0) <= 2
-        elif one.mode in {"requests", "flows"}:
+        elif one.mode in {*_REQUESTS, "flows"}:
             kept = not one.needless and (
                 one.last_failure_s <= recovery_s if result.power_lost else one.failed == one.doomed
             )

@@ -55,6 +55,8 @@ _KEPT_PORTS: Final = {"connections": 47000, "arrivals": 47500}
 """Open connections have the same ports in every case. So they pass conntrack entries of their closed predecessors."""
 PORT_SHIFT: Final = 8000
 """A Service's port is so much higher than its Pods'."""
+_DNS_PORT: Final = 53
+"""The exception, for the mode `queries`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,6 +113,8 @@ class Site:
         self.in_maintenance: set[str] = set()
         self.spread = variant.spread
         """Whether the Services have the annotation now."""
+        self.local = {CLUSTER: False, LOCAL: True}
+        """Whether each of these Services has the policy Local now."""
         self.on_release = False
         """Whether the speakers are those of an earlier release now."""
         self.pods: dict[str, str] = {}
@@ -164,12 +168,13 @@ class Site:
     ) -> running.Traffic:
         """Start one mode of chaos/instruments/traffic.py, with so many source ports. Open connections have their own."""
         first, ports = (_KEPT_PORTS[mode], _KEPT_BLOCK) if mode in _KEPT_PORTS else (self.first_port(), ports)
+        port = PORT_SHIFT + (backend.BULK_PORT if mode in {"download", "upload"} else backend.LINE_PORT)
         return await running.start_traffic(
             self.lab.client_exec if self.stage.way is None else self.lab.far_client_exec,
             self.lab.run_dir / f"traffic-{next(self._records)}-{mode}-{service}.jsonl",
             mode,
             self.addresses[service],
-            PORT_SHIFT + (backend.BULK_PORT if mode in {"download", "upload"} else backend.LINE_PORT),
+            _DNS_PORT if mode == "queries" else port,
             range(first, first + ports),
             all_busy=all_busy,
         )
@@ -217,6 +222,12 @@ class Site:
         """Merge this into every Service."""
         for name in SERVICES:
             await self.lab.api.patch(f"{_SERVICES}/{name}", patch, msgspec.Raw)
+
+    async def set_policy(self, service: str, *, local: bool) -> None:
+        """Change a Service's external traffic policy."""
+        self.local[service] = local
+        patch = {"spec": {"externalTrafficPolicy": "Local" if local else "Cluster"}}
+        await self.lab.api.patch(f"{_SERVICES}/{service}", patch, msgspec.Raw)
 
     async def annotate(self, *, spread: bool) -> None:
         """Add or remove the annotation."""
@@ -333,7 +344,8 @@ class Site:
         views = await self.stage.statuses(self.up)
         # A node without an endpoint holds a next hop of a spread Service too.
         local = serving if self.spread and self.variant.announce == "next-hops" else with_pod
-        for service, nodes in ((CLUSTER, set(serving)), (LOCAL, set(serving) & set(local))):
+        for service, is_local in self.local.items():
+            nodes = set(serving).intersection(local if is_local else serving)
             address = self.addresses[service]
             announcing = {
                 node
@@ -464,9 +476,10 @@ def _pod(name: str, node: str, variant: Variant) -> dict[str, object]:
 def _service(name: str, address: str, variant: Variant) -> dict[str, object]:
     family = variant.family
     ports = (
-        ("lines", backend.LINE_PORT, "TCP"),
-        ("datagrams", backend.LINE_PORT, "UDP"),
-        ("bulk", backend.BULK_PORT, "TCP"),
+        ("lines", PORT_SHIFT + backend.LINE_PORT, backend.LINE_PORT, "TCP"),
+        ("datagrams", PORT_SHIFT + backend.LINE_PORT, backend.LINE_PORT, "UDP"),
+        ("bulk", PORT_SHIFT + backend.BULK_PORT, backend.BULK_PORT, "TCP"),
+        ("queries", _DNS_PORT, backend.LINE_PORT, "UDP"),
     )
     spec: dict[str, object] = {
         **family.service,
@@ -476,8 +489,8 @@ def _service(name: str, address: str, variant: Variant) -> dict[str, object]:
         "externalTrafficPolicy": "Local" if name == LOCAL else "Cluster",
         # The Service's ports differ from the Pod's, so that a relayed packet must get its port back.
         "ports": [
-            {"name": what, "port": port + PORT_SHIFT, "targetPort": port, "protocol": protocol}
-            for what, port, protocol in ports
+            {"name": what, "port": port, "targetPort": target, "protocol": protocol}
+            for what, port, target, protocol in ports
         ],
     }
     if name == CLOSED:

@@ -305,6 +305,12 @@ class DecisionState:
         routed = self._services_of(address) if self.goes_everywhere(address) else []
         return group_rule(elected, routed, self.election.order) if elected or routed else None
 
+    def ending_nodes(self, address: Address) -> frozenset[str]:
+        """The nodes that have endpoints of the address's Services with policy Local, but no ready one."""
+        views = (self._views[key] for key in self._users.get(address, ()))
+        found = {(each.node, each.ready) for view in views if view.local for each in view.endpoints}
+        return frozenset(node for node, _ in found if node is not None and (node, True) not in found)
+
     def spread(self, address: Address) -> Spread | None:
         """How the address is spread. None if no Service asks for it, or if the address is a Node's own.
 

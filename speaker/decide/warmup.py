@@ -1,4 +1,4 @@
-"""Endpoint warm-up: under policy Local, a node waits for kube-proxy before it takes over an address. Pure."""
+"""Endpoint warm-up: a node waits until its kube-proxy accepts a Service's traffic, before it takes over the address. Pure."""
 
 from __future__ import annotations
 
@@ -16,6 +16,9 @@ class EndpointWarmup:
     they therefore rank like nodes with terminating endpoints, and announce only if no other node can. If all of a
     Service's nodes are new, the earliest ones count at once.
 
+    A Service whose policy changes to Cluster counts as Local for the same time. Until kube-proxy has seen that change,
+    it drops the traffic on nodes without an endpoint.
+
     `newly_spread` has the Services that were announced before they became spread and Local, for the same time. The
     holders of their next hops may not have the relay's rules yet.
     """
@@ -23,14 +26,21 @@ class EndpointWarmup:
     def __init__(self, settle_s: float) -> None:
         self._settle_s = settle_s
         self._since: dict[str, dict[str, float]] = {}
+        self._newly_cluster: dict[str, float] = {}
         self.newly_spread: Final[dict[str, float]] = {}
 
     def apply(self, view: ServiceView, before: ServiceView | None, now: float) -> ServiceView:
         """The view to elect with. `before` is the previous result, or None if the Service had no address."""
         since = self._since.pop(view.key, {})
         spread_at = self.newly_spread.pop(view.key, None)
-        if not self._settle_s or before is None or not view.local:
+        cluster_at = self._newly_cluster.pop(view.key, now)
+        if not self._settle_s or before is None:
             return view
+        if not view.local:
+            if not before.local or now - cluster_at >= self._settle_s:
+                return view
+            self._newly_cluster[view.key] = cluster_at
+            view = dataclasses.replace(view, local=True)
         if not (before.spread and before.local):
             spread_at = now
         if view.spread and spread_at is not None and now - spread_at < self._settle_s:
@@ -56,12 +66,15 @@ class EndpointWarmup:
     def forget(self, key: str) -> None:
         """The Service has no address any more."""
         self._since.pop(key, None)
+        self._newly_cluster.pop(key, None)
         self.newly_spread.pop(key, None)
 
     def due(self, now: float) -> list[str]:
         """The Services for which a warm-up has ended."""
         began = chain(
-            ((key, min(since.values())) for key, since in self._since.items()), self.newly_spread.items()
+            ((key, min(since.values())) for key, since in self._since.items()),
+            self._newly_cluster.items(),
+            self.newly_spread.items(),
         )
         return [key for key, at in began if now - at >= self._settle_s]
 

@@ -21,14 +21,18 @@ from announcer.relay.messages import (
     OtherPort,
     Segment,
     ServiceAddress,
+    SingleDatagrams,
 )
 from announcer.relay.segments import LocalSegment
 from announcer.relay.ttl import SMALL_GROUP
 from cluster.address import Address
+from cluster.datagrams import single_datagram_ports
+from election.model import ServiceView
 from election.relay import LARGE, GroupRule, Shortlist
 from election.spread import Spread
 from speaker.decide.readonly import DecisionView
 from speaker.relay.avoidance import AvoidedEndpoint
+from speaker.relay.formerowners import FormerOwners
 from speaker.relay.namespaces import Namespaces
 from speaker.relay.neighbours import Verdicts
 from speaker.relay.networks import Networks
@@ -46,6 +50,7 @@ _VISIT_WORK: Final = 3
 _PROTOCOLS: Final = {"TCP": 6, "UDP": 17}
 """Those that are spread, with their numbers."""
 _NOBODY: Final = frozenset[str]()
+_NO_PORTS: Final = frozenset[int]()
 _TYPE_NAME: Final = attrgetter("__class__.__name__")
 
 _Nodes: TypeAlias = tuple[str, ...] | frozenset[str]
@@ -79,9 +84,14 @@ class _Planned:
     address: Address
     packed: bytes
     rule: GroupRule | None = None
+    owner: str | None = None
+    ending: frozenset[str] = _NOBODY
+    """The nodes whose connections end with their Pods."""
+    former_owners: tuple[str, ...] = ()
     hops: tuple[_Hop, ...] = ()
     awaited: frozenset[str] = _NOBODY
     """The nodes in their grace period for which its unknown connections wait."""
+    single_datagram_ports: frozenset[int] = _NO_PORTS
 
 
 @dataclass(slots=True)
@@ -112,6 +122,7 @@ class Planner:
         self._avoidance = self.namespaces.avoidance
         self._origins = Origins(view.node)
         self._spreading = SpreadPlanner(view.node)
+        self._former_owners = FormerOwners()
         self._to_read: dict[Address, None] = {}
         self._to_regroup: list[_Planned] = []
         self._commands: list[Command] = []
@@ -152,6 +163,7 @@ class Planner:
         self._now = now
         self._spreading.set_time(now)
         self.touch(map(ip_address, self._avoidance.expired(now)))
+        self.touch(self._former_owners.expire(now))
 
     def read_nodes(self) -> None:
         """Other nodes may be eligible or in maintenance now. That matters only to spread addresses."""
@@ -333,6 +345,7 @@ class Planner:
             self._commands.append(ServiceAddress(planned.packed))
         all_parts = rule is not None and address.version not in self._second_chance_only
         spread = self._view.spread(address) if all_parts else None
+        self._set_rule(planned, rule)
         links = self._links_of(address, rule, spread)
         self._spread(address, links if all_parts else [], spread)
         hops = {hop.link: hop for hop in planned.hops}
@@ -342,17 +355,50 @@ class Planner:
             self._commands.append(ServiceAddress(planned.packed, present=False))
             del self._planned[address]
         else:
-            if rule != planned.rule:
-                planned.rule = rule
-                for hop in hops.values():
-                    hop.shortlist = Shortlist(rule)
             for link in links:
                 if link not in hops:
-                    hops[link] = _Hop(link, Shortlist(planned.rule))
+                    hops[link] = _Hop(link, Shortlist(rule, planned.former_owners))
         planned.hops = tuple(hops.values())
         views = self._view.cluster_views(address) if all_parts else []
+        self._write_ports(planned, views)
         work = self.namespaces.set_address(planned.packed, views, self._commands, self._now)
         return _READ_WORK + work + self._regroup(planned, spread=address in self._spreading)
+
+    def _set_rule(self, planned: _Planned, rule: GroupRule | None) -> None:
+        """Another rule means an edit. Other moves stay within the group, so they leave no former owner."""
+        address, before = planned.address, planned.rule
+        if rule is None:
+            self._former_owners.forget(address)
+            return
+        owner, edited = self._view.owner(address), rule != before
+        # Until the first Commit, rules and owners change because the speaker is still reading the cluster.
+        if edited and before is not None and self.committed:
+            left = self._left_behind(planned, before, rule)
+            if planned.owner is not None and planned.owner != owner:
+                left |= {planned.owner}
+            self._former_owners.add(address, left - planned.ending, self._now)
+        planned.owner, former = owner, self._former_owners.of(address)
+        planned.ending = _NOBODY if rule.candidates is None else self._view.ending_nodes(address) or _NOBODY
+        if edited or former != planned.former_owners:
+            planned.rule, planned.former_owners = rule, former
+            for hop in planned.hops:
+                hop.shortlist = Shortlist(rule, former)
+
+    def _left_behind(self, planned: _Planned, before: GroupRule, after: GroupRule) -> frozenset[str]:
+        """The nodes that got connections by BGP or by spreading, and that the search may miss after this edit."""
+        groups = (hop.shortlist.group() for hop in planned.hops if before.size == LARGE)
+        routed = before.candidates_among(_NOBODY.union(*groups))
+        serving = routed | self._spreading.targets(planned.address)
+        return serving if after.size < before.size else serving - after.candidates_among(serving)
+
+    def _write_ports(self, planned: _Planned, views: Iterable[ServiceView]) -> None:
+        services = filter(None, (self._view.services.get(each.key) for each in views))
+        before, ports = planned.single_datagram_ports, _NO_PORTS.union(*map(single_datagram_ports, services))
+        if ports != before:
+            planned.single_datagram_ports = ports
+            self._commands += (
+                SingleDatagrams(planned.packed, each, each in ports) for each in ports ^ before
+            )
 
     def _spread(self, address: Address, links: list[Link], spread: Spread | None) -> None:
         keys = self._view.users(address) if spread is not None else ()

@@ -230,6 +230,11 @@ class SpreadPlanner:
         maps = known.used.values() if known is not None else ()
         return {each.link: spread.shares(each.written.weights) for each in maps if each.written is not None}
 
+    def targets(self, address: Address) -> set[str]:
+        """The nodes that get a share of the address's new connections, or got one before it began to linger."""
+        maps = self._addresses[address].used.values() if address in self._addresses else ()
+        return {node for each in maps if each.written is not None for node in each.written.weights}
+
     def lacks_map(self, address: Address) -> bool:
         """Whether the map that the address asks for is beyond the limit. It may still have an outdated one."""
         known = self._addresses.get(address) if address not in self._lingering else None

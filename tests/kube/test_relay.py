@@ -5,6 +5,7 @@ This plays the main cases once. `make test-relay` plays all cases, and more vari
 
 import pytest
 
+from bench import dns_and_edit_series
 from chaos.relay.cases import CASES
 from chaos.relay.site import Variant
 from tests.kube.traffic_cases import broken_in
@@ -15,4 +16,13 @@ from tests.kube.traffic_cases import broken_in
 async def test_the_main_cases():
     cases = ("maintenance", "restart", "rolling-update", "owner-dies", "node-returns")
     broken = await broken_in(Variant(), CASES, cases)
+    assert not broken, "\n".join(broken)
+
+
+@pytest.mark.alone
+@pytest.mark.slow(seconds=70)
+@pytest.mark.timeout(600)
+async def test_changes_of_the_policy_and_dns_queries():
+    cases = ("policy-to-local", "policy-to-cluster", "dns-other-dies")
+    broken = await broken_in(Variant(nodes=3), dns_and_edit_series.CASES, cases)
     assert not broken, "\n".join(broken)

@@ -18,6 +18,7 @@ from announcer.relay.messages import (
     NextHop,
     Remove,
     ServiceAddress,
+    SingleDatagrams,
 )
 from announcer.relay.probes import EndpointAddress, Kind, Probe
 from announcer.relay.probesocket import MAX_OPEN_SYNS, ProbeSocket
@@ -64,6 +65,22 @@ def avoided(*nodes: Node) -> list[Avoided]:
 
 def dropped(node: Node) -> list[Dropped]:
     return [Dropped(packed(VIP[version]), packed(node.endpoint[version])) for version in VERSIONS]
+
+
+def single_datagrams(port: int = 80) -> list[SingleDatagrams]:
+    return [SingleDatagrams(packed(VIP[version]), port) for version in VERSIONS]
+
+
+def queries_are_answered(net: Network, version: int, count: int = 1) -> set[Node]:
+    """The nodes whose Pods get datagrams from new ports. Each datagram and its reply must arrive."""
+    found = set()
+    for _ in range(count):
+        with net.client.socket(version, socket.SOCK_DGRAM) as query:
+            node = net.datagram(query)
+            assert node, f"a datagram over IPv{version} is lost"
+            assert query.recvfrom(16)[1][:2] == (VIP[version], 80)
+            found.add(node)
+    return found
 
 
 def proofs(sender: Node, other: Node, kind: Kind = Kind.PROOF) -> list[bool]:
@@ -487,12 +504,37 @@ def udp_keeps_one_backend():
     net = Network()
     a, b, c = net.nodes
     net.group()
+    # Only the Service's port counts, and not the Pod's.
+    a.commit(*single_datagrams(8080))
     for version in VERSIONS:
         a.proxy(c, a, b)
         a.commit(*avoided(c), *dropped(c))
         flow = net.client.socket(version, socket.SOCK_DGRAM)
         assert [net.datagram(flow) for _ in range(101)] == [None] + [a] * 100
     assert net.total() == Counters(dropped=2)
+
+
+@case
+def a_single_datagram_gets_a_second_choice():
+    net = Network()
+    a, b, c = net.nodes
+    net.group()
+    a.proxy(c)
+    a.commit(*avoided(c), *dropped(c), *single_datagrams())
+    for version in VERSIONS:
+        assert queries_are_answered(net, version) == {b}
+        with net.client.socket(version, socket.SOCK_DGRAM) as fragmented:
+            fragmented.sendto(bytes(4000), (VIP[version], 80))
+            assert b.datagrams.recv(5000) == bytes(4000)
+        # Over veth, only a raw socket's checksum is verified. IPv4 allows a datagram without one.
+        header = struct.pack("!HHH", 1000, 80, 10)
+        pseudo = packed(address(version, CLIENTS, 2)) + packed(VIP[version]) + struct.pack("!HH", 17, 10)
+        checksum = -int.from_bytes(pseudo + header + b"ok") % 0xFFFF
+        with net.client.socket(version, socket.SOCK_RAW, socket.IPPROTO_UDP) as raw:
+            for each in (checksum, 0) if version == 4 else (checksum,):
+                raw.sendto(header + each.to_bytes(2) + b"ok", (VIP[version], 0))
+                assert b.datagrams.recv(16) == b"ok"
+    assert net.total() == Counters(second_choices=7)
 
 
 @case

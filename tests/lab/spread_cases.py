@@ -15,7 +15,15 @@ from election.relay import next_hop
 from election.spread import Pods, Spread, SpreadRule
 from speaker.relay.spreading import SpreadPlanner
 from speaker.relay.topology import Link
-from tests.lab.relay_cases import Cases, avoided, bare_ack, close_all, closed_then_open
+from tests.lab.relay_cases import (
+    Cases,
+    avoided,
+    bare_ack,
+    close_all,
+    closed_then_open,
+    queries_are_answered,
+    single_datagrams,
+)
 from tests.lab.relay_hosts import (
     CLIENTS,
     IP,
@@ -285,11 +293,12 @@ def second_choice_follows_the_bucket():
     net.spread(CLUSTER)
     for node in (a, b, c):
         node.proxy(a)
-        node.commit(*avoided(a))
+        node.commit(*avoided(a), *single_datagrams())
     opened = net.open(15)
     assert nodes_of(opened) == {d, e}
     assert all_work(opened)
     assert net.total().second_choices > 0
+    assert all(queries_are_answered(net, version, 30) == {d, e} for version in VERSIONS)
 
 
 @case

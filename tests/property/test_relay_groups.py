@@ -10,20 +10,25 @@ from announcer.relay.protocol import COMMANDS
 from election import relay
 from election.relay import LARGE, SMALL, GroupRule, Shortlist
 from speaker.decide.views import EXCLUDE_LABEL
-from speaker.relay import planner
+from speaker.relay import formerowners, planner
 from speaker.relay.neighbours import State
 from tests.property.relay_histories import SEED, VIPS, change
 from tests.unit.speaker.relay.simulated import ALIVE, Cluster, addresses_of, endpoint, pod_ip
 
 
-def naive_group(text, size, nodes, uncounted=(), weights=None):
+def naive_group(text, size, nodes, uncounted=(), weights=None, candidates=None, former=()):
     def digest(node):
         return hashlib.sha256(f"{node}#{text}".encode()).digest()
 
-    group = []
-    for node in sorted(nodes, key=lambda node: (-(weights or {}).get(node, 0), digest(node))):
+    group, others = [], set() if candidates is None else nodes - candidates
+    ranked = sorted(nodes, key=lambda node: (node in others, -(weights or {}).get(node, 0), digest(node)))
+    for node in ranked:
         if len(group) < LARGE and sum(each not in uncounted for each in group) < size:
             group.append(node)
+    spare = sorted(filter(others.__contains__, group), key=uncounted.__contains__)
+    group = [node for node in group if node not in others]
+    group += spare[: max(SMALL - len(group), 0)]
+    group += [node for node in former if node not in group][: LARGE - len(group)]
     return tuple(sorted(group, key=digest))
 
 
@@ -36,13 +41,17 @@ def test_a_shortlist_always_has_the_group():
     for case in range(150):
         weights = {name: rng.randint(1, 2) for name in sorted(some(rng.choice([0, 8])))}
         rule = GroupRule(str(case), rng.choice([SMALL, LARGE]), rng.choice([None, some(40)]), weights)
-        shortlist, nodes, uncounted = Shortlist(rule), frozenset(), frozenset()
+        rule = rule._replace(candidates=rng.choice([None, some(5), some(40)]))
+        former = tuple(sorted(some(rng.choice([0, 16]))))
+        shortlist, nodes, uncounted = Shortlist(rule, former), frozenset(), frozenset()
         for _ in range(30):
             nodes ^= some(rng.choice([1, 3, 40]))
             uncounted = rng.choice([uncounted, uncounted, frozenset(), some(40)])
             shortlist.update(nodes, uncounted)
             admitted = nodes if rule.nodes is None else nodes & rule.nodes
-            assert shortlist.group() == naive_group(rule.text, rule.size, admitted, uncounted, weights), SEED
+            present = [node for node in former if node in nodes]
+            naive = naive_group(rule.text, rule.size, admitted, uncounted, weights, rule.candidates, present)
+            assert shortlist.group() == naive, SEED
 
 
 def test_a_node_that_returns_to_a_small_cluster_costs_no_hash():
@@ -80,7 +89,8 @@ def check(cluster, machine):
                 if any(each.conditions.ready and each.node_name not in off for each in endpoints):
                     may_drop |= {(address, pod_ip(each)) for each in hosts & off}
         text = decider.announced_for(f"default/{keys[0]}")[0]
-        group = naive_group(text, LARGE if address in VIPS[3:] else SMALL, nodes, excluded)
+        size = LARGE if address in VIPS[3:] else SMALL
+        group = naive_group(text, size, relaying, excluded, candidates=nodes)
         places = naive_group(text, 1 + LARGE, {*group, machine.name}, set())
         after = (places + places)[places.index(machine.name) + 1]
         if after != machine.name:
@@ -95,6 +105,8 @@ def check(cluster, machine):
 def test_the_rules_follow_from_the_state_of_the_cluster(history, monkeypatch):
     print(f"VIPRING_SEED={SEED}")
     monkeypatch.setattr(planner, "WORK_A_SLICE", 100)
+    # Former owners follow from the history. test_relay_edits.py has them.
+    monkeypatch.setattr(formerowners, "LINGER_S", 5.0)
     rng = random.Random(f"{SEED}/{history}")
     cluster = Cluster(7, simulated=["n1", "n2", "n3"]).start_all()
     for _ in range(15):

@@ -135,6 +135,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "OtherProxy": Kind("note", ("RelayUnavailable", "ResetsUnavailable"), subject=_RING, caveat=NO_RELAY),
     "RelayUnavailable": Kind("note", ("ResetsUnavailable",), subject=_RING, caveat=NO_RELAY),
     "RelayOff": Kind("note", subject=_RING, caveat=NO_RELAY),
+    "FirstDatagramsLost": Kind("note"),
     "SecondChoiceOff": Kind("note", ("ResetsUnavailable",), subject=_RING, caveat=NO_SECOND_CHOICE),
     "ResetsUnavailable": Kind(
         "note", subject=_RING, caveat="connections to a dead node can hang", mention=NO_RESETS

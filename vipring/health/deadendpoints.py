@@ -6,13 +6,14 @@ from collections import Counter
 from collections.abc import Collection, Iterator
 from typing import Final
 
+from cluster.annotations import SINGLE_DATAGRAMS
 from cluster.text import few
 from reporter.status import ReportStatus
 from speaker.status import Gap
 from vipring.health.addresses import routing_nodes
 from vipring.health.catalog import Finding, finding
 from vipring.health.reporters import TURN_ON, current_statuses, marked_pods
-from vipring.health.snapshot import Snapshot, seconds_between
+from vipring.health.snapshot import ServiceFacts, Snapshot, seconds_between
 from vipring.health.speakers import conditions, lost_nodes, without_second_choice
 from vipring.health.words import grouped, named
 from vipring.history.reports import spared_in_words
@@ -24,6 +25,8 @@ With a lower value, a reporter that is still writing is taken for one that has f
 _NO_RELAY: Final = (Gap.NO_GROUP, Gap.NO_NEIGHBOUR)
 _LAST: Final = "last"
 _UNAVOIDED: Final = "unavoided"
+_SCTP: Final = "sctp"
+_UDP: Final = "udp"
 
 
 def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
@@ -47,6 +50,7 @@ def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
             lacking and not lacking.isdisjoint((row.owner, *routing_nodes(row, snapshot.table)))
         ):
             exposed.update(row.services)
+    by_protocol = {each.key: _without_second_choice(each) for each in snapshot.services}
     nodes: dict[str, set[str]] = {}
     cases = []
     for each in snapshot.endpoints:
@@ -56,10 +60,21 @@ def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
                 cases.append((_LAST, each.service))
             elif each.service in exposed:
                 cases.append((_UNAVOIDED, each.service))
+            elif protocol := by_protocol.get(each.service):
+                cases.append((protocol, each.service))
     for case, keys in grouped(cases):
         at_fault = sorted(set().union(*(nodes[key] for key in keys)))
         cause, remedy = _texts(snapshot, case, at_fault)
-        yield finding("DeadEndpoints", named("Service", keys), cause, remedy, nodes=at_fault, services=keys)
+        kind = "FirstDatagramsLost" if case == _UDP else "DeadEndpoints"
+        yield finding(kind, named("Service", keys), cause, remedy, nodes=at_fault, services=keys)
+
+
+def _without_second_choice(service: ServiceFacts) -> str:
+    """_SCTP or _UDP if the relay passes on no packet for one of its ports of that protocol. Otherwise empty."""
+    if any(each.protocol == "SCTP" for each in service.ports):
+        return _SCTP
+    udp = {each.port for each in service.ports if each.protocol == "UDP"}
+    return _UDP if udp.difference(service.single_datagram_ports) else ""
 
 
 def _texts(snapshot: Snapshot, case: str, nodes: list[str]) -> tuple[str, str]:
@@ -69,8 +84,14 @@ def _texts(snapshot: Snapshot, case: str, nodes: list[str]) -> tuple[str, str]:
             f"new connections fail, because all its ready endpoints are on {where}",
             "start the node, or a Pod on another one; then run replicas on several nodes",
         )
-    cause = f"some new connections fail, because it has ready endpoints on {where}, and no relay avoids them"
     wait = "Kubernetes removes them 40 to 50 s after the death"
+    if case == _UDP:
+        return (
+            f"some new UDP flows lose their first datagram, because it has ready endpoints on {where}",
+            f"{wait}; if each datagram stands alone, list the port in the annotation {SINGLE_DATAGRAMS}",
+        )
+    new = "SCTP associations" if case == _SCTP else "connections"
+    cause = f"some new {new} fail, because it has ready endpoints on {where}, and no relay avoids them"
     if not snapshot.reporters:
         return cause, f"{wait}; for the next time, {TURN_ON}"
     if spared := next((each.spared for each in _open_reports(snapshot, nodes) if each.spared), None):

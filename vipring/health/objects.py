@@ -9,6 +9,7 @@ import hashlib
 from collections.abc import Collection, Iterable, Sequence
 
 from cluster.annotations import POOL_ANNOTATIONS, SPREAD, bad_flags, first_annotation
+from cluster.datagrams import bad_datagram_ports, single_datagram_ports
 from cluster.inventory import gateway_of
 from cluster.limits import MAX_EXTERNAL_IPS
 from cluster.nearmisses import near_misses
@@ -147,6 +148,7 @@ def node_facts(node: PlacedNode, daemon_sets: Sequence[DaemonSet] = ()) -> NodeF
 def service_facts(service: DatedService) -> ServiceFacts:
     """A Service."""
     key = sharing_key(service).encode(errors="surrogatepass")
+    annotations = service.metadata.annotations
     return ServiceFacts(
         key=service.metadata.key,
         created=service.metadata.creation_timestamp or "",
@@ -157,7 +159,8 @@ def service_facts(service: DatedService) -> ServiceFacts:
         sticky=service.spec.session_affinity == "ClientIP",
         lb_class=service.spec.load_balancer_class,
         selector=service.spec.selector,
-        ignored=tuple(bad_flags(service.metadata.annotations, SPREAD)),
+        single_datagram_ports=tuple(sorted(single_datagram_ports(service))),
+        ignored=(*bad_flags(annotations, SPREAD), *bad_datagram_ports(annotations)),
         near_misses=tuple(near_misses("Service", service.metadata)),
         pool=first_annotation(service, POOL_ANNOTATIONS)[1],
         has_hostname=any(not each.ip for each in service.status.load_balancer.ingress),

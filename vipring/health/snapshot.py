@@ -121,6 +121,8 @@ class ServiceFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """It has loadBalancerSourceRanges."""
     sticky: bool = False
     """It has sessionAffinity ClientIP."""
+    single_datagram_ports: tuple[int, ...] = ()
+    """The UDP ports whose datagrams get a second choice."""
     lb_class: str | None = None
     selector: dict[str, str] = {}
     ignored: tuple[str, ...] = ()

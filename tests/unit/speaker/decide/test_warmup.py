@@ -50,3 +50,15 @@ def test_nobody_waits_under_policy_cluster_at_first_sight_or_without_a_time() ->
         (EndpointWarmup(0.0), view("a"), True),
     ):
         assert counted(warmup.apply(view("a", "b", local=local), before, 1.0)) == {"a", "b"}
+
+
+def test_a_change_to_cluster_waits_for_kube_proxy_and_a_change_to_local_does_not() -> None:
+    warmup = EndpointWarmup(2.0)
+    local = warmup.apply(view("a"), view("a", local=False), 10.0)
+    assert local.local
+    held = warmup.apply(view("a", local=False), local, 20.0)
+    held = warmup.apply(view("a", "b", local=False), held, 21.0)
+    assert (held.local, counted(held)) == (True, {"a"})
+    assert [warmup.due(now) for now in (21.9, 22.0)] == [[], ["default/web"]]
+    assert warmup.apply(view("a", "b", local=False), held, 22.0) == view("a", "b", local=False)
+    assert warmup.due(100.0) == []

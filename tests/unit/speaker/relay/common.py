@@ -2,6 +2,7 @@
 
 from ipaddress import ip_address
 
+from announcer.relay.messages import HOP_BITS, BucketMap, NeighbourNumber, SpreadAddress
 from tests.unit.speaker.relay.simulated import Cluster, addresses_of
 
 VIP, VIP6, ROUTED = map(ip_address, ("198.18.1.1", "2001:2::1:1", "198.19.0.1"))
@@ -37,3 +38,16 @@ def keep_whole(cluster, nodes, address=VIP):
 def to(*names):
     addresses = {each.ip.packed for name in names for each in addresses_of(name)}
     return lambda _, probe: probe.address in addresses
+
+
+def entry(machine, address=VIP):
+    return next((each for each in machine.kernel.of(SpreadAddress) if each.address == address.packed), None)
+
+
+def targets(machine, address=VIP):
+    """The node that gets each bucket's new connections, by this node's kernel."""
+    nodes = {
+        each.number: f"n{each.via[-1]}" for each in machine.kernel.of(NeighbourNumber) if len(each.via) == 4
+    }
+    hops = machine.kernel.entries[BucketMap, (address.version, entry(machine, address).number)].hops
+    return [nodes.get(each % 2**HOP_BITS, machine.name) for each in memoryview(hops).cast("I")]

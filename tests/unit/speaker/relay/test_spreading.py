@@ -6,28 +6,14 @@ from ipaddress import ip_address
 
 import pytest
 
-from announcer.relay.messages import BUCKETS, HOP_BITS, BucketMap, NeighbourNumber, OtherPort, SpreadAddress
+from announcer.relay.messages import BUCKETS, BucketMap, NeighbourNumber, OtherPort, SpreadAddress
 from speaker.decide.views import MAINTENANCE_LABEL
 from speaker.relay import planner, spreading, status
 from tests.property.relay_histories import SEED
+from tests.unit.speaker.relay.common import entry, targets
 from tests.unit.speaker.relay.simulated import Cluster, endpoint
 
 VIP = ip_address("198.18.1.1")
-
-
-def entry(machine, address=VIP):
-    return next((each for each in machine.kernel.of(SpreadAddress) if each.address == address.packed), None)
-
-
-def targets(machine, address=VIP):
-    """The node that gets each bucket's new connections, by this node's kernel."""
-    nodes = {
-        each.number: f"n{each.via[-1]}" for each in machine.kernel.of(NeighbourNumber) if len(each.via) == 4
-    }
-    (hops,) = (
-        each.hops for each in machine.kernel.of(BucketMap) if each.number == entry(machine, address).number
-    )
-    return [nodes.get(each % 2**HOP_BITS, machine.name) for each in memoryview(hops).cast("I")]
 
 
 def pods(*nodes):

@@ -11,7 +11,7 @@ from tests.unit.pages import DOCS
 from tests.unit.vipring.health.snapshots import ALL, BOTH, WELL, ago, each_of, replica, says, speaker, told
 from vipring.health.findings import findings
 from vipring.health.inspection import Inspection, KubeProxy
-from vipring.health.objects import PodSlice, endpoint_facts, pod_facts
+from vipring.health.objects import DatedService, PodSlice, endpoint_facts, pod_facts, service_facts
 from vipring.health.overview import overview
 from vipring.health.snapshot import EndpointFacts, Snapshot
 from vipring.kube.pods import RunningPod
@@ -214,6 +214,20 @@ def test_a_working_relay_avoids_nothing_with_affinity_two_nodes_or_no_neighbour(
     endpoints = (EndpointFacts(service=WEB, suspect=(("n2", f"{WEB}-n2"),), others=1),)
     two = replace(says(snapshot(2, dead=["n2"]), "n1", relay=ON), endpoints=endpoints, endpoints_listed=ago())
     assert errors(two) == [("DeadEndpoints", ("n2",), (WEB,))]
+
+
+@pytest.mark.parametrize(
+    ("port", "protocol", "expected"),
+    [(53, "UDP", set()), (443, "UDP", {"FirstDatagramsLost"}), (53, "SCTP", {"DeadEndpoints"})],
+)
+def test_a_working_relay_passes_on_only_tcp_and_single_datagrams(port, protocol, expected):
+    known = after_death(ON)
+    spec = {"ports": [{"port": port, "protocol": protocol}]}
+    facts = service_facts(msgspec.convert({"spec": spec}, DatedService))
+    services = each_of(ports=facts.ports, single_datagram_ports=facts.single_datagram_ports)(known.services)
+    found = findings(replace(known, services=services))
+    assert {each.id for each in found} - {each.id for each in findings(known)} == expected
+    assert all(protocol in each.cause for each in found if each.id in expected)
 
 
 def test_only_the_relay_of_the_owner_counts():
