@@ -109,6 +109,10 @@ spec:
   - message: "vipring-reporter: a mark may only be removed while ContainersReady is True"
     expression: >-
       !variables.unmarks || variables.oldConditions.exists(c, c.type == 'ContainersReady' && c.status == 'True')
+  - message: "vipring-reporter: a mark may only be removed while all readiness gates are True"
+    expression: >-
+      !variables.unmarks || variables.spec.?readinessGates.orValue([]).all(g,
+        variables.oldConditions.exists(c, c.type == g.conditionType && c.status == 'True'))
   # The rest limits only new marks. A mark can be removed whatever has become of the Pod's label or owner.
   - message: "vipring-reporter: a Pod with the label vipring.io/mark-unready=false must not be marked"
     expression: >-
@@ -310,6 +314,7 @@ spec:
         vipring.io/mark-unready: "false"
         # A mesh's proxy would accept the probes in place of a dead node.
         sidecar.istio.io/inject: "false"
+        istio.io/dataplane-mode: none
       annotations:
         linkerd.io/inject: disabled
         prometheus.io/scrape: "true"

@@ -19,7 +19,7 @@ from reporter import obstacles, planner, writes
 from reporter.delivery import Outlook
 from reporter.detector import FAST_S, Detector, Request, Verdicts
 from reporter.objects import TERMINATING, ConfigMap, Node, Pod, Service, Slice
-from reporter.probes import Probe
+from reporter.probes import Answer, Probe
 from reporter.publisher import Publisher
 from reporter.reports import NodeReport
 from reporter.selection import Selection
@@ -40,9 +40,8 @@ CATCH_UP_S: Final = 0.02
 With a lower value, a write may rest on a stale view. A higher one delays the marks after each new watch."""
 REPLAN_S: Final = 0.2
 """How late the end of a write's pause may be noticed. Planning at every input would take a core after a rack's failure."""
-REFUSAL_SHOWN_S: Final = 3600.0
-"""How long a refused write is an obstacle, unless a later one of its kind succeeds.
-With a lower value, an operator may never see it. A higher one shows it for longer after the repair."""
+SURVEY_S: Final = 0.5
+"""How old the detector's obstacles may be. Finding them at every input would delay the marks in a large cluster."""
 KEPT_REPORTS: Final = 100
 
 
@@ -122,7 +121,11 @@ class ReporterCore:
         self._reports: dict[str, NodeReport] = {}
         self._history: deque[NodeReport] = deque(maxlen=KEPT_REPORTS)
         self._removed: Counter[str] = Counter()
-        self._refusals: dict[str, tuple[float, str]] = {}
+        self._removing: Counter[str] = Counter()
+        """By node, the removals of marks that are under way. The watch may show one before its answer comes."""
+        self._surveyed: tuple[float, list[ObstacleStatus]] = -math.inf, []
+        """When the detector's obstacles were last found, and which."""
+        self._faults = obstacles.WriteFaults()
         self._refused_once: set[tuple[str, str]] = set()
         self._planned: dict[str, float] = {}
         """The namespaces that need no write, each with the time until which that holds unless its objects or the verdicts change."""
@@ -198,6 +201,8 @@ class ReporterCore:
         if (old is None or old.addresses != new.addresses) and self.view.memberships(new):
             self.detector.probes.pods_changed([new])
         if new.mark is not None and not was_marked:
+            if old is not None:
+                self._faults.succeeded("pod", new.metadata.namespace)
             self.detector.mark_seen(node, new.metadata.namespace, now)
             # The verdicts are older than this mark, so `take_write` must renew them first.
             self._wake(now)
@@ -216,9 +221,9 @@ class ReporterCore:
         self.detector.speakers.failed(ask, error, now)
         self._wake_if_busy(now)
 
-    def receive_answer(self, probe: Probe, now: float) -> None:
+    def receive_answer(self, probe: Probe, now: float, answer: Answer = Answer.ACCEPTED) -> None:
         """A probe's connection was accepted or refused."""
-        self.detector.receive_answer(probe, now)
+        self.detector.receive_answer(probe, now, answer)
         self._wake_if_busy(now)
 
     # For the `Delivery` of a write
@@ -254,10 +259,12 @@ class ReporterCore:
     def write_ended(self, write: Write, status: int, now: float, *, error: str = "") -> None:
         """A write has got this HTTP status, or 0 for no answer."""
         (self._publisher if write.kind == "configmap" else self._throttle).ended(write, status, now)
+        if write.is_removal:
+            self._removing -= Counter([write.node])
         if status == HTTPStatus.OK:
             result = "ok"
-            self._refusals.pop(write.kind, None)
-            if write.kind == "pod" and write.ready:
+            self._faults.succeeded(write.kind, write.namespace)
+            if write.is_removal:
                 self._removed[write.node] += 1
         elif status in STALE:
             result = "conflict"
@@ -268,14 +275,16 @@ class ReporterCore:
         else:
             result = "refused"
             self._refused(write, error, now)
+        if result in ("throttled", "failed"):
+            message = f"writes keep failing, the last to {write.path}: {error or 'no answer'}"
+            self._faults.add(Obstacle.WRITES_FAIL, write.kind, write.namespace, message, now)
         self.write_counts[write.kind, result] += 1
 
     def _refused(self, write: Write, error: str, now: float) -> None:
         """Only a second refusal counts. A stale patch of a slice that has shrunk is refused too, but never repeated."""
-        if (write.path, write.version) in self._refused_once:
-            if write.kind not in self._refusals:
-                self._news.append(Refused(write.path, error))
-            self._refusals[write.kind] = now, error
+        repeated = (write.path, write.version) in self._refused_once
+        if repeated and self._faults.add(Obstacle.WRITES_REFUSED, write.kind, write.namespace, error, now):
+            self._news.append(Refused(write.path, error))
         self._refused_once.add((write.path, write.version))
 
     # Time and outputs
@@ -301,7 +310,7 @@ class ReporterCore:
             self._begin(node, now)
         for report in list(self._reports.values()):
             self._follow(report, now)
-        for node in [node for node in self._removed if node not in self.view.marked]:
+        for node in sorted(self._removed.keys() - self.view.marked.keys() - self._removing.keys()):
             self._news.append(Unmarked(node, self._removed.pop(node)))
         if not self.detector.busy:
             self._throttle.clear(now)
@@ -336,6 +345,7 @@ class ReporterCore:
             self._throttle.planned(namespace, self.view.steps - steps, now)
             if write is not None:
                 self._throttle.sent(write, now)
+                self._removing.update([write.node] if write.is_removal else [])
                 return write
             self._planned[namespace] = now + REPLAN_S
         return None
@@ -448,16 +458,18 @@ class ReporterCore:
     def _find_obstacles(self, now: float) -> Iterator[ObstacleStatus]:
         if self.api_error:
             yield ObstacleStatus(Obstacle.API, self.api_error)
+        elif self._started and (closed := [kind for kind in URGENT if self._current_from[kind] == math.inf]):
+            yield ObstacleStatus(Obstacle.API, f"it has no open watch of {' and '.join(closed)}")
         if self._policy_fault:
             yield ObstacleStatus(Obstacle.POLICY, self._policy_fault)
-        self._refusals = {
-            kind: each for kind, each in self._refusals.items() if now - each[0] < REFUSAL_SHOWN_S
-        }
-        refusals = dict(self._refusals)
-        _, unpublished = refusals.pop("configmap", (now, ""))
-        if refusals:
-            yield ObstacleStatus(Obstacle.WRITES_REFUSED, max(refusals.values())[1])
-        if self._started:
-            yield from obstacles.of_detector(self.detector)
-            if self.confined and (fault := self._publisher.fault() or unpublished):
-                yield ObstacleStatus(Obstacle.CANNOT_PUBLISH, fault)
+        faults = {each.code: each for each in self._faults.find(now)}
+        unpublished = faults.pop(Obstacle.CANNOT_PUBLISH, None)
+        yield from faults.values()
+        if not self._started:
+            return
+        if now - self._surveyed[0] >= SURVEY_S:
+            self._surveyed = now, list(obstacles.of_detector(self.detector, now))
+        yield from self._surveyed[1]
+        fault = self._publisher.fault() or (unpublished.message if unpublished else "")
+        if fault and self.confined and self.detector.speakers.any_resets():
+            yield ObstacleStatus(Obstacle.CANNOT_PUBLISH, fault)

@@ -16,7 +16,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple, TypeAlias
 
-from reporter.probes import Probe, Probes
+from reporter.probes import NO_PORT, Answer, Probe, Probes
 from reporter.speakers import Ask, Opinion, Speakers
 from reporter.view import ClusterView
 
@@ -96,6 +96,7 @@ class Detector:
         self.probes: Final = Probes(view, port, rng)
         self.requests: list[Request] = []
         self._view = view
+        self._own_node = own_node
         self._addresses: dict[str, str] = {}
         self._suspects: dict[str, _Suspect] = {}
         self._reconnected = -math.inf
@@ -117,11 +118,11 @@ class Detector:
             suspect = self._suspects[node]
             suspect.next_round = min(suspect.next_round, suspect.round_at + FAST_S)
 
-    def receive_answer(self, probe: Probe, now: float) -> None:
+    def receive_answer(self, probe: Probe, now: float, answer: Answer) -> None:
         """A probe was answered."""
-        self.probes.receive_answer(probe, now)
+        self.probes.receive_answer(probe, now, answer)
         suspect = self._suspects.get(probe.node)
-        if suspect is None or suspect.silent_since is None:
+        if suspect is None or suspect.silent_since is None or probe.port == NO_PORT:
             return
         silence_s = now - suspect.silent_since
         if silence_s > max(FAST_S, suspect.patience_s):
@@ -159,6 +160,7 @@ class Detector:
         }
         routine = self.probes.routine({*down, *self._suspects}, now)
         self.requests += [*routine, *self.speakers.ask((each.node for each in routine if not each.pod), now)]
+        self.requests += self.probes.control(self._own_node, now)
         dead = frozenset(
             node for node, suspect in self._suspects.items() if self._is_dead(node, suspect, now)
         )
@@ -182,9 +184,14 @@ class Detector:
         """As `Probes.unreachable`, without the nodes that Kubernetes calls not ready."""
         nodes, pods = (
             sorted(node for node in found if self._view.ready_since(node) is not None)
-            for found in self.probes.unreachable()
+            for found in self.probes.unreachable(self._suspects)
         )
         return nodes, pods
+
+    def reportable(self) -> list[str]:
+        """The nodes whose death this replica should report. It dies with its own, and the others are not ready already."""
+        others = (node for node in self._addresses if node != self._own_node)
+        return sorted(node for node in others if self._view.ready_since(node) is not None)
 
     def _round(self, node: str, suspect: _Suspect, now: float, *, reported: bool) -> None:
         silent_since, first = suspect.silent_since, suspect.round_at == -math.inf

@@ -34,7 +34,7 @@ from reporter.marks import MANAGED_BY
 from reporter.objects import ConfigMap, Node, Pod, Service, Slice
 from reporter.options import ReporterOptions
 from reporter.policy import policy_fault, publication_fault
-from reporter.probes import Probe
+from reporter.probes import Answer, Probe
 from reporter.sender import deliver
 from reporter.speakers import Ask
 from reporter.status import Obstacle, ReporterStatus
@@ -58,6 +58,7 @@ STALLED_S: Final = 10.0
 node."""
 SHOWN_OVERSIZED: Final = 100
 _KINDS: Final = ("nodes", "speakers", "services", "pods", "endpointslices")
+_DRY_RUN: Final = "dry run"
 _PUBLICATION: Final = ("configmap", "dry run on the configmap")
 """Trouble with these does not keep the reporter from marking Pods."""
 
@@ -87,7 +88,8 @@ class Reporter:
             return f"waiting for the first list of {', '.join(self._unlisted)}"
         if not self.core.confined:
             found = self.core.obstacles.shown.get(Obstacle.POLICY)
-            return f"the admission policy is not confirmed: {found.message if found else 'no dry run has ended yet'}"
+            why = found.message if found else self._errors.get(_DRY_RUN, "no dry run has ended yet")
+            return f"the admission policy is not confirmed: {why}"
         speakers = self.core.detector.speakers
         if not speakers.any_answered:
             return f"no speaker has answered yet: {next(iter(speakers.silent().values()), 'none is found')}"
@@ -138,7 +140,7 @@ class Reporter:
             tasks.start_soon(events.run)
             self._start_watches(tasks, client, urgent, namespace)
             of_marks = partial(policy_fault, client, namespace, self._options.pod_name)
-            tasks.start_soon(self._check_policy, "dry run", of_marks, core.set_policy)
+            tasks.start_soon(self._check_policy, _DRY_RUN, of_marks, core.set_policy)
             of_map = partial(publication_fault, client, namespace)
             tasks.start_soon(self._check_policy, _PUBLICATION[1], of_map, core.set_publication_policy)
             for take in (*[core.take_write] * WRITERS, core.take_publication):
@@ -175,8 +177,8 @@ class Reporter:
 
     # Speakers and probes
 
-    def _answered(self, probe: Probe) -> None:
-        self.core.receive_answer(probe, time.monotonic())
+    def _answered(self, probe: Probe, answer: Answer) -> None:
+        self.core.receive_answer(probe, time.monotonic(), answer)
         self._input.set()
 
     async def _ask(self, http: httpx2.AsyncClient, ask: Ask) -> None:

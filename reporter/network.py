@@ -17,7 +17,7 @@ import httpx2
 import msgspec
 
 from reporter.detector import FAST_S
-from reporter.probes import Probe
+from reporter.probes import Answer, Probe
 from reporter.speakers import ASK_TIMEOUT_S, POLL_TIMEOUT_S, Ask, Opinion
 
 PROBE_TIMEOUT_S: Final = 0.9
@@ -28,6 +28,8 @@ NODES_SHARE: Final = 5 / 6
 """So much of them the probes of nodes may take from those of Pods. A verdict needs the answers of most nodes at once."""
 MAX_OPINION_BYTES: Final = 2**20
 _RESET_ON_CLOSE: Final = struct.pack("ii", 1, 0)
+_RECEIVE_ERRORS: Final = {socket.AF_INET: (socket.IPPROTO_IP, 11), socket.AF_INET6: (socket.IPPROTO_IPV6, 25)}
+"""IP_RECVERR and IPV6_RECVERR, which Python lacks. With them, an ICMP refusal is kept in the socket's error queue."""
 _MEANINGS: Final = {
     HTTPStatus.NOT_FOUND: "it has no /members, so it is older than 0.4.0",
     HTTPStatus.FORBIDDEN: "its --status-from does not include the reporter's address",
@@ -37,7 +39,7 @@ _MEANINGS: Final = {
 class Prober:
     """Calls `on_answer` for each probe that is accepted or refused. Use it inside the event loop."""
 
-    def __init__(self, on_answer: Callable[[Probe], None]) -> None:
+    def __init__(self, on_answer: Callable[[Probe, Answer], None]) -> None:
         self._on_answer = on_answer
         self._open: dict[str | None, dict[socket.socket, asyncio.TimerHandle]] = {}
         """By `_queue`, the oldest first."""
@@ -56,11 +58,12 @@ class Prober:
             self._count += 1
             sock.setblocking(False)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
+            sock.setsockopt(*_RECEIVE_ERRORS[sock.family], 1)
             result = sock.connect_ex((probe.address, probe.port))
             if result == errno.EINPROGRESS:
                 loop.add_writer(sock, self._ended, sock, probe)
-            elif result in (0, errno.ECONNREFUSED):
-                loop.call_soon(self._on_answer, probe)
+            elif (answer := _answer(sock, result)) is not None:
+                loop.call_soon(self._on_answer, probe, answer)
 
     def close(self) -> None:
         """Give up all probes."""
@@ -81,10 +84,10 @@ class Prober:
         return max(self._open, key=lambda queue: 0 if queue is None else len(self._open[queue]))
 
     def _ended(self, sock: socket.socket, probe: Probe) -> None:
-        result = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+        answer = _answer(sock, sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))
         self._close(_queue(probe), sock)
-        if result in (0, errno.ECONNREFUSED, errno.ECONNRESET, errno.EPIPE):
-            self._on_answer(probe)
+        if answer is not None:
+            self._on_answer(probe, answer)
 
     def _close(self, queue: str | None, sock: socket.socket) -> None:
         self._open[queue].pop(sock).cancel()
@@ -93,6 +96,17 @@ class Prober:
             del self._open[queue]
         asyncio.get_running_loop().remove_writer(sock)
         sock.close()
+
+
+def _answer(sock: socket.socket, result: int) -> Answer | None:
+    """What the errno of a connection means. A connection that was reset had been accepted."""
+    if result != errno.ECONNREFUSED:
+        return Answer.ACCEPTED if result in (0, errno.ECONNRESET, errno.EPIPE) else None
+    try:
+        sock.recvmsg(0, 0, socket.MSG_ERRQUEUE)
+    except OSError:
+        return Answer.RESET
+    return Answer.REJECTED
 
 
 def _queue(probe: Probe) -> str | None:

@@ -24,6 +24,8 @@ _UID_LENGTH: Final = 36
 _NAME_LENGTH: Final = 253
 _BOOT_LENGTH: Final = 64
 _NODE_ADDRESSES: Final = 256
+MAX_GATES: Final = 64
+"""With more readiness gates, only the kubelet removes a mark. Their check could exceed the admission policy's limit of cost."""
 ANY_PORT: Final = 9
 """For a Service without TCP ports. A refused connection is an answer too."""
 
@@ -85,6 +87,8 @@ class Pod(Object, frozen=True):
     since: str = ""
     """When its condition `Ready` last changed."""
     containers_ready: bool = False
+    gates_true: bool = True
+    """The conditions of all its readiness gates are true. False for a Pod with more than MAX_GATES."""
     mark: Mark | None = None
     unmarked: bool = False
     """A reporter has removed its mark, and the kubelet has not reported since."""
@@ -104,6 +108,7 @@ class Pod(Object, frozen=True):
             ready=pod.ready,
             since=ready.last_transition_time or "",
             containers_ready=pod.status.condition("ContainersReady").status == "True",
+            gates_true=_gates_true(pod),
             mark=pod.mark,
             unmarked=ready.reason == RETURNED,
         )
@@ -127,6 +132,13 @@ def _address(text: str) -> str:
 def _ports(numbers: Iterable[int | None]) -> tuple[int, ...]:
     """The first MAX_PORTS valid ones."""
     return tuple(dict.fromkeys(each for each in numbers if each and 0 < each < 2**16))[:MAX_PORTS]
+
+
+def _gates_true(pod: wire.Pod) -> bool:
+    gates = pod.spec.readiness_gates
+    return len(gates) <= MAX_GATES and all(
+        pod.status.condition(each.condition_type).status == "True" for each in gates
+    )
 
 
 def _exempt(pod: wire.Pod) -> Spared | None:

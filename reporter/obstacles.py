@@ -2,32 +2,120 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
 from typing import Final
 
 from reporter.detector import Detector
+from reporter.speakers import Speakers
 from reporter.status import Obstacle, ObstacleStatus
 
 GRACE_S: Final = 10.0
 """How long an obstacle must last before it is shown. With less, each restart of a speaker would show one."""
+FAILING_S: Final = 5.0
+"""Writes must have failed for this long to be an obstacle. With less, etcd's election would show one."""
+FAILURE_SHOWN_S: Final = 600.0
+"""How long failed writes are an obstacle, unless a later one succeeds. It must exceed the 5 minutes that the alert waits."""
+REFUSAL_SHOWN_S: Final = 3600.0
+"""The same for a refused write.
+With a lower value, an operator may never see it. A higher one shows it for longer after the repair."""
+_SERIES_S: Final = 60.0
+"""A single failure is forgotten after this long. It must exceed the longest pause between two writes, and their timeout."""
 _NAMED: Final = 3
+_AT_ONCE: Final = (Obstacle.POLICY, Obstacle.WRITES_REFUSED, Obstacle.WRITES_FAIL)
+_ALL_NODES: Final = ""
 
 
-def of_detector(detector: Detector) -> Iterator[ObstacleStatus]:
+def of_detector(detector: Detector, now: float) -> Iterator[ObstacleStatus]:
     """What keeps the detector from a verdict."""
-    speakers, silent = detector.speakers, detector.speakers.silent()
+    speakers = detector.speakers
+    nodes, pods = detector.unreachable()
     if not len(speakers):
         yield ObstacleStatus(Obstacle.NO_SPEAKERS, "no Pod has the labels of --speaker-labels")
-    elif len(speakers.followed) - len(silent) < speakers.needed:
-        errors = "; ".join(f"{node}: {error}" for node, error in sorted(silent.items())[:_NAMED])
-        yield ObstacleStatus(Obstacle.NO_SPEAKERS, f"too few speakers answer ({errors})")
+    elif len(speakers.followed) - len(speakers.silent()) < speakers.needed:
+        yield ObstacleStatus(Obstacle.NO_SPEAKERS, f"too few speakers answer ({_errors(speakers)})")
     elif speakers.count_credible() < speakers.needed:
         yield ObstacleStatus(Obstacle.NO_QUORUM, "half of the nodes or more seem dead")
-    nodes, pods = detector.unreachable()
+    else:
+        yield from _of_votes(speakers, detector.reportable(), nodes)
+    if detector.probes.intercepted(now):
+        message = "a proxy accepts its probes in place of their targets"
+        yield ObstacleStatus(Obstacle.PROBES_INTERCEPTED, message)
     if nodes:
-        yield ObstacleStatus(Obstacle.NODE_UNREACHABLE, "these nodes answer no probe", tuple(nodes))
+        yield ObstacleStatus(Obstacle.NODE_UNREACHABLE, "these nodes accept no probe", tuple(nodes))
     if pods:
-        yield ObstacleStatus(Obstacle.PODS_UNREACHABLE, "no Pod on these nodes answers a probe", tuple(pods))
+        yield ObstacleStatus(Obstacle.PODS_UNREACHABLE, "no Pod on these nodes accepts a probe", tuple(pods))
+
+
+def _of_votes(speakers: Speakers, nodes: list[str], unreachable: Collection[str]) -> Iterator[ObstacleStatus]:
+    """Those of the `nodes` that too few speakers would call dead. A dead node's own speaker has no vote."""
+    voters, needed = speakers.voters(unreachable), speakers.needed
+    found: dict[Obstacle, list[str]] = {}
+    for node in nodes:
+        others = [each for each in voters if each.node != node]
+        credible = [each.opinion for each in others if node not in each.needs]
+        if len(credible) < needed:
+            code = Obstacle.NO_SPEAKERS if len(credible) == len(others) else Obstacle.NO_QUORUM
+            found.setdefault(code, []).append(node)
+        elif sum(node in each.alive or node in each.dead for each in credible) < needed:
+            found.setdefault(Obstacle.NOT_IN_RING, []).append(node)
+    messages = {
+        Obstacle.NO_SPEAKERS: f"too few of the other speakers answer ({_errors(speakers)})",
+        Obstacle.NO_QUORUM: "after one more death, half of the nodes or more would seem dead",
+        Obstacle.NOT_IN_RING: "the ring does not have these nodes' speakers, so it would not notice their death",
+    }
+    return (ObstacleStatus(code, messages[code], tuple(named)) for code, named in found.items())
+
+
+def _errors(speakers: Speakers) -> str:
+    errors = sorted(speakers.silent().items())[:_NAMED]
+    return "; ".join(f"{node}: {error}" for node, error in errors) or "there is no other"
+
+
+@dataclass(slots=True)
+class _Series:
+    began: float
+    last: float
+    message: str
+
+
+class WriteFaults:
+    """The writes that were refused or have failed, by kind and namespace. Times are monotonic seconds.
+
+    The reporter writes only after a death, so a fault is remembered beyond it. Another namespace's success does not end it.
+    """
+
+    def __init__(self) -> None:
+        self._series: dict[tuple[str, str], dict[Obstacle, _Series]] = {}
+
+    def add(self, code: Obstacle, kind: str, namespace: str, message: str, now: float) -> bool:
+        """`code` is WRITES_REFUSED or WRITES_FAIL. Returns whether a series begins."""
+        found = self._series.setdefault((kind, namespace), {})
+        before = found.get(code)
+        found[code] = _Series(before.began if before else now, now, message)
+        return before is None
+
+    def succeeded(self, kind: str, namespace: str) -> None:
+        """Such a write has taken effect."""
+        self._series.pop((kind, namespace), None)
+
+    def find(self, now: float) -> list[ObstacleStatus]:
+        """One obstacle for each code, with its latest message. Any fault of the ConfigMap is CANNOT_PUBLISH."""
+        lasting = []
+        for key, found in list(self._series.items()):
+            for code, series in list(found.items()):
+                refused = code is Obstacle.WRITES_REFUSED
+                shown = refused or series.last - series.began >= FAILING_S
+                if now - series.last >= (
+                    REFUSAL_SHOWN_S if refused else FAILURE_SHOWN_S if shown else _SERIES_S
+                ):
+                    del found[code]
+                elif shown:
+                    named = Obstacle.CANNOT_PUBLISH if key[0] == "configmap" else code
+                    lasting.append((series.last, named, series.message))
+            if not found:
+                del self._series[key]
+        return list({code: ObstacleStatus(code, message) for _, code, message in sorted(lasting)}.values())
 
 
 class Obstacles:
@@ -35,17 +123,23 @@ class Obstacles:
 
     def __init__(self) -> None:
         self.shown: Mapping[str, ObstacleStatus] = {}
-        self._since: dict[str, float] = {}
+        self._since: dict[str, dict[str, float]] = {}
+        """By code and node. Each node has its own time, so that a rolling update shows no obstacle."""
 
     def update(self, found: list[ObstacleStatus], now: float) -> tuple[list[ObstacleStatus], list[str]]:
         """Replace the obstacles. Returns those that are newly shown, and the codes of those that are gone."""
-        self._since = {each.code: self._since.get(each.code, now) for each in found}
-        certain = (Obstacle.POLICY, Obstacle.WRITES_REFUSED)
-        before = self.shown
-        self.shown = {
-            each.code: each
-            for each in found
-            if each.code in certain or now - self._since[each.code] >= GRACE_S
-        }
-        new = [each for code, each in self.shown.items() if code not in before]
-        return new, [code for code in before if code not in self.shown]
+        self._since = {each.code: self._began(each, now) for each in found}
+        before, shown = self.shown, {}
+        for each in found:
+            grace_s = 0.0 if each.code in _AT_ONCE else GRACE_S
+            if nodes := [node for node, at in self._since[each.code].items() if now - at >= grace_s]:
+                shown[each.code] = ObstacleStatus(each.code, each.message, tuple(filter(None, nodes)))
+        self.shown = shown
+        new = [each for code, each in shown.items() if code not in before]
+        return new, [code for code in before if code not in shown]
+
+    def _began(self, obstacle: ObstacleStatus, now: float) -> dict[str, float]:
+        before = self._since.get(obstacle.code, {})
+        if not obstacle.nodes:
+            return {_ALL_NODES: min(before.values(), default=now)}
+        return {node: before.get(node, before.get(_ALL_NODES, now)) for node in obstacle.nodes}

@@ -2,21 +2,37 @@
 
 from __future__ import annotations
 
+import secrets
+from typing import Final
+
 import msgspec
 
 from cluster.client import ApiClient
 from cluster.errors import ApiError
+from cluster.objects import SERVICE_NAME
+from reporter import wire
 from reporter.marks import POLICY_PREFIX
-from reporter.writes import FORBIDDEN, config_map_path, pod_path, slice_path
+from reporter.writes import config_map_path, forbidden, pod_path, slice_path
+
+_SLICES: Final = (
+    ("/apis/discovery.k8s.io/v1/namespaces/default/endpointslices", f"{SERVICE_NAME}=kubernetes"),
+    ("/apis/discovery.k8s.io/v1/endpointslices", ""),
+)
+"""Where to look for a slice, each with a label selector. That of the API servers comes first, because it is no tenant's."""
 
 
 async def policy_fault(client: ApiClient, namespace: str, pod: str) -> str:
     """Empty if the policies refuse the dry runs on a Pod and on a slice, else what happened.
 
-    Raises ClusterError if the API server gives no verdict.
+    A cluster without slices needs only the first. Raises ClusterError if the API server gives no verdict.
     """
-    of_pod = await _fault(client, pod_path(namespace, pod))
-    return of_pod or await _fault(client, slice_path("default", "kubernetes"))
+    if fault := await _fault(client, pod_path(namespace, pod)):
+        return fault
+    for path, labels in _SLICES:
+        page = await client.list_page(path, wire.Slice, label_selector=labels, limit=1)
+        for piece in page.items:
+            return await _fault(client, slice_path(piece.metadata.namespace, piece.metadata.name))
+    return ""
 
 
 async def publication_fault(client: ApiClient, namespace: str) -> str:
@@ -26,9 +42,9 @@ async def publication_fault(client: ApiClient, namespace: str) -> str:
 
 async def _fault(client: ApiClient, path: str) -> str:
     try:
-        await client.patch(path, FORBIDDEN, msgspec.Raw, dryRun="All")
+        await client.patch(path, forbidden(secrets.token_hex(8)), msgspec.Raw, dryRun="All")
     except ApiError as error:
-        if error.transient:
+        if error.transient or error.not_found:
             raise
         if POLICY_PREFIX in error.message:
             return ""

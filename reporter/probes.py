@@ -2,6 +2,8 @@
 
 A firewall looks like a dead node. So each node and a few of its Pods are probed while they live, once a minute.
 Those Pods belong to several namespaces, so that no namespace can hide the node's life or death by silencing its own.
+
+A firewall that rejects the probes looks like a living node. So a target that refuses them is kept only where none accepts.
 """
 
 from __future__ import annotations
@@ -10,6 +12,7 @@ import math
 import random
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from itertools import chain, islice, zip_longest
 from typing import Final, NamedTuple
 
@@ -36,16 +39,32 @@ NODES_AT_ONCE: Final = 20
 With more, the routine probes of a large cluster come in larger bursts."""
 HOST: Final = ""
 """The group of the node itself, and of the Pods in its network. Any other Pod's group is its namespace."""
+NO_PORT: Final = 0
+"""No program can listen on this port. If a connection to it is accepted, a proxy takes all of the reporter's connections."""
+
+
+class Answer(Enum):
+    """What has become of a probe's connection."""
+
+    ACCEPTED = auto()
+    RESET = auto()
+    """It was refused by TCP."""
+    REJECTED = auto()
+    """It was refused by ICMP, which only a firewall does."""
 
 
 class Probe(NamedTuple):
-    """Open a TCP connection, and close it at once. `pod` is a uid, and empty for the node itself."""
+    """Open a TCP connection, and close it at once. `pod` is a uid, and empty for the node itself.
+
+    `listens` is false for a Pod whose Services have no TCP port.
+    """
 
     node: str
     address: str
     port: int
     pod: str = ""
     group: str = HOST
+    listens: bool = True
 
 
 @dataclass(slots=True)
@@ -53,6 +72,8 @@ class _Node:
     itself: Probe
     known: dict[Probe, int] = field(default_factory=dict)
     """The targets that have answered, each with its unanswered routine probes since."""
+    refusing: set[Probe] = field(default_factory=set)
+    """The known targets whose last answer may have been a firewall's."""
     heard: float = -math.inf
     probed: float = -math.inf
     round_trip_s: float = 0.0
@@ -66,6 +87,10 @@ class _Node:
     failures: int = 0
     """Of the `attempts`, those that left no Pod untried."""
 
+    def accepts(self) -> bool:
+        """Whether the node itself is known to accept a probe."""
+        return self.itself in self.known and self.itself not in self.refusing
+
 
 class Probes:
     """The probes of all nodes that have a speaker. Times are monotonic seconds."""
@@ -75,6 +100,7 @@ class Probes:
         self._port = port
         self._rng = rng
         self._nodes: dict[str, _Node] = {}
+        self._controlled_at = self._intercepted_at = -math.inf
 
     def set_nodes(self, addresses: Mapping[str, str]) -> None:
         """Probe these nodes from now on."""
@@ -93,21 +119,42 @@ class Probes:
     def pods_changed(self, pods: Iterable[Pod]) -> None:
         """These Pods have become endpoints, or have ceased to be. Look for more soon where too few are known."""
         for node, group in {(pod.node, _group(pod)) for pod in pods}:
-            if (entry := self._nodes.get(node)) is not None and _has_room(self._known_pods(entry), group):
+            if (entry := self._nodes.get(node)) is not None and _has_room(self._accepting(entry), group):
                 entry.due = min(entry.due, entry.probed + RETRY_S)
 
-    def receive_answer(self, probe: Probe, now: float) -> None:
+    def receive_answer(self, probe: Probe, now: float, answer: Answer = Answer.ACCEPTED) -> None:
         """A connection was accepted or refused."""
+        if probe.port == NO_PORT:
+            self._intercepted_at = now if answer is Answer.ACCEPTED else -math.inf
+            return
         if (entry := self._nodes.get(probe.node)) is None:
             return
         if entry.heard < entry.probed > now - RETRY_S:
             entry.round_trip_s = now - entry.probed
         entry.heard = now
-        wanted = _has_room(self._known_pods(entry), probe.group) if probe.pod else probe == entry.itself
-        if wanted or probe in entry.known:
+        refuses = answer is Answer.REJECTED or (answer is Answer.RESET and probe.listens)
+        if refuses and probe in entry.known and probe not in entry.refusing:
+            entry.due = min(entry.due, entry.probed + RETRY_S)
+        rivals = self._known_pods if refuses else self._accepting
+        if probe in entry.known or (
+            _has_room(rivals(entry), probe.group) if probe.pod else probe == entry.itself
+        ):
             entry.known[probe] = 0
-        if entry.attempts and entry.itself in entry.known and self._reaches_pods(entry):
+            (entry.refusing.add if refuses else entry.refusing.discard)(probe)
+        if entry.attempts and entry.accepts() and self._reaches_pods(entry):
             entry.attempts = entry.failures = 0
+
+    def control(self, own_node: str, now: float) -> list[Probe]:
+        """The probe of NO_PORT, if it is due. It goes to the reporter's own node, so that no network sees it."""
+        node = self._view.nodes.get(own_node)
+        if node is None or not node.address or now - self._controlled_at < ROUTINE_S:
+            return []
+        self._controlled_at = now
+        return [Probe(own_node, node.address, NO_PORT)]
+
+    def intercepted(self, now: float) -> bool:
+        """Whether the last probe of NO_PORT was accepted."""
+        return now - self._intercepted_at < 1.5 * ROUTINE_S
 
     def routine(self, but: Collection[str], now: float) -> list[Probe]:
         """The routine probes that are due, except for the nodes in `but`."""
@@ -125,7 +172,8 @@ class Probes:
 
     def of_suspect(self, node: str) -> list[Probe]:
         """One round of probes for a node that may be dead."""
-        return self._targets(self._nodes[node], search=not self.knows_pod_network(node))
+        entry = self._nodes[node]
+        return self._targets(entry, search=self._accepting(entry).keys() <= {HOST})
 
     def of_unheard(self, since: float, but: Collection[str]) -> list[Probe]:
         """One probe for each node that has not answered `since`, except for those in `but`."""
@@ -154,15 +202,17 @@ class Probes:
         """Whether a Pod outside the node's own network is known to answer."""
         return bool(self._known_pods(self._nodes[node]).keys() - {HOST})
 
-    def unreachable(self) -> tuple[list[str], list[str]]:
-        """The nodes that do not answer routine probes, and those whose Pods do not."""
-        tried = {name: entry for name, entry in self._nodes.items() if entry.attempts >= MISSES}
-        nodes = [name for name, entry in tried.items() if entry.itself not in entry.known]
-        pods = [
-            name
-            for name, entry in tried.items()
-            if name not in nodes and entry.failures and not self._reaches_pods(entry) and self._pods(name)
-        ]
+    def unreachable(self, suspects: Collection[str]) -> tuple[list[str], list[str]]:
+        """The nodes that accept no probe, and those whose Pods accept none. `suspects` have had their rounds."""
+        nodes, pods = [], []
+        for name, entry in self._nodes.items():
+            if entry.attempts < MISSES and name not in suspects:
+                continue
+            if not entry.accepts():
+                nodes.append(name)
+            elif (entry.failures or name in suspects) and not self._reaches_pods(entry):
+                targets = chain.from_iterable(self._pods(name).values())
+                pods += [name] if any(self._view.pods[each.pod].ready for each in targets) else []
         return nodes, pods
 
     def _is_due(self, entry: _Node, now: float) -> bool:
@@ -174,18 +224,18 @@ class Probes:
         return entry.attempts > 0 and now >= entry.probed + pause_s
 
     def _reaches_pods(self, entry: _Node) -> bool:
-        """Whether a Pod answers. One in the node's own network counts only if there are no others."""
-        known = self._known_pods(entry).keys()
+        """Whether a Pod accepts. One in the node's own network counts only if there are no others."""
+        known = self._accepting(entry).keys()
         return bool(known - {HOST}) or (HOST in known and self._pods(entry.itself.node).keys() <= {HOST})
 
     def _targets(self, entry: _Node, *, search: bool) -> list[Probe]:
         """The node, its known Pods, and with `search` some others of the groups that have room."""
-        groups = self._known_pods(entry)
-        known = [*chain.from_iterable(groups.values())]
+        known = [*chain.from_iterable(self._known_pods(entry).values())]
         entry.known = {
             probe: misses for probe, misses in entry.known.items() if not probe.pod or probe in known
         }
-        return [entry.itself, *known, *(self._search(entry, groups) if search else ())]
+        entry.refusing &= entry.known.keys()
+        return [entry.itself, *known, *(self._search(entry, self._accepting(entry)) if search else ())]
 
     def _search(self, entry: _Node, known: Mapping[str, list[Probe]]) -> list[Probe]:
         """One target of each group in turn. Those that have waited longest go first."""
@@ -205,9 +255,20 @@ class Probes:
         return found
 
     def _known_pods(self, entry: _Node) -> dict[str, list[Probe]]:
-        """By group. A Pod gets another address when its node reboots, and must then answer anew."""
+        """By group. Those that refuse count only while none of the Pods' network accepts."""
+        found = self._accepting(entry)
+        if found.keys() <= {HOST}:
+            refusing = self._by_group(each for each in entry.known if each in entry.refusing)
+            return refusing | found
+        return found
+
+    def _accepting(self, entry: _Node) -> dict[str, list[Probe]]:
+        return self._by_group(each for each in entry.known if each not in entry.refusing)
+
+    def _by_group(self, probes: Iterable[Probe]) -> dict[str, list[Probe]]:
+        """Those of Pods that are endpoints. A Pod gets another address when its node reboots, and must then answer anew."""
         found: dict[str, list[Probe]] = {}
-        for probe in entry.known:
+        for probe in probes:
             pod = self._view.pods.get(probe.pod)
             if pod is not None and probe.address in pod.addresses and self._view.memberships(pod):
                 found.setdefault(probe.group, []).append(probe)
@@ -225,10 +286,13 @@ class Probes:
             needless = pod.host_network and pod.exempt is not None and found.keys() - {HOST}
             if needless or pod.exempt in (Spared.OPTED_OUT, Spared.VOLUME):
                 continue
-            ports = {each.slice.address_type: each.slice.port for each in self._view.memberships(pod)}
+            slices = sorted(
+                (each.slice for each in self._view.memberships(pod)), key=lambda each: bool(each.ports)
+            )
+            by_family = {each.address_type: each for each in slices}
             for address in pod.addresses:
-                if port := ports.get("IPv6" if ":" in address else "IPv4"):
-                    probe = Probe(node, address, port, pod.metadata.uid, _group(pod))
+                if piece := by_family.get("IPv6" if ":" in address else "IPv4"):
+                    probe = Probe(node, address, piece.port, pod.metadata.uid, _group(pod), bool(piece.ports))
                     found.setdefault(probe.group, {}).setdefault(address, probe)
         return {group: list(probes.values()) for group, probes in found.items()}
 

@@ -52,6 +52,8 @@ class Publisher:
         """`_wanted` has changed since it was last stored."""
         self._under_way: tuple[dict[str, str], dict[str, list[Entry]]] | None = None
         """`_wanted` and `_entries` when the write was decided."""
+        self._withdrawn: Write | None = None
+        """The last write, if it was withdrawn."""
         self._replaced = ""
         """A version that is known to be gone, although the watch has not shown the next."""
         self._overrule_s = OVERRULE_S[0]
@@ -87,7 +89,11 @@ class Publisher:
         """Why nothing can be published; empty if nothing is known against it."""
         if self._stored is None:
             return f"the ConfigMap {NAME} is missing, or the reporter may not watch it"
-        return self.policy_fault or ""
+        return (
+            f"the dry run on the ConfigMap {NAME} gets no verdict"
+            if self.policy_fault is None
+            else self.policy_fault
+        )
 
     def next_deadline(self) -> float:
         """When `take_write` may have a write. It can be in the past while something else holds the write back."""
@@ -112,12 +118,18 @@ class Publisher:
         return writes.publish(stored, self._wanted)
 
     def outlook(self, write: Write, now: float) -> Outlook:
-        """Whether the write may be repeated. Further marks do not withdraw it, or a slow one would never end."""
+        """Whether the write may be repeated. Further marks do not withdraw it, or a slow one would never end.
+
+        A namespace can outdate every write by changing its own marked Pods. So two in a row are never withdrawn.
+        """
         if self._stored is None or self._stored.metadata.resource_version != write.version:
             return Outlook.REPLACED
         self._plan()
         _, written = self._under_way or ({}, {})
-        if not all(set(entries) <= set(self._entries.get(node, ())) for node, entries in written.items()):
+        if not all(_targets(each) <= _targets(self._entries.get(node, ())) for node, each in written.items()):
+            if self._withdrawn is not None:
+                return Outlook.HELD
+            self._withdrawn = write
             return Outlook.WITHDRAWN
         return Outlook.HELD if self.policy_fault or now < self._not_before else Outlook.WANTED
 
@@ -129,6 +141,8 @@ class Publisher:
         """The write has got this HTTP status, or NO_ANSWER."""
         written, _ = self._under_way or ({}, {})
         self._under_way, self._due = None, now
+        if self._withdrawn is not write:
+            self._withdrawn = None
         if status == HTTPStatus.OK or status in STALE:
             self._replaced, self._retry_s = write.version, RETRY_S[0]
         else:
@@ -156,3 +170,12 @@ class Publisher:
         self._outdated.clear()
         if self._entries != before and (wanted := addresses.data(self._entries)) != self._wanted:
             self._wanted, self._has_news, self._overrule_s = wanted, True, OVERRULE_S[0]
+
+
+def _targets(entries: Iterable[Entry]) -> set[tuple[str, str, int]]:
+    """Boot, address and port of what these entries let the speakers reset. The port is 0 where it serves only their probe."""
+    return {
+        (each.boot, each.address.address, port)
+        for each in entries
+        for port in (each.address.ports if each.address.host_network else (0,))
+    }

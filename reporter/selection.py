@@ -45,4 +45,5 @@ def removable(view: ClusterView, pod: Pod, boot: str) -> bool:
         and bool(boot)
         and (mark.boot, mark.node_since) == (boot, view.ready_since(pod.node))
         and pod.containers_ready
+        and pod.gates_true
     )

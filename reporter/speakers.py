@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import zlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
@@ -37,6 +37,7 @@ class Opinion(msgspec.Struct, frozen=True):
     dead: frozenset[str]
     gateway: bool
     revision: str
+    resets: bool = False
 
 
 class Ask(NamedTuple):
@@ -48,6 +49,14 @@ class Ask(NamedTuple):
     after: str | None = None
 
 
+class Voter(NamedTuple):
+    """A followed speaker that answers. After the death of a node in `needs`, its side has no majority."""
+
+    node: str
+    opinion: Opinion
+    needs: frozenset[str]
+
+
 @dataclass(slots=True)
 class _Speaker:
     address: str
@@ -57,6 +66,7 @@ class _Speaker:
     as_of: float = -math.inf
     """When the last request was sent that got an answer."""
     boot: str = ""
+    resets: bool = False
     credible: bool = False
     """It does not miss half of the nodes or more. Of two nodes, the one that reaches its gateway is credible."""
     failed_at: float = -math.inf
@@ -134,20 +144,24 @@ class Speakers:
         return asks
 
     def receive_opinion(self, ask: Ask, opinion: Opinion, now: float) -> Opinion | None:
-        """A speaker has answered. Returns what it said before."""
+        """A speaker has answered. Returns what it said before, or `opinion` if that is not used."""
         if opinion.node != ask.node:
             self.failed(ask, f"the speaker of {opinion.node[:253]!r} answers there", now)
             return opinion
         if (speaker := self._speakers.get(ask.node)) is None:
             return opinion
-        before, speaker.opinion, speaker.boot = speaker.opinion, opinion, opinion.boot
-        speaker.as_of, speaker.failed_at, speaker.error = max(speaker.as_of, ask.sent_at), -math.inf, ""
-        self._judge(speaker)
-        self.any_answered = True
         if ask.after is None:
             speaker.ask_at = now
         else:
             speaker.poll_at = ask.sent_at + GAP_S
+        if ask.sent_at < speaker.as_of:
+            # It may be older than the last answer. If it is newer, the next request that waits returns at once.
+            return opinion
+        before, speaker.opinion, speaker.boot = speaker.opinion, opinion, opinion.boot
+        speaker.as_of, speaker.failed_at, speaker.error = ask.sent_at, -math.inf, ""
+        speaker.resets = opinion.resets
+        self._judge(speaker)
+        self.any_answered = True
         return before
 
     def failed(self, ask: Ask, error: str, now: float) -> None:
@@ -193,6 +207,22 @@ class Speakers:
     def count_credible(self) -> int:
         """How many followed speakers are credible."""
         return len(self._opinions(-math.inf))
+
+    def voters(self, unreachable: Collection[str]) -> list[Voter]:
+        """What each followed speaker that answers could do for a further report. `unreachable` nodes count as lost."""
+        found = []
+        for name in self.followed:
+            if (opinion := self._speakers[name].opinion) is not None:
+                left = (opinion.alive & self._speakers.keys()).difference(unreachable)
+                spare = len(left) - (len(self) // 2 + 1)
+                # Of two nodes, the survivor needs only its gateway, which it does not probe beforehand.
+                needs = self._speakers.keys() if spare < 0 else left if spare == 0 else ()
+                found.append(Voter(name, opinion, frozenset(needs if len(self) != 2 else ())))
+        return found
+
+    def any_resets(self) -> bool:
+        """Whether some speaker is set to reset connections, and so reads the ConfigMap of marked Pods."""
+        return any(each.resets for each in self._speakers.values())
 
     def _opinions(self, since: float) -> dict[str, Opinion]:
         followed = ((name, self._speakers[name]) for name in self.followed)

@@ -16,16 +16,25 @@ class Obstacle(StrEnum):
     """The admission policy did not refuse the forbidden dry run."""
     WRITES_REFUSED = "writesRefused"
     """The API server refused its last write."""
+    WRITES_FAIL = "writesFail"
+    """Its last writes kept timing out, or got a 429 or a server error."""
     NO_SPEAKERS = "noSpeakers"
-    """Too few speakers answer it. They may be older than 0.4.0, or behind a firewall or --status-from."""
+    """Too few speakers answer it. They may be older than 0.4.0, or behind a firewall or --status-from.
+    With `nodes`, too few are left without the speaker of one of these."""
     NO_QUORUM = "noQuorum"
-    """Half of the nodes or more seem dead. With two nodes, one does, and the other does not reach its gateway."""
+    """Half of the nodes or more seem dead. With two nodes, one does, and the other does not reach its gateway.
+    With `nodes`, the death of one of these would lead to that."""
+    NOT_IN_RING = "notInRing"
+    """The speakers of these `nodes` are no members of the ring, so no speaker would call them dead."""
+    PROBES_INTERCEPTED = "probesIntercepted"
+    """A proxy accepts all its connections, so every node seems alive."""
     NODE_UNREACHABLE = "nodeUnreachable"
-    """These `nodes` do not answer its probes although they are alive, so their silence would prove nothing."""
+    """These `nodes` do not accept its probes. Their silence would prove nothing, and their refusals may be a firewall's."""
     PODS_UNREACHABLE = "podsUnreachable"
     """The same for all Pods of these `nodes`."""
     CANNOT_PUBLISH = "cannotPublish"
-    """It marks Pods, but cannot publish their addresses. So the speakers reset no connection to them."""
+    """It marks Pods, but cannot publish their addresses. So the speakers reset no connection to them.
+    It is shown only if some speaker is set to reset connections."""
 
 
 class ObstacleStatus(msgspec.Struct, frozen=True):

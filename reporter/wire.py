@@ -126,6 +126,12 @@ class Container(Object, frozen=True):
     ports: tuple[ContainerPort, ...] = ()
 
 
+class ReadinessGate(Object, frozen=True):
+    """One entry of Pod.spec.readinessGates."""
+
+    condition_type: str = ""
+
+
 class PodSpec(Object, frozen=True):
     """Pod.spec."""
 
@@ -134,6 +140,7 @@ class PodSpec(Object, frozen=True):
     volumes: tuple[Volume, ...] = ()
     containers: tuple[Container, ...] = ()
     init_containers: tuple[Container, ...] = ()
+    readiness_gates: tuple[ReadinessGate, ...] = ()
 
 
 class Pod(Object, frozen=True):

@@ -13,8 +13,6 @@ from reporter.objects import ConfigMap, Meta, Pod, Slice
 STRATEGIC_PATCH: Final = "application/strategic-merge-patch+json"
 MERGE_PATCH: Final = "application/merge-patch+json"
 JSON_PATCH: Final = "application/json-patch+json"
-FORBIDDEN: Final = {"metadata": {"labels": {"vipring.io/dry-run": "true"}}}
-"""A merge patch that the admission policy must refuse. Without the policy, the account could move Pods between Services."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +28,11 @@ class Write:
     node: str = ""
     pods: frozenset[str] = frozenset()
     ready: bool = False
+
+    @property
+    def is_removal(self) -> bool:
+        """Whether it removes a Pod's mark."""
+        return self.kind == "pod" and self.ready
 
     def includes(self, other: Write) -> bool:
         """Whether it changes all that the other does, in the same version of the same object."""
@@ -50,6 +53,14 @@ def slice_path(namespace: str, name: str) -> str:
 def config_map_path(namespace: str) -> str:
     """The path of the ConfigMap of marked Pods."""
     return f"/api/v1/namespaces/{namespace}/configmaps/{NAME}"
+
+
+def forbidden(value: str) -> dict[str, object]:
+    """A merge patch that the admission policy must refuse. Without the policy, the account could move Pods between Services.
+
+    Nobody may know `value` beforehand, because a patch that changes nothing is allowed.
+    """
+    return {"metadata": {"labels": {"vipring.io/dry-run": value}}}
 
 
 def publish(stored: ConfigMap, data: Mapping[str, str]) -> Write:

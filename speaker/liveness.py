@@ -28,7 +28,7 @@ class Members(msgspec.Struct, frozen=True):
     """What the speaker on `node` knows. A member that has left gracefully is neither `alive` nor `dead`.
 
     `boot` differs after each boot of the node. `gateway` is true if this speaker is alone, and its gateway answers.
-    `revision` changes with any other field.
+    `resets` is true if it is set to reset connections to marked Pods. `revision` changes with any other field.
     """
 
     node: str
@@ -37,14 +37,16 @@ class Members(msgspec.Struct, frozen=True):
     dead: tuple[str, ...]
     gateway: bool
     revision: str = ""
+    resets: bool = False
 
 
 class Liveness:
     """Remembers the dead members, which the ring forgets after 30 s, before Kubernetes has noticed their death."""
 
-    def __init__(self, node: str, boot: str) -> None:
+    def __init__(self, node: str, boot: str, *, resets: bool = False) -> None:
         self._node = node
         self._boot = boot
+        self._resets = resets
         self._dead: dict[str, MemberView] = {}
         self._unproven = _UNPROVEN
         self._probed_at = -math.inf
@@ -78,6 +80,7 @@ class Liveness:
             alive=tuple(sorted(name for name, view in members.items() if view.state.present)),
             dead=tuple(sorted(dead)),
             gateway=self._is_alone(members) and self._unproven < _UNPROVEN,
+            resets=self._resets,
         )
         return msgspec.structs.replace(found, revision=f"{zlib.crc32(msgspec.json.encode(found)):08x}")
 

@@ -200,7 +200,8 @@ class Speaker:
             last_turn=started,
             reach=reach,
         )
-        self.members: Final = MembersPage(Liveness(node, boot_id()), self.state.members or dict, self._probe)
+        liveness = Liveness(node, boot_id(), resets=options.reset_connections and options.relay != "off")
+        self.members: Final = MembersPage(liveness, self.state.members or dict, self._probe)
         self._boot = BootKeeper(self.state, keeper, self._write_line, booted=booted)
         self._startup = StartupCheck(self.state, lambda: self._bgp.routers, skip=options.ready_without_bgp)
         self._session_events = SessionEvents(self._events.record_on_node)

@@ -208,6 +208,7 @@ prometheus:
       annotations: {}
       tlsConfig: {insecureSkipVerify: true}
     reporter:
+      # If this is empty, the controller's labels are used, or else the speaker's.
       additionalLabels: {}
       annotations: {}
       tlsConfig: {insecureSkipVerify: true}

@@ -179,6 +179,18 @@ def test_a_monitor_finds_its_pods(helm, monitor):
     assert job_of(own, found).startswith("metallb")
 
 
+@pytest.mark.parametrize("parts", [["speaker"], ["speaker", "controller"], ["controller", "reporter"]])
+def test_its_service_monitor_has_the_labels_of_another_unless_it_has_its_own(helm, parts):
+    monitor = {"enabled": True} | {part: {"additionalLabels": {"release": part}} for part in parts}
+    found = helm.render(on() | {"prometheus": MONITORED | {"serviceMonitor": monitor}})
+    assert found["ServiceMonitor/metallb-reporter-monitor"]["metadata"]["labels"]["release"] == parts[-1]
+
+
+def test_its_pods_stay_out_of_a_mesh():
+    labels = workload(PLAIN, "reporter")["spec"]["template"]["metadata"]["labels"]
+    assert (labels["sidecar.istio.io/inject"], labels["istio.io/dataplane-mode"]) == ("false", "none")
+
+
 def test_its_network_policy_lets_it_probe_any_tcp_port(helm):
     found = helm.render(on() | {"networkpolicies": {"enabled": True, "defaultDeny": True}})
     spec = found["NetworkPolicy/reporter"]["spec"]

@@ -15,7 +15,7 @@ from reporter import news, wire, writes
 from reporter.addresses import MAX_BYTES
 from reporter.core import Reported, Unmarked
 from reporter.marks import DEAD, LABEL, MANAGED_BY, POLICY_PREFIX, RETURNED
-from reporter.objects import ConfigMap, Pod, Slice
+from reporter.objects import MAX_GATES, ConfigMap, Pod, Slice
 from reporter.policy import policy_fault, publication_fault
 from reporter.reports import NodeReport
 from tests.contract.client import APPLY, DEADLINE_S, JSON_PATCH, MERGE, STRATEGIC, Api, eventually
@@ -180,7 +180,7 @@ def account(plane, api, kubectl):
                 found.status(pod, {}),
                 found.edit(foreign),
                 found.write("POST", EVENTS, event(reason="X")),
-                found.write("PATCH", MAP, writes.FORBIDDEN, MERGE, dryRun="All"),
+                found.write("PATCH", MAP, writes.forbidden("x"), MERGE, dryRun="All"),
             )
             return not {"allowed", "RBAC"} & set(answers)
 
@@ -258,6 +258,15 @@ TRANSITIONS = {
 def test_other_changes_of_conditions_are_refused(account, what):
     before, written, message = TRANSITIONS[what]
     assert message in account.status(account.pod(*before), conditions(*written))
+
+
+@pytest.mark.parametrize(("status", "answer"), [("True", "allowed"), ("False", "gates"), (None, "gates")])
+def test_a_mark_is_removed_only_while_the_readiness_gates_are_true(account, status, answer):
+    names = [f"example.com/gate-{number}" for number in range(MAX_GATES)]
+    found = [{"type": name, "status": "True"} for name in names[:-1]]
+    found += [{"type": names[-1], "status": status}] if status else []
+    pod = account.pod(MARK, *found, readinessGates=[{"conditionType": name} for name in names])
+    assert answer in account.unmark(pod)
 
 
 def test_other_kinds_of_patch_are_confined_too(account):
@@ -430,7 +439,8 @@ async def test_the_dry_runs_are_refused_with_the_prefix_and_only_for_this_accoun
     own = api.get(f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/reporter")["spec"]["template"]
     own["metadata"]["name"] = "reporter-a"
     api.post(f"/api/v1/namespaces/{NAMESPACE}/pods", own)
-    account.slice(labels={}, name="kubernetes")
+    # As on k0s, the slice of the API servers has a generated name.
+    account.slice(labels={"kubernetes.io/service-name": "kubernetes"}, name="kubernetes-x7k2p")
     async with client_of(plane.kubeconfig_of(NAMESPACE, "reporter")) as client:
         assert await policy_fault(client, NAMESPACE, "reporter-a") == ""
         assert await publication_fault(client, NAMESPACE) == ""

@@ -14,7 +14,9 @@ IN_USE = 'metallb_allocator_addresses_in_use_total{pool="lan"}'
 READY, LEADS = "vipring_speaker_ready", "vipring_controller_at_work"
 API, MISSES, LINKS = "vipring_api_connected", "vipring_speakers_not_reached", "vipring_links_not_proven"
 DEAD, PLANNED = (f'vipring_moves_total{{cause="{cause}"}}' for cause in ("nodeDead", "speakerLeft"))
-NO_POLICY, NO_SPEAKERS = (f'vipring_reporter_obstacle{{code="{code}"}}' for code in ("policy", "noSpeakers"))
+NO_POLICY, NO_SPEAKERS, UNPUBLISHED = (
+    f'vipring_reporter_obstacle{{code="{code}"}}' for code in ("policy", "noSpeakers", "cannotPublish")
+)
 CONFLICT = f"vipring_address_conflict{{{VIP}}}"
 NO_NODE, NO_POD = (
     f'vipring_service_unannounced{{{VIP},reason="{reason}"}}' for reason in ("noCandidate", "noReadyEndpoint")
@@ -32,7 +34,7 @@ LEADER = {
     'metallb_allocator_addresses_total{pool="lan"}': 100,
 }
 STANDBY = {"up": 1, LEADS: 0}
-REPORTER = {"up": 1, NO_POLICY: 0, NO_SPEAKERS: 0}
+REPORTER = {"up": 1, NO_POLICY: 0, NO_SPEAKERS: 0, UNPUBLISHED: 0}
 HEALTHY = {**dict.fromkeys(NODES, SPEAKER), "c1": LEADER, "c2": STANDBY, "r1": REPORTER, "r2": REPORTER}
 STARTING = {**dict.fromkeys((READY, LOADED, API, BGP, BFD), 0), MISSES: 1, LINKS: 1}
 DOWN = {"up": 0}
@@ -317,6 +319,19 @@ CASES = {
                 "Reporters with the obstacle policy: 2. `vipring status` shows what to do.",
             )
         },
+    ),
+    "the ConfigMap of marked Pods is deleted": Case(
+        [Change(("r1", "r2"), {UNPUBLISHED: 1})],
+        {
+            "VipringReporterCannotPublish": (
+                {},
+                "Reporters that cannot publish the addresses of marked Pods: 2. `vipring status` shows what to do.",
+            )
+        },
+        quiet=("VipringReporterCannotWork",),
+    ),
+    "the ConfigMap of marked Pods is missing for four minutes": Case(
+        [Change(("r1", "r2"), {UNPUBLISHED: 1}, 5, 9)], quiet=("VipringReporterCannotPublish",)
     ),
     "one reporter after the other misses the speakers for four minutes": Case(
         [Change(("r1",), {NO_SPEAKERS: 1}, 5, 9), Change(("r2",), {NO_SPEAKERS: 1}, 9, 13)],

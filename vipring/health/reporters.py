@@ -26,14 +26,26 @@ _REMEDIES: Final[dict[str, str]] = {
     Obstacle.API: "check the API server, the Pod's way to it, and the reporter's ClusterRole",
     Obstacle.POLICY: "restore its ValidatingAdmissionPolicy and the binding from the chart or manifests/reporter.yaml",
     Obstacle.WRITES_REFUSED: "check its right to patch pods/status and EndpointSlices, and any admission webhook",
+    Obstacle.WRITES_FAIL: "check etcd and the API server, and exempt the reporter's account from other admission webhooks",
     Obstacle.NO_SPEAKERS: "upgrade the speakers to 0.4.0, and let its Pods reach port 7472 of the nodes: "
     "check firewalls, NetworkPolicies, its --speaker-labels and the speakers' --status-from",
     Obstacle.NO_QUORUM: "restore the nodes or the network between them; with two nodes, check the way to the gateway",
+    Obstacle.NOT_IN_RING: "let these nodes' speakers join the ring; `vipring members` shows who is missing",
+    Obstacle.PROBES_INTERCEPTED: "take its Pods out of the service mesh",
     Obstacle.NODE_UNREACHABLE: "let its Pods reach TCP port 7472 of these nodes: check firewalls and NetworkPolicies",
     Obstacle.PODS_UNREACHABLE: "let its Pods reach the endpoint port of one Pod on each of these nodes: check NetworkPolicies",
-    Obstacle.CANNOT_PUBLISH: "restore the ConfigMap vipring-marked-pods, with the reporter's Role and policy, "
-    "from the chart or manifests/reporter.yaml",
 }
+_OF_A_SPEAKER: Final = (
+    Obstacle.NO_SPEAKERS,
+    Obstacle.NO_QUORUM,
+    Obstacle.NOT_IN_RING,
+    Obstacle.NODE_UNREACHABLE,
+)
+"""For single nodes, these also follow from a speaker that is down or being replaced."""
+
+
+def _against_marks(status: ReporterStatus) -> list[ObstacleStatus]:
+    return [each for each in status.obstacles if each.code != Obstacle.CANNOT_PUBLISH]
 
 
 def reporter_conditions(snapshot: Snapshot) -> dict[str, Condition]:
@@ -48,18 +60,19 @@ def _condition(snapshot: Snapshot, reporter: Reporter, *, down: bool) -> Conditi
     pod, status = reporter.pod, reporter.status
     if status is None:
         return unanswered(snapshot, pod, reporter.silence, down=down)
-    if status.ready and not status.obstacles:
+    obstacles = _against_marks(status)
+    if status.ready and not obstacles:
         return Condition("ready")
-    why = status.obstacles[0].message if status.obstacles else "it has not read everything yet"
+    why = obstacles[0].message if obstacles else "it has not read everything yet"
     # A new replica has heard no speaker yet, and a new policy takes a moment to apply.
     if is_ending(snapshot, pod) or snapshot.age_s(pod.created if status.ready else pod.changed) < WAITING_S:
         return Condition("starting", why)
-    return Condition("blocked" if status.obstacles else "notReady", why)
+    return Condition("blocked" if obstacles else "notReady", why)
 
 
 def _covers(status: ReporterStatus, node: str) -> bool:
     """Whether a replica knows of nothing that would keep it from marking the Pods of this node."""
-    return status.ready and all(each.nodes and node not in each.nodes for each in status.obstacles)
+    return status.ready and all(each.nodes and node not in each.nodes for each in _against_marks(status))
 
 
 def current_statuses(snapshot: Snapshot) -> list[ReporterStatus]:
@@ -115,6 +128,7 @@ def check_reporters(snapshot: Snapshot) -> Iterator[Finding]:
         snapshot, [each for each in snapshot.reporters if each.pod.name in having("blocked")]
     )
     yield from _oversized(snapshot)
+    yield from _unpublished(snapshot)
     if starting := [name for name in having("starting") if pods[name].scheduled or has_room]:
         cause = f"it is starting or being replaced: {known[starting[0]].reason}"
         yield finding("PodStarting", named("reporter", starting), cause, WAIT)
@@ -149,6 +163,25 @@ def _oversized(snapshot: Snapshot) -> Iterator[Finding]:
         )
 
 
+def _unpublished(snapshot: Snapshot) -> Iterator[Finding]:
+    """Marks work without the ConfigMap, and only the resets need it."""
+    messages = {
+        each.pod.name: obstacle.message
+        for each in snapshot.reporters
+        for obstacle in (each.status.obstacles if each.status else ())
+        if obstacle.code == Obstacle.CANNOT_PUBLISH
+    }
+    if messages:
+        yield finding(
+            "ResetsUnavailable",
+            named("reporter", [*messages]),
+            "it marks Pods, but cannot publish their addresses, so open connections to them can hang: "
+            + shown(next(iter(messages.values())), 500),
+            "restore the ConfigMap vipring-marked-pods, with the reporter's Role and policy, "
+            "from the chart or manifests/reporter.yaml",
+        )
+
+
 def _usable_nodes(snapshot: Snapshot) -> set[str]:
     """Those that may take a replica. Taints are not known."""
     return snapshot.heard().keys() - {each.name for each in snapshot.nodes if each.cordoned}
@@ -158,19 +191,19 @@ def _obstacles(snapshot: Snapshot, blocked: list[Reporter]) -> Iterator[Finding]
     """One finding for each code, however many replicas have it."""
     by_code: dict[str, list[tuple[Reporter, ObstacleStatus]]] = {}
     for each in blocked:
-        for obstacle in each.status.obstacles if each.status else ():
+        for obstacle in _against_marks(each.status) if each.status else ():
             by_code.setdefault(obstacle.code, []).append((each, obstacle))
     for code, found in by_code.items():
         first, obstacle = found[0]
         nodes = sorted({node for _, each in found for node in each.nodes})
-        effect = f"it cannot mark the Pods of {few(nodes)}" if nodes else "it cannot mark Pods"
-        if code == Obstacle.CANNOT_PUBLISH:
-            effect = "it marks Pods, but cannot publish their addresses, so open connections to them hang"
+        effect = f"it may be unable to mark the Pods of {few(nodes)}" if nodes else "it cannot mark Pods"
+        # That speaker has a finding of its own, with the severity that it deserves.
+        follows = nodes and code in _OF_A_SPEAKER and len(snapshot.heard()) < len(snapshot.speakers)
         yield _cannot_work(
             list(dict.fromkeys(each.pod.name for each, _ in found)),
             f"{effect}: {shown(obstacle.message, 500)}",
             _REMEDIES.get(code) or pod_commands(snapshot.namespace, first.pod),
-            _severity(snapshot, *nodes),
+            "note" if follows else _severity(snapshot, *nodes),
             *nodes,
         )
 

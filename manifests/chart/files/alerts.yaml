@@ -234,10 +234,24 @@ groups:
         | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring doctor` shows why).
       runbook_url: https://vipring.invalid/docs/trouble.md#relayunavailable
   - alert: VipringReporterCannotWork
-    expr: count by (namespace, code) (vipring_reporter_obstacle == 1 and vipring_reporter_obstacle offset 4m == 1)
+    expr: |-
+      count by (namespace, code) (
+        vipring_reporter_obstacle{code!="cannotPublish"} == 1 and vipring_reporter_obstacle offset 4m == 1
+      )
     for: 1m
     labels: {severity: warning, finding: ReporterCannotWork}
     annotations:
       summary: A reporter may not be able to mark the Pods of a node that dies.
       description: "Reporters with the obstacle {{ $labels.code }}: {{ $value }}. `vipring status` shows what to do."
       runbook_url: https://vipring.invalid/docs/trouble.md#reportercannotwork
+  - alert: VipringReporterCannotPublish
+    expr: |-
+      count by (namespace) (
+        vipring_reporter_obstacle{code="cannotPublish"} == 1 and vipring_reporter_obstacle offset 4m == 1
+      )
+    for: 1m
+    labels: {severity: info, finding: ResetsUnavailable}
+    annotations:
+      summary: Pods are still marked, but open connections to them may not be reset.
+      description: "Reporters that cannot publish the addresses of marked Pods: {{ $value }}. `vipring status` shows what to do."
+      runbook_url: https://vipring.invalid/docs/trouble.md#resetsunavailable

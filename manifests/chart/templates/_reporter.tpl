@@ -4,7 +4,7 @@
 {{- $reporter := $v.reporter -}}
 {{- $part := list . "reporter" -}}
 {{- $own := dict
-  "labels" (dict "vipring.io/mark-unready" "false" "sidecar.istio.io/inject" "false")
+  "labels" (dict "vipring.io/mark-unready" "false" "sidecar.istio.io/inject" "false" "istio.io/dataplane-mode" "none")
   "annotations" (dict "linkerd.io/inject" "disabled")
 -}}
 apiVersion: apps/v1

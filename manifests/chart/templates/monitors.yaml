@@ -24,11 +24,16 @@ spec:
 {{- if $prometheus.serviceMonitor.enabled }}
 {{- $monitor := $prometheus.serviceMonitor }}
 {{- $own := index $monitor $part }}
+{{- $labels := $own.additionalLabels }}
+{{- if eq $part "reporter" }}
+{{- /* MetalLB's values have labels only for the other two, and Prometheus often selects monitors by them. */}}
+{{- $labels = $labels | default $monitor.controller.additionalLabels | default $monitor.speaker.additionalLabels }}
+{{- end }}
 {{- $service := printf "%s-%s-monitor-service" $fullname $part }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
-metadata: {{- include "vipring.metadata" (list $ $part (print $fullname "-" $part "-monitor") $own.additionalLabels $own.annotations) | nindent 2 }}
+metadata: {{- include "vipring.metadata" (list $ $part (print $fullname "-" $part "-monitor") $labels $own.annotations) | nindent 2 }}
 spec:
   jobLabel: {{ quote $monitor.jobLabel }}
   namespaceSelector:

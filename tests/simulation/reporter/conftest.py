@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.simulation.reporter import kubernetes
 from tests.simulation.reporter.world import World
 
 
@@ -21,3 +22,9 @@ def website():
 
     yield make
     assert [fault for world in made for fault in world.referee.faults] == []
+
+
+@pytest.fixture
+def _real_grace(monkeypatch):
+    """Kubernetes waits as long as it really does, and so does not do the reporter's work within a case."""
+    monkeypatch.setattr(kubernetes, "GRACE_S", 50.0)

@@ -204,7 +204,7 @@ def test_a_429_pauses_all_writes(website):
 
 
 def test_a_refused_write_is_logged_once_repeated_slowly_and_shown(website):
-    world = website(reporters=["n1"])
+    world = website(5, reporters=["n1"])
     (replica,) = world.replicas
     world.api_answer = HTTPStatus.FORBIDDEN
     schedule.power_cut(world, "n3")
@@ -353,3 +353,20 @@ def test_a_mark_is_not_removed_on_evidence_that_is_older(website):
     world.kubernetes.set_ready("newer", marked)
     world.clock.run(2)
     assert "newer" in world.kubernetes.marked()
+
+
+def test_a_return_is_told_once_although_the_watch_overtakes_the_answer_to_a_removal(website):
+    world = website(reporters=["n1"], prepare=crowd(3))
+    (replica,) = world.replicas
+    heal = schedule.cable_cut(world, "n3")
+    world.clock.run(3)
+    ended, delays_s = replica.core.write_ended, iter([0.0, 0.0, 0.0, 1.5])
+
+    def late(write, status, _now, **more):
+        delay_s = next(delays_s) if write.is_removal else 0.0
+        world.clock.after(delay_s, lambda: ended(write, status, world.clock.now, **more))
+
+    replica.core.write_ended = late
+    heal()
+    world.clock.run(5)
+    assert news(replica, Unmarked) == [Unmarked("n3", 4)]

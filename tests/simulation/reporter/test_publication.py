@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.markedpods import NAME
-from reporter import publisher
-from reporter.obstacles import GRACE_S
+from reporter import publisher, wire
+from reporter.obstacles import FAILING_S, GRACE_S
 from reporter.status import Obstacle
 from tests.simulation.reporter import schedule
 from tests.simulation.reporter.cases import crowd, obstacles
@@ -133,16 +133,26 @@ def unconfine(world):
     return replica.check_policy
 
 
+def test_a_missing_configmap_is_no_obstacle_while_no_speaker_resets_connections(website):
+    world = website(prepare=lambda world: setattr(world, "speakers_reset", False))
+    delete(world)
+    world.clock.run(2 * GRACE_S)
+    assert obstacles(world.replicas[0]) == {}
+
+
+@pytest.mark.usefixtures("_real_grace")
 @pytest.mark.parametrize(
-    "fault", [delete, answer(HTTPStatus.FORBIDDEN), unconfine], ids=["missing", "refused", "no policy"]
+    "fault",
+    [delete, answer(HTTPStatus.FORBIDDEN), answer(HTTPStatus.BAD_GATEWAY), unconfine],
+    ids=["missing", "refused", "failing", "no policy"],
 )
 def test_a_fault_of_the_configmap_is_an_obstacle_and_stops_no_mark(website, fault):
-    world = website(reporters=["n1"])
+    world = website(5, reporters=["n1"])
     repair = fault(world)
     schedule.power_cut(world, "n3")
     world.clock.run(1)
     assert world.kubernetes.marked() == world.kubernetes.unready_endpoints() == ["app-n3"]
-    world.clock.run(GRACE_S + 2)
+    world.clock.run(GRACE_S + FAILING_S + 6)
     assert obstacles(world.replicas[0]) == {Obstacle.CANNOT_PUBLISH: ()}
     assert world.referee.publication.versions == []
     repair()
@@ -160,3 +170,37 @@ def test_a_slow_write_of_the_configmap_delays_no_mark(website):
     assert (world.kubernetes.unready_endpoints(), published(world)) == (["app-n3", "app-n4"], set())
     world.clock.run(5)
     assert len(published(world)) == 2
+
+
+def change_a_port(kubernetes, turn):
+    piece = kubernetes.stored["slice"]["tenant/app"]
+    kubernetes.put("slice", replace(piece, ports=(wire.EndpointPort(1000 + turn),)))
+
+
+def opt_out_another_pod(kubernetes, turn):
+    pod = kubernetes.stored["pod"][f"tenant/{turn}"]
+    kubernetes.put("pod", replace(pod, metadata=replace(pod.metadata, labels=wire.Labels(choice="false"))))
+
+
+@pytest.mark.parametrize(("act", "cancelled"), [(change_a_port, 0), (opt_out_another_pod, 1)])
+def test_a_namespace_that_keeps_changing_its_marked_pods_cannot_cancel_a_slow_publication(
+    website, act, cancelled
+):
+    def prepare(world):
+        pods = {f"tenant/{number}": "n3" for number in range(10)} | {"tenant/other": "n1"}
+        for name, node in pods.items():
+            world.kubernetes.add_pod(name, node)
+        world.kubernetes.add_service("tenant/app", pods)
+
+    world = website(reporters=["n1"], prepare=prepare)
+    world.slow.add(NAME)
+    schedule.power_cut(world, "n3")
+    world.clock.run(1.5)
+    world.kubernetes.controller_runs = False
+    for turn in range(10):
+        act(world.kubernetes, turn)
+        world.clock.run(0.4)
+        if published(world):
+            break
+    assert of_pod(world, "app-n3") in published(world)
+    assert world.replicas[0].core.write_counts["configmap", "failed"] == cancelled

@@ -68,7 +68,7 @@ def _without_lock(*arguments, two_nodes, original=planner.for_dead):
         (
             Detector,
             "receive_answer",
-            lambda self, probe, now: self.probes.receive_answer(probe, now),
+            lambda self, *arguments: self.probes.receive_answer(*arguments),
             "silent",
         ),
         (planner, "for_dead", _without_lock, "keeps a ready endpoint"),

@@ -12,7 +12,7 @@ from reporter import objects
 from reporter.core import URGENT, ReporterCore
 from reporter.delivery import Delivery
 from reporter.detector import Reconnect
-from reporter.probes import Probe
+from reporter.probes import NO_PORT, Answer, Probe
 from reporter.speakers import ASK_TIMEOUT_S, POLL_TIMEOUT_S, Ask, Opinion
 from reporter.throttle import NO_ANSWER, WRITERS
 from speaker.liveness import WAIT_S
@@ -61,6 +61,12 @@ class Machine:
     in_ring: bool = True
     hides_pods: bool = False
     """A NetworkPolicy drops the reporters' probes."""
+    rejected: frozenset = frozenset()
+    """A firewall on the reporters' nodes refuses the probes of these Pods, and with "" those of the node, even while it is off."""
+    refuses_asks: bool = False
+    """Its speaker answers /members with 403."""
+    joined: bool = True
+    """Otherwise the ring knows nothing of its speaker, and calls it neither alive nor dead."""
     pods_cut: bool = False
     """Only the node's own address is unreachable, and its Pods answer."""
     round_trip_s: float = 0.001
@@ -98,6 +104,10 @@ class World:
         """Without one, a write gets no answer and has no effect."""
         self.resets = 0
         """How many of the next attempts get a reset."""
+        self.speakers_reset = True
+        self.rejection = Answer.REJECTED
+        self.mesh = False
+        """A proxy accepts all of the reporters' probes."""
         self.probed = set()
         self.requests = Counter()
         self.referee = Referee(self)
@@ -180,11 +190,14 @@ class World:
     # The speakers' /members
 
     def opinion(self, machine):
-        dead = frozenset(machine.dead | machine.lies) - {machine.name}
-        alive = frozenset(self.machines) - dead
+        ring = {name for name, each in self.machines.items() if each.joined} if machine.joined else set()
+        dead = frozenset(machine.dead & ring | machine.lies) - {machine.name}
+        alive = frozenset(ring | {machine.name}) - dead
         gateway = len(alive) == 1 and machine.sees_gateway
-        revision = repr((machine.boot, sorted(dead), gateway))
-        return Opinion(machine.name, f"boot-{machine.boot}", alive, dead, gateway, revision)
+        revision = repr((machine.boot, sorted(dead), len(alive), gateway))
+        return Opinion(
+            machine.name, f"boot-{machine.boot}", alive, dead, gateway, revision, self.speakers_reset
+        )
 
     def _answer_polls(self, machine):
         revision = self.opinion(machine).revision if machine.polls else ""
@@ -273,15 +286,21 @@ class Replica:
     # The network
 
     def _probe(self, probe):
-        world = self.world
+        world, machine = self.world, self.world.machines[probe.node]
+
+        def answer(delay_s, kind):
+            self._later(delay_s, lambda: self.core.receive_answer(probe, self.clock.now, kind))
+
+        if world.mesh or probe.port == NO_PORT:
+            answer(0.001, Answer.ACCEPTED if world.mesh else Answer.RESET)
+            return
         world.probed.add(probe)
         on_host = not probe.pod or world.kubernetes.kinds[probe.pod] == "host"
-        hidden = probe.pod in world.hidden or (not on_host and world.machines[probe.node].hides_pods)
-        if (world.reaches_address if on_host else world.reaches)(self.node, probe.node) and not hidden:
-            self._later(
-                world.machines[probe.node].round_trip_s,
-                lambda: self.core.receive_answer(probe, self.clock.now),
-            )
+        hidden = probe.pod in world.hidden or (not on_host and machine.hides_pods)
+        if probe.pod in machine.rejected:
+            answer(0.001, world.rejection)
+        elif (world.reaches_address if on_host else world.reaches)(self.node, probe.node) and not hidden:
+            answer(machine.round_trip_s, Answer.ACCEPTED if probe.listens else Answer.RESET)
 
     def _ask(self, ask):
         world, machine, core, ended = self.world, self.world.machines[ask.node], self.core, []
@@ -311,7 +330,9 @@ class Replica:
         self._later(POLL_TIMEOUT_S if ask.after else ASK_TIMEOUT_S, end, core.ask_failed, "no answer")
         if not world.reaches_address(self.node, ask.node):
             return
-        if ask.after == world.opinion(machine).revision:
+        if machine.refuses_asks or "" in machine.rejected:
+            self._later(0.005, end, core.ask_failed, "refused")
+        elif ask.after == world.opinion(machine).revision:
             poll = ask.after, answer
             machine.polls.append(poll)
             self.clock.after(WAIT_S, give_up_waiting)

@@ -20,11 +20,13 @@ def pod(
     ready=None,
     containers_ready="True",
     address="198.18.0.1",
+    others=(),
     **spec,
 ):
     conditions = [
         {"type": "ContainersReady", "status": containers_ready},
         ready or {"type": "Ready", "status": "True", "lastTransitionTime": SINCE, "lastProbeTime": None},
+        *others,
     ]
     metadata = {
         "name": name,

@@ -6,6 +6,7 @@ import pytest
 
 from reporter import planner, writes
 from reporter.marks import Mark
+from reporter.objects import MAX_GATES
 from reporter.probes import Probes
 from reporter.selection import Selection, removable
 from reporter.status import Spared
@@ -73,6 +74,16 @@ def test_a_mark_carries_what_its_removal_needs():
     assert not removable(view_of([one], [], node_since="2026-03-03T00:00:00Z"), one, "b.1")
     assert not removable(view_of([], []), marked(containers_ready="False"), "b.1")
     assert not removable(view_of([], []), pod(ready={"type": "Ready", "status": "False"}), "b.1")
+
+
+@pytest.mark.parametrize(
+    ("gates", "status", "expected"),
+    [(1, "True", True), (1, "False", False), (1, None, False), (MAX_GATES + 1, "True", False)],
+)
+def test_a_mark_is_removed_only_while_the_readiness_gates_are_true(gates, status, expected):
+    others = [{"type": "a/gate", "status": status}] if status else []
+    one = marked(readinessGates=[{"conditionType": "a/gate"}] * gates, others=others)
+    assert removable(view_of([one], []), one, "b.1") == expected
 
 
 def test_a_terminating_endpoint_is_not_made_ready_again():

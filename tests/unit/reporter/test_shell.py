@@ -15,7 +15,7 @@ from reporter import delivery, network
 from reporter.delivery import Delivery, Outlook
 from reporter.marks import POLICY_PREFIX
 from reporter.policy import policy_fault
-from reporter.probes import Probe
+from reporter.probes import Answer, Probe
 from reporter.sender import deliver
 from reporter.speakers import Ask
 from reporter.writes import unmark
@@ -28,8 +28,8 @@ OPINION = {"node": "n1", "boot": "b", "alive": ["n1"], "dead": ["n2"], "gateway"
 
 
 async def test_a_probe_is_answered_by_an_open_and_by_a_closed_port_but_not_by_a_dropped_packet():
-    answered = []
-    prober = network.Prober(answered.append)
+    answered = {}
+    prober = network.Prober(answered.__setitem__)
     with (
         socket.create_server(("127.0.0.1", 0)) as listening,
         socket.socket() as closed,
@@ -41,7 +41,7 @@ async def test_a_probe_is_answered_by_an_open_and_by_a_closed_port_but_not_by_a_
         for probe in [Probe("n1", "no address", 80), *sent]:
             prober.send(probe)
         await until(lambda: not prober._open)
-    assert sorted(answered) == sorted(probes)
+    assert answered == dict(zip(probes, (Answer.ACCEPTED, Answer.RESET), strict=True))
 
 
 @pytest.mark.parametrize(
@@ -147,12 +147,17 @@ async def test_a_broken_connection_is_followed_by_a_repeat_without_a_pause(monke
     assert owner.ended == [200]
 
 
+def listed(answer, *names):
+    items = [{"metadata": {"namespace": "default", "name": name}} for name in names]
+    return answer.json({"metadata": {"resourceVersion": "1"}, "items": items})
+
+
 @pytest.mark.parametrize(
     ("pod", "piece", "expected"),
     [
         ((422, POLICY_PREFIX), (422, POLICY_PREFIX), ""),
         ((200, ""), (422, POLICY_PREFIX), "pods/own/status was allowed"),
-        ((422, POLICY_PREFIX), (200, ""), "endpointslices/kubernetes was allowed"),
+        ((422, POLICY_PREFIX), (200, ""), "endpointslices/kubernetes-x was allowed"),
         (
             (403, "no such right"),
             (422, POLICY_PREFIX),
@@ -163,17 +168,36 @@ async def test_a_broken_connection_is_followed_by_a_repeat_without_a_pause(monke
 async def test_only_the_policy_may_refuse_the_dry_runs(pod, piece, expected):
     async def api(request, answer):
         code, message = pod if "/pods/" in request.path else piece
-        await answer.status(code, "Refused", message)
+        await (
+            listed(answer, "kubernetes-x")
+            if request.method == "GET"
+            else answer.status(code, "Refused", message)
+        )
 
     async with ScriptedServer(api) as server, ApiClient(Access(server.url)) as client:
         fault = await policy_fault(client, "ns", "own")
     assert expected in fault
     assert bool(fault) == bool(expected)
-    assert {request.query["dryRun"] for request in server.requests} == {"All"}
+    assert {request.query["dryRun"] for request in server.requests if request.method != "GET"} == {"All"}
 
 
-async def test_a_busy_api_server_gives_no_verdict_on_the_policy():
-    busy = ScriptedServer(lambda _, answer: answer.status(503, "Busy"))
+@pytest.mark.parametrize("others", [["web"], []])
+async def test_without_a_slice_of_the_api_servers_any_other_serves_the_dry_run(others):
+    async def api(request, answer):
+        if request.method == "GET":
+            await listed(answer, *([] if "labelSelector" in request.query else others))
+        else:
+            await answer.status(422, "Refused", POLICY_PREFIX)
+
+    async with ScriptedServer(api) as server, ApiClient(Access(server.url)) as client:
+        assert await policy_fault(client, "ns", "own") == ""
+    patched = [request.path.split("/")[-1] for request in server.requests if request.method == "PATCH"]
+    assert patched == ["status", *others]
+
+
+@pytest.mark.parametrize("status", [503, 404])
+async def test_a_busy_api_server_or_a_missing_object_gives_no_verdict_on_the_policy(status):
+    busy = ScriptedServer(lambda _, answer: answer.status(status, "No"))
     async with busy, ApiClient(Access(busy.url)) as client:
         with pytest.raises(ApiError):
             await policy_fault(client, "ns", "own")

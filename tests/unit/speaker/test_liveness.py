@@ -11,8 +11,11 @@ from gossip.outputs import MemberDead, MemberJoined
 from reporter.speakers import POLL_TIMEOUT_S, Opinion
 from speaker.boot.shell import boot_id
 from speaker.liveness import PROBE_GAP_S, WAIT_S, Liveness
+from speaker.main import Speaker
 from speaker.memberspage import MembersPage
+from speaker.options import SpeakerOptions
 from tests.unit.speaker.builders import view
+from tests.unit.speaker.states import Process
 
 OWN = view("n1", "198.18.0.1")
 DEAD = view("n2", "198.18.0.2", MemberState.DEAD)
@@ -28,6 +31,14 @@ def test_a_reporter_reads_it_and_waits_longer_than_the_speaker():
     opinion = msgspec.json.decode(msgspec.json.encode(document), type=Opinion)
     assert opinion == Opinion("n1", "b", frozenset({"n1", "n3"}), frozenset({"n2"}), False, document.revision)
     assert POLL_TIMEOUT_S > WAIT_S
+
+
+@pytest.mark.parametrize(
+    ("asked", "relay", "resets"), [(True, "auto", True), (True, "off", False), (False, "auto", False)]
+)
+async def test_it_says_whether_the_speaker_resets_connections(asked, relay, resets):
+    speaker = Speaker(SpeakerOptions(node_name="n1", reset_connections=asked, relay=relay), Process())
+    assert msgspec.json.decode(await speaker.members.body({}), type=Opinion).resets == resets
 
 
 def test_a_death_outlasts_the_table_of_the_ring_until_the_member_returns():

@@ -37,7 +37,7 @@ def test_working_reporters_are_no_finding_and_survive_json():
 
 def test_each_obstacle_has_its_own_remedy_and_a_row_in_the_manual():
     remedies = set()
-    for code in (*Obstacle, "ofALaterVersion"):
+    for code in {*Obstacle, "ofALaterVersion"} - {Obstacle.CANNOT_PUBLISH}:
         known = blocked(WELL, *BOTH, code=code)
         (found,) = findings(known)
         assert (found.id, found.severity) == ("ReporterCannotWork", "warning")
@@ -45,8 +45,22 @@ def test_each_obstacle_has_its_own_remedy_and_a_row_in_the_manual():
         assert ("kubectl logs" in found.remedy) == (code == "ofALaterVersion")
         assert overview(known).reporters[0].obstacles == (code,)
         remedies.add(found.remedy)
-    assert len(remedies) == len(Obstacle) + 1
+    assert len(remedies) == len(Obstacle)
     assert [code for code in Obstacle if f"| `{code}` |" not in (DOCS / "trouble.md").read_text()] == []
+
+
+def test_a_replica_that_cannot_publish_still_marks():
+    known = blocked(WELL, *BOTH, code=Obstacle.CANNOT_PUBLISH)
+    assert told(known) == [("note", "ResetsUnavailable")]
+    assert [each.state for each in overview(known).reporters] == ["ready"] * 2
+    assert "may miss" not in overview(known).summary
+    assert told(blocked(known, "n1")) == [("note", "ReporterCannotWork"), ("note", "ResetsUnavailable")]
+
+
+def test_an_obstacle_that_follows_from_a_missing_speaker_is_a_note():
+    for known, severity in ((WELL, "warning"), (snapshot(dead=["n3"], reporters=BOTH), "note")):
+        (found,) = of_kind(blocked(known, "n1", code=Obstacle.NO_QUORUM, at=("n2",)), "ReporterCannotWork")
+        assert found.severity == severity
 
 
 def test_objects_past_a_limit_are_named_once_in_a_note():
