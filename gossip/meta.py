@@ -64,7 +64,8 @@ class Meta:
     kube_proxy: tuple[int, ...] = ()
     """The IP versions in which the member's relay has found kube-proxy (speaker/relay/proxywait.py)."""
     waiting: bool = False
-    """The member has just booted, and its service proxy or other nodes' Pods have not answered yet (speaker/boot/wait.py)."""
+    """The member has just booted, and its service proxy or other nodes' Pods have not answered yet (speaker/boot/wait.py).
+    Or it has lost its service proxy (speaker/boot/proxyloss.py)."""
     gave_up: bool = False
     """The member's wait ended at the deadline, without an answer from those Pods."""
 

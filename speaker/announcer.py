@@ -154,6 +154,9 @@ class Advertiser(ABC):
     def leave(self) -> None:
         """The speaker is shutting down. Keep announcing, and let other speakers take over."""
 
+    def reannounce(self) -> None:  # noqa: B027 - optional
+        """A speaker that this node cannot hear may have announced the same addresses (speaker/ring/reminders.py)."""
+
 
 class Handover(ABC):
     """Delays the shutdown until other nodes have taken over."""
@@ -178,6 +181,13 @@ class ReadinessCheck(ABC):
         """What is missing, or None when ready."""
 
 
+class MissingRules(NamedTuple):
+    """The IP versions for which this node lacks kube-proxy's rules. `seen_here`: it had them while this speaker ran."""
+
+    versions: frozenset[int]
+    seen_here: bool
+
+
 class Prerequisite(ABC):
     """Must act before a starting speaker announces anything. The wait is limited (speaker/startgate.py)."""
 
@@ -194,6 +204,10 @@ class Prerequisite(ABC):
 
         `held`: this node must attract no traffic that another can serve. `expired`: `is_blocked` must be false from now on.
         """
+
+    def missing_rules(self) -> MissingRules | None:
+        """None unless a Service needs rules of kube-proxy that this node should have, and lacks."""
+        return None
 
 
 def is_blocked(announcers: Iterable[Announcer]) -> bool:

@@ -16,6 +16,7 @@ from typing_extensions import override
 from gossip.counters import BOUNDS_S, Counters, Histogram
 from gossip.member import MemberState
 from speaker.state import SpeakerState
+from speaker.status import KUBE_PROXY_LOST
 
 MAX_UNANNOUNCED: Final = 100
 """The most Services' addresses that `vipring_service_unannounced` names. One fault can affect thousands."""
@@ -51,6 +52,12 @@ class SpeakerCollector(Collector):
         ready = GaugeMetricFamily("vipring_speaker_ready", "1 while /readyz answers ok.", labels=["node"])
         ready.add_metric([self._state.node], int(self._why_not_ready() is None))
         yield ready
+        wait = self._state.wait
+        yield GaugeMetricFamily(
+            "vipring_kube_proxy_rules_lost",
+            "1 while this node cannot forward, because kube-proxy's rules are missing.",
+            value=int(wait is not None and wait.reason == KUBE_PROXY_LOST),
+        )
         yield from self._announcements()
         yield from self._unannounced()
         yield from self._moves()

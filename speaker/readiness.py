@@ -7,7 +7,7 @@ from typing import Final, Protocol
 
 from speaker.announcer import Announcer, NotReady, ReadinessCheck
 from speaker.ring.members import SpeakerPods
-from speaker.status import KUBE_PROXY, Unready, WaitStatus
+from speaker.status import POD_NETWORK, SERVICE_PROXY, Unready, WaitStatus
 
 SENTENCES: Final = {
     Unready.LEAVING: "leaving",
@@ -70,8 +70,8 @@ def first_reason(
             yield NotReady(Unready.NO_RING_PODS, state.ring_selector)
         if not state.joined:
             yield NotReady(Unready.RING)
-        # The relay itself reports the wait for kube-proxy.
-        if state.wait is not None and state.wait.reason != KUBE_PROXY:
+        # The relay itself reports the wait for kube-proxy. Its later loss has no deadline, and would stop every rollout.
+        if state.wait is not None and state.wait.reason in (SERVICE_PROXY, POD_NETWORK):
             yield NotReady(Unready(state.wait.reason))
         # ARP, NDP, and then the relay.
         yield from (each.why_not_ready() for each in state.announcers if isinstance(each, ReadinessCheck))

@@ -30,6 +30,7 @@ from speaker.logevents import Line, MemberEvent, event_name, member_line, reject
 from speaker.options import SpeakerOptions
 from speaker.ring.compatibility import INHERITED, SpeakerGroup, compatibility_mode
 from speaker.ring.members import PeerComplaints, candidates, lost_by, seen
+from speaker.ring.reminders import Reminders
 from speaker.ring.shell import RingKeeper
 from speaker.state import SpeakerState
 
@@ -60,6 +61,7 @@ class RingEventHandler:
         self._stale = True
         self._warned: set[str] = set()
         self._secrets = PeerComplaints(interval_s=SECRET_AGAIN_S)
+        self._reminders = Reminders()
         self._reporter = RelayReporter(state.node)
         self._reports: dict[str, RelayReport | None] = {state.node: NO_RELAY}
 
@@ -164,13 +166,27 @@ class RingEventHandler:
             self._write(rejected_line(event, node, key_size=self._options.ring.key_size, left_out=left_out))
 
     def tick(self, now: float) -> None:
-        """Keep the report on the relay and the journal current, and log the unreachable speakers when that is due."""
+        """Keep the report on the relay and the journal current. Send reminders and log the unreachable speakers when due."""
         self._report_relay(now)
         self._end_doubts()
+        self._remind(now)
         peers, reach = self._state.peers, self._state.reach
         due = self.ring is not None and not self.leaving and reach.is_due(now)
         if due and (found := reach.report(peers.running(), now)) is not None:
             self._write(unreachable_line(found, lambda at: peers.node_at(at) or at))
+
+    def _remind(self, now: float) -> None:
+        if self.leaving or self._reminders.due_at is None or now < self._reminders.due_at:
+            return
+        # Kubernetes may have noticed a death meanwhile.
+        self._note_missing(now)
+        if self._reminders.take(now):
+            for advertiser in self._state.advertisers():
+                advertiser.reannounce()
+
+    def _note_missing(self, now: float) -> None:
+        if self.ring is not None:
+            self._reminders.set_members(self.ring.members().values(), self._state.peers.running(), now)
 
     def _end_doubts(self) -> None:
         journal = self._state.journal
@@ -215,6 +231,7 @@ class RingEventHandler:
         if not self._stale or self.leaving:
             return
         self._stale = False
+        self._note_missing(time.monotonic())
         for watcher in self._state.node_watchers():
             watcher.set_speakers({pod.spec.node_name for pod in self._state.peers.pods()})
         node = self._state.node

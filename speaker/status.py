@@ -401,6 +401,7 @@ class WireStatus(NamedTuple):
 KUBE_PROXY: Final = "kubeProxy"
 SERVICE_PROXY: Final = "serviceProxy"
 POD_NETWORK: Final = "podNetwork"
+KUBE_PROXY_LOST: Final = "kubeProxyLost"
 BOOT_WAIT_S: Final = 120
 """The longest wait, from the first configuration. A node may never get a kube-proxy, and a NetworkPolicy may drop every probe.
 With a lower value, a node with a slow network plugin announces addresses that it cannot serve."""
@@ -410,6 +411,7 @@ class WaitStatus(msgspec.Struct, frozen=True):
     """What a speaker waits for after a boot: KUBE_PROXY, SERVICE_PROXY, or POD_NETWORK with the `nodes` whose Pods have not answered.
 
     `keeps_addresses`: it cannot tell the ring which layer 2 addresses it leaves to others, so it leaves none.
+    KUBE_PROXY_LOST can come at any time, and has no deadline. There, `keeps_addresses` means that no node can take over.
     """
 
     reason: str

@@ -222,6 +222,17 @@ groups:
         {{ range printf "topk(3, vipring_speaker_ready and on (instance) metallb_bfd_session_up{peer=%q} == 0)" $labels.peer
         | query | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring peers` has the states).
       runbook_url: https://vipring.invalid/docs/trouble.md#bfddown
+  - alert: VipringKubeProxyRulesLost
+    expr: count by (namespace) (vipring_kube_proxy_rules_lost == 1)
+    for: 1m
+    labels: {severity: critical, finding: KubeProxyRulesLost}
+    annotations:
+      summary: A node forwards to no Service, because kube-proxy's rules are missing.
+      description: >-
+        Nodes without the rules: {{ $value }}, including
+        {{ range query "topk(3, vipring_speaker_ready and on (instance) vipring_kube_proxy_rules_lost == 1)"
+        | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(restart kube-proxy there).
+      runbook_url: https://vipring.invalid/docs/trouble.md#kubeproxyruleslost
   - alert: VipringRelayUnavailable
     expr: count by (namespace) (vipring_relay_unavailable == 1)
     for: 15m

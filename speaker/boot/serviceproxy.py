@@ -11,7 +11,7 @@ from contextlib import suppress
 from ipaddress import ip_address
 from typing import Final
 
-from announcer.relay.probes import EndpointAddress, Kind, Probe
+from announcer.relay.probes import EndpointAddress, Kind, Probe, version_of
 from announcer.relay.probesocket import ProbeSocket
 from speaker.boot.podnetwork import ROUND_S
 
@@ -31,15 +31,21 @@ class ProxyProbe:
         self._socket: ProbeSocket | None = None
         self._send_at = -math.inf
 
-    def passes(self, now: float) -> bool:
-        """Whether a SYN was accepted, or none can be sent, as outside a Pod. Otherwise it sends the next when that is due."""
+    @property
+    def version(self) -> int | None:
+        """The IP version of the ClusterIP. None if no SYN can be sent, as outside a Pod."""
+        return version_of(self._syn.address) if self._syn is not None else None
+
+    def accepted(self, now: float) -> bool:
+        """Whether a SYN was accepted. Otherwise it sends the next when that is due."""
         if self._syn is None:
-            return True
+            return False
         try:
             # Without a proxy the SYN follows the default route, and a gateway may refuse it.
             self._socket = self._socket or ProbeSocket(4, refusals=False)
         except OSError:
-            return True
+            self._syn = None
+            return False
         if self._socket.receive():
             return True
         if now >= self._send_at:

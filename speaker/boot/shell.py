@@ -1,4 +1,7 @@
-"""The boot wait's shell: tells a boot from a restart, sends the probes, and applies the wait to ring, Decider and relay."""
+"""The shell of the wait after a boot, and of the wait for a lost service proxy.
+
+It tells a boot from a restart, sends the probes, and applies either wait to ring, Decider and relay.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +21,7 @@ from cluster.address import Network
 from gossip.meta import Meta
 from speaker.announcer import Prerequisite, is_blocked
 from speaker.boot.podnetwork import Targets, targets
+from speaker.boot.proxyloss import ProxyLoss
 from speaker.boot.serviceproxy import ProxyProbe
 from speaker.boot.wait import BootWait
 from speaker.boot.withheld import fits, withheld
@@ -25,7 +29,7 @@ from speaker.logevents import Line
 from speaker.ring.members import seen
 from speaker.ring.shell import RingKeeper
 from speaker.state import SpeakerState
-from speaker.status import KUBE_PROXY
+from speaker.status import KUBE_PROXY, KUBE_PROXY_LOST, WaitStatus
 
 BOOT_S: Final = 900.0
 """With a longer uptime, a node has not just booted.
@@ -66,7 +70,7 @@ def mark_started() -> None:
 
 
 class BootKeeper:
-    """Runs in the main loop, without a task. Without a ring no other node would take over, so nothing is probed."""
+    """Runs in the main loop, without a task. Without a ring no other node would take over, so a boot is not checked."""
 
     def __init__(
         self, state: SpeakerState, ring: RingKeeper | None, write: Callable[[Line], None], *, booted: bool
@@ -76,6 +80,8 @@ class BootKeeper:
         self._write = write
         self._unmarked = booted = booted and ring is not None
         self._wait = BootWait(self._targets, booted=booted)
+        self._loss = ProxyLoss()
+        self._prerequisites = [each for each in state.announcers if isinstance(each, Prerequisite)]
         self._proxy = ProxyProbe(os.environ)
         self._socket: ProbeSocket | None = None
         self._others = frozenset[str]()
@@ -89,14 +95,29 @@ class BootKeeper:
 
     def update(self, now: float, *, tick: bool) -> None:
         """Call it before each batch of decisions. `tick`: the periodic work is due too."""
-        state, wait = self._state, self._wait
-        if wait.expired:
-            return
-        if wait.probing and (tick or not self._read):
-            self._read = True
+        wait, loss = self._wait, self._loss
+        missing = next(filter(None, (each.missing_rules() for each in self._prerequisites)), None)
+        # In another IP version, kube-proxy itself would answer.
+        can_probe = missing is not None and self._proxy.version in missing.versions
+        loss.set_missing(missing, now, can_probe=can_probe)
+        needs_members = wait.probing or loss.probing or loss.unproven
+        if needs_members and (tick or not self._read):
             self._read_members()
-        if wait.awaits_proxy and (self._has_kube_proxy() or self._proxy.passes(now)):
+        self._read = needs_members
+        if wait.awaits_proxy and (self._has_kube_proxy() or self._proxy.version is None):
             wait.proxy_works()
+        if (wait.awaits_proxy or (loss.probing and can_probe)) and self._proxy.accepted(now):
+            wait.proxy_works()
+            loss.proxy_works()
+        if not wait.expired:
+            self._update_wait(now)
+        loss.update(now, starting=wait.lacks_proxy, others=self._others)
+        for line in loss.take_lines():
+            self._write(line)
+        self._apply()
+
+    def _update_wait(self, now: float) -> None:
+        state, wait = self._state, self._wait
         for reply in self._socket.receive() if self._socket is not None else ():
             wait.receive_reply(reply)
         wait.update(
@@ -113,7 +134,6 @@ class BootKeeper:
                     # A socket of either version sends the SYNs of both.
                     self._socket = self._socket or ProbeSocket(4)
                     self._socket.send(output)
-        self._apply()
 
     def close(self) -> None:
         """Close the probes' sockets."""
@@ -131,7 +151,8 @@ class BootKeeper:
         metas = {name: Meta.decode(view.meta) for name, view in members.items() if view.state.present}
         self._up = frozenset(metas)
         ours = {name: meta for name, meta in metas.items() if meta is not None}
-        self._seen_waiting.update(name for name, meta in ours.items() if meta.waiting)
+        waiting = {name for name, meta in ours.items() if meta.waiting}
+        self._seen_waiting = self._seen_waiting | waiting if self._wait.probing else set()
         # A node that gave up during this wait has only booted earlier. One that gave up before it has been serving.
         able = (
             name
@@ -150,31 +171,42 @@ class BootKeeper:
         return targets(decider, lambda node: node not in down and not decider.node_object(node).silent)
 
     def _apply(self) -> None:
-        state, wait, decider = self._state, self._wait, self._state.decider
-        decider.leave_to(wait.leaves_to)
-        for each in state.announcers:
-            if isinstance(each, Prerequisite):
-                each.set_wait(held=bool(wait.leaves_to), expired=wait.expired)
-        inputs = wait.unproven, wait.leaves_to, decider.batches if wait.leaves_to else 0
+        state, wait, loss, decider = self._state, self._wait, self._loss, self._state.decider
+        unproven, leaves_to = wait.unproven or loss.unproven, wait.leaves_to | loss.leaves_to
+        decider.leave_to(leaves_to)
+        for each in self._prerequisites:
+            each.set_wait(held=bool(wait.leaves_to), expired=wait.expired)
+        inputs = unproven, wait.gave_up, loss.unproven, leaves_to, decider.batches if leaves_to else 0
         # Until it knows what to keep, a booted node goes on withholding everything.
-        decided = decider.config is not None and not (wait.leaves_to and decider.pending)
+        decided = decider.config is not None and not (leaves_to and decider.pending)
         if self._ring is not None and inputs != self._applied and decided:
             self._applied = inputs
-            self._ring.set_waiting(wait.unproven, self._withhold(), gave_up=wait.gave_up)
-        state.wait = status = wait.status
-        if status is not None and status.reason != KUBE_PROXY and self._keeps_addresses:
-            state.wait = replace(status, keeps_addresses=True)
+            self._ring.set_waiting(unproven, self._withhold(leaves_to), gave_up=wait.gave_up)
+        state.wait = self._status()
         if self._unmarked and decider.config is not None and not wait.unproven:
             self._unmarked = False
             mark_started()
-        if not wait.probing:
+        if not (wait.probing or loss.probing):
             self.close()
 
-    def _withhold(self) -> frozenset[Network] | None:
-        """The prefixes for the ring. If they do not fit, none: half an outage is better than a whole one."""
-        state, others = self._state, self._wait.leaves_to
+    def _status(self) -> WaitStatus | None:
+        if self._loss.lost:
+            return WaitStatus(KUBE_PROXY_LOST, keeps_addresses=not self._loss.leaves_to)
+        status = self._wait.status
+        if status is not None and status.reason != KUBE_PROXY and self._keeps_addresses:
+            return replace(status, keeps_addresses=True)
+        return status
+
+    def _withhold(self, others: frozenset[str]) -> frozenset[Network] | None:
+        """The prefixes for the ring. If they do not fit, none: half an outage is better than a whole one.
+
+        A node without a proxy serves nothing, so it withholds all addresses instead.
+        """
+        state = self._state
         prefixes = withheld(state.decider.election, state.node, others) if others else frozenset()
         keeps = not fits(prefixes or (), by_segment=state.dialect.by_segment)
+        if keeps and self._loss.unproven:
+            prefixes, keeps = None, False
         if keeps and not self._keeps_addresses:
             text = "announcing during the wait after a boot, because the ring cannot be told which addresses to take over"
             self._write(Line("warning", "bootWaitKeepsAddresses", {"msg": text}))

@@ -83,6 +83,11 @@ class BootWait:
         return self.awaits_proxy or self._pods is not None
 
     @property
+    def lacks_proxy(self) -> bool:
+        """Whether kube-proxy or another service proxy is still waited for."""
+        return self.awaits_proxy or self._lacks_kube_proxy
+
+    @property
     def status(self) -> WaitStatus | None:
         """What this node waits for."""
         if self._lacks_kube_proxy:
@@ -121,7 +126,7 @@ class BootWait:
     def _expire(self) -> None:
         status = self.status
         if status is not None and status.reason == KUBE_PROXY:
-            text = "announcing without kube-proxy, which other nodes have"
+            text = "the wait has ended without kube-proxy, which other nodes have"
             self._outputs.append(Line("warning", "kubeProxyMissing", {"msg": text}))
         elif status is not None and status.reason == SERVICE_PROXY:
             text = "announcing although the ClusterIP of the Service default/kubernetes does not answer on this node"

@@ -34,7 +34,7 @@ _WORDS: Final[dict[str, str]] = {
     Cause.NODE_DEAD: "{previous} stopped answering",
     Cause.SPEAKER_LEFT: "the speaker on {previous} shut down",
     Cause.SPEAKER_JOINED: "the speaker on {owner} joined",
-    Cause.LINK_LOST: "{previous} lost a link or its configuration",
+    Cause.LINK_LOST: "{previous} lost a link, its configuration or its service proxy",
     Cause.LINK_RESTORED: "{owner} can announce again",
     Cause.MAINTENANCE: "{previous} is in maintenance",
     Cause.MAINTENANCE_OVER: "the maintenance of {owner} is over",

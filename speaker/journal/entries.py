@@ -42,7 +42,7 @@ class NodeEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
     Between its entries deaf and hearing, this node may have missed other nodes' announcements.
 
     The `detail` of lastHeard has the failure detector's reasons for a late verdict, separated by spaces. That of waiting
-    is what keeps this node from announcing until the next such entry: kubeProxy, serviceProxy, podNetwork, relay, or empty for nothing.
+    is what keeps this node from announcing until the next such entry: a reason of `WaitStatus`, relay, or empty for nothing.
 
     The log `local` also has connectionsReset, at the time of the first reset of a connection to the dead node `name`.
     Its `detail` has words such as `apiServer=3`, which count them for apiServer, markedPod and loadBalancer.

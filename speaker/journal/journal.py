@@ -151,7 +151,7 @@ class Journal:
             self._note("local", at, "stalled", self._node, what)
 
     def waiting(self, reason: str, now: float) -> None:
-        """What keeps this node from announcing: kubeProxy, serviceProxy, podNetwork, relay, or empty for nothing."""
+        """What keeps this node from announcing: a reason of `WaitStatus`, relay, or empty for nothing."""
         if reason != self._waiting:
             self._waiting = reason
             self._note("local", now, "waiting", self._node, reason)

@@ -247,6 +247,11 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
     def refuted(self) -> None:
         self.claims.refuted()
 
+    @override
+    def reannounce(self) -> None:
+        if addresses := self.announced.addresses():
+            self._responder.repeat(addresses)
+
     # State
 
     @override

@@ -34,6 +34,7 @@ from speaker.announcer import (
     KubeProxyFound,
     Listener,
     Loop,
+    MissingRules,
     NeighboursProven,
     NodeWatcher,
     NotReady,
@@ -191,6 +192,10 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     def is_blocked(self) -> bool:
         """Whether this node is booting, and kube-proxy has no rules yet."""
         return self._core.kube_proxy.waiting
+
+    @override
+    def missing_rules(self) -> MissingRules | None:
+        return self._core.kube_proxy.missing_rules(self._availability.needed)
 
     @override
     def why_not_ready(self) -> NotReady | None:

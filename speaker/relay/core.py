@@ -116,6 +116,8 @@ class RelayCore:
         """The relay's process has reported whether the rules of an IP version work."""
         self._available[version] = available
         self.kube_proxy.set_missing(version, missing=no_kube_proxy)
+        if available:
+            self.kube_proxy.set_found(version)
         self._neighbours.set_versions((each for each, works in self._available.items() if works), now)
         self._set_reset_versions(now)
         self._schedule(now)

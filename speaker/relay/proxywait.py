@@ -1,4 +1,4 @@
-"""Whether a starting speaker waits for its node's kube-proxy. Pure.
+"""Whether a starting speaker waits for its node's kube-proxy, and whether a running one misses it. Pure.
 
 A booting node without kube-proxy's rules would drop the traffic of its addresses, and then reset their connections. But
 many clusters have no kube-proxy at all. So the speaker waits only if another member of the ring has found one. A node that
@@ -7,11 +7,12 @@ already has it for one IP version is not booting, and may simply lack the other.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 
 from cluster.address import Address
 from gossip.member import MemberView
 from gossip.meta import Meta
+from speaker.announcer import MissingRules
 from speaker.relay.availability import VERSIONS
 
 
@@ -21,6 +22,7 @@ class KubeProxyWait:
     def __init__(self, in_use: Callable[[], Iterable[Address]]) -> None:
         self._in_use = in_use
         self._missing: set[int] = set()
+        self._found: set[int] = set()
         self._elsewhere: set[int] = set()
         self._booting = self._ended = False
 
@@ -29,9 +31,13 @@ class KubeProxyWait:
         (self._missing.add if missing else self._missing.discard)(version)
         self._booting |= self._missing.issuperset(VERSIONS)
 
+    def set_found(self, version: int) -> None:
+        """The relay works on this node's rules for an IP version."""
+        self._found.add(version)
+
     def see(self, view: MemberView) -> None:
         """Take note of a member of the ring."""
-        if not self._ended and view.state.present and (meta := Meta.decode(view.meta)) is not None:
+        if view.state.present and (meta := Meta.decode(view.meta)) is not None:
             self._elsewhere.update(meta.kube_proxy)
 
     def end(self) -> None:
@@ -43,3 +49,9 @@ class KubeProxyWait:
         """Whether kube-proxy is still to be expected."""
         versions = self._missing & self._elsewhere if self._booting and not self._ended else ()
         return bool(versions) and any(each.version in versions for each in self._in_use())
+
+    def missing_rules(self, needed: Collection[int]) -> MissingRules | None:
+        """What is missing, if this node had it before, or has no rules at all while other nodes do. Only `needed` IP versions count."""
+        seen_here = not (self._missing & self._found).isdisjoint(needed)
+        expected = self._missing.issuperset(VERSIONS) and not self._elsewhere.isdisjoint(needed)
+        return MissingRules(frozenset(self._missing), seen_here) if seen_here or expected else None

@@ -226,7 +226,7 @@ class RingKeeper:
     def set_waiting(
         self, waiting: bool, withheld: frozenset[Network] | None, *, gave_up: bool = False
     ) -> None:
-        """Tell the ring whether this node waits after a boot, and which prefixes it leaves to others; None for all."""
+        """Tell the ring whether this node may be unable to forward, and which prefixes it leaves to others; None for all."""
         if (waiting, withheld, gave_up) != (self._waiting, self._withheld, self._gave_up):
             self._waiting, self._withheld, self._gave_up = waiting, withheld, gave_up
             self._say_able(urgent=True)

@@ -25,6 +25,7 @@ NO_NODE, NO_POD = (
 SPEAKER = {
     **dict.fromkeys(("up", READY, LOADED, API, BGP, BFD, "vipring_ring_enabled"), 1),
     **dict.fromkeys((STALE, MISSES, LINKS, DEAD, PLANNED, "vipring_relay_unavailable"), 0),
+    "vipring_kube_proxy_rules_lost": 0,
     'vipring_members{state="alive"}': len(NODES),
 }
 LEADER = {
@@ -110,12 +111,14 @@ CASES = {
             Change(("c1",), {"vipring_services_pending": 1}, 5, 9),
             Change(("n01",), {CONFLICT: 1}, 5, 5.5),
             Change(("n01",), {NO_POD: 1, "vipring_ring_enabled": 0, "vipring_relay_unavailable": 1}, 5, 9),
+            Change(("n02",), {"vipring_kube_proxy_rules_lost": 1}, 5, 5.5),
             Change(NODES, {BFD: 0}, 5, 6.5),
         ],
         quiet=(
             "MetalLBStaleConfig",
             "VipringAddressConflict",
             "VipringBfdDown",
+            "VipringKubeProxyRulesLost",
             "VipringNoEndpoints",
             "VipringRelayUnavailable",
             "VipringRingOff",
@@ -299,6 +302,15 @@ CASES = {
             "VipringApiServerUnreachable": (
                 {},
                 "Disconnected speakers: 3, including n01 n02 n03 (their logs have the error).",
+            )
+        },
+    ),
+    "a firewall's reload deletes kube-proxy's rules": Case(
+        [Change(("n09",), {"vipring_kube_proxy_rules_lost": 1})],
+        {
+            "VipringKubeProxyRulesLost": (
+                {},
+                "Nodes without the rules: 1, including n09 (restart kube-proxy there).",
             )
         },
     ),

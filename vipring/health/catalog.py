@@ -74,9 +74,15 @@ CATALOG: Final[dict[str, Kind]] = {
     "RingOff": Kind(
         "warning", ("SpeakerUnreachable", "RingPartitioned", "TwoOwners", "ResetsUnavailable"), subject=_RING
     ),
-    "RingSecretMismatch": Kind("warning", _OF_A_CUT, subject=_RING),
+    "RingSecretMismatch": Kind("warning", ("NodeIsolated", *_OF_A_CUT), subject=_RING),
+    "NodeIsolated": Kind("error", ("SpeakerUnreachable", *_OF_A_CUT), subject=_RING),
     "RingPartitioned": Kind("warning", _OF_A_CUT, subject=_RING),
     "SpeakerUnreachable": Kind("warning", _OF_A_CUT, subject=_RING),
+    "KubeProxyRulesLost": Kind(
+        "error",
+        ("RelayUnavailable", "ResetsUnavailable", "ApiServerUnreachable", *_OF_NO_API),
+        subject=_SPEAKER,
+    ),
     "StartedWithoutApi": Kind("warning", ("ApiServerUnreachable", "PodStarting", *_OF_NO_API), subject=_ALL),
     "ApiServerUnreachable": Kind("warning", _OF_NO_API, subject=_ALL),
     "WrongNamespace": Kind(

@@ -12,9 +12,10 @@ from typing import Final, NamedTuple
 from cluster.text import few
 from speaker.ring.unreachable import ANOTHER_SECRET, SURE_S
 from speaker.status import SpeakerStatus
-from vipring.health.catalog import Finding
+from vipring.health.addresses import address_rows
+from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Snapshot, seconds_between
-from vipring.health.words import of_nodes
+from vipring.health.words import named, of_nodes
 
 _BOTH: Final = "TCP and UDP"
 _USUAL_PORT: Final = 7946
@@ -48,6 +49,31 @@ def check_reachability(snapshot: Snapshot) -> Iterator[Finding]:
     if failures:
         ports = (member.port for status in heard.values() for member in status.ring.members)
         yield _of_network(failures, next(ports, _USUAL_PORT))
+
+
+def check_isolation(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers that hear no other node, and announce addresses that the rest of the ring announces too.
+
+    A closed port does not cause that, because the owners would still answer the lone speaker's ARP probes.
+    """
+    heard = snapshot.heard()
+    alone = [node for node, each in heard.items() if each.ring.enabled and each.ring.alive == 1]
+    rest = [node for node, each in heard.items() if each.ring.alive > 1]
+    if not (alone and rest):
+        return
+    contested = {row.address for row in address_rows(snapshot) if row.state == "conflict"}
+    contested &= {vip.address for node in rest for vip in heard[node].vips if vip.announcing}
+    for node in alone:
+        if taken := [vip for vip in heard[node].vips if vip.announcing and vip.address in contested]:
+            yield finding(
+                "NodeIsolated",
+                named("node", [node]),
+                f"it reaches no other node, not even by ARP or NDP, and takes {few(rest)} for dead; "
+                f"so both sides announce {few(vip.address for vip in taken)}",
+                "check its switch port for port isolation, a private VLAN or a filter; until then, shut the node down",
+                nodes=[node],
+                services=(key for vip in taken for key in vip.services),
+            )
 
 
 def _failures(snapshot: Snapshot, heard: dict[str, SpeakerStatus]) -> Iterator[_Failure]:

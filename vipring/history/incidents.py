@@ -65,6 +65,7 @@ _REASONS: Final = {
     "stalled": "the speaker on {owner} stalled",
     "fenced": "the speaker on {owner} stalled",
     "kubeProxy": "kube-proxy was not ready on {owner}",
+    "kubeProxyLost": "kube-proxy's rules were missing on {owner}",
     "serviceProxy": "the service proxy was not ready on {owner}",
     "podNetwork": "the Pod network was not ready on {owner}",
     "relay": "the relay was starting on {owner}",

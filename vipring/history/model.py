@@ -64,7 +64,7 @@ class AddressHistory(msgspec.Struct, frozen=True):
 class MemberEvent(msgspec.Struct, frozen=True, kw_only=True):
     """A change of a ring member, at the time when the first speaker saw it.
 
-    `event` is started, joined, suspect, alive, dead, left, stalled, limited (it lost a link or its configuration) or
+    `event` is started, joined, suspect, alive, dead, left, stalled, limited (it lost a link, its configuration or its service proxy) or
     restored. `seen_by` counts the witnesses that reported it; only a few speakers are asked.
     """
 

@@ -1,89 +1,13 @@
 """BootKeeper: what a booted node tells the ring, given what the other members say."""
 
-import random
-from dataclasses import replace
-from types import SimpleNamespace
-
 import pytest
 
-from gossip.member import MemberState, MemberView
-from gossip.meta import Meta
-from speaker.boot import serviceproxy, shell
-from speaker.decide.decider import Decider
-from speaker.options import RingOptions
 from speaker.readiness import first_reason
-from speaker.ring.members import PeerComplaints, SpeakerPods, lost_by
-from speaker.ring.shell import RingKeeper, meta
-from speaker.state import SpeakerState
 from speaker.status import BOOT_WAIT_S, POD_NETWORK, SERVICE_PROXY, Unready, WaitStatus
 from tests.unit.speaker.boot_builders import EVERYWHERE, ONLY_HERE, decider, settled
+from tests.unit.speaker.booted import ALL, GAVE_UP, LOCAL, NOTHING, RUNNING, WAITING, WEB, Booted
 
-WEB = ("198.18.1.250", "Cluster", EVERYWHERE)
-LOCAL = ("198.18.1.250", "Local", EVERYWHERE)
-RUNNING = Meta.decode(meta("0", eligible=True))
-WAITING, GAVE_UP = replace(RUNNING, waiting=True), replace(RUNNING, gave_up=True)
-ALL, NOTHING = None, frozenset()
-
-
-@pytest.fixture(autouse=True)
-def no_packets(monkeypatch):
-    """No probe leaves the machine or is answered, and the machine's kernel gets no mark."""
-    silent = SimpleNamespace(send=lambda _: None, receive=list, close=lambda: None)
-    monkeypatch.setattr(shell, "ProbeSocket", lambda _: silent)
-    monkeypatch.setattr(shell, "mark_started", lambda: None)
-    monkeypatch.delenv(serviceproxy.VARIABLE, raising=False)
-
-
-@pytest.fixture
-def cluster_ip(monkeypatch):
-    """The SYNs to the API server's ClusterIP, and the answers that wait."""
-    wire = SimpleNamespace(sent=[], answers=[])
-    socket = SimpleNamespace(send=wire.sent.append, receive=lambda: wire.answers, close=lambda: None)
-    monkeypatch.setattr(serviceproxy, "ProbeSocket", lambda *_, **__: socket)
-    monkeypatch.setenv(serviceproxy.VARIABLE, "198.19.128.1")
-    return wire
-
-
-class Booted:
-    """n1 after it has joined the ring. `others` is what the other members say."""
-
-    def __init__(self, made: Decider, *, booted=True, **others):
-        self.others, self.now, self.lines = others, 0.0, []
-        peers = SpeakerPods(own_address="198.18.0.1")
-        self.ring = RingKeeper(
-            node="n1",
-            version="0",
-            options=RingOptions(bind_address="198.18.0.1", labels="a=b", namespace="x"),
-            peers=peers,
-            rng=random.Random(1),
-            on_event=lambda _: None,
-            on_joined=lambda: None,
-            on_keys=lambda _: None,
-            others=lambda _: True,
-        )
-        self.ring._looked = True
-        self.ring.members = lambda: {
-            name: MemberView(name, "", 0, MemberState.ALIVE, 1, said.encode(), None, 0.0)
-            for name, said in self.others.items()
-        }
-        self.state = SpeakerState(
-            node="n1",
-            version="0",
-            started=0.0,
-            wall=str,
-            decider=made,
-            peers=peers,
-            complaints=PeerComplaints(),
-            ring_enabled=True,
-            ring_encrypted=False,
-            joined=True,
-        )
-        self.keeper = shell.BootKeeper(self.state, self.ring, self.lines.append, booted=booted)
-
-    def withholds(self, after=1.0):
-        self.now += after
-        self.keeper.update(self.now, tick=True)
-        return lost_by(self.ring.said)
+pytestmark = pytest.mark.usefixtures("no_packets")
 
 
 def test_with_only_local_services_a_node_takes_nothing_until_its_proxy_answers(cluster_ip):

@@ -11,6 +11,7 @@ import msgspec
 import pytest
 from structlog.testing import capture_logs
 
+from announcer.layer2.messages import Announced
 from cluster.objects import Node, ObjectMeta
 from election.model import Reason
 from election.order import Order
@@ -23,13 +24,14 @@ from speaker.decide.views import EXCLUDE_LABEL
 from speaker.journal.entries import JournalPage
 from speaker.logevents import Line
 from speaker.options import RingOptions, SpeakerOptions
+from speaker.ring.reminders import FIRST_S
 from speaker.ring.shell import RingKeeper
 from speaker.ring.unreachable import SURE_S
 from speaker.ringevents import RingEventHandler
 from tests.unit.speaker.builders import VIP, node, our_meta, view
 from tests.unit.speaker.builders import pod as builders_pod
 from tests.unit.speaker.ring.builders import NEW, pod
-from tests.unit.speaker.states import state
+from tests.unit.speaker.states import layer2, state
 
 OLD = pod("old", "metallb/speaker:v0.9.3")
 
@@ -219,3 +221,18 @@ def test_a_lost_heartbeat_does_not_date_a_later_death(in_ring, doubts, signs):
     stage.news.heard(MemberDead(view("n2", "198.18.0.12", MemberState.DEAD), "n3"))
     page = msgspec.json.decode(stage.state.journal.page({}, "", 6.0, 6.0), type=JournalPage)
     assert [each.at for each in page.local.entries if each.event == "lastHeard"] == signs
+
+
+@pytest.mark.parametrize("runs", [True, False])
+def test_the_owner_announces_again_while_a_dead_members_speaker_runs(runs):
+    stage = Stage()
+    announcer = layer2(stage.state)
+    announcer.heard(Announced(VIP, "eth0", 1.0))
+    stage.member("n2")
+    stage.members["n3"] = view("n3", "198.18.0.13", MemberState.DEAD)
+    stage.state.peers.set_pod(builders_pod("speaker-3", "n3", "198.18.0.13"))
+    stage.news.update_mode()
+    if not runs:
+        stage.state.peers.remove_pod("speaker-3")
+    stage.news.tick(time.monotonic() + FIRST_S)
+    assert (("repeat", {VIP}) in announcer._responder.calls) == runs

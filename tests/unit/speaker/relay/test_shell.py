@@ -13,7 +13,7 @@ from announcer.relay.protocol import COMMANDS, EVENTS
 from announcer.relay.segments import Listing
 from election.order import Order
 from gossip.meta import Meta
-from speaker.announcer import Failed, KubeProxyFound, Loop, NeighboursProven
+from speaker.announcer import Failed, KubeProxyFound, Loop, MissingRules, NeighboursProven
 from speaker.decide.decider import Decider
 from speaker.readiness import sentence
 from speaker.relay import announcer
@@ -152,6 +152,17 @@ async def test_a_missing_kube_proxy_blocks_the_start_if_another_node_has_one(mon
         await bench.send(Available(4, "nftables"))
         assert (speaker.may_own(), bench.relay.is_prepared()) == (True, False)
         assert KubeProxyFound(frozenset({4})) in bench.outputs
+
+
+async def test_rules_that_vanish_later_are_missed_unless_another_proxy_has_come(monkeypatch):
+    async with started(monkeypatch) as bench:
+        await bench.send(Available(4, "nftables"), Unavailable(6, Reason.NO_KUBE_PROXY))
+        bench.relay.tick(0.0)
+        assert bench.relay.missing_rules() is None
+        await bench.send(Unavailable(4, Reason.NO_KUBE_PROXY))
+        assert bench.relay.missing_rules() == MissingRules(frozenset({4, 6}), seen_here=True)
+        await bench.send(Unavailable(4, Reason.CILIUM))
+        assert bench.relay.missing_rules() is None
 
 
 async def test_a_process_that_hangs_ends_the_speaker(monkeypatch):

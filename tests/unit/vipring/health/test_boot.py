@@ -1,9 +1,17 @@
-"""The finding BootWait."""
+"""The findings BootWait and KubeProxyRulesLost."""
 
 import pytest
 from msgspec.structs import replace
 
-from speaker.status import KUBE_PROXY, POD_NETWORK, SERVICE_PROXY, WaitStatus
+from speaker.status import (
+    KUBE_PROXY,
+    KUBE_PROXY_LOST,
+    POD_NETWORK,
+    SERVICE_PROXY,
+    ApiStatus,
+    RelayStatus,
+    WaitStatus,
+)
 from tests.clusters import Cluster
 from vipring.health.findings import findings
 
@@ -28,3 +36,19 @@ def test_the_wait_is_named_from_its_code(wait, words):
     assert (found.id, found.node) == ("BootWait", first.node)
     assert words in found.cause
     assert "within 120 s" in found.remedy
+
+
+@pytest.mark.parametrize(("keeps", "words"), [(False, "leaves its addresses"), (True, "no other node can")])
+def test_lost_rules_are_one_error_with_the_remedy(keeps, words):
+    made = Cluster(3, 2).snapshot()
+    first, *others = made.speakers
+    status = replace(
+        first.status,
+        wait=WaitStatus(KUBE_PROXY_LOST, keeps_addresses=keeps),
+        relay=RelayStatus("auto", "unavailable", "no rules"),
+        api=ApiStatus(connected=False, error="its ClusterIP is gone too"),
+    )
+    (found,) = findings(replace(made, speakers=(replace(first, status=status), *others)))
+    assert (found.id, found.severity, found.node) == ("KubeProxyRulesLost", "error", first.node)
+    assert words in found.cause
+    assert f"k8s-app=kube-proxy --field-selector spec.nodeName={first.node}" in found.remedy

@@ -6,8 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from speaker.ring.unreachable import Reachability
-from speaker.status import MemberStatus, OutsiderStatus
+from speaker.status import ClaimStatus, MemberStatus, OutsiderStatus
 from tests.clusters import Cluster
+from tests.unit.vipring.health.snapshots import says
 from vipring.health.findings import findings
 
 
@@ -112,3 +113,26 @@ def test_a_speaker_that_answers_and_is_taken_for_dead_is_cut_off(seconds, expect
 
     found = findings(with_rings(cluster.snapshot(), change))
     assert [each.node for each in found if each.id == "SpeakerUnreachable"] == expected
+
+
+@pytest.mark.parametrize(
+    ("state", "age_s", "kind"),
+    [
+        ("announcing", 10, "NodeIsolated"),
+        ("announcing", 1, "SpeakerUnreachable"),
+        ("held", 10, "SpeakerUnreachable"),
+    ],
+)
+def test_a_lone_speaker_is_isolated_if_it_does_not_hear_the_owner_on_the_wire_either(state, age_s, kind):
+    cluster = Cluster(3, 30)
+    known, claim = cluster.snapshot(), ClaimStatus(state, "silence", since=cluster.ago(age_s))
+    taken = replace(known.heard()["n1"].vips[0], owner="n3", claim=claim, announcing=state == "announcing")
+    missed = tuple(OutsiderStatus(node, "", problem("both")) for node in ("n1", "n2"))
+    known = says(
+        known,
+        "n3",
+        vips=lambda vips: (*vips, taken),
+        ring=lambda ring: replace(ring, alive=1, outsiders=missed),
+    )
+    (found,) = (each for each in findings(known) if each.severity != "note")
+    assert (found.id, found.node, taken.address in found.cause) == (kind, "n3", kind == "NodeIsolated")

@@ -1,0 +1,40 @@
+"""Which side of a partition announces its addresses again, and when."""
+
+import pytest
+
+from gossip.member import MemberState
+from speaker.ring.reminders import Reminders
+from tests.unit.speaker.builders import view
+
+ALIVE, DEAD, LEFT = MemberState.ALIVE, MemberState.DEAD, MemberState.LEFT
+
+
+def reminded_at(*states, running_until=200, seconds=140):
+    """The other speakers have these states from second 0 on. None: the ring has forgotten it."""
+    reminders, times = Reminders(), []
+    members = [
+        view("own", "own"),
+        *(view(str(n), str(n), each) for n, each in enumerate(states) if each is not None),
+    ]
+    for now in range(seconds):
+        running = (str(n) for n, each in enumerate(states) if each is ALIVE or now < running_until)
+        reminders.set_members(members, running, now)
+        if reminders.take(now):
+            times.append(now)
+    return times
+
+
+@pytest.mark.parametrize("missing", [DEAD, None])
+def test_the_larger_side_reminds_while_a_running_speaker_is_missing(missing):
+    assert reminded_at(ALIVE, missing) == [6, 12, 24, 48, 78, 108, 138]
+
+
+def test_the_reminders_end_when_kubernetes_notices_a_death():
+    assert reminded_at(ALIVE, DEAD, running_until=45) == [6, 12, 24]
+
+
+@pytest.mark.parametrize(
+    "states", [(DEAD,), (DEAD, DEAD), (ALIVE, DEAD, DEAD), (ALIVE, LEFT), (ALIVE, ALIVE)]
+)
+def test_a_side_that_is_not_larger_and_a_restart_cause_none(states):
+    assert reminded_at(*states) == []
