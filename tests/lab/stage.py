@@ -190,7 +190,10 @@ class Stage:
     def reporter(self) -> Process:
         """Start a reporter on node n1."""
         return self._start(
-            "reporter", ["reporter", "--port=7474", "--host=127.0.0.1", "--node-name=n1"], {}, ()
+            "reporter",
+            ["reporter", "--port=7474", "--host=127.0.0.1", "--node-name=n1", "--pod-name=r"],
+            {},
+            (),
         )
 
     def _start(
