@@ -93,6 +93,11 @@ class _Witness:
     """A silent node may have rebooted, and its kernel or another Pod may answer for the endpoint. It stays avoided so long."""
 
 
+def _reaches_half(nodes: Verdicts, avoided: frozenset[str]) -> bool:
+    """A node that reaches less than half of the cluster may have a firewall that drops all probes, but forwards."""
+    return 2 * len(avoided) <= nodes.probed + 1
+
+
 class Witnesses:
     """Follows `neighbours`, and never changes their verdicts. Times are monotonic seconds.
 
@@ -111,6 +116,7 @@ class Witnesses:
         self._endpoints_on = endpoints_on
         self._unpinged: Mapping[str, bytes] = {}
         self._given_up: set[str] = set()
+        self._in_majority = True
         self._by_node: dict[str, dict[str, _Witness]] = {}
         self._by_number: dict[int, _Witness] = {}
         self._numbers = itertools.count()
@@ -138,6 +144,7 @@ class Witnesses:
                 if witness.misses >= PATIENT_MISSES:
                     self._start_over(witness, now)
             self.doubt(node, now)
+        self._follow_majority(now)
 
     @property
     def nodes(self) -> Iterable[str]:
@@ -249,13 +256,21 @@ class Witnesses:
                 self._by_node[node] = {}
                 self.touch(((node, namespace) for namespace in self._namespaces_on(node)), now)
 
+    def _follow_majority(self, now: float) -> None:
+        """When this node's network returns, the others answer one after the other. The later ones need a grace period then."""
+        nodes = self._neighbours.verdicts()
+        before, self._in_majority = self._in_majority, _reaches_half(nodes, nodes.avoided)
+        for node in sorted(nodes.silent) if self._in_majority and not before else ():
+            for witness in self._by_node.get(node, {}).values():
+                if not witness.answers:
+                    witness.grace_until, self._verdicts = now + GRACE_S, None
+            self.doubt(node, now)
+
     def _own(self, nodes: Verdicts, witnesses: Sequence[_Witness], spared: Iterable[str]) -> OwnVerdicts:
         avoided = nodes.avoided.difference(spared)
-        # A node that reaches less than half of the cluster may have a firewall that drops all probes, but forwards.
-        in_majority = 2 * len(avoided) <= nodes.probed + 1
         dead = avoided.intersection(
             each.node
-            for each in (witnesses if in_majority else ())
+            for each in (witnesses if _reaches_half(nodes, avoided) else ())
             if each.misses >= ENDPOINT_MISSES and not each.answers
             if each.heard or each.node in nodes.heard
         )

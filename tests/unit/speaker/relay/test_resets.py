@@ -129,6 +129,20 @@ def test_when_the_network_returns_by_and_by_the_later_nodes_get_a_grace_period(c
     assert not [each for each in cluster.resets if each.by == "n3"]
 
 
+@pytest.mark.parametrize(("later_s", "deleted"), [(3, False), (8, True)])
+def test_so_do_their_connections_through_load_balancers(later_s, deleted):
+    cluster = Partitioned(3)
+    cluster.set_service("web", VIP, on=cluster.machines)
+    cluster.wait(3)
+    cluster.sides = {"n3": 1}
+    cluster.wait(20)
+    cluster.sides = {"n2": 1}
+    cluster.wait(later_s)
+    cluster.sides = {}
+    cluster.wait(10)
+    assert ((pod_ip("n2"), True) in cluster["n3"].kernel.deleted_flows) is deleted
+
+
 @pytest.mark.parametrize("stall_s", [0.3, 10])
 @pytest.mark.parametrize("syns", range(1, 5))
 def test_a_speaker_that_has_stalled_probes_again(cluster, stall_s, syns):
