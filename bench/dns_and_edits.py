@@ -1,6 +1,6 @@
 """DNS queries after a node's death, and connections through a change of the traffic policy, with Kubernetes' own kube-proxy.
 
-`python -m bench.dns_and_edits [--again] [SERIES ...]`, about 10 minutes. Each series has a lab of its own. The facts go to
+`python -m bench.dns_and_edits [--again] [SERIES ...]`, about 7 minutes. Each series has a lab of its own. The facts go to
 bench/results/dns_and_edits/, and from there to docs/figures/relay.md. Exits with 1 if a promise was broken.
 """
 

@@ -8,6 +8,7 @@ from typing import Final
 
 from cluster.annotations import SINGLE_DATAGRAMS, ignored
 from cluster.errors import ConfigError
+from cluster.limits import MAX_PORTS
 from cluster.objects import Service
 
 WELL_KNOWN: Final = frozenset({53, 123, 514})
@@ -16,8 +17,11 @@ _PORT: Final = re.compile(r"[1-9][0-9]{0,4}")
 
 
 def single_datagram_ports(service: Service) -> frozenset[int]:
-    """Those of its UDP ports that are well known, or that its annotation lists. A bad annotation is ignored."""
-    udp = frozenset(each.port for each in service.spec.ports if each.protocol == "UDP")
+    """Those of its UDP ports that are well known, or that its annotation lists. A bad annotation is ignored.
+
+    A speaker holds only the first MAX_PORTS ports, so no others count.
+    """
+    udp = frozenset(each.port for each in service.spec.ports[:MAX_PORTS] if each.protocol == "UDP")
     try:
         return udp and udp & _declared(service.metadata.annotations)
     except ConfigError:
