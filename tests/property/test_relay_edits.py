@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from announcer.relay import ttl
 from announcer.relay.messages import NextHop
+from speaker.main import DATA_PATH_S
 from speaker.relay.spreading import LINGER_S
 from tests.property.relay_histories import SEED
 from tests.resources import bgp, config, l2, peer, pool
@@ -84,6 +85,14 @@ def apply(cluster, spec):
     cluster.run(0.1)
 
 
+def wait(cluster, seconds):
+    """Warm-ups end at a tick."""
+    cluster.run(seconds)
+    for each in cluster.running():
+        each.decider.tick(cluster.now)
+    cluster.run(0.1)
+
+
 def announcing(cluster):
     return {each.name for each in cluster.running() if VIP in each.decider.table}
 
@@ -107,9 +116,9 @@ def searched(cluster, start):
     return found
 
 
-def cluster_of(count, spec):
+def cluster_of(count, spec, settle_s=0.0):
     cluster = Cluster(count)
-    cluster.config = CONFIG
+    cluster.config, cluster.settle_s = CONFIG, settle_s
     for number, name in enumerate(cluster.machines):
         cluster.set_node(name, {"rack": "ab"[number % 2]})
     apply(cluster, spec)
@@ -122,12 +131,15 @@ def test_after_any_edit_a_search_finds_the_nodes_that_have_lost_the_address(coun
     rng, moves = random.Random(f"{SEED}/{count}"), 0
     for _ in range(3):
         spec = Spec(["n1", "n2"])
-        cluster = cluster_of(count, spec)
+        cluster = cluster_of(count, spec, DATA_PATH_S)
         former = set()
-        for _ in range(15):
+        for _ in range(30):
             before, was = serving(cluster), repr(spec)
-            edit(spec, list(cluster.machines), rng)
-            apply(cluster, spec)
+            if rng.random() < 0.5:
+                edit(spec, list(cluster.machines), rng)
+                apply(cluster, spec)
+            else:
+                wait(cluster, rng.choice((DATA_PATH_S / 2, DATA_PATH_S)))
             left = before - serving(cluster)
             moves += bool(left)
             former |= left
@@ -143,6 +155,17 @@ def outside_the_group(count):
     spec.hosts = others[-4:]
     apply(cluster, spec)
     return cluster, spec, owner
+
+
+def test_a_move_that_waits_for_new_endpoints_leaves_a_former_owner_too():
+    order = cluster_of(7, Spec(["n1"]))["n1"].decider.ranking(VIP).nodes
+    cluster = cluster_of(7, spec := Spec([order[-1]], "Local"), DATA_PATH_S)
+    spec.hosts += order[:4]
+    apply(cluster, spec)
+    assert cluster.owner(VIP) == order[-1]
+    wait(cluster, DATA_PATH_S)
+    assert cluster.owner(VIP) == order[0]
+    assert order[-1] in searched(cluster, order[0])
 
 
 def test_a_small_cluster_needs_no_memory():

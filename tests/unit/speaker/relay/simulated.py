@@ -159,6 +159,7 @@ class Cluster:
         self.now = 0.0
         self.rng = random.Random(seed)
         self.ring = ring
+        self.settle_s = 0.0
         self.config = CONFIG
         self.machines = {f"n{number}": Machine(f"n{number}") for number in range(1, count + 1)}
         self.nodes = {name: node_object(name) for name in self.machines}
@@ -243,7 +244,7 @@ class Cluster:
         for name in names:
             machine = self[name]
             machine.powered, machine.kernel.staged, machine.replies = True, [], []
-            decider = machine.decider = Decider(node=name, order=Order.CURRENT)
+            decider = machine.decider = Decider(node=name, order=Order.CURRENT, settle_s=self.settle_s)
             core = machine.core = self.new_core(decider)
             if self.config is not None:
                 decider.set_config(self.config)
