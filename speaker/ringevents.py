@@ -186,7 +186,7 @@ class RingEventHandler:
 
     def _note_missing(self, now: float) -> None:
         if self.ring is not None:
-            self._reminders.set_members(self.ring.members().values(), self._state.peers.running(), now)
+            self._reminders.set_members(self.ring.members().values(), self._state.peers.running_nodes(), now)
 
     def _end_doubts(self) -> None:
         journal = self._state.journal

@@ -82,15 +82,17 @@ class SpeakerPods:
 
     def running(self) -> list[str]:
         """Addresses of the other speakers that run, sorted. The pod of a machine without power stays Running for good."""
-        return sorted(
-            {
-                pod.status.pod_ip
-                for pod in self._pods.values()
-                if pod.status.pod_ip not in ("", self._own)
-                and pod.status.phase == "Running"
-                and pod.spec.node_name not in self._silent
-            }
-        )
+        return sorted(self.running_nodes())
+
+    def running_nodes(self) -> dict[str, str]:
+        """The node at each of those addresses."""
+        return {
+            pod.status.pod_ip: pod.spec.node_name
+            for pod in self._pods.values()
+            if pod.status.pod_ip not in ("", self._own)
+            and pod.status.phase == "Running"
+            and pod.spec.node_name not in self._silent
+        }
 
     def to_join(self, members: Iterable[MemberView]) -> list[str]:
         """Addresses of speaker pods that are not members present in the ring, sorted.

@@ -6,7 +6,7 @@ It cannot know that it is the one cut off (docs/decisions/079-a-node-that-cannot
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Mapping
 from typing import Final
 
 from gossip.member import MemberState, MemberView
@@ -29,9 +29,13 @@ class Reminders:
         self.due_at: float | None = None
         """When to call `set_members` again, and then `take`. None while no running speaker is missing."""
 
-    def set_members(self, members: Collection[MemberView], running: Iterable[str], now: float) -> None:
-        """`running` are the addresses of the other speakers that run, as far as Kubernetes knows."""
-        apart = frozenset(running) - {view.address for view in members if view.state is not MemberState.DEAD}
+    def set_members(self, members: Collection[MemberView], running: Mapping[str, str], now: float) -> None:
+        """`running` has the address and the node of each other speaker that runs, as far as Kubernetes knows."""
+        # With --ml-bindaddr, a member's address is not that of its Pod.
+        heard = {
+            key for view in members if view.state is not MemberState.DEAD for key in (view.address, view.name)
+        }
+        apart = frozenset(address for address, node in running.items() if heard.isdisjoint((address, node)))
         if apart - self._apart:
             self._since, self.due_at = now, now + FIRST_S
         elif not apart:

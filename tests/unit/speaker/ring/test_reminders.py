@@ -9,7 +9,7 @@ from tests.unit.speaker.builders import view
 ALIVE, DEAD, LEFT = MemberState.ALIVE, MemberState.DEAD, MemberState.LEFT
 
 
-def reminded_at(*states, running_until=200, seconds=140):
+def reminded_at(*states, running_until=200, seconds=140, network=""):
     """The other speakers have these states from second 0 on. None: the ring has forgotten it."""
     reminders, times = Reminders(), []
     members = [
@@ -17,7 +17,9 @@ def reminded_at(*states, running_until=200, seconds=140):
         *(view(str(n), str(n), each) for n, each in enumerate(states) if each is not None),
     ]
     for now in range(seconds):
-        running = (str(n) for n, each in enumerate(states) if each is ALIVE or now < running_until)
+        running = {
+            f"{network}{n}": str(n) for n, each in enumerate(states) if each is ALIVE or now < running_until
+        }
         reminders.set_members(members, running, now)
         if reminders.take(now):
             times.append(now)
@@ -27,6 +29,10 @@ def reminded_at(*states, running_until=200, seconds=140):
 @pytest.mark.parametrize("missing", [DEAD, None])
 def test_the_larger_side_reminds_while_a_running_speaker_is_missing(missing):
     assert reminded_at(ALIVE, missing) == [6, 12, 24, 48, 78, 108, 138]
+
+
+def test_a_ring_on_another_network_than_its_pods_misses_nobody():
+    assert reminded_at(ALIVE, ALIVE, network="other-") == []
 
 
 def test_the_reminders_end_when_kubernetes_notices_a_death():
