@@ -211,6 +211,10 @@ WRONG = (
     *_bounds(bgp, "aggregationLength", 1, 32),
     *_bounds(bgp, "aggregationLengthV6", 0, 128),
     *_bounds(bgp, "localPref", 0, 2**32 - 1),
+    *_bounds(bgp, "asPathPrepend", 1, 10),
+    by_controller(
+        pool(), bgp(), bgp("asPathPrepend: 2", "b"), field="spec.asPathPrepend", words="differs from that of"
+    ),
     by_schema(bgp("peers: [x, x]"), "spec.peers[1]", TWICE),
     by_schema(bgp("communities: ['1:1', '1:1']"), "spec.communities[1]", TWICE),
     *(
@@ -380,7 +384,7 @@ RIGHT = (
     ),
     aliases("{name: NO_EXPORT, value: 65535:65281}, {name: wide, value: 'large:4294967295:0:1'}"),
     bgp(
-        "ipAddressPools: [b], aggregationLength: 24, localPref: 7, communities: [NO_EXPORT, wide, 64512:50], peers: [a]"
+        "ipAddressPools: [b], aggregationLength: 24, localPref: 7, asPathPrepend: 10, communities: [NO_EXPORT, wide, 64512:50], peers: [a]"
     ),
     bgp("serviceSelectors: [{matchLabels: {routed: 'yes'}}]", "b"),
     bfd(

@@ -8,7 +8,15 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from announcer.bgp.wire.prefixes import Address, Family, Prefix, family_of
-from announcer.bgp.wire.routes import COMMUNITY_ROOM, LargeCommunity, Path, announce, end_of_routes, withdraw
+from announcer.bgp.wire.routes import (
+    COMMUNITY_ROOM,
+    PREPEND_BYTES,
+    LargeCommunity,
+    Path,
+    announce,
+    end_of_routes,
+    withdraw,
+)
 
 GRACEFUL_SHUTDOWN: Final = 0xFFFF0000
 """The community that asks to use a route only where there is no other (RFC 8326)."""
@@ -16,17 +24,22 @@ GRACEFUL_SHUTDOWN: Final = 0xFFFF0000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Route:
-    """How a prefix is announced. Without a `next_hop` traffic comes to this node's own address in the session."""
+    """How a prefix is announced. Without a `next_hop` traffic comes to this node's own address in the session.
+
+    `as_path_prepend` is the number of extra copies of this node's AS in the AS path.
+    """
 
     next_hop: Address | None = None
     local_pref: int = 0
     communities: frozenset[int] = frozenset()
     large_communities: frozenset[LargeCommunity] = frozenset()
+    as_path_prepend: int = 0
 
     @property
     def fits(self) -> bool:
         """Whether one message holds its communities, which many advertisements may have added up."""
-        return 4 * len(self.communities) + 12 * len(self.large_communities) <= COMMUNITY_ROOM
+        room = COMMUNITY_ROOM - PREPEND_BYTES * self.as_path_prepend
+        return 4 * len(self.communities) + 12 * len(self.large_communities) <= room
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,7 +47,7 @@ class Terms:
     """What both sides of a session agreed on.
 
     `local_as` is None between peers of one AS. `own` has this node's address in the peer's network, by family. `next_hops_v6`:
-    IPv4 routes may have IPv6 next hops.
+    IPv4 routes may have IPv6 next hops. `my_as` is the AS that a route may prepend, for an internal peer too.
     """
 
     local_as: int | None
@@ -42,6 +55,7 @@ class Terms:
     families: frozenset[Family]
     own: Mapping[Family, Address]
     next_hops_v6: bool = False
+    my_as: int = 0
 
     def next_hop(self, family: Family, wanted: Address | None) -> Address | None:
         """The next hop of a route, None where the peer can take none that this node has."""
@@ -192,4 +206,5 @@ def _path(route: Route, family: Family, terms: Terms) -> Path | None:
         large_communities=route.large_communities,
         # Many routers ignore the community by default.
         last_resort=GRACEFUL_SHUTDOWN in route.communities,
+        prepended=(terms.my_as,) * route.as_path_prepend,
     )

@@ -411,6 +411,7 @@ class Session:
             families=peer.families & self._offers[0],
             own=self._own,
             next_hops_v6=peer.next_hops_v6,
+            my_as=config.my_as,
         )
         self.outgoing.begin(terms)
         self._enter(State.ESTABLISHED)

@@ -57,6 +57,7 @@ class BgpAdvertisement:
     `aggregation_length` and `aggregation_length_v6` are the prefix lengths of an IPv4 and an IPv6 route. `communities` are
     32-bit values (upper half the AS number, RFC 1997), `localpref` is sent to internal peers only. `peers` names the routers
     that get the route; without a name all of them do. The selectors say which nodes announce it, and for which Services.
+    `as_path_prepend` is the number of extra copies of the nodes' AS in the AS path.
     """
 
     protocol: ClassVar[PoolProtocol] = "bgp"
@@ -68,6 +69,12 @@ class BgpAdvertisement:
     large_communities: frozenset[LargeCommunity] = frozenset()
     node_selectors: tuple[Selector, ...] = ()
     service_selectors: tuple[Selector, ...] = ()
+    as_path_prepend: int = 0
+
+    @property
+    def preference(self) -> tuple[int, int]:
+        """The values by which routers rank the route. A route can have only one of each."""
+        return self.localpref, self.as_path_prepend
 
     def goes_to(self, peer: Peer) -> bool:
         """Whether this router gets the routes."""
@@ -81,7 +88,9 @@ class BgpAdvertisement:
         """Whether a node that follows both would give a router two preferences for one route."""
         apart = self.peers and other.peers and self.peers.isdisjoint(other.peers)
         return (
-            self.localpref != other.localpref and self.length(version) == other.length(version) and not apart
+            self.preference != other.preference
+            and self.length(version) == other.length(version)
+            and not apart
         )
 
 
@@ -274,6 +283,11 @@ class Peer:
     def shown_asn(self) -> int:
         """The AS that the router sees, in the session and in the routes' paths."""
         return self.local_asn or self.my_asn
+
+    @property
+    def internal(self) -> bool:
+        """Whether the session is iBGP."""
+        return self.shown_asn == (self.my_asn if self.dynamic_asn == "internal" else self.peer_asn)
 
     def gets(self, version: int) -> bool:
         """Whether the router gets routes of IP version 4 or 6."""

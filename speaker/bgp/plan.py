@@ -18,7 +18,7 @@ from cluster.config.labelindex import SelectorIndex
 from cluster.config.model import Config, Peer, Pool
 from cluster.config.values import community_text
 from cluster.objects import Node
-from speaker.bgp.peer import ends_bfd, key_of, session_config, session_settings, sessions_of
+from speaker.bgp.peer import ends_bfd, key_of, session_settings, sessions_of
 from speaker.bgp.routes import Routes
 from speaker.decide.advertisements import matching
 from speaker.decide.diagnosis import parse
@@ -28,12 +28,13 @@ from speaker.decide.queries import DecisionState
 class RoutePlan(msgspec.Struct, frozen=True):
     """One route. `next_hop` is null where the node has no address of the family; `localpref` is sent to peers of the same AS only.
     Communities are as `64512:100` or `large:64512:1:2`. `next_hop` is also null where only the node knows it: for an unnumbered
-    or link-local peer, and in a VRF."""
+    or link-local peer, and in a VRF. `as_path_prepend` counts the extra copies of the nodes' AS."""
 
     prefix: str
     next_hop: str | None
     localpref: int
     communities: tuple[str, ...]
+    as_path_prepend: int = 0
 
 
 class PeerPlan(msgspec.Struct, frozen=True):
@@ -94,7 +95,7 @@ def planned_bgp(decider: DecisionState, down: Container[NodeSession] = ()) -> Bg
             else:
                 sent = planner.sent(node, peer)
                 routes[node][name] = sent.routes
-                summary.add(node, sent, internal=_is_internal(peer))
+                summary.add(node, sent, internal=peer.internal)
     used = {name.partition(" ")[0] for name in summaries}
     summaries |= {name: _Summary() for name in names.values() if name not in used}
     return BgpPlan(routes, {name: each.plan() for name, each in summaries.items()}, planner.routed, sessions)
@@ -114,12 +115,6 @@ def _names(peers: Collection[Peer]) -> dict[str, str]:
         key_of(peer): str(host) if hosts[host := peer.peer_address or peer.interface] == 1 else key_of(peer)
         for peer in peers
     }
-
-
-def _is_internal(peer: Peer) -> bool:
-    """Whether the session is iBGP, so that it carries LOCAL_PREF."""
-    config = session_config(peer)
-    return config.my_as == config.peer_as
 
 
 class _Sent(NamedTuple):
@@ -291,4 +286,5 @@ def _plan(prefix: Prefix, route: Route) -> RoutePlan:
             *map(community_text, sorted(route.communities)),
             *("large:{}:{}:{}".format(*parts) for parts in sorted(route.large_communities)),
         ),
+        as_path_prepend=route.as_path_prepend,
     )

@@ -72,7 +72,8 @@ class Routes:
         """How a peer is told of a prefix, None for not at all. `next_hop` is one that others take over from this node, None where it has
         none for the peer.
 
-        Where several advertisements make the same prefix, it has the communities of all of them and the highest preference.
+        Where several advertisements make the same prefix, it has the communities of all of them, the highest preference and the
+        longest AS path.
         A route that this node gives up has the community 65535:0 and the preference 0 (RFC 8326).
         """
         meant = {
@@ -93,6 +94,7 @@ class Routes:
             local_pref=0 if leaving else max(each.localpref for each in meant),
             communities=communities,
             large_communities=frozenset(value for each in meant for value in each.large_communities),
+            as_path_prepend=max(each.as_path_prepend for each in meant),
         )
 
     def all_for(self, peer: Peer, next_hop: Address | None = None) -> Mapping[Prefix, Route]:

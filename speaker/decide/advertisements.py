@@ -158,7 +158,7 @@ class AdvertisementIndex:
 def _contradict(advertisements: Collection[Advertisement], version: int) -> bool:
     """Whether labels bring two preferences for one route together. Without selectors only a ConfigMap has two, and the higher wins."""
     routed = [each for each in advertisements if isinstance(each, BgpAdvertisement)]
-    return len({each.localpref for each in routed}) > 1 and any(
+    return len({each.preference for each in routed}) > 1 and any(
         one.contradicts(other, version)
         and any(each.node_selectors or each.service_selectors for each in (one, other))
         for one, other in combinations(routed, 2)

@@ -30,7 +30,7 @@ _REASONS = {
     "nodeInMaintenance": "in maintenance (its label vipring.io/maintenance, or a cordon), or shutting down: announces only what no other node can",
     "noMatchingAdvertisement": "no advertisement of the pool selects both this node and the Service",
     "sharedIPWithServiceSelector": "the Service has allow-shared-ip, and an L2Advertisement with serviceSelectors selects it",
-    "conflictingAdvertisements": "two BGPAdvertisements with different localPref select both this node and the Service",
+    "conflictingAdvertisements": "two BGPAdvertisements with different localPref or asPathPrepend select both this node and the Service",
     "addressOfAnotherNode": "the address is another Node's own",
     "nodeLabeledExcludeBalancers": "excluded by its label exclude-from-external-load-balancers (see --ignore-exclude-lb)",
 }

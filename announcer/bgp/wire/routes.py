@@ -18,6 +18,8 @@ ROOM: Final = MAX_BYTES - HEADER_BYTES - 4
 """Bytes of an UPDATE for withdrawn routes, attributes and prefixes together."""
 COMMUNITY_ROOM: Final = ROOM - 128
 """What is left of it for communities, beside all other attributes and one prefix."""
+PREPEND_BYTES: Final = 6
+"""The most that one prepended AS takes of that: two bytes in AS_PATH, and four in AS4_PATH."""
 
 _SEQUENCE: Final = 2
 _IGP: Final = b"\x00"
@@ -32,7 +34,7 @@ class Path:
 
     `local_as` is the AS that an external peer sees, None for an internal one; `local_pref` is for internal ones only.
     `communities` are 32-bit values (RFC 1997). `last_resort`: ORIGIN and MED make the routes lose against otherwise equal
-    ones (RFC 4271 section 9.1.2.2).
+    ones (RFC 4271 section 9.1.2.2). `prepended` are further AS numbers of the path, which an internal peer gets too.
     """
 
     next_hop: Address
@@ -41,6 +43,12 @@ class Path:
     communities: frozenset[int] = frozenset()
     large_communities: frozenset[LargeCommunity] = frozenset()
     last_resort: bool = False
+    prepended: tuple[int, ...] = ()
+
+    @property
+    def as_path(self) -> tuple[int, ...]:
+        """The AS numbers that the peer sees."""
+        return self.prepended if self.local_as is None else (self.local_as, *self.prepended)
 
 
 def announce(
@@ -97,7 +105,7 @@ def _attribute(kind: Attribute, value: bytes) -> bytes:
 def _attributes(path: Path, next_hop: bytes | None, *, four_byte_asn: bool) -> Iterator[bytes]:
     """All but the prefixes' own, by their numbers."""
     yield _attribute(Attribute.ORIGIN, _INCOMPLETE if path.last_resort else _IGP)
-    yield _attribute(Attribute.AS_PATH, _sequence(path.local_as, "!I" if four_byte_asn else "!H"))
+    yield _attribute(Attribute.AS_PATH, _sequence(path.as_path, "!I" if four_byte_asn else "!H"))
     if next_hop is not None:
         yield _attribute(Attribute.NEXT_HOP, next_hop)
     if path.last_resort:
@@ -107,16 +115,16 @@ def _attributes(path: Path, next_hop: bytes | None, *, four_byte_asn: bool) -> I
     if path.communities:
         values = b"".join(value.to_bytes(4) for value in sorted(path.communities))
         yield _attribute(Attribute.COMMUNITIES, values)
-    if path.local_as is not None and path.local_as >= 2**16 and not four_byte_asn:
-        yield _attribute(Attribute.AS4_PATH, _sequence(path.local_as, "!I"))
+    if not four_byte_asn and any(asn >= 2**16 for asn in path.as_path):
+        yield _attribute(Attribute.AS4_PATH, _sequence(path.as_path, "!I"))
     if path.large_communities:
         values = b"".join(struct.pack("!III", *parts) for parts in sorted(path.large_communities))
         yield _attribute(Attribute.LARGE_COMMUNITIES, values)
 
 
-def _sequence(asn: int | None, form: str) -> bytes:
-    """An AS path of this AS alone, an empty one without."""
-    if asn is None:
+def _sequence(as_path: tuple[int, ...], form: str) -> bytes:
+    """An AS path of one segment, or of none if it is empty."""
+    if not as_path:
         return b""
-    fits = form == "!I" or asn < 2**16
-    return bytes([_SEQUENCE, 1]) + struct.pack(form, asn if fits else AS_TRANS)
+    numbers = (asn if form == "!I" or asn < 2**16 else AS_TRANS for asn in as_path)
+    return bytes([_SEQUENCE, len(as_path)]) + b"".join(struct.pack(form, asn) for asn in numbers)

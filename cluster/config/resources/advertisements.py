@@ -96,6 +96,7 @@ def bgp_of(
         peers=frozenset(unique(spec.peers, "spec.peers")),
         node_selectors=selectors(spec.node_selectors, "spec.nodeSelectors"),
         service_selectors=selectors(spec.service_selectors, "spec.serviceSelectors"),
+        as_path_prepend=spec.as_path_prepend or 0,
     )
     return Attached(made, chosen, spec.ip_address_pools)
 

@@ -34,7 +34,7 @@ def preference_claim(versions: Iterable[int], advertisement: BgpAdvertisement) -
     """A route has one preference, as in `BgpAdvertisement.contradicts`. Speakers find what depends on a Service's labels."""
     lengths = [(version, advertisement.length(version)) for version in versions]
     return Claim(
-        () if advertisement.service_selectors else lengths, advertisement.localpref, advertisement.peers
+        () if advertisement.service_selectors else lengths, advertisement.preference, advertisement.peers
     )
 
 

@@ -123,6 +123,9 @@ class BgpSpec(AdvertisementSpec, frozen=True):
         says("Communities of the routes, or their aliases."),
     ] = ()
     peers: Annotated[Names, says("Only these BGPPeers get the routes.")] = ()
+    as_path_prepend: (
+        Annotated[int, Meta(ge=1, le=10), says("Extra copies of the nodes' AS in the AS path.")] | None
+    ) = None
 
 
 BGP_RULES: Final = rules(

@@ -150,13 +150,7 @@ class _Reader:
         )
         self._unknown_pools(L2_ADVERTISEMENT, layer2, written)
         self._unknown_pools(BGP_ADVERTISEMENT, bgp, written)
-        for name, each in bgp.items():
-            if unknown := sorted(
-                one for one in each.advertisement.peers if one not in self._resources.get(PEER, {})
-            ):
-                self.remarks.append(
-                    Finding(BGP_ADVERTISEMENT, name, f"spec.peers: no BGPPeer is called {few(unknown)}")
-                )
+        self._unreached_peers(bgp, peers)
         self.remarks += [Finding(POOL, pool.name, text) for pool in pools for text in _idle(pool, peers)]
         plain = {name: value for name, value in aliases.items() if isinstance(value, int)}
         config = Config(
@@ -302,16 +296,31 @@ class _Reader:
         self, written: Mapping[str, BgpAdvertisement], conflicts: Conflicts[BgpAdvertisement]
     ) -> Iterable[str]:
         """The advertisements of a pool that contradict another one. They get their error."""
-        if len({each.localpref for each in written.values()}) < 2:
+        if len({each.preference for each in written.values()}) < 2:
             return
         for name, each in written.items():
             conflicts.add(name, each)
         cure = " for the same routes: must be equal, or be for other peers, nodes or aggregation lengths"
         for name, each in reversed(list(written.items())):
             if (other := conflicts.first(each)) is not None:
-                text = f"spec.localPref: differs from that of {BGP_ADVERTISEMENT.name} {shown(other)}{cure}"
+                field = "localPref" if each.localpref != written[other].localpref else "asPathPrepend"
+                text = f"spec.{field}: differs from that of {BGP_ADVERTISEMENT.name} {shown(other)}{cure}"
                 self._conflict(BGP_ADVERTISEMENT, name, text)
                 yield name
+
+    def _unreached_peers(
+        self, found: Mapping[str, Attached[BgpAdvertisement]], peers: Mapping[str, Peer]
+    ) -> None:
+        """Remark on the peers that do not exist, and on those that take a prepended path for a loop."""
+        internal = [peer for _, peer in sorted(peers.items()) if peer.internal]
+        for name, (each, _, _) in found.items():
+            if unknown := sorted(one for one in each.peers if one not in self._resources.get(PEER, {})):
+                self.remarks.append(
+                    Finding(BGP_ADVERTISEMENT, name, f"spec.peers: no BGPPeer is called {few(unknown)}")
+                )
+            if each.as_path_prepend and (looped := [peer.name for peer in internal if each.goes_to(peer)]):
+                text = f"spec.asPathPrepend: iBGP routers drop routes with their own AS: leave {few(looped)} out of spec.peers"
+                self.remarks.append(Finding(BGP_ADVERTISEMENT, name, text))
 
     def _unknown_pools(
         self, kind: Kind, found: Mapping[str, Attached[Advertisement]], pools: Collection[str]

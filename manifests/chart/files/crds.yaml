@@ -468,6 +468,7 @@ spec:
                 x-kubernetes-validations:
                 - {rule: '[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(i, i >= size(self) || [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(j, j >= i || self[i] != self[j]))', message: 'has a duplicate: each entry must be listed once'}
                 description: Only these BGPPeers get the routes.
+              asPathPrepend: {type: integer, format: int64, minimum: 1, maximum: 10, description: Extra copies of the nodes' AS in the AS path.}
             x-kubernetes-validations:
             - {rule: '!has(self.serviceSelectors) || size(self.serviceSelectors) == 0 || (self.aggregationLength == 32 && self.aggregationLengthV6 == 128)', message: serviceSelectors need aggregationLength 32 and aggregationLengthV6 128}
           status:

@@ -11,9 +11,15 @@ both = pytest.mark.parametrize("kind", [pytest.param("frr", marks=pytest.mark.es
 def start(on, **peers):
     """Start a speaker with these BGPPeers."""
     on.speaker = Speaker(on.network.hosts[NODE].enter, on.directory, on.stack)
+    configure(on, peers)
+
+
+def configure(on, peers, **advertised):
+    """Give the speaker these BGPPeers, and these further fields of the BGPAdvertisement."""
+    advertisement = {"localPref": 150, "communities": ["64512:7", "large:4200000000:1:2"], **advertised}
     resources = {
         "IPAddressPool": {"wan": {"addresses": ["198.19.200.0/21", "2001:2:0:200::/64"]}},
-        "BGPAdvertisement": {"all": {"localPref": 150, "communities": ["64512:7", "large:4200000000:1:2"]}},
+        "BGPAdvertisement": {"all": advertisement},
         "BFDProfile": {"usual": {}},
         "BGPPeer": {name: {"myASN": MY_AS, "connectTime": "1s", **spec} for name, spec in peers.items()},
     }

@@ -5,7 +5,7 @@ import signal
 import pytest
 
 from chaos.lab.routers.config import Bfd
-from tests.interop.bgp.peering import both, cable, says, start
+from tests.interop.bgp.peering import both, cable, configure, says, start
 from tests.interop.bgp.speaker import NODE
 from tests.interop.bgp.stage import KINDS, MY_AS, ROUTER_AS, V4, V6, WEB, becomes, stage
 
@@ -144,3 +144,47 @@ async def test_a_router_that_wants_exactly_its_own_families_gets_them(active, du
         await on.up(on.key("frr"))
         await becomes(lambda: on.stale("frr"), set())
         assert (await on.in_kernel("frr"), lost()) == (routes, [])
+
+
+@pytest.mark.essence
+async def test_prepending_lengthens_the_path_and_an_edit_withdraws_nothing(tmp_path):
+    shown = {"frr": MY_AS, "bird": 64999, "gobgp": 4200000001}
+    async with stage(KINDS, tmp_path) as on:
+        peers = {}
+        for name, asn in shown.items():
+            await on.add(name, my_as=asn)
+            peers[name] = {
+                "peerAddress": on.address(name),
+                "peerASN": ROUTER_AS,
+                "dualStackAddressFamily": True,
+            }
+            peers[name] |= {"localASN": asn} if asn != MY_AS else {}
+
+        async def as_paths(name):
+            return {prefix: path.as_path for prefix, path in (await on.paths(name)).items()}
+
+        async def have(copies):
+            for name, asn in shown.items():
+                await becomes(lambda name=name: as_paths(name), dict.fromkeys((V4, V6), (asn,) * copies))
+
+        start(on, **peers)
+        await have(1)
+        lost = [await on.watch(name) for name in KINDS]
+        for prepend in (10, 1):
+            configure(on, peers, asPathPrepend=prepend)
+            await have(1 + prepend)
+        assert [each() for each in lost] == [[]] * len(KINDS)
+
+
+async def test_internal_routers_take_a_prepended_path_for_a_loop(tmp_path):
+    async with stage(KINDS, tmp_path) as on:
+        for name in KINDS:
+            await on.add(name, asn=MY_AS)
+        peers = {name: {"peerAddress": on.address(name), "peerASN": MY_AS} for name in KINDS}
+        start(on, **peers)
+        for name in KINDS:
+            await becomes(lambda name=name: on.prefixes(name), {V4})
+        configure(on, peers, asPathPrepend=1)
+        for name in KINDS:
+            await becomes(lambda name=name: on.prefixes(name), set())
+            assert on.speaker.events(on.key(name)) == [("sessionUp", "")]

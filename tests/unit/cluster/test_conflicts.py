@@ -49,8 +49,8 @@ def test_ten_times_the_objects_are_ten_times_the_work_and_one_error_each(shape):
 
 def test_the_index_finds_what_speakers_call_a_contradiction():
     every = [
-        BgpAdvertisement(length, preference, peers=frozenset(peers))
-        for length, preference, peers in product((24, 32), (0, 1), ("", "a", "b", "ab"))
+        BgpAdvertisement(length, preference, peers=frozenset(peers), as_path_prepend=prepend)
+        for length, preference, prepend, peers in product((24, 32), (0, 1), (0, 1), ("", "a", "b", "ab"))
     ]
     for one, other, version in product(every, every, (4, 6)):
         conflicts = Conflicts(partial(preference_claim, [version]), Nodes(()))

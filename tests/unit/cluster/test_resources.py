@@ -58,7 +58,9 @@ def test_every_field_of_pools_and_advertisements():
         Layer2Advertisement(IN_RACK, (), {"eth0"}, (Preference(100, Selector()),)),
         labelled,
     )
-    aggregated = BgpAdvertisement(24, 7, {0xFFFFFF01, 64512 << 16 | 50}, 128, {"a"}, {(2**32 - 1, 0, 1)})
+    aggregated = BgpAdvertisement(
+        24, 7, {0xFFFFFF01, 64512 << 16 | 50}, 128, {"a"}, {(2**32 - 1, 0, 1)}, as_path_prepend=10
+    )
     assert b.advertisements == (Layer2Advertisement(), aggregated, labelled)
 
 
@@ -118,6 +120,16 @@ def test_preferences_that_need_not_meet(one, other):
         pool(addresses="198.18.0.255-198.18.1.255"), bgp(one), bgp(f"localPref: 5, {other}", "b")
     ).pools
     assert len(found.advertisements) == 2
+
+
+@pytest.mark.parametrize(("peers", "remarked"), [("", True), ("peers: [in]", True), ("peers: [out]", False)])
+def test_prepending_for_an_internal_router_is_remarked_on(peers, remarked):
+    routers = (
+        peer(name="in", base="myASN: 1, dynamicASN: internal, peerAddress: 198.18.0.1"),
+        peer(name="out", base="myASN: 1, localASN: 2, peerASN: 1, peerAddress: 198.18.0.2"),
+    )
+    remarks = config(pool(), *routers, bgp(f"asPathPrepend: 2, {peers}")).remarks
+    assert [each.endswith("leave in out of spec.peers") for each in remarks] == [True] * remarked
 
 
 def test_both_objects_of_a_conflict_are_told_and_the_older_one_is_in_the_rest():

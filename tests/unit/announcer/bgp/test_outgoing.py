@@ -3,7 +3,7 @@
 from ipaddress import IPv4Address, IPv6Address, ip_network
 
 from announcer.bgp.outgoing import Outgoing, Route, Terms
-from announcer.bgp.wire.framing import HEADER_BYTES
+from announcer.bgp.wire.framing import HEADER_BYTES, MAX_BYTES
 from announcer.bgp.wire.prefixes import Family
 from announcer.bgp.wire.received import read_update
 
@@ -60,6 +60,20 @@ def test_the_preference_is_for_peers_of_the_same_as():
     assert begun({V4: route})[0].told[V4].local_pref is None
     path = begun({V4: route}, local_as=None)[0].told[V4]
     assert (path.local_pref, path.next_hop) == (150, IPv4Address("198.18.0.100"))
+
+
+def test_every_peer_gets_the_prepended_path():
+    routes = {V4: Route(as_path_prepend=2)}
+    assert begun(routes, my_as=64512)[0].told[V4].as_path == (64512,) * 3
+    assert begun(routes, my_as=64512, local_as=None)[0].told[V4].as_path == (64512,) * 2
+
+
+def test_the_longest_path_fits_beside_the_most_communities():
+    routes = (Route(as_path_prepend=10, communities=frozenset(range(n))) for n in range(1024, 0, -1))
+    fullest = next(route for route in routes if route.fits)
+    outgoing, messages = begun({V6: fullest}, local_as=2**16, my_as=2**16, four_byte_asn=False)
+    assert V6 in outgoing.told
+    assert max(map(len, messages)) <= MAX_BYTES
 
 
 def test_a_route_that_goes_while_the_peer_asks_for_all_again_is_withdrawn():

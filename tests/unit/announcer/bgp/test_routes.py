@@ -65,6 +65,13 @@ def test_an_as_number_too_long_for_the_peer_goes_beside_the_path():
     assert bytes.fromhex("c01106 0201 fa56ea01") in sent
 
 
+def test_prepended_numbers_are_in_both_paths():
+    path = external(HOP, local_as=4200000001, prepended=(4200000001,) * 2)
+    (message,) = announce(path, V4, Family.IPV4, four_byte_asn=False)
+    assert bytes.fromhex("400208 0203" + "5ba0" * 3) in message
+    assert bytes.fromhex("c0110e 0203" + "fa56ea01" * 3) in message
+
+
 @pytest.mark.parametrize(
     ("prefixes", "family", "hop"),
     [(V4, Family.IPV4, HOP), (V4, Family.IPV4, HOP_V6), (V6, Family.IPV6, HOP_V6)],

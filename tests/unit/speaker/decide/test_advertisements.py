@@ -153,6 +153,11 @@ def test_routes_come_from_selected_nodes_without_a_conflict():
     assert [each.localpref for each in decider.advertised(VIP, "n2").bgp_advertisements] == [5]
 
 
+def test_two_path_lengths_for_one_route_are_a_conflict():
+    decider = decided(bgp(RACK), bgp(f"asPathPrepend: 2, {WEB}", "b"))
+    assert decider.everywhere(VIP) == {"n1": "conflictingAdvertisements", "n2": None, "n3": None}
+
+
 @pytest.mark.parametrize(
     ("second", "names"),
     [

@@ -284,7 +284,8 @@ OLD_CONFIG = "address-pools: [{name: old, protocol: layer2, addresses: [198.18.0
             {"spec": {"myASN": 1, "peerASN": 2, "peerAddress": "198.18.9.9", "bfdProfile": "none"}},
             "bfdProfile",
         ),
-        ("BGPAdvertisement", {"spec": {"asPathPrepend": 2}}, "asPathPrepend"),
+        ("BGPAdvertisement", {"spec": {"med": 2}}, "med"),
+        ("BGPAdvertisement", {"spec": {"asPathPrepend": 2, "peers": ["far"]}}, None),
         ("ConfigMap", {"data": {"config": OLD_CONFIG}}, "MetalLB ignores it"),
         (
             "Service",
