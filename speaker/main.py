@@ -161,7 +161,15 @@ class Speaker:
         announcers: list[Announcer] = [Layer2(node, responder, decider, loop)]
         if ndp is not None:
             announcers.append(
-                Layer2(node, ndp, decider, loop, version=6, frames_per_s=options.gratuitous_per_s)
+                Layer2(
+                    node,
+                    ndp,
+                    decider,
+                    loop,
+                    version=6,
+                    frames_per_s=options.gratuitous_per_s,
+                    interval_s=options.gratuitous_interval_s,
+                )
             )
         relaying = Relay(
             options.relay,

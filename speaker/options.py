@@ -100,3 +100,5 @@ class SpeakerOptions:
     excluded_interfaces: tuple[str, ...] = ()
     """The regular expressions of the ConfigMap `metallb-excludel2`. The relay expects no clients on those interfaces."""
     reset_connections: bool = False
+    gratuitous_interval_s: int = 0
+    """How often each owned address is announced again; 0 for never."""

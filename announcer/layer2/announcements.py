@@ -1,6 +1,6 @@
 """Sends gratuitous ARP and unsolicited neighbour advertisements on each interface, and reports them. Sans-IO."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 
 from announcer.layer2.gratuitous import Due, GratuitousSchedule
@@ -10,7 +10,7 @@ from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.segment.requesters import Requester, Requesters
 from announcer.layer2.wire.frame import Said, directed, gratuitous, unpacked
-from announcer.layer2.wire.signed import Kind
+from announcer.layer2.wire.signed import FLAG_PERIODIC, Kind
 
 
 class Announcements:
@@ -108,9 +108,13 @@ class Announcements:
 
     def take(self, now: float) -> list[tuple[Due, bytes]]:
         """The frames to send now, as many as the pace allows."""
+        return self.encode(self._schedule.take(now))
+
+    def encode(self, frames: Iterable[Due]) -> list[tuple[Due, bytes]]:
+        """The bytes of those frames whose interface still exists."""
         return [
             (due, frame)
-            for due in self._schedule.take(now)
+            for due in frames
             if (view := self._interfaces.get(due.interface)) is not None
             for frame in self._frames(due, view)
         ]
@@ -158,5 +162,6 @@ class Announcements:
         listeners = self._neighbours.listeners
         if due.for_members:
             return signer.sign_for_all(frame, Kind.ANNOUNCEMENT, to=listeners)
+        flags = FLAG_PERIODIC if due.periodic else 0
         # Who holds one of two keys understands every second frame.
-        return [signer.sign_in_turn(frame, Kind.ANNOUNCEMENT, due.step, to=listeners)]
+        return [signer.sign_in_turn(frame, Kind.ANNOUNCEMENT, due.step, to=listeners, flags=flags)]

@@ -37,7 +37,7 @@ _DIRECTED_STEP: Final = 1
 
 class Due(NamedTuple):
     """A frame to send now: to everybody, the `step`-th that its burst has for all, or a request to one host. `for_members`: each of
-    them is to understand it."""
+    them is to understand it. `periodic`: it belongs to no burst (announcer/layer2/periodic.py)."""
 
     address: bytes
     interface: int
@@ -45,6 +45,7 @@ class Due(NamedTuple):
     step: int = 0
     to: Requester | None = None
     for_members: bool = False
+    periodic: bool = False
 
 
 class _Burst:
@@ -107,6 +108,15 @@ class GratuitousSchedule:
         """Let so many frames a second leave from now on."""
         self._interval = 1.0 / frames_per_s
         self._saved = (max(1, min(self._burst, int(frames_per_s * _AT_ONCE_S))) - 1) * self._interval
+
+    @property
+    def allowed_at(self) -> float:
+        """When the pace allows the next frame. After `take(now)`, that is later than `now` if a burst still waits."""
+        return self._allowed_at
+
+    def count_frame(self) -> None:
+        """Count one frame against the pace."""
+        self._allowed_at += self._interval
 
     def start(
         self,
@@ -210,7 +220,7 @@ class GratuitousSchedule:
         while self._ready and self._allowed_at <= now:
             entry = heapq.heappop(self._ready)
             if self._alive(entry) and (due := self._next(entry, now)) is not None:
-                self._allowed_at += self._interval
+                self.count_frame()
                 frames.append(due)
         return frames
 

@@ -14,7 +14,7 @@ from announcer.layer2.segment.requesters import Requesters
 from announcer.layer2.unsigned import UnsignedFrames
 from announcer.layer2.wire import signed
 from announcer.layer2.wire.frame import DropReason, Said
-from announcer.layer2.wire.signed import FLAG_GO, Kind, Trailer
+from announcer.layer2.wire.signed import FLAG_GO, FLAG_PERIODIC, Kind, Trailer
 
 
 class MemberFrames:
@@ -150,7 +150,8 @@ class MemberFrames:
             case Kind.ANNOUNCEMENT if at_home:
                 self._requesters.share(address)
                 self._claims.announced(address, trailer, now)
-                self.sightings.announced(address, name, now)
+                if not trailer.flags & FLAG_PERIODIC:
+                    self.sightings.announced(address, name, now)
             case Kind.OFFER if at_home:
                 self._claims.offered(address, trailer, now)
             case Kind.OFFER:

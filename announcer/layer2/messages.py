@@ -134,6 +134,14 @@ class Pace(NamedTuple):
     frames_per_s: Annotated[int, range(1, 2**32)]
 
 
+class RepeatEvery(NamedTuple):
+    """Announce every owned address again at this interval; 0 for never."""
+
+    epoch: int
+    at: float
+    interval_s: Annotated[int, range(2**31)]
+
+
 class Ping(NamedTuple):
     """Answer echo requests to the addresses of these networks that are announced; `more`: also to those of the networks before."""
 
@@ -185,6 +193,7 @@ Command: TypeAlias = (
     | Confine
     | ForgetAddresses
     | ForgetMembers
+    | RepeatEvery
 )
 
 

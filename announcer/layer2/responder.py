@@ -49,11 +49,13 @@ from announcer.layer2.messages import (
     Remove,
     Renew,
     Repeat,
+    RepeatEvery,
     ResponderEvent,
     Sighted,
     Stalled,
     Withdrawn,
 )
+from announcer.layer2.periodic import PeriodicAnnouncements
 from announcer.layer2.pings import Pings
 from announcer.layer2.priority import Priorities
 from announcer.layer2.segment.evidence import MemberQuestions
@@ -151,6 +153,13 @@ class ResponderCore:
             settle=self._count_requests,
             turns=self._priorities,
         )
+        self._periodic = PeriodicAnnouncements(
+            self._schedule,
+            forms=wire.announced_as,
+            addresses=self._table,
+            interfaces=lambda: self._interfaces,
+            may_send=self._owns_on,
+        )
         self._heal_probes = HealProbes(self._neighbours, entropy)
         self._places = Places()
         self._conflicts = ConflictDetector(self._neighbours, self._places, entropy, now=now)
@@ -212,7 +221,7 @@ class ResponderCore:
                 self._forget(command)
             case Repeat(addresses=addresses):
                 self._claims.repeat(addresses, now)
-            case Pace() | Ping() | Confine():
+            case Pace() | RepeatEvery() | Ping() | Confine():
                 self._set(command, now)
             case Ask(name=member, address=address):
                 self._member_probes.ask(member, address, now)
@@ -224,10 +233,12 @@ class ResponderCore:
                 pass
         self._drain_outputs(now)
 
-    def _set(self, command: Pace | Ping | Confine, now: float) -> None:
+    def _set(self, command: Pace | RepeatEvery | Ping | Confine, now: float) -> None:
         match command:
             case Pace(frames_per_s=frames_per_s):
                 self._schedule.set_pace(frames_per_s)
+            case RepeatEvery(interval_s=interval_s):
+                self._periodic.set_interval(interval_s, now)
             case Ping(more=more, networks=networks):
                 self.pings.choose(networks, self._table, more=more)
             case Confine(addresses=addresses, interfaces=names):
@@ -458,7 +469,12 @@ class ResponderCore:
         self._expire_if_due(now)
         if self.stalled:
             return []
-        return self._announcing.take(now)
+        return self._announcing.take(now) + self._announcing.encode(self._periodic.take(now))
+
+    def _owns_on(self, address: bytes, interface: int) -> bool:
+        """Whether this node answers for the address there, and is not handing it over. Without a ring there are no claims."""
+        owned = self._claims.announces(address) if address in self._claims else address in self._table
+        return owned and self._neighbours.allows(interface, address)
 
     def take_questions(self) -> list[Outgoing]:
         """Return the frames to send now for claims, hellos and member probes.
@@ -495,6 +511,7 @@ class ResponderCore:
             self._lease_ends,
             report_at,
             self._schedule.next_deadline(),
+            self._periodic.next_deadline(),
             self._claims.next_deadline(),
             self._heal_probes.next_deadline(),
             self._member_probes.next_deadline(),

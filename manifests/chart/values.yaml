@@ -45,6 +45,8 @@ speaker:
   # LOCAL_PREF for iBGP peers where an advertisement has none.
   # Unset is 0, or FRR's 100 if speaker.frr.enabled, frrk8s.enabled or frrk8s.external is true.
   defaultLocalPref: null
+  # Seconds between repeats of each address's gratuitous ARP or NDP. Unset or 0: only when the address moves.
+  gratuitousARPInterval: null
   # The Secret with the ring's key. Empty: FULLNAME-memberlist. The hook creates it if it is missing, and never changes it.
   secretName: ""
   memberlist:

@@ -102,6 +102,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         *,
         version: int = 4,
         frames_per_s: int = FRAMES_PER_S,
+        interval_s: int = 0,
     ) -> None:
         self.facts = ResponderFacts(pid=responder.pid, version=version)
         self.version = version
@@ -109,6 +110,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         self.claims = Claims(node, responder if self._awake else IdleResponder(), self.version)
         self._config: Config | None = None
         self._frames_per_s = frames_per_s
+        self._interval_s = interval_s
         self.announced = Announcements(self.claims.silent)
         self._responder = responder
         self._decider = decider
@@ -219,6 +221,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         if not self._awake:
             self._awake = True
             self._responder.pace(self._frames_per_s)
+            self._responder.repeat_every(self._interval_s)
             self.claims.wake(self._responder)
 
     # The ring

@@ -241,6 +241,9 @@ def test_the_programs_understand_their_settings(helm: Helm) -> None:
         ({"frrk8s": {"enabled": True}}, "default_local_pref", 100),
         ({"frrk8s": {"external": True}, "speaker": {"defaultLocalPref": 0}}, "default_local_pref", 0),
         ({"speaker": {"defaultLocalPref": 2**32 - 1}}, "default_local_pref", 2**32 - 1),
+        ({}, "gratuitous_interval_s", 0),
+        ({"speaker": {"gratuitousARPInterval": 2**31 - 1}}, "gratuitous_interval_s", 2**31 - 1),
+        ({"speaker": {"gratuitousARPInterval": "30"}}, "gratuitous_interval_s", 30),
         # Helm reads `relay: off` as false.
         ({"speaker": {"relay": False}}, "relay", "off"),
         ({"speaker": {"relay": "on"}}, "relay", "on"),

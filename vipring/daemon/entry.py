@@ -106,6 +106,7 @@ def speaker(argv: Sequence[str]) -> int:
         process = parse_process(speaker_parser(), argv, os.environ)
         require_raw_sockets()
         responder.pace(options.gratuitous_per_s)
+        responder.repeat_every(options.gratuitous_interval_s)
         return _speaker(options, responder, ndp, relay, process)
     except FlagError as error:
         return fail("speaker", str(error), error.status)

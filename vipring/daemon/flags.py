@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from announcer.layer2.gratuitous import FRAMES_PER_S, FRAMES_PER_S_ALLOWED
+from announcer.layer2.periodic import INTERVAL_S_ALLOWED
 from controller.options import ControllerOptions
 from reporter.options import DEFAULT_SPEAKER_LABELS, ReporterOptions
 from speaker.options import (
@@ -236,6 +237,11 @@ def speaker_parser() -> argparse.ArgumentParser:
         + f"({FRAMES_PER_S}; where many addresses come at once, a slow rate leaves out repeats)",
     )
     parser.add_argument(
+        "--gratuitous-arp-interval",
+        metavar="SECONDS",
+        help="announce each address of this node again at this interval, by ARP or NDP (0: only when it moves)",
+    )
+    parser.add_argument(
         "--default-local-pref",
         metavar="N",
         help="LOCAL_PREF that iBGP peers get where an advertisement has no localPref (0, as in MetalLB's native mode; "
@@ -335,6 +341,7 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
         ignore_exclude_lb=ignore != "false",
         always_ignore_exclude_lb=ignore == ALWAYS,
         gratuitous_per_s=source.number("gratuitous-rate", FRAMES_PER_S, FRAMES_PER_S_ALLOWED),
+        gratuitous_interval_s=source.number("gratuitous-arp-interval", 0, INTERVAL_S_ALLOWED),
         namespace=source.text("namespace", "METALLB_NAMESPACE")[0] or None,
         lb_class=source.text("lb-class")[0],
         pod_name=source.text("pod-name", "METALLB_POD_NAME")[0],

@@ -35,6 +35,7 @@ from announcer.layer2.messages import (
     Remove,
     Renew,
     Repeat,
+    RepeatEvery,
     ResponderEvent,
 )
 from announcer.layer2.priority import LAST_TURN
@@ -134,6 +135,10 @@ class Responder:
     def pace(self, frames_per_s: int) -> None:
         """Limit the rate of gratuitous frames, unicast ones included."""
         self._send(Pace(*self._stamp(), frames_per_s))
+
+    def repeat_every(self, interval_s: int) -> None:
+        """Announce every owned address again at this interval; 0 for never."""
+        self._send(RepeatEvery(*self._stamp(), interval_s))
 
     def answer_pings(self, networks: Iterable[Network]) -> None:
         """Answer echo requests to announced addresses in these networks only. Those of the other family are ignored."""

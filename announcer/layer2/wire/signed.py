@@ -49,6 +49,8 @@ class Kind(IntEnum):
 
 FLAG_GO: Final = 1
 """Answer: the asker may have the address. Hello: the receiver is asked to say hello too."""
+FLAG_PERIODIC: Final = 2
+"""Announcement: the owner repeats it at its interval, so the address has not moved."""
 
 
 class Trailer(NamedTuple):
@@ -131,11 +133,11 @@ class Signer:
         return [self._sign(key, frame, kind, flags, NO_NONCE) for key in self._keys_of(to)]
 
     def sign_in_turn(
-        self, frame: Said, kind: Kind, turn: int, *, to: AbstractSet[bytes] | None = None
+        self, frame: Said, kind: Kind, turn: int, *, to: AbstractSet[bytes] | None = None, flags: int = 0
     ) -> bytes:
         """Encode a frame that is one of several that say the same to all: the keys that `sign_for_all` uses take turns."""
         keys = self._keys_of(to)
-        return self._sign(keys[turn % len(keys)], frame, kind, 0, NO_NONCE)
+        return self._sign(keys[turn % len(keys)], frame, kind, flags, NO_NONCE)
 
     def _keys_of(self, to: AbstractSet[bytes] | None) -> Sequence[bytes]:
         """The keys in which every member of `to` understands one frame, our first as the last."""

@@ -21,6 +21,7 @@ speaker:
   cordonIsMaintenance: false
   failureDetection: default
   defaultLocalPref: null
+  gratuitousARPInterval: null
   secretName: ""
   memberlist:
     enabled: true

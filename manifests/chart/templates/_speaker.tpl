@@ -45,6 +45,9 @@ spec:
         {{- if ne $speaker.failureDetection "default" }}
         - --failure-detection={{ $speaker.failureDetection }}
         {{- end }}
+        {{- with int64 $speaker.gratuitousARPInterval }}
+        - --gratuitous-arp-interval={{ . }}
+        {{- end }}
         {{- if $speaker.cordonIsMaintenance }}
         - --cordon-is-maintenance
         {{- end }}

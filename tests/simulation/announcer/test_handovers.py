@@ -7,7 +7,7 @@ import pytest
 from announcer.layer2.claims.book import HANDOVER_S
 from announcer.layer2.claims.machine import OFFER_S
 from announcer.layer2.claims.states import State
-from announcer.layer2.messages import Confine
+from announcer.layer2.messages import Confine, RepeatEvery, Sighted
 from announcer.layer2.responder import LEASE_S
 from announcer.layer2.segment.neighbours import UNHEARD_S
 from announcer.layer2.wire import arp
@@ -243,3 +243,38 @@ def test_a_held_successor_accepts_an_offer_from_outside_the_addresss_segment():
     move.segment.run(2.0)
     assert move.has_ended("TAKEN_OVER")
     assert move.new.states[move.address][0] is State.ANNOUNCING
+
+
+@FAMILIES
+def test_only_the_owner_repeats_until_a_handover_begins(version, monkeypatch):
+    move, senders, events, send, hear = Handover(version=version).start(), [], [], Segment.send, Node._hear
+
+    def sending(segment, sender, frame, number=1):
+        said = segment.wire.parse(frame)
+        to_all = isinstance(said, Said) and said.destination == BROADCAST
+        if to_all and said.sender_ip == said.target_ip == move.address.packed:
+            senders.append(sender)
+        send(segment, sender, frame, number)
+
+    def hearing(node, event):
+        events.append(type(event))
+        hear(node, event)
+
+    monkeypatch.setattr(Segment, "send", sending)
+    monkeypatch.setattr(Node, "_hear", hearing)
+    for node in (move.old, move.new):
+        node.command(RepeatEvery(0, move.segment.now, 1))
+    move.segment.run(20.5)
+    assert senders == [move.old] * 20 * len(move.segment.wire.announced_as)
+    assert Sighted not in events, "the journal would show a move"
+
+    # The successor learns of it late, so the old owner goes on answering.
+    senders.clear()
+    move.exclude_old(move.old)
+    move.segment.run(5)
+    assert (senders, move.answering()) == ([], [move.old])
+    move.exclude_old(move.new)
+    move.segment.run(OFFER_S)
+    assert move.answering() == [move.new]
+    move.segment.run(10)
+    assert set(senders) == {move.new}

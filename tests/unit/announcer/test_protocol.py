@@ -34,6 +34,7 @@ from announcer.layer2.messages import (
     Remove,
     Renew,
     Repeat,
+    RepeatEvery,
     ResponderEvent,
     Sighted,
     Stalled,
@@ -181,6 +182,7 @@ LOST = (IPv4Network("198.18.0.0/16"), IPv6Network("2001:2::/64"), IPv4Network("0
         Repeat(7, 1.5, (VIP.packed,)),
         Ask(1, 2.0, b"abcd", VIP.packed),
         Pace(1, 2.0, 50_000),
+        RepeatEvery(1, 2.0, 2**31 - 1),
     ],
     ids=lambda command: type(command).__name__,
 )

@@ -126,6 +126,9 @@ class Process(Told):
     def pace(self, frames_per_s: int) -> None:
         pass
 
+    def repeat_every(self, interval_s: int) -> None:
+        pass
+
 
 class Recorder:
     """Notes the Kubernetes Events."""

@@ -198,6 +198,8 @@ def test_an_insecure_ring_must_be_asked_for() -> None:
         (["--fast-lane=yes"], {}, ["--fast-lane", "'yes'", "on, off"]),
         (["--ring-key-overlap=10"], {}, ["--ring-key-overlap", "'10'", "2s to 86400s", "1h30m"]),
         (["--ring-key-overlap=48h"], {}, ["--ring-key-overlap", "'48h'", "2s to 86400s"]),
+        (["--gratuitous-arp-interval=-1"], {}, ["--gratuitous-arp-interval", "from 0 to 2147483647"]),
+        (["--gratuitous-arp-interval=30s"], {}, ["--gratuitous-arp-interval", "from 0 to 2147483647"]),
         (["--gratuitous-rate=0"], {}, ["--gratuitous-rate", "'0'", "no number from 1 to 50000"]),
         (["--gratuitous-rate=50001"], {}, ["--gratuitous-rate", "'50001'", "no number from 1 to 50000"]),
         (["--gratuitous-rate=1e3"], {}, ["--gratuitous-rate", "'1e3'", "no number from 1 to 50000"]),

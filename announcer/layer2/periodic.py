@@ -1,0 +1,71 @@
+"""Repeats the gratuitous announcement of every owned address at a fixed interval (--gratuitous-arp-interval). Sans-IO."""
+
+from collections.abc import Callable, Collection, Iterator
+from typing import Final
+
+from announcer.layer2.gratuitous import Due, GratuitousSchedule
+
+INTERVAL_S_ALLOWED: Final = 0, 2**31 - 1
+"""MetalLB's bounds. 0 turns the repeats off."""
+
+
+class PeriodicAnnouncements:
+    """Rounds of one frame of each of the `forms`, for each address and interface. Times are monotonic seconds.
+
+    The frames use only the rate that the bursts of `schedule` leave over. `addresses` is a live view of the responder's table.
+    `may_send(address, interface)` is asked just before each frame, so a handover silences a round that has already begun.
+    """
+
+    def __init__(
+        self,
+        schedule: GratuitousSchedule,
+        *,
+        forms: tuple[int, ...],
+        addresses: Collection[bytes],
+        interfaces: Callable[[], Collection[int]],
+        may_send: Callable[[bytes, int], bool],
+    ) -> None:
+        self._schedule = schedule
+        self._forms = forms
+        self._addresses = addresses
+        self._interfaces = interfaces
+        self._may_send = may_send
+        self._interval_s = 0
+        self._next_at = 0.0
+        self._rounds = 0
+        self._round: Iterator[Due] | None = None
+
+    def set_interval(self, interval_s: int, now: float) -> None:
+        """Begin a round every `interval_s` from now on, or never for 0."""
+        self._interval_s, self._next_at = interval_s, now + interval_s
+
+    def next_deadline(self) -> float | None:
+        """When `take` has something to do."""
+        if self._round is not None:
+            return self._schedule.allowed_at
+        return self._next_at if self._interval_s and self._addresses else None
+
+    def take(self, now: float) -> list[Due]:
+        """The frames to send now. Call it after the schedule's `take`. A round that is too slow delays the next one."""
+        if self._round is None and self._interval_s and now >= self._next_at:
+            self._next_at = now + self._interval_s
+            self._rounds += 1
+            self._round = self._frames(tuple(self._addresses), tuple(self._interfaces()))
+        frames = []
+        while self._round is not None and self._schedule.allowed_at <= now:
+            if (due := next(self._round, None)) is None:
+                self._round = None
+            else:
+                self._schedule.count_frame()
+                frames.append(due)
+        return frames
+
+    def _frames(self, addresses: tuple[bytes, ...], interfaces: tuple[int, ...]) -> Iterator[Due]:
+        # The step selects the signing key, so it changes with each round.
+        return (
+            Due(address, interface, form, step, periodic=True)
+            for address in addresses
+            for interface in interfaces
+            for step, form in enumerate(self._forms, self._rounds)
+            if self._may_send(address, interface)
+        )
