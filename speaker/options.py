@@ -11,6 +11,8 @@ from gossip.fastconfig import FastLaneConfig
 
 DEFAULT_RING_PORT = 7946
 DEFAULT_HTTP_PORT = 7472
+METRICS_OFF = "0"
+"""The value of --port with which MetalLB serves no metrics."""
 DEFAULT_KEY_OVERLAP_S = 600.0
 DEFAULT_RING_CONFIG = "/etc/metallb/memberlist/config.json"
 ALWAYS = "always"

@@ -64,6 +64,8 @@ speaker:
     enabled: true
   # More flags; see `vipring speaker --help`.
   extraArgs: []
+  # Old revisions that Kubernetes keeps for `kubectl rollout undo`.
+  revisionHistoryLimit: 3
   # Empty: requests of 50m and 100Mi, and a limit of 256Mi.
   # A lower memory limit is raised to that. A CPU limit is dropped, because a throttled speaker is taken for dead.
   # Either limit stays as the request, unless you set one. With neither a limit nor a request, the CPU request is 50m.
@@ -97,6 +99,7 @@ controller:
   replicas: 2
   logLevel: info
   extraArgs: []
+  revisionHistoryLimit: 3
   # Empty: requests of 20m and 80Mi, and a limit of 512Mi. A lower memory limit is raised to that.
   resources: {}
   serviceAccount:
@@ -134,6 +137,7 @@ reporter:
   replicas: 2
   logLevel: info
   extraArgs: []
+  revisionHistoryLimit: 3
   # Empty: requests of 50m and 100Mi, and a limit of 512Mi. A lower memory limit is raised to that.
   resources: {}
   # No other Pod may use this account. The policies confine it, also if rbac.create is false.
@@ -171,16 +175,18 @@ tls:
 
 prometheus:
   # Metrics, probes and status, by plain HTTP. 9120, MetalLB's port for HTTPS, counts as 7472 here.
+  # 0 turns the metrics off, and leaves probes and status on 7472.
   metricsPort: 7472
   # Also serve /metrics by HTTPS on this port, named metricshttps, to Kubernetes users who may get /metrics. 0: no such port.
   # Unset is 9120 with plainMetrics: false or metricsPort: 9120, and in the chart `metallb` with metricsPort: 7472. Otherwise it is 0.
-  # With rbac.create: false, unset is always 0.
+  # With rbac.create: false or metricsPort: 0, unset is always 0.
   secureMetricsPort: null
   # false takes /metrics off metricsPort. The monitors and annotations below then use HTTPS.
   plainMetrics: true
   # Annotate the Pods with prometheus.io/scrape and prometheus.io/port.
   scrapeAnnotations: false
   # true: the monitors rename metallb_bgp_* and metallb_bfd_* to frrk8s_bgp_* and frrk8s_bfd_*, for alerts written for frr-k8s.
+  # They also give them frr-k8s's labels: peer has no port, and vrf is "default" outside a VRF.
   # The chart demands true or false if your values monitor frr-k8s.
   frrk8sMetricNames: null
   # With a monitor: let this service account of Prometheus discover the targets. Both keys below are then required.

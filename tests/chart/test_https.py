@@ -45,6 +45,21 @@ def test_where_the_port_is_open(helm, metallb, name, values, port):
         assert served(found, part) == flags.ProcessOptions(secure=port and SecureOptions(port=port))
 
 
+@pytest.mark.parametrize("more", [{}, {"plainMetrics": False}, {"secureMetricsPort": 9120}], ids=str)
+def test_port_0_turns_the_metrics_off_and_keeps_the_probes(helm, metallb, more):
+    values = {
+        "prometheus": {"metricsPort": 0, "scrapeAnnotations": True, **more},
+        "reporter": {"enabled": True},
+    }
+    found, port = helm.render(values, chart=metallb), more.get("secureMetricsPort")
+    for part in PARTS:
+        expected = flags.ProcessOptions(secure=port and SecureOptions(port=port), plain_metrics=False)
+        assert served(found, part) == expected
+        assert {"name": "monitoring", "containerPort": 7472} in container(found, part)["ports"]
+        annotations = workload(found, part)["spec"]["template"]["metadata"].get("annotations", {})
+        assert ("prometheus.io/scrape" in annotations) == bool(port)
+
+
 def test_the_values_of_an_earlier_release_open_it_with_flags_that_its_image_knows(helm, metallb, tmp_path):
     # This is what `helm upgrade --reuse-values` does.
     shutil.unpack_archive(metallb, tmp_path)
@@ -109,7 +124,7 @@ def test_one_value_moves_the_monitors_to_the_login(helm, monitor):
 @pytest.mark.parametrize(
     ("values", "said"),
     [
-        ({"metricsPort": 0}, "metricsPort: 0 is not allowed"),
+        ({"metricsPort": 0, "podMonitor": {"enabled": True}}, "a monitor has nothing to scrape"),
         ({"secureMetricsPort": 7472}, "7472 is also prometheus.metricsPort"),
         ({"secureMetricsPort": 7946}, "7946 is also prometheus.secureMetricsPort"),
         ({"secureMetricsPort": 0, "plainMetrics": False}, "no port would have the metrics"),

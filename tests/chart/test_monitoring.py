@@ -74,19 +74,31 @@ def test_the_alerts_have_metallbs_names_and_use_metrics_that_exist(helm: Helm) -
     assert used <= set(exported)
 
 
-def test_the_monitors_can_keep_the_metric_names_of_frr_k8s(helm: Helm) -> None:
+def test_the_monitors_can_keep_the_metric_names_and_labels_of_frr_k8s(helm: Helm) -> None:
     found = monitored(helm, "serviceMonitor", frrk8sMetricNames=True)
-    rename, own = found["ServiceMonitor/metallb-speaker-monitor"]["spec"]["endpoints"][0]["metricRelabelings"]
+    *rules, own = found["ServiceMonitor/metallb-speaker-monitor"]["spec"]["endpoints"][0]["metricRelabelings"]
     assert own == DROP
-    assert (rename["sourceLabels"], rename["targetLabel"]) == (["__name__"], "__name__")
 
-    def renamed(name: str) -> str:
-        match = re.fullmatch(rename["regex"], name)
-        return rename["replacement"].replace("$1", match[1]) if match else name
+    def stored(name: str, **labels: str) -> dict[str, str]:
+        labels["__name__"] = name
+        for rule in rules:
+            source = ";".join(labels.get(each, "") for each in rule["sourceLabels"])
+            if match := re.fullmatch(rule["regex"], source):
+                labels[rule["targetLabel"]] = match.expand(rule["replacement"].replace("$", "\\"))
+        return labels
 
-    assert renamed("metallb_bfd_session_up") == "frrk8s_bfd_session_up"
-    assert renamed("metallb_speaker_announced") == "metallb_speaker_announced"
-    assert renamed("metallb_bgp_session_up") + "{" in alerts(found)["MetalLBBGPSessionDown"]
+    for ours, theirs in {
+        "198.18.0.1:179": "198.18.0.1",
+        "[2001:2::1]:1179": "2001:2::1",
+        "eth1:179": "eth1",
+        "[2001:2::1]:179 from 2001:2::11": "2001:2::1 from 2001:2::11",
+    }.items():
+        expected = {"__name__": "frrk8s_bfd_session_up", "peer": theirs, "vrf": "default"}
+        assert stored("metallb_bfd_session_up", peer=ours) == expected
+    assert stored("metallb_bgp_session_up", peer="eth1:179", vrf="red")["vrf"] == "red"
+    for other in ("metallb_speaker_announced", "vipring_speaker_ready"):
+        assert stored(other, peer="eth1:179") == {"__name__": other, "peer": "eth1:179"}
+    assert "frrk8s_bgp_session_up{" in alerts(found)["MetalLBBGPSessionDown"]
     assert not re.search("metallb_(bgp|bfd)", json.dumps(found["PrometheusRule/metallb"]))
     assert "frrk8s_bfd_session_up" in rules_of(found)["VipringBfdDown"]["expr"]
 

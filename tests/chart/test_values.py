@@ -255,6 +255,23 @@ def test_a_value_reaches_the_speaker(helm: Helm, values: dict, option: str, expe
     assert getattr(speaker_options(helm.render(values)), option) == expected
 
 
+def test_each_workload_has_its_own_revision_history_limit(helm: Helm) -> None:
+    limits = {"speaker": 0, "controller": 10, "reporter": 1_000_000}
+    found = helm.render(
+        {part: {"enabled": True, "revisionHistoryLimit": each} for part, each in limits.items()}
+    )
+    assert {part: workload(found, part)["spec"]["revisionHistoryLimit"] for part in limits} == limits
+
+
+@pytest.mark.parametrize(
+    "values",
+    [{"revisionHistoryLimit": -1}, {"gratuitousARPInterval": -1}, {"gratuitousARPInterval": "30s"}],
+    ids=str,
+)
+def test_a_number_that_metallb_refuses_is_refused(helm: Helm, values: dict) -> None:
+    assert next(iter(values)) in helm("template", "metallb", CHART, values={"speaker": values}, fails=True)
+
+
 @pytest.mark.parametrize("value", ["default", "quick", None])
 def test_failure_detection_reaches_the_speaker(helm: Helm, value: str | None) -> None:
     options = speaker_options(helm.render({"speaker": {"failureDetection": value}}))

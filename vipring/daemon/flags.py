@@ -25,6 +25,7 @@ from speaker.options import (
     DEFAULT_RING_CONFIG,
     DEFAULT_RING_PORT,
     LOCAL_PREF_ALLOWED,
+    METRICS_OFF,
     RELAY_MODES,
     RESET_FLAG,
     RESET_VARIABLE,
@@ -104,7 +105,9 @@ def _process_parser(
         f"vipring {program}", description=description, epilog=example, exit_on_error=False, allow_abbrev=False
     )
     parser.add_argument(
-        "--port", metavar="PORT", help=f"HTTP port of metrics, health and status ({DEFAULT_HTTP_PORT})"
+        "--port",
+        metavar="PORT",
+        help=f"HTTP port of metrics, health and status ({DEFAULT_HTTP_PORT}); 0: that default, without metrics",
     )
     parser.add_argument("--host", metavar="ADDRESS", help="HTTP bind address (METALLB_HOST; default: all)")
     parser.add_argument(
@@ -333,7 +336,7 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
         node_name=node_name,
         config_name=source.text("config", default="config")[0],
         http_host=_host(source),
-        http_port=source.port("port", "", DEFAULT_HTTP_PORT),
+        http_port=_http_port(source),
         status_from=source.networks("status-from", "VIPRING_STATUS_FROM"),
         ring=ring_options(source, insecure=bool(flags.insecure_ring), in_pod=in_pod),
         ring_missing=ring_missing(source),
@@ -361,7 +364,7 @@ def parse_controller(argv: Sequence[str], env: Mapping[str, str]) -> ControllerO
     return ControllerOptions(
         config_name=source.text("config", default="config")[0],
         http_host=_host(source),
-        http_port=source.port("port", "", DEFAULT_HTTP_PORT),
+        http_port=_http_port(source),
         status_from=source.networks("status-from", "VIPRING_STATUS_FROM"),
         namespace=source.text("namespace", "METALLB_NAMESPACE")[0] or None,
         lb_class=source.text("lb-class")[0],
@@ -382,7 +385,7 @@ def parse_reporter(argv: Sequence[str], env: Mapping[str, str]) -> ReporterOptio
         speaker_labels=labels or DEFAULT_SPEAKER_LABELS,
         speaker_port=source.port("speaker-port", "", DEFAULT_HTTP_PORT),
         http_host=_host(source),
-        http_port=source.port("port", "", DEFAULT_HTTP_PORT),
+        http_port=_http_port(source),
         status_from=source.networks("status-from", "VIPRING_STATUS_FROM"),
         namespace=source.text("namespace", "METALLB_NAMESPACE")[0] or None,
         kubeconfig=source.text("kubeconfig")[0] or None,
@@ -413,13 +416,21 @@ def parse_process(
         # The first release started with any value.
         idle.append(f"--log-level={flags.log_level} (allowed: {', '.join(LOG_LEVELS)})")
     probes = flags.health_probe_port not in (None, "0")
+    plain = source.one_of("plain-metrics", "", ("true", "false"), "true")
     return ProcessOptions(
         log_level=LOG_LEVELS.get(flags.log_level, LOG_LEVELS["info"]),
         probe_port=source.port("health-probe-port", "", 0) if probes else None,
         without_effect=(*idle, *(name for name in _IDLE_VARIABLES if env.get(name))),
         secure=secure,
-        plain_metrics=source.one_of("plain-metrics", "", ("true", "false"), "true") == "true",
+        plain_metrics=plain == "true" and flags.port != METRICS_OFF,
     )
+
+
+def _http_port(source: Source) -> int:
+    """Probes and `vipring status` need this port even without metrics."""
+    if source.text("port")[0] == METRICS_OFF:
+        return DEFAULT_HTTP_PORT
+    return source.port("port", "", DEFAULT_HTTP_PORT)
 
 
 def _own_namespace(source: Source) -> str:

@@ -113,7 +113,9 @@ def application(pages: Pages) -> Starlette:
 
     async def metrics(request: Request) -> Response:
         if not pages.plain_metrics:
-            return PlainTextResponse(f"{METRICS} is off on this port, by --plain-metrics=false\n", 404)
+            return PlainTextResponse(
+                f"{METRICS} is off on this port, by --plain-metrics=false or --port=0\n", 404
+            )
         return await metrics_page(request, pages.registry, scrapes)
 
     routes = [Route(METRICS, metrics), *_probes(pages)]

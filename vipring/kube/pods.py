@@ -111,9 +111,9 @@ class RunningPod(Pod, frozen=True):
 
     @property
     def http_port(self) -> int | None:
-        """The --port of vipring's process, where it has one."""
+        """The --port of vipring's process, where it has one. With 0, it uses the default."""
         ports = (each.flags.get("port") or "" for each in self.spec.containers if each.role)
-        return next((int(port) for port in ports if re.fullmatch("[0-9]{1,5}", port)), None)
+        return next((int(port) for port in ports if re.fullmatch("[0-9]{1,5}", port) and int(port)), None)
 
     @property
     def config_map(self) -> tuple[str, str]:

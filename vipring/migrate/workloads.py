@@ -15,7 +15,7 @@ import msgspec
 
 from cluster.flags import flags_of, is_on
 from cluster.objects import Pod
-from speaker.options import DEFAULT_HTTP_PORT, DEFAULT_RING_PORT, SECRET_FILE
+from speaker.options import DEFAULT_HTTP_PORT, DEFAULT_RING_PORT, METRICS_OFF, SECRET_FILE
 from speaker.ring.compatibility import Program, program_of
 from vipring.daemon.flags import controller_parser, speaker_parser
 from vipring.daemon.secureflags import SECURE_PORT_VARIABLE, TLS_FLAGS
@@ -143,8 +143,9 @@ class Workload:
 
     @property
     def port(self) -> int:
-        """Where it serves its metrics."""
-        return int(port) if (port := self.setting("port")).isdigit() else DEFAULT_HTTP_PORT
+        """Where it serves its metrics, if it does. vipring also has its status there."""
+        port = self.setting("port")
+        return int(port) if port.isdigit() and port != METRICS_OFF else DEFAULT_HTTP_PORT
 
     @property
     def secure_port(self) -> int:
@@ -256,7 +257,7 @@ def _flags(old: Workload, shipped: Workload, said: list[str]) -> dict[str, str |
     parser = speaker_parser() if old.part == "speaker" else controller_parser()
     flags = shipped.flags
     for name, value in old.flags.items():
-        if _FLAGS.fullmatch(name) or (name == "port" and value in (*_METALLB_PORTS, "0")):
+        if _FLAGS.fullmatch(name) or (name == "port" and value in (*_METALLB_PORTS, METRICS_OFF)):
             continue
         if name in TLS_FLAGS and not (old.ours or old.secure_port):
             # They were for the webhook.
@@ -268,8 +269,9 @@ def _flags(old: Workload, shipped: Workload, said: list[str]) -> dict[str, str |
             flags[name] = value
         else:
             said.append(f"the flag --{name} is left out, vipring does not have it")
-    if old.setting("port") == "0":
-        said.append(f"metrics were off, and are now served by plain HTTP on port {flags['port']}")
+    if old.setting("port") == METRICS_OFF:
+        flags["plain-metrics"] = "false"
+        said.append(f"metrics stay off, but port {flags['port']} serves the probes and the status")
     elif old.setting("port") not in ("", flags["port"], str(old.secure_port or "")):
         said.append(f"metrics move from port {old.setting('port')} to plain HTTP on port {flags['port']}")
     elif flags["port"] != shipped.flags["port"]:
@@ -396,7 +398,7 @@ def _ports(new: Workload, shipped: Workload) -> None:
 
 def _https(old: Workload, new: Workload, said: list[str]) -> None:
     """Keep the port for HTTPS under its name, so that monitors keep their targets."""
-    port = old.secure_port
+    port = 0 if old.setting("port") == METRICS_OFF and not old.ours else old.secure_port
     if port == new.port:
         said.append(
             f"port {port} serves plain HTTP, so monitors of the port {_SECURE_PORT} lose their targets"

@@ -32,6 +32,7 @@ speaker:
   excludeInterfaces:
     enabled: true
   extraArgs: []
+  revisionHistoryLimit: 3
   resources: {}
   updateStrategy:
     type: RollingUpdate
@@ -54,6 +55,7 @@ controller:
   replicas: 2
   logLevel: info
   extraArgs: []
+  revisionHistoryLimit: 3
   resources: {}
   serviceAccount:
     create: true
@@ -81,6 +83,7 @@ reporter:
   replicas: 2
   logLevel: info
   extraArgs: []
+  revisionHistoryLimit: 3
   resources: {}
   serviceAccount:
     create: true

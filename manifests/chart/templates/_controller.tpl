@@ -8,7 +8,7 @@ kind: Deployment
 metadata: {{- include "vipring.workloadMetadata" $part | nindent 2 }}
 spec:
   replicas: {{ $controller.replicas }}
-  revisionHistoryLimit: 3
+  revisionHistoryLimit: {{ int64 $v.controller.revisionHistoryLimit }}
   strategy: {{- include "vipring.controllerStrategy" . | nindent 4 }}
   selector:
     matchLabels: {{- include "vipring.selector" $part | nindent 6 }}

@@ -1,4 +1,4 @@
-{{/* What a container needs to serve /metrics by HTTPS. Each template takes (list $ PART), and is empty without that port. */}}
+{{/* What a container needs to serve /metrics by HTTPS. Each template takes (list $ PART), and adds nothing for HTTPS without that port. */}}
 
 {{- define "vipring.https.args" -}}
 {{- $v := include "vipring.values" (first .) | fromJson -}}
@@ -11,9 +11,9 @@
 {{- if include "vipring.https.volume" . }}
 - --metrics-cert-dir=/etc/metrics
 {{- end }}
+{{- end }}
 {{- if not $v.prometheus.plainMetrics }}
 - --plain-metrics=false
-{{- end }}
 {{- end }}
 {{- end -}}
 

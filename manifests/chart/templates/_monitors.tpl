@@ -5,7 +5,10 @@
 {{- $prometheus := (include "vipring.values" (first .) | fromJson).prometheus -}}
 {{- if $prometheus.frrk8sMetricNames -}}
   {{- $rename := dict "action" "replace" "sourceLabels" (list "__name__") "regex" "metallb_((?:bgp|bfd)_.*)" "targetLabel" "__name__" "replacement" "frrk8s_$1" -}}
-  {{- $relabelings = prepend $relabelings $rename -}}
+  {{- /* frr-k8s names a router without brackets and port. " from ADDRESS" stays, because it tells sessions with one router apart. */ -}}
+  {{- $peer := dict "action" "replace" "sourceLabels" (list "__name__" "peer") "regex" `frrk8s_\w+;\[?([^\] ]+)\]?:\d+((?: from .*)?)` "targetLabel" "peer" "replacement" "$1$2" -}}
+  {{- $vrf := dict "action" "replace" "sourceLabels" (list "__name__" "vrf") "regex" `frrk8s_\w+;` "targetLabel" "vrf" "replacement" "default" -}}
+  {{- $relabelings = concat (list $rename $peer $vrf) $relabelings -}}
 {{- end -}}
 path: /metrics
 {{- if $prometheus.plainMetrics }}

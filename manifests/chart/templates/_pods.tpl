@@ -17,6 +17,7 @@
 {{- range $key, $value := $part.labels }}{{ $_ := set $labels $key (toString $value) }}{{ end -}}
 {{- $annotations := $part.podAnnotations -}}
 {{- if $v.prometheus.scrapeAnnotations }}{{ $_ := set $annotations "prometheus.io/scrape" "true" }}{{ end -}}
+{{- if not (or $v.prometheus.plainMetrics $v.prometheus.secureMetricsPort) }}{{ $_ := unset $annotations "prometheus.io/scrape" }}{{ end -}}
 {{- /* Annotations that were written for MetalLB 0.16 name its port for HTTPS, but they cannot give Prometheus a token. */ -}}
 {{- if hasKey $annotations "prometheus.io/scrape" -}}
   {{- $_ := set (unset $annotations "prometheus.io/scheme") "prometheus.io/port" (toString $v.prometheus.metricsPort) -}}

@@ -13,13 +13,15 @@ configInline: this chart does not write a configuration, and the upgrade would d
 {{- if $v.reporter.enabled }}
 {{- include "vipring.refusals.reporter" . }}
 {{- end }}
-{{- if not $prometheus.metricsPort }}
-prometheus.metricsPort: 0 is not allowed, because the probes and `vipring status` need this port. Remove the key. To demand a login for metrics, set prometheus.plainMetrics=false.
-{{- else if eq (int $prometheus.secureMetricsPort) (int $prometheus.metricsPort) }}
+{{- if eq (int $prometheus.secureMetricsPort) (int $prometheus.metricsPort) }}
 prometheus.secureMetricsPort: {{ $prometheus.metricsPort }} is also prometheus.metricsPort. Change one of them.
 {{- end }}
 {{- if not (or $prometheus.plainMetrics $prometheus.secureMetricsPort) }}
-prometheus.plainMetrics: without the port for HTTPS, no port would have the metrics. Set prometheus.secureMetricsPort=9120, or remove this key.
+{{- if ne (toString (.Values.prometheus).metricsPort) "0" }}
+prometheus.plainMetrics: without the port for HTTPS, no port would have the metrics. Set prometheus.secureMetricsPort=9120, or remove this key. To turn them off, set prometheus.metricsPort=0.
+{{- else if $monitored }}
+prometheus.metricsPort: 0 turns the metrics off, so a monitor has nothing to scrape. Remove this key, or disable the monitor.
+{{- end }}
 {{- end }}
 {{- if and $prometheus.podMonitor.enabled $prometheus.serviceMonitor.enabled }}
 prometheus.podMonitor.enabled: with prometheus.serviceMonitor.enabled, each Pod would be scraped twice. Set one of them to false.

@@ -12,7 +12,7 @@ kind: Deployment
 metadata: {{- include "vipring.workloadMetadata" $part | nindent 2 }}
 spec:
   replicas: {{ $reporter.replicas }}
-  revisionHistoryLimit: 3
+  revisionHistoryLimit: {{ int64 $v.reporter.revisionHistoryLimit }}
   strategy: {{- include "vipring.surge" $reporter | nindent 4 }}
   selector:
     matchLabels: {{- include "vipring.selector" $part | nindent 6 }}

@@ -8,7 +8,7 @@ apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "vipring.workloadMetadata" $part | nindent 2 }}
 spec:
-  revisionHistoryLimit: 3
+  revisionHistoryLimit: {{ int64 $v.speaker.revisionHistoryLimit }}
   selector:
     matchLabels: {{- include "vipring.selector" $part | nindent 6 }}
   updateStrategy: {{- toYaml $speaker.updateStrategy | nindent 4 }}

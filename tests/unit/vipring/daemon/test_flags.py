@@ -187,7 +187,7 @@ def test_an_insecure_ring_must_be_asked_for() -> None:
 @pytest.mark.parametrize(
     ("argv", "env", "words"),
     [
-        (["--port=0"], {}, ["--port", "'0'", "1 to 65535"]),
+        (["--port=65536"], {}, ["--port", "'65536'", "1 to 65535"]),
         (["--port=http"], {}, ["--port", "'http'", "1 to 65535"]),
         ([], {"METALLB_ML_BIND_PORT": "70000"}, ["METALLB_ML_BIND_PORT", "70000", "1 to 65535"]),
         ([], {"METALLB_HOST": "localhost"}, ["METALLB_HOST", "not an IP address"]),
@@ -377,3 +377,12 @@ def test_a_reporter_needs_its_node_and_its_pod() -> None:
         parse_reporter(["--node-name=n1"], {})
     with pytest.raises(FlagError, match="--config: unknown flag"):
         parse_reporter(["--config=x"], env)
+
+
+def test_port_0_turns_metrics_off_and_keeps_the_port_for_probes() -> None:
+    argv = ["--port=0"]
+    assert (
+        parse_speaker([*argv, "--node-name=n1"], {}).http_port == parse_controller(argv, {}).http_port == 7472
+    )
+    process = parse_process(speaker_parser(), argv, {})
+    assert (process.plain_metrics, process.secure) == (False, None)

@@ -318,9 +318,13 @@ def test_old_kubernetes_and_lost_addresses():
     assert checks.lost(before, {"a/grown": {"2", "5"}, "a/moved": {"4"}}) == "Service a/moved has lost 3"
 
 
-def test_a_note_says_that_metrics_are_no_longer_off():
-    notes = Paper(Installation(flags=("--port=0",))).forward().notes
-    assert any("metrics were off, and are now served by plain HTTP on port 7472" in note for note in notes)
+def test_metrics_stay_off_and_other_settings_of_0_16_2_stay_too():
+    paper = Paper(Installation(16, flags=("--port=0", "--gratuitous-arp-interval=30")))
+    assert any("metrics stay off, but port 7472" in note for note in paper.forward().notes)
+    speaker = moved(paper).speaker
+    assert (speaker.port, speaker.flags["plain-metrics"], speaker.secure_port) == (7472, "false", 0)
+    assert "VIPRING_SECURE_METRICS_PORT" not in speaker.env
+    assert speaker.flags["gratuitous-arp-interval"] == "30"
 
 
 def test_metrics_behind_the_charts_proxy_leave_loopback():
