@@ -285,6 +285,23 @@ async def second_load_balancer(lab):
         yield "kube-system/svclb-web", "--disable=servicelb"
 
 
+@fault("KubeVipInPool", slow=6)
+async def pool_with_the_api_servers_address(lab):
+    container = {
+        "name": "vip",
+        "image": "kube-vip/kube-vip:v1",
+        "env": [{"name": "address", "value": "198.18.1.200"}],
+    }
+    pod = {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": "kube-vip-n1", "namespace": "kube-system"},
+        "spec": {"containers": [container], "nodeSelector": {"no": "node"}},
+    }
+    async with created(lab, pod):
+        yield "pool lan", "198.18.1.200"
+
+
 def metallb_webhook():
     hook = {
         "name": "ipaddresspoolvalidationwebhook.metallb.io",

@@ -44,6 +44,7 @@ ONLY_DOCTOR = {
     "ConnectionFailed",
     "SingleNodeService",
     "OtherLoadBalancer",
+    "KubeVipInPool",
     "LeftoverWebhook",
     "CpuLimit",
     "AddressFlapping",

@@ -3,26 +3,28 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final
 
 import msgspec
 import yaml
 
+from cluster.address import Address, Network, parsed
 from cluster.config.resources.kinds import GROUP
 from cluster.flags import is_on
 from cluster.objects import Container, EndpointSlice, Object, ObjectMeta, Pod
 from speaker.journal.causes import Cause
 from vipring.health.environment import CILIUM, METALLB, SERVICE_LB, VIPRING
-from vipring.health.inspection import Balancer, Flapping, KubeProxy, Webhook
+from vipring.health.inspection import Balancer, Flapping, KubeProxy, PooledVip, Webhook
 from vipring.history.model import Timeline
 from vipring.kube.objects import WEBHOOKS, Ref, Tree, at, webhooks
 from vipring.kube.pods import RunningPod
 
+_KUBE_VIP: Final = "kube-vip"
 _PRODUCTS: Final = {
     METALLB: r"metallb[/-](speaker|controller)",
     SERVICE_LB: r"klipper-lb",
-    "kube-vip": r"kube-vip(-iptables)?([:@]|$)",
+    _KUBE_VIP: r"kube-vip(-iptables)?([:@]|$)",
     "PureLB": r"purelb/(.*/)?allocator",
 }
 """What the names of their images contain."""
@@ -141,7 +143,7 @@ def _product(container: Container) -> str:
         return VIPRING
     product = next((name for name, image in _PRODUCTS.items() if re.search(image, container.image)), "")
     # Many clusters use kube-vip for the API server's address alone.
-    return "" if product == "kube-vip" and container.variable("svc_enable") != "true" else product
+    return "" if product == _KUBE_VIP and container.variable("svc_enable") != "true" else product
 
 
 def _class(container: Container) -> str:
@@ -150,6 +152,31 @@ def _class(container: Container) -> str:
     if container.variable("DEFAULT_ANNOUNCER") not in {"", "PureLB"}:
         return "purelb.io/purelb"
     return container.flags.get("lb-class") or ""
+
+
+def kube_vip_addresses(pods: Iterable[Pod]) -> set[Address]:
+    """The addresses that kube-vip's Pods are told to hold (kube-vip pkg/kubevip/config_envvar.go). Names are not resolved."""
+    lists = (
+        each.variable(variable) or each.flags.get(flag) or ""
+        for pod in pods
+        for each in pod.spec.containers
+        if re.search(_PRODUCTS[_KUBE_VIP], each.image)
+        for variable, flag in (("address", "address"), ("vip_address", "vip"))
+    )
+    found = (parsed(text.strip()) for each in lists for text in each.split(","))
+    return {each for each in found if each is not None}
+
+
+def pooled_vips(
+    addresses: Iterable[Address], pools: Mapping[str, Collection[Network]]
+) -> tuple[PooledVip, ...]:
+    """Those of kube-vip's addresses that a pool contains. `pools` has the networks by name."""
+    return tuple(
+        PooledVip(address=str(address), pool=name)
+        for address in sorted(addresses, key=str)
+        for name, networks in pools.items()
+        if any(address in network for network in networks)
+    )
 
 
 def cilium_pools(pools: Iterable[Tree]) -> Iterator[Balancer]:

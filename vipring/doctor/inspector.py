@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import anyio
 from msgspec.structs import replace
 
-from cluster.config.resources.kinds import GROUP, PEER
+from cluster.address import Network
+from cluster.config.configmap import config_of
+from cluster.config.resources.kinds import GROUP, PEER, POOL, Resource
+from cluster.config.resources.pools import networks_in
 from cluster.errors import ClusterError
 from cluster.objects import ConfigMap, EndpointSlice, Pod
 from vipring.doctor import facts
 from vipring.health.environment import BALANCERS, STRICT_ARP, WEBHOOKS_CHECK
 from vipring.health.inspection import Balancer, Inspection, Webhook
 from vipring.health.snapshot import Snapshot
-from vipring.kube.client import if_allowed, if_there
+from vipring.kube.client import if_allowed, if_there, listed
 from vipring.kube.fanout import AT_ONCE, side_by_side
 from vipring.kube.objects import CRD, WEBHOOKS, Ref, Tree, of_kubernetes
 from vipring.kube.pods import RunningPod
@@ -53,6 +57,9 @@ async def inspect(
         reader.seen = replace(reader.seen, cpu_limits=facts.cpu_limits(speakers))
         reads["Services on a single node"] = reader.endpoint_slices
         reads["Services behind an Ingress"] = reader.ingresses
+        if speakers:
+            source = snapshot.table.config.source if snapshot.table else "resources"
+            reads["kube-vip's address"] = partial(reader.kube_vip, speakers[0], source)
         if not snapshot.reporters:
             reads["ingress controllers"] = reader.ingress_classes
     unchecked = await failures_of(reads)
@@ -112,12 +119,26 @@ class _Reader:
             self._add_balancers(*facts.balancers(kind, workloads))
         for version in ("v2", "v2alpha1"):
             path = f"/apis/cilium.io/{version}/ciliumloadbalancerippools"
-            if listed := await if_there(self._client.list(path, Tree)):
-                self._add_balancers(*facts.cilium_pools(listed[0]))
+            if page := await if_there(self._client.list(path, Tree)):
+                self._add_balancers(*facts.cilium_pools(page[0]))
                 return
 
     def _add_balancers(self, *found: Balancer) -> None:
         self.seen = replace(self.seen, balancers=(*self.seen.balancers, *found))
+
+    async def kube_vip(self, speaker: RunningPod, source: str) -> None:
+        """It is often a static Pod, which has neither a workload nor labels."""
+        pods, _ = await self._client.list(Ref("Pod", _SYSTEM).path, Pod)
+        if addresses := facts.kube_vip_addresses(pods):
+            pools = await self._pools(*speaker.config_map, source)
+            self.seen = replace(self.seen, pooled_vips=facts.pooled_vips(addresses, pools))
+
+    async def _pools(self, namespace: str, config_map: str, source: str) -> dict[str, Collection[Network]]:
+        if source == "resources":
+            pools = await listed(self._client, Ref(POOL.name, namespace), Resource)
+            return {each.metadata.name: tuple(networks_in(each)) for each in pools}
+        found = await if_there(self._client.get(Ref("ConfigMap", namespace, config_map).path, ConfigMap))
+        return {pool.name: pool.networks for pool in config_of(found).pools} if found else {}
 
     async def webhooks(self) -> None:
         configurations, _ = await self._client.list(Ref(WEBHOOKS).path, Tree)
@@ -131,13 +152,13 @@ class _Reader:
     async def ingress_classes(self) -> None:
         """They only lead to a suggestion, so a missing right is no gap."""
         for kind, path in _CLASSES:
-            if listed := await if_allowed(if_there(self._client.list(path, Tree))):
-                found = (f"{kind} {each['metadata']['name']}" for each in listed[0])
+            if page := await if_allowed(if_there(self._client.list(path, Tree))):
+                found = (f"{kind} {each['metadata']['name']}" for each in page[0])
                 self.seen = replace(self.seen, ingress_classes=(*self.seen.ingress_classes, *found))
 
     async def ingresses(self) -> None:
-        if listed := await if_there(self._client.list(_INGRESSES, facts.Ingress)):
-            self.seen = replace(self.seen, ingress_backends=facts.ingress_backends(listed[0]))
+        if page := await if_there(self._client.list(_INGRESSES, facts.Ingress)):
+            self.seen = replace(self.seen, ingress_backends=facts.ingress_backends(page[0]))
 
     async def endpoint_slices(self) -> None:
         self.slices, _ = await self._client.list(Ref("EndpointSlice").path, EndpointSlice, limit=1000)

@@ -99,6 +99,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "SpeakerSilent": Kind("warning", subject=_SPEAKER),
     "StrictArpOff": Kind("error", ("AddressConflict",)),
     "OtherLoadBalancer": Kind("warning"),
+    "KubeVipInPool": Kind("warning"),
     "LeftoverWebhook": Kind("warning"),
     "ControllerAbsent": Kind("warning", ("ServicePending",), subject=_ALLOCATION),
     "NoLeader": Kind("warning", ("ServicePending",), subject=_ALLOCATION),

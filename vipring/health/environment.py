@@ -35,6 +35,7 @@ def check_environment(snapshot: Snapshot) -> Iterator[Finding]:
     seen = snapshot.inspection or Inspection()
     yield from _obstacles(seen)
     yield from _other_balancers(snapshot, seen)
+    yield from _kube_vip(seen)
     yield from _webhooks(seen)
     yield from _cpu_limits(seen)
     yield from _versions(snapshot)
@@ -105,6 +106,16 @@ def _other_balancers(snapshot: Snapshot, seen: Inspection) -> Iterator[Finding]:
         written = few(sorted({address for addresses in contested.values() for address in addresses}))
         cause = f"another load balancer {writes} with {written or 'nothing'}"
         yield of_services("OtherLoadBalancer", [*contested], cause, remedy)
+
+
+def _kube_vip(seen: Inspection) -> Iterator[Finding]:
+    for each in seen.pooled_vips:
+        yield finding(
+            "KubeVipInPool",
+            f"pool {each.pool}",
+            f"it contains kube-vip's address {each.address}, so a Service could take the API servers' address",
+            f"take {each.address} out of the pool",
+        )
 
 
 def _webhooks(seen: Inspection) -> Iterator[Finding]:

@@ -31,6 +31,13 @@ class Balancer(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     lb_class: str = ""
 
 
+class PooledVip(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """An address that kube-vip holds, and the pool that contains it."""
+
+    address: str = ""
+    pool: str = ""
+
+
 class Webhook(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A webhook for metallb.io that is served from `namespace`.
 
@@ -110,7 +117,7 @@ class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     `before_install` stands for --pre, and `obstacles` are its unmet requirements. `cpu_limits` are the speakers', by node.
     `endpoint_nodes` has up to two nodes with ready endpoints for each Service. `connections` is null without --connect.
     `ingress_classes` are the IngressClasses and GatewayClasses, by kind and name. `ingress_backends` are the Services behind an Ingress.
-    `unchecked` says for each check that lacks its data why.
+    `pooled_vips` are kube-vip's own addresses inside a pool. `unchecked` says for each check that lacks its data why.
     """
 
     before_install: bool = False
@@ -125,3 +132,4 @@ class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     ingress_backends: tuple[str, ...] = ()
     connections: tuple[Connection, ...] | None = None
     unchecked: dict[str, str] = {}
+    pooled_vips: tuple[PooledVip, ...] = ()

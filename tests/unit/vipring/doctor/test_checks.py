@@ -1,5 +1,7 @@
 """From Kubernetes' objects to doctor's findings."""
 
+from ipaddress import ip_network
+
 import msgspec
 import pytest
 import yaml
@@ -79,6 +81,25 @@ def test_any_pool_of_cilium_is_a_rival(spec):
     pools = tuple(facts.cilium_pools([{"metadata": {"name": "some"}, "spec": spec}]))
     assert ids(balancers=shipped(CLUSTER.namespace) + pools) == ["OtherLoadBalancer"]
     assert ids(balancers=shipped(CLUSTER.namespace, "--lb-class=ours") + pools) == []
+
+
+@pytest.mark.parametrize(
+    ("container", "inside"),
+    [
+        ({"env": [{"name": "address", "value": "198.18.1.9"}]}, 1),
+        ({"env": [{"name": "vip_address", "value": "198.18.1.9"}]}, 1),
+        ({"env": [{"name": "address", "value": "198.18.1.9, 2001:2::9"}]}, 2),
+        ({"args": ["manager", "--address", "2001:2::9"]}, 1),
+        ({"env": [{"name": "address", "value": "198.18.2.9"}]}, 0),
+        ({"env": [{"name": "address", "value": "api.example.org"}]}, 0),
+        ({"env": [{"name": "address", "value": "198.18.1.9"}], "image": "other:v1"}, 0),
+    ],
+)
+def test_kube_vips_address_inside_a_pool_is_found_once(container, inside):
+    pod = msgspec.convert({"spec": {"containers": [{"image": "kube-vip/kube-vip:v1", **container}]}}, Pod)
+    pools = {"lan": [ip_network("198.18.1.0/24"), ip_network("2001:2::/64")]}
+    pooled = facts.pooled_vips(facts.kube_vip_addresses([pod] * 3), pools)
+    assert ids(pooled_vips=pooled) == ["KubeVipInPool"] * inside
 
 
 def test_a_contested_status_needs_no_inspection():
