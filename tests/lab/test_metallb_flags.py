@@ -20,7 +20,7 @@ for wanted, count in ((is_arp, 26), (is_ndp, 3)):
 """Waits for gratuitous frames. The first count outlasts the bursts of the takeover."""
 
 
-@pytest.mark.slow(seconds=35)
+@pytest.mark.slow(seconds=20)
 @pytest.mark.timeout(150)
 async def test_announcements_go_on_and_only_metrics_are_off():
     async with Lab(2) as lab:
