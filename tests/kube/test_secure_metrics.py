@@ -1,5 +1,6 @@
 """Prometheus scrapes the chart `metallb` on port 9120 as MetalLB 0.16's monitor does, and the real API server reviews its tokens."""
 
+import re
 import sys
 from functools import partial
 
@@ -17,6 +18,7 @@ from tests.contract.kubectl import Kubectl
 from tests.lab.box import resource, wait
 from tests.lab.prometheus_api import LISTEN, PATIENCE_S, ask, until
 from tests.monitoring.files import program
+from tests.unit.pages import ROOT
 
 OWN_MONITOR = {
     "prometheus": {"plainMetrics": False, "rbacPrometheus": False, "podMonitor": {"enabled": True}}
@@ -36,6 +38,17 @@ spec:
       hostNetwork: true
       containers: [{name: neighbour, image: registry.invalid/neighbour, ports: [{containerPort: 9120}]}]
 """
+
+
+def follow_the_manual(kubectl):
+    """Runs the example for a monitor of one's own. Returns the account of the Secret that its `authorization` names."""
+    page = (ROOT / "docs/metrics.md").read_text()
+    for command in re.findall(r"^kubectl (create .*)", page, re.MULTILINE):
+        kubectl(*command.split())
+    secret, endpoint = (re.search(f"```{kind}\n(.*?)```", page, re.DOTALL)[1] for kind in ("yaml", "text"))
+    kubectl("apply", "--filename=-", stdin=secret)
+    name = yaml.safe_load(endpoint)["authorization"]["credentials"]["name"]
+    return kubectl.json(f"secret/{name}")["metadata"]["annotations"]["kubernetes.io/service-account.name"]
 
 
 def install_chart(lab):
@@ -63,6 +76,7 @@ def install_chart(lab):
     return {
         "metallb": kubectl("create", "token", "prometheus", "--namespace=default"),
         "own-monitor": kubectl("create", "token", annotations["kubernetes.io/service-account.name"]),
+        "manual": kubectl("create", "token", follow_the_manual(kubectl)),
         "no-right": kubectl("create", "token", "metallb-speaker"),
         "bad-token": "bad",
         "no-token": None,
@@ -125,6 +139,7 @@ async def test_prometheus_is_admitted_only_with_a_token_that_has_the_right(tmp_p
         expected = {
             "metallb": ("up", ""),
             "own-monitor": ("up", ""),
+            "manual": ("up", ""),
             "no-right": ("down", f"{refused}403 Forbidden"),
             "bad-token": ("down", f"{refused}401 Unauthorized"),
             "no-token": ("down", f"{refused}401 Unauthorized"),

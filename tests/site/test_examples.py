@@ -34,6 +34,7 @@ ELSEWHERE = {
     ("docs/bgp-peers.md", "bird"): "tests/lab/test_bgp_beside.py",
     ("docs/gitops.md", "diff"): "tests/chart/test_gitops.py",
     ("docs/install.md", "yaml"): "tests/kube/test_manifests.py",
+    ("docs/metrics.md", "yaml"): "tests/kube/test_secure_metrics.py",
     ("docs/migration.md", "yaml"): "tests/chart/test_architectures.py",
     ("docs/website.md", "yaml"): "tests/kube/test_reporter_install.py",
     ("docs/python.md", "python"): "tests/unit/gossip/test_example.py",
