@@ -19,7 +19,7 @@ RESTARTS = 10
 FLUSHES = 2
 SYNCED = 'controller="service config"'
 """In two lines of each start of kube-proxy. The second says that it knows the Services."""
-SLOW = pytest.mark.slow(seconds=90)
+SLOW = pytest.mark.slow(seconds=65)
 
 
 @asynccontextmanager
