@@ -210,12 +210,17 @@ def patched(control):
 
 
 def _copy_checkout(copy):
-    """Sources are copied with their bytecode, and the rest is linked. Nothing built from them may reach the checkout."""
+    """Sources are copied with their bytecode, because the image's build follows no link. The rest is linked.
+
+    Nothing built from them may reach the checkout.
+    """
     # The controller's Pod does not run as root.
     copy.chmod(0o755)
     for entry in ROOT.iterdir():
-        if (entry / "__init__.py").exists() or entry.name == "manifests":
+        if (entry / "__init__.py").exists() or entry.name in ("manifests", "docs", "requirements"):
             shutil.copytree(entry, copy / entry.name, ignore=shutil.ignore_patterns("*-pytest-*.pyc"))
+        elif entry.is_file() and entry.suffix != ".tar":
+            shutil.copy(entry, copy)
         elif entry.name not in (".hypothesis", "build") and entry.suffix != ".tar":
             (copy / entry.name).symlink_to(entry)
     if (releases := ROOT / "build" / "released").exists():

@@ -172,8 +172,9 @@ class Partitioned(Cluster):
                 super().perform(machine, command)
 
     def _end_death(self, by, death):
-        _, boots = self._listed.pop((by, death))
-        for reset in self.resets:
+        began, boots = self._listed.pop((by, death))
+        # A speaker that has restarted uses the same numbers again.
+        for reset in (each for each in self.resets if each.at >= began):
             if (reset.by, reset.command.death) == (by, death) and self.reaches(by, reset.node):
                 self._returned[by, reset.node] = self.now, boots[reset.node]
 
