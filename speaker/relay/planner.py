@@ -365,31 +365,27 @@ class Planner:
         return _READ_WORK + work + self._regroup(planned, spread=address in self._spreading)
 
     def _set_rule(self, planned: _Planned, rule: GroupRule | None) -> None:
-        """Another rule means an edit. Its move may come later, after the warm-up of the new endpoints."""
+        """Another rule means an edit. Under Local its move comes later, once the new endpoints are ready and warm."""
         address, before = planned.address, planned.rule
         if rule is None:
             self._former_owners.forget(address)
             return
         owner, edited = self._view.owner(address), rule != before
+        local = rule.candidates is not None
+        ending = (self._view.ending_nodes(address) or _NOBODY) if local else _NOBODY
         # Until the first Commit, rules and owners change because the speaker is still reading the cluster.
-        if (edited or owner != planned.owner) and before is not None and self.committed:
-            left = self._left_behind(planned, before, rule) if edited else _NOBODY
-            if (last := planned.owner) and last != owner and (edited or self._is_outside(planned, last)):
-                left |= {last}
-            self._former_owners.add(address, left - planned.ending, self._now)
-        planned.owner, former = owner, self._former_owners.of(address)
-        planned.ending = _NOBODY if rule.candidates is None else self._view.ending_nodes(address) or _NOBODY
+        if before is not None and self.committed:
+            moved = {planned.owner} if planned.owner is not None and planned.owner != owner else _NOBODY
+            if edited:
+                left = self._left_behind(planned, before, rule) | moved
+                self._former_owners.add(address, left - planned.ending, self._now)
+            elif local:
+                self._former_owners.add(address, moved - ending, self._now)
+        planned.owner, planned.ending, former = owner, ending, self._former_owners.of(address)
         if edited or former != planned.former_owners:
             planned.rule, planned.former_owners = rule, former
             for hop in planned.hops:
                 hop.shortlist = Shortlist(rule, former)
-
-    def _is_outside(self, planned: _Planned, node: str) -> bool:
-        """Whether a node could be in the address's group, but is not."""
-        hops = (
-            hop for hop in planned.hops if hop.link in self._links and node in self._links[hop.link].nodes
-        )
-        return any(node not in hop.shortlist.group() for hop in hops)
 
     def _left_behind(self, planned: _Planned, before: GroupRule, after: GroupRule) -> frozenset[str]:
         """The nodes that got connections by BGP or by spreading, and that the search may miss after this edit."""

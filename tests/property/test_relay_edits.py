@@ -52,7 +52,7 @@ class Spec:
 
 
 def edit(spec, names, rng):
-    match rng.randrange(9):
+    match rng.randrange(11):
         case 0 | 1 | 2:
             spec.policy = "Local" if spec.policy == "Cluster" else "Cluster"
         case 3 | 4:
@@ -64,6 +64,8 @@ def edit(spec, names, rng):
             spec.spread = not spec.spread and rng.random() < 0.5
         case 7:
             spec.addresses = rng.choice([(VIP,), (VIP, VIP6), (VIP6, VIP)])
+        case 8 | 9:
+            spec.hosts = sorted({*spec.hosts, rng.choice(names)})
         case _:
             spec.shared = not spec.shared
 
@@ -157,13 +159,15 @@ def outside_the_group(count):
     return cluster, spec, owner
 
 
-def test_a_move_that_waits_for_new_endpoints_leaves_a_former_owner_too():
+@pytest.mark.parametrize("steps", [[4], [1, 4]])
+def test_a_move_that_waits_for_new_endpoints_leaves_a_former_owner_too(steps):
     order = cluster_of(7, Spec(["n1"]))["n1"].decider.ranking(VIP).nodes
     cluster = cluster_of(7, spec := Spec([order[-1]], "Local"), DATA_PATH_S)
-    spec.hosts += order[:4]
-    apply(cluster, spec)
-    assert cluster.owner(VIP) == order[-1]
-    wait(cluster, DATA_PATH_S)
+    for count in steps:
+        owner, spec.hosts = cluster.owner(VIP), [order[-1], *order[:count]]
+        apply(cluster, spec)
+        assert cluster.owner(VIP) == owner
+        wait(cluster, DATA_PATH_S)
     assert cluster.owner(VIP) == order[0]
     assert order[-1] in searched(cluster, order[0])
 
