@@ -138,6 +138,10 @@ class ApiClient:
         """$KUBECONFIG when set, the service account inside a pod, ~/.kube/config otherwise."""
         return cls(process_access(None, os.environ))
 
+    def separate(self) -> Self:
+        """A client with the same login that shares no connection with this one."""
+        return type(self)(self._access, user_agent=self._http.headers["User-Agent"])
+
     async def __aenter__(self) -> Self:
         await self._http.__aenter__()
         return self

@@ -19,6 +19,7 @@ from anyio.abc import TaskGroup
 from cluster import markedpods
 from cluster.backoff import Backoff
 from cluster.client import ApiClient, process_access
+from cluster.connections import Connections
 from cluster.errorlog import ErrorLogFilter
 from cluster.errors import ClusterError
 from cluster.events import EventRecorder
@@ -26,7 +27,6 @@ from cluster.reflector import Reflector
 from cluster.times import timestamp
 from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
 from reporter import network, news, wire
-from reporter.connections import Connections
 from reporter.core import URGENT, ReporterCore
 from reporter.delivery import Delivery
 from reporter.detector import Reconnect

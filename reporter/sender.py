@@ -9,8 +9,8 @@ import anyio
 import msgspec
 
 from cluster.client import ApiClient
+from cluster.connections import Connections
 from cluster.errors import ClusterError
-from reporter.connections import Connections
 from reporter.delivery import Delivery
 from reporter.throttle import NO_ANSWER
 

@@ -236,6 +236,10 @@ class ConnectionResetter(ABC):
     def set_marked(self, nodes: Mapping[str, MarkedNode]) -> None:
         """Replace what the reporter has published."""
 
+    @abstractmethod
+    def on_api_server_dead(self, callback: Callable[[], None]) -> None:
+        """Set what is called when the connections to an API server are reset, and the speaker's own are left for later."""
+
 
 class Prober(ABC):
     """Exchanges signed probes with other members on the segment, and emits `MemberProbed`."""

@@ -13,11 +13,13 @@ import structlog
 
 from cluster import markedpods
 from cluster.address import Address, by_number
+from cluster.backoff import Backoff
 from cluster.client import ApiClient
 from cluster.config.model import Config
 from cluster.config.reading import MISSING, Refusal, applicable, no_pool, without_room
 from cluster.config.sources import Reading
 from cluster.configwatch import ConfigWatch
+from cluster.connections import Connections
 from cluster.errorlog import ErrorLogFilter
 from cluster.objects import SERVICE_NAME, ConfigMap, EndpointSlice, Node, Pod, Service
 from cluster.reflector import Reflector
@@ -137,7 +139,10 @@ class KubernetesWatches:
         return made
 
     def _reset_watches(self, client: ApiClient) -> list[Callable[[], Coroutine[object, object, Never]]]:
-        """The targets of resets. No announcement waits for these lists."""
+        """The targets of resets. No announcement waits for these lists.
+
+        The marks come just after a death, so their watch leaves a dead API server at once.
+        """
         (resetter,) = (each for each in self._state.announcers if isinstance(each, ConnectionResetter))
         slices = Reflector(
             client,
@@ -153,8 +158,12 @@ class KubernetesWatches:
             ConfigMap,
             field_selector=f"metadata.name={markedpods.NAME}",
             rng=self._rng,
+            backoff=Backoff(self._rng, cap_s=10.0, few_clients=True),
             on_trouble=partial(self._trouble, "markedpods"),
         )
+        # The other watches report an API server that cannot be reached.
+        urgent = Connections(client.separate, on_error=lambda _: None)
+        resetter.on_api_server_dead(urgent.renew)
 
         def read_slices() -> None:
             resetter.set_api_servers(api_servers(slices.store.values()))
@@ -167,7 +176,7 @@ class KubernetesWatches:
 
         return [
             partial(slices.run, lambda _: self._put(read_slices)),
-            partial(published.run, lambda _: self._put(read_published)),
+            partial(urgent.run, partial(published.run, lambda _: self._put(read_published))),
         ]
 
     async def _watch_slices(

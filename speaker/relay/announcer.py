@@ -52,7 +52,7 @@ from speaker.relay.draining import Draining
 from speaker.relay.gaps import Gaps
 from speaker.relay.neighbours import NeighbourChanged
 from speaker.relay.resetcounts import DeathSummary
-from speaker.relay.resets import ResetOptions
+from speaker.relay.resets import ApiServerDead, ResetOptions
 from speaker.status import RelayStatus, SpeakerStatus, Unready
 
 if TYPE_CHECKING:
@@ -87,6 +87,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         rng: random.Random | None = None,
     ) -> None:
         self._resets, self._ring = resets, ring
+        self._api_server_dead: Callable[[], None] = lambda: None
         self._excluded = compile_exclude(excluded)
         self._child = child
         self._decider = decider
@@ -145,6 +146,10 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     @override
     def set_marked(self, nodes: Mapping[str, MarkedNode]) -> None:
         self._input(partial(self._core.set_marked, nodes))
+
+    @override
+    def on_api_server_dead(self, callback: Callable[[], None]) -> None:
+        self._api_server_dead = callback
 
     @override
     def set_wait(self, *, held: bool, expired: bool) -> None:
@@ -329,6 +334,8 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
                 self._emit(logevents.neighbour_line(output))
             elif isinstance(output, DeathSummary):
                 self._record(output)
+            elif isinstance(output, ApiServerDead):
+                self._api_server_dead()
             elif not isinstance(output, Probe):
                 commands.append(output)
             elif (probes := self._sockets.get(version_of(output.address))) is not None:

@@ -21,11 +21,11 @@ from speaker.relay.origins import node_numbers
 from speaker.relay.planner import Group, Planner
 from speaker.relay.proxywait import KubeProxyWait
 from speaker.relay.resetcounts import DeathSummary, ResetCounts, Target
-from speaker.relay.resets import ResetOptions, Resets
+from speaker.relay.resets import ApiServerDead, ResetOptions, Resets
 from speaker.relay.topology import Link, NodeAddresses, link_of, node_segments
 from speaker.relay.witnesses import Witnesses
 
-Output: TypeAlias = Probe | Command | NeighbourChanged | DeathSummary
+Output: TypeAlias = Probe | Command | NeighbourChanged | DeathSummary | ApiServerDead
 
 _VERSIONS: Final = frozenset({4, 6})
 
@@ -66,7 +66,6 @@ class RelayCore:
         self._interfaces: Mapping[int, str] = {}
         self._strict: frozenset[str] = frozenset()
         self._available: dict[int, bool] = {}
-        self._second_chance_only: frozenset[int] = frozenset()
         self._decided = False
         self._work_due: float | None = None
         self._commands: list[Command] = []
@@ -124,7 +123,6 @@ class RelayCore:
     def set_second_chance_only(self, versions: frozenset[int], now: float) -> None:
         """Set the IP versions for which no endpoint is avoided and nothing is spread."""
         self._planner.set_second_chance_only(versions)
-        self._second_chance_only = versions
         self._set_reset_versions(now)
         self._schedule(now)
 
@@ -293,7 +291,7 @@ class RelayCore:
 
     def _set_reset_versions(self, now: float) -> None:
         working = {version for version, works in self._available.items() if works}
-        self._resets.set_versions(working - self._second_chance_only, now)
+        self._resets.set_versions(working - self._planner.second_chance_only, now)
 
     def _expect_resets(self, commands: Iterable[Command], now: float) -> None:
         for command in commands:

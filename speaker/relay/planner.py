@@ -106,7 +106,7 @@ class Planner:
         self._written_segments: set[Segment] = set()
         self._links: dict[Link, _Members] = {}
         self._uncounted: frozenset[str] = frozenset()
-        self._second_chance_only: frozenset[int] = frozenset()
+        self.second_chance_only: frozenset[int] = frozenset()
         self._planned: dict[Address, _Planned] = {}
         self.namespaces: Final = Namespaces(view)
         self._avoidance = self.namespaces.avoidance
@@ -143,8 +143,8 @@ class Planner:
 
     def set_second_chance_only(self, versions: frozenset[int]) -> None:
         """Set the IP versions for which no endpoint is avoided and nothing is spread."""
-        if versions != self._second_chance_only:
-            self._second_chance_only = versions
+        if versions != self.second_chance_only:
+            self.second_chance_only = versions
             self.touch(self._planned)
 
     def set_time(self, now: float) -> None:
@@ -331,7 +331,7 @@ class Planner:
                 return _READ_WORK
             planned = self._planned[address] = _Planned(address, address.packed)
             self._commands.append(ServiceAddress(planned.packed))
-        all_parts = rule is not None and address.version not in self._second_chance_only
+        all_parts = rule is not None and address.version not in self.second_chance_only
         spread = self._view.spread(address) if all_parts else None
         links = self._links_of(address, rule, spread)
         self._spread(address, links if all_parts else [], spread)

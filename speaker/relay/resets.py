@@ -42,7 +42,7 @@ PING_VALID_S: Final = 1.0
 """For so long, a node's answer counts for further rounds. With a lower value, many rounds would ping all nodes more often."""
 OWN_DELAY_S: Final = 1.0, 2.5
 """The speaker's own connections to an API server are reset this much later, so that other clients reconnect first.
-With higher values, its watch of the marked Pods might not be back when the grace period ends."""
+With higher values, its view of Services and endpoints stays stale for longer."""
 DISTRUST_S: Final = 600.0
 """For so long after a wrong verdict, a node's API server gets the grace period too."""
 SWEEP_GAP_S: Final = 0.5
@@ -58,6 +58,11 @@ class ResetOptions(NamedTuple):
 
     rng: random.Random
     own_ports: Callable[[], Collection[int]]
+
+
+@dataclass(frozen=True, slots=True)
+class ApiServerDead:
+    """The connections to an API server are being reset. The speaker's own follow after OWN_DELAY_S."""
 
 
 class _Key(NamedTuple):
@@ -138,7 +143,7 @@ class Resets:
         self._round: _Round | None = None
         self._sweep_at = math.inf
         self._due = math.inf
-        self._outputs: list[Probe | ResetCommand] = []
+        self._outputs: list[Probe | ResetCommand | ApiServerDead] = []
 
     # Input
 
@@ -212,8 +217,8 @@ class Resets:
         """When `handle_timer` is due."""
         return None if self._due == math.inf else self._due
 
-    def take_outputs(self) -> list[Probe | ResetCommand]:
-        """The SYNs and commands to send, in order."""
+    def take_outputs(self) -> list[Probe | ResetCommand | ApiServerDead]:
+        """The SYNs and commands to send, and what to tell the watches, in order."""
         outputs, self._outputs = self._outputs, []
         return outputs
 
@@ -342,6 +347,7 @@ class Resets:
         own_ports: Collection[int] = ()
         if target.kind is Target.API_SERVER and not target.others_reset:
             own_ports, target.others_reset = self._options.own_ports(), True
+            self._outputs.append(ApiServerDead())
         target.due = now + self._options.rng.uniform(*OWN_DELAY_S) if own_ports else math.inf
         self._outputs.append(ResetConnections(death.number, *target.key, tuple(sorted(own_ports))))
         self._counts.expect((death.number, *target.key), death.node, target.kind, now)

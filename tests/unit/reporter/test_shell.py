@@ -8,10 +8,10 @@ import anyio
 import pytest
 
 from cluster.client import ApiClient
+from cluster.connections import Connections
 from cluster.credentials import Access
 from cluster.errors import ApiError
 from reporter import delivery, network
-from reporter.connections import Connections
 from reporter.delivery import Delivery, Outlook
 from reporter.marks import POLICY_PREFIX
 from reporter.policy import policy_fault

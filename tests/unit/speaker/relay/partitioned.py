@@ -21,7 +21,7 @@ from cluster.objects import NodeInfo
 from speaker.relay.core import RelayCore
 from speaker.relay.neighbours import GRACE_S
 from speaker.relay.resetcounts import DeathSummary
-from speaker.relay.resets import DISTRUST_S, SYN_GAP_S, ResetOptions
+from speaker.relay.resets import DISTRUST_S, SYN_GAP_S, ApiServerDead, ResetOptions
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.relay.simulated import ALIVE, DEAD, Cluster, Kernel, addresses_of, pod_ip
 
@@ -55,6 +55,7 @@ class Partitioned(Cluster):
         self.sides, self.marked, self.boots = {}, {}, dict.fromkeys(self.machines, 0)
         self.hung, self.without_ping, self.living_addresses = set(), set(), set()
         self.resets, self.sweeps, self.stops, self.summaries, self.faults = [], [], [], [], []
+        self.renewals = []
         self._reached, self._ring_dead, self._listed, self._returned = {}, set(), {}, {}
         self._unreachable_until = {}
         self.node_of = {
@@ -163,6 +164,8 @@ class Partitioned(Cluster):
                 self.stops.append((machine.name, command))
                 if not command.endpoint:
                     self._end_death(machine.name, command.death)
+            case ApiServerDead():
+                self.renewals.append((self.now, machine.name))
             case DeathSummary():
                 self.summaries.append((machine.name, command))
             case _:

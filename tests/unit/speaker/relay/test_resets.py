@@ -56,6 +56,7 @@ def test_the_api_server_goes_first_then_the_speakers_own_connections_then_marked
     ]
     assert others.at - began < 0.8
     assert 1 < own.at - others.at < 3
+    assert [at for at, by in cluster.renewals if by == "n1"] == [others.at]
     assert 5 < pod.at - began < 5.5
     assert len({each.at for each in cluster.resets if each.to_api and not each.command.except_ports}) == 2
     counts = {"apiServer": 2, "markedPod": 1, "loadBalancer": 0}
@@ -306,6 +307,7 @@ def play(seed):
 @pytest.mark.parametrize(
     "schedules", [10, pytest.param(300, marks=[pytest.mark.heavy, pytest.mark.slow(seconds=80)])]
 )
+@pytest.mark.timeout(600)
 def test_the_guards_hold_in_random_schedules(schedules):
     first, kinds = chosen_seed(), set()
     for seed in range(first, first + schedules):
