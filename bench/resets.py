@@ -13,8 +13,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from datetime import datetime
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -70,24 +69,14 @@ class Facts(msgspec.Struct, frozen=True):
     limits: tuple[Limit, ...]
 
 
-@contextmanager
-def _inside(host: Host) -> Iterator[None]:
-    with Path("/proc/self/ns/net").open("rb") as before:
-        kernel.enter(host.namespace, kernel.CLONE_NEWNET)
-        try:
-            yield
-        finally:
-            kernel.enter(f"/proc/self/fd/{before.fileno()}", kernel.CLONE_NEWNET)
-
-
 def _listener(host: Host) -> socket.socket:
-    with _inside(host):
+    with kernel.inside(host.namespace):
         return socket.create_server(("", _PORT))
 
 
 def _fill(host: Host, count: int) -> None:
     """Leave established entries behind: a socket in repair mode closes without a packet."""
-    with _listener(host) as listener, _inside(host):
+    with _listener(host) as listener, kernel.inside(host.namespace):
         for number in range(1, count + 1):
             with (
                 socket.create_connection((str(_LOOPBACK[number]), _PORT)) as client,
@@ -101,7 +90,7 @@ def _connect(
     stack: ExitStack, host: Host, listener: socket.socket, addresses: list[str]
 ) -> list[socket.socket]:
     clients = []
-    with _inside(host):
+    with kernel.inside(host.namespace):
         for address in addresses:
             clients.append(stack.enter_context(socket.create_connection((address, _PORT))))
             stack.enter_context(listener.accept()[0])
@@ -146,7 +135,7 @@ def measure(yard: Yard, stack: ExitStack, entries: int, doomed: int) -> Run:
     others = _connect(stack, busy, on_dying, [spared] * LIVING)
     others += _connect(stack, busy, on_living, [str(living.address)] * LIVING)
     until("the speakers' ring", yard.agreed)
-    with _inside(busy):
+    with kernel.inside(busy.namespace):
         count = int(Path("/proc/sys/net/netfilter/nf_conntrack_count").read_text())
     pid, known = yard.status(busy.name, vips=False)["relay"]["pid"], len(_lines(yard, living.name))
     ip(f"link set to-{dying.name} down")

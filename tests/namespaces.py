@@ -8,7 +8,6 @@ import contextlib
 import os
 import shutil
 import subprocess
-from collections.abc import Iterator
 
 from chaos.lab import kernel
 
@@ -71,15 +70,7 @@ class Namespace:
         return not subprocess.run(command, capture_output=True, check=False).returncode
 
 
-@contextlib.contextmanager
-def entered(path: str) -> Iterator[None]:
-    """Be in the network namespace that a file stands for. Sockets and processes that are made there stay there."""
-    with open("/proc/self/ns/net", "rb") as before:
-        kernel.enter(path, kernel.CLONE_NEWNET)
-        try:
-            yield
-        finally:
-            kernel.enter(f"/proc/self/fd/{before.fileno()}", kernel.CLONE_NEWNET)
+entered = kernel.inside
 
 
 def current_network() -> str:

@@ -84,13 +84,16 @@ def enter(path: str, kind: int) -> None:
 
 @contextlib.contextmanager
 def inside(namespace: str | None) -> Iterator[None]:
-    """Be in a named network namespace for a moment; with None nothing happens. For processes without threads."""
+    """Be in a network namespace for a moment, by its name or its file. With None nothing happens.
+
+    Sockets and processes that are made there stay there. Only the calling thread enters it.
+    """
     if namespace is None:
         yield
         return
     own = os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
     try:
-        enter(f"/run/netns/{namespace}", CLONE_NEWNET)
+        enter(os.path.join("/run/netns", namespace), CLONE_NEWNET)
         try:
             yield
         finally:
