@@ -9,6 +9,7 @@ from typing import Final
 
 from chaos.family import Family
 from chaos.website import acts, deaths
+from chaos.website.objects import GUIDE_FLAGS
 from chaos.website.results import Count, Result, Time
 from chaos.website.site import OWNER, Layout, Site
 
@@ -43,6 +44,12 @@ def _death(name: str, summary: str, limits: Mapping[Time, float], act: Act, runs
     return Case(name, summary, act, runs, limits, never=(Count.UNMARKED, Count.WRONGED, Count.CUT_SHORT))
 
 
+def _judged(name: str, summary: str, limits: Mapping[Time, float], act: Act, runs: int = 3) -> Case:
+    """A death in the ordinary cluster."""
+    case = _death(name, summary, {**limits, **_OPEN_CONNECTIONS}, act, runs)
+    return replace(case, never=(*case.never, Count.UNRECORDED))
+
+
 def _cut(name: str, summary: str, act: Act, *never: Count, runs: int = 3) -> Case:
     return Case(name, summary, act, runs, {Time.READY: 2.0}, never=(*_IN_NO_CUT, Count.RESTARTED, *never))
 
@@ -55,7 +62,7 @@ def _harmless(name: str, summary: str, node: str, fault: Callable[[Site, str], A
 def _variant(name: str, summary: str, layout: Layout, *, judged: bool = False) -> Series:
     """The worst death, once."""
     if judged:
-        return layout, (_death(name, summary, _OPEN_CONNECTIONS, deaths.worst_death, 1),)
+        return layout, (_judged(name, summary, {}, deaths.worst_death, 1),)
     return layout, (Case(name, summary, deaths.worst_death),)
 
 
@@ -77,18 +84,18 @@ _SERIES: Final[tuple[Series, ...]] = (
     (
         _ORDINARY,
         (
-            _death(
+            _judged(
                 "worst-death",
                 "the owner loses power with etcd's leader and the API server of both other Traefiks",
-                {Time.SITES: 4.5, **_OPEN_CONNECTIONS},
+                {Time.SITES: 4.5},
                 deaths.worst_death,
             ),
             Case("random-death", "a random node loses power, and nothing is steered", deaths.random_death, 6),
-            _death(
+            _judged(
                 "short-throttle",
-                "`worst-death` with Traefik's throttle at 100 ms",
-                {Time.SITES: 2.5, **_OPEN_CONNECTIONS},
-                partial(deaths.worst_death, traefik_flags=("--providers.providersthrottleduration=100ms",)),
+                "`worst-death` with Traefik's throttle at 100 ms and a default certificate",
+                {Time.SITES: 2.5},
+                partial(deaths.worst_death, traefik_flags=GUIDE_FLAGS),
             ),
             # The deaths come first, because a wrong verdict delays the next resets.
             Case(

@@ -94,6 +94,7 @@ async def _death(site: Site, node: str, *, steered: bool) -> Result:
     counts = acts.mark_counts(changes, node, len(site.layout.marked_apps))
     counts[Count.CUT_SHORT] = int(not clean or set(ends) != holding.names)
     counts[Count.COUNTED] = metrics.increase(before, await metrics.resets(site, survivors))
+    counts[Count.UNRECORDED] = int(not await metrics.in_timeline(site, node, counts[Count.COUNTED]))
     times = request_times(outages) | dict(sorted(hangs.items())) | acts.mark_times(changes, node, cut)
     return Result(times, counts, outages, note=note)
 

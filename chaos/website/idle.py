@@ -12,7 +12,7 @@ from typing import NamedTuple
 from chaos.instruments.heldconnections import SURVIVED, Connection
 from chaos.lab.plan import API_PORT
 from chaos.website import held, metrics
-from chaos.website.objects import APP, APP_PORT, CALLER
+from chaos.website.objects import APP, APP_PORT, CALLER, entrances
 from chaos.website.results import Count
 from chaos.website.site import Site, entrance
 
@@ -24,10 +24,11 @@ class Target(StrEnum):
     POD = "a Pod's own address"
     SPARED = "a DaemonSet's ClusterIP"
     API = "the API server"
+    LOAD_BALANCER = "a Deployment's LoadBalancer"
 
 
 class Path(NamedTuple):
-    """One connection from a Pod on `source` to something on `node`."""
+    """One connection from a Pod on `source` to something on `node`. For a LoadBalancer, it comes from outside to that owner."""
 
     source: str
     node: str
@@ -69,6 +70,8 @@ async def _connections(site: Site) -> dict[Path, Connection]:
         }
         if site.layout.ordinary:
             to[Target.API] = Connection("", "api", site.lab.node_address(node), API_PORT)
+        if address := site.spare_addresses.get(entrances(source)[1]):
+            to[Target.LOAD_BALANCER] = Connection("", "idle", address, tied_to=app.metadata.name)
         for target, connection in to.items():
             path = Path(source, node, target)
             found[path] = connection._replace(name=path.name)
@@ -82,9 +85,12 @@ async def counting(site: Site, node: str) -> AsyncIterator[Mapping[Count, int]]:
     A connection does not count if its Pod was deleted. Raises ChaosError, LabError or ClusterError.
     """
     lab, wanted = site.lab, await _connections(site)
+    held_by: dict[str, list[Connection]] = {}
+    for path, connection in wanted.items():
+        held_by.setdefault("" if path.target is Target.LOAD_BALANCER else path.source, []).append(connection)
     places = [
-        (entrance(await site.pod(CALLER, source)), [wanted[path] for path in wanted if path.source == source])
-        for source in lab.nodes
+        (entrance(await site.pod(CALLER, source)) if source else site.outside, connections)
+        for source, connections in held_by.items()
     ]
     counts: dict[Count, int] = {}
     async with held.holding(lab.run_dir, places) as holding:

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import json
+import sys
+import time
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
+import anyio
 from prometheus_client.parser import text_string_to_metric_families
 
 from chaos import install
@@ -14,6 +18,7 @@ from chaos.website.site import Site
 
 METRIC: Final = "vipring_relay_reset_connections"
 BEYOND_LOAD_BALANCERS: Final = ("apiServer", "markedPod")
+_RECORDED_WITHIN_S: Final = 20.0
 
 
 class Series(NamedTuple):
@@ -44,6 +49,25 @@ async def resets(site: Site, nodes: Iterable[str]) -> dict[Series, int]:
         counters = parse((await site.lab.api.raw("GET", path)).decode())
         found |= {Series(node, pod, target): count for target, count in counters.items()}
     return found
+
+
+async def in_timeline(site: Site, node: str, count: int) -> bool:
+    """Whether `vipring timeline` comes to show so many resets, and at least one, for the node's last death."""
+    command = [
+        sys.executable,
+        "-m",
+        "vipring",
+        "timeline",
+        f"--kubeconfig={site.lab.kubeconfig}",
+        "--output=json",
+    ]
+    deadline = time.monotonic() + _RECORDED_WITHIN_S
+    while count and time.monotonic() < deadline:
+        done = await anyio.run_process(command, check=False)
+        entries = [] if done.returncode else json.loads(done.stdout)["resets"]
+        if [sum(entry["connections"].values()) for entry in entries if entry["node"] == node][-1:] == [count]:
+            return True
+    return False
 
 
 def increase(

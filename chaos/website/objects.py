@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
 from chaos.instruments import tiers
 from chaos.instruments.webclient import HOST
+from chaos.lab.apiserver.tls import make_certificate
 from chaos.lab.kubelet.config import BUSYBOX_IMAGE
 
 Object = dict[str, Any]
@@ -30,6 +33,11 @@ BACK: Final = "back"
 PYTHON: Final = "/usr/bin/python3"
 """It has Debian's python3-grpcio."""
 APP_PORT: Final = 8080
+GUIDE_FLAGS: Final = (
+    "--providers.providersthrottleduration=100ms",
+    "--providers.file.filename=/conf/tls.yaml",
+)
+"""Traefik's settings in docs/website.md: a short throttle, and a default certificate."""
 _TRAEFIK_PORT: Final = 8000
 _PING_PORT: Final = 8080
 _RBAC: Final = "rbac.authorization.k8s.io"
@@ -144,7 +152,9 @@ def traefik_command(flags: Sequence[str] = ()) -> list[str]:
 def traefik(program: Path, addresses: Mapping[str, str], replicas: int | None) -> list[Object]:
     """Traefik, whose Services LOCAL and CLUSTER get the `addresses`. Without `replicas` it is a DaemonSet."""
     command = traefik_command()
-    pod = _server(command, {"port": _PING_PORT, "path": "/ping"})
+    pod = _with_files(_server(command, {"port": _PING_PORT, "path": "/ping"}), TRAEFIK)
+    made = make_certificate([HOST], datetime.now(UTC))
+    store = {"defaultCertificate": {"certFile": made.certificate_pem, "keyFile": made.key_pem}}
     pod["volumes"].append({"name": TRAEFIK, "hostPath": {"path": str(program)}})
     pod["containers"][0]["volumeMounts"].append({"name": TRAEFIK, "mountPath": command[0], "readOnly": True})
     read = {
@@ -156,6 +166,9 @@ def traefik(program: Path, addresses: Mapping[str, str], replicas: int | None) -
         {"apiGroups": [group], "resources": read[group], "verbs": ["get", "list", "watch"]} for group in read
     ]
     return [
+        named(
+            "v1", "ConfigMap", TRAEFIK, data={"tls.yaml": json.dumps({"tls": {"stores": {"default": store}}})}
+        ),
         named("v1", "ServiceAccount", TRAEFIK),
         named(f"{_RBAC}/v1", "ClusterRole", TRAEFIK, rules=rules),
         named(

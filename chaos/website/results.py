@@ -46,6 +46,7 @@ class Count(StrEnum):
     RESET_OTHERS = "other connections broken"
     LEFT_OPEN = "connections to its marked Pods or API server left open"
     COUNTED = "resets in the speakers' metric"
+    UNRECORDED = "deaths whose resets are missing in the metric or the timeline"
     OWN_RESETS = "resets by the node's own speaker"
     CUT_SHORT = "runs that ended before the recovery"
 

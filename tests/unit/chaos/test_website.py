@@ -134,18 +134,20 @@ def test_the_worst_site_counts_and_reused_ports_are_compared_with_fresh_ones():
 @pytest.mark.parametrize(
     ("broken", "count", "left_open"),
     [
-        (Path("n1", "n2", Target.CLUSTER_IP), Count.RESET_PODS, 5),
-        (Path("n3", "n2", Target.POD), Count.RESET_PODS, 5),
-        (Path("n1", "n2", Target.API), Count.RESET_API, 5),
-        (Path("n1", "n2", Target.SPARED), Count.RESET_OTHERS, 6),
-        (Path("n2", "n1", Target.API), Count.RESET_OTHERS, 6),
-        (Path("n1", "n3", Target.POD), Count.RESET_OTHERS, 6),
+        (Path("n1", "n2", Target.CLUSTER_IP), Count.RESET_PODS, 7),
+        (Path("n1", "n2", Target.LOAD_BALANCER), Count.RESET_PODS, 7),
+        (Path("n2", "n1", Target.LOAD_BALANCER), Count.RESET_OTHERS, 8),
+        (Path("n3", "n2", Target.POD), Count.RESET_PODS, 7),
+        (Path("n1", "n2", Target.API), Count.RESET_API, 7),
+        (Path("n1", "n2", Target.SPARED), Count.RESET_OTHERS, 8),
+        (Path("n2", "n1", Target.API), Count.RESET_OTHERS, 8),
+        (Path("n1", "n3", Target.POD), Count.RESET_OTHERS, 8),
     ],
 )
 def test_only_connections_to_the_nodes_marked_pods_and_api_server_may_break(broken, count, left_open):
     paths = [Path(*pair, target) for pair in permutations(("n1", "n2", "n3"), 2) for target in Target]
     found = {name: number for name, number in tally(paths, [broken], [broken], "n2").items() if number}
-    assert found == {Count.IDLE: 24, count: 1, Count.LEFT_OPEN: left_open}
+    assert found == {Count.IDLE: 30, count: 1, Count.LEFT_OPEN: left_open}
 
 
 def test_a_connection_that_breaks_only_at_its_next_request_was_left_open():
