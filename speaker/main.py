@@ -208,7 +208,7 @@ class Speaker:
             last_turn=started,
             reach=reach,
         )
-        liveness = Liveness(node, boot_id(), resets=options.reset_connections and options.relay != "off")
+        liveness = Liveness(node, boot_id(), resets=options.resets)
         self.members: Final = MembersPage(liveness, self.state.members or dict, self._probe)
         self._boot = BootKeeper(self.state, keeper, self._write_line, booted=booted)
         self._startup = StartupCheck(self.state, lambda: self._bgp.routers, skip=options.ready_without_bgp)

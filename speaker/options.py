@@ -104,3 +104,8 @@ class SpeakerOptions:
     reset_connections: bool = False
     gratuitous_interval_s: int = 0
     """How often each owned address is announced again; 0 for never."""
+
+    @property
+    def resets(self) -> bool:
+        """Whether connections beyond LoadBalancers are reset. That needs the relay."""
+        return self.reset_connections and self.relay != "off"

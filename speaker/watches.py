@@ -134,7 +134,7 @@ class KubernetesWatches:
                 on_trouble=partial(self._trouble, "pods"),
             )
             made.append(partial(pods.run, self._handler("pods", self._pod)))
-            if options.reset_connections and options.relay != "off":
+            if options.resets:
                 made += self._reset_watches(client)
         return made
 

@@ -51,6 +51,7 @@ def abandon(host: str, port: int, path: str) -> float:
 
     def send(number: int) -> None:
         def wait_for_turn(turn: int) -> None:
+            # This sets the rate of the requests, and waits for nothing.
             time.sleep(max(0.0, began + turn / PER_S - time.monotonic()))
 
         wait_for_turn(number)
