@@ -148,17 +148,21 @@ def after_a_rollback_connections_wait_for_a_map_that_was_not_unpacked():
     net = Spreading(3)
     a, _, c = net.nodes
     net.spread(local({c: 1}))
-    each = net.connect(4)
+    before, after = net.connect(4), net.connect(4)
     os.kill(a.child.pid, signal.SIGKILL)
     a.child.stop()
     released_rules(a)
-    each.client.sendall(b"?")
-    assert not readable([each.client, each.server], QUIET_S)
+    before.client.sendall(b"?")
+    assert not readable([before.client, before.server], QUIET_S)
     a.start()
+    # Today's rules are loaded, but the speaker has no complete state yet.
+    a.commit()
+    after.client.sendall(b"?")
+    assert not readable([after.client, after.server], QUIET_S)
     net.planners[a] = SpreadPlanner(name(a))
     with mock.patch.object(a, "commit", partial(a.commit, *a.state(None), replace=True)):
         net.spread(local({c: 1}), on=[a])
-    assert each.server.recv(1) == b"?"
+    assert before.server.recv(1) == after.server.recv(1) == b"?"
 
 
 if __name__ == "__main__":
