@@ -86,6 +86,19 @@ class HelmUser(User):
         await self.helm("rollback", "metallb", "2")
         await self.rolled()
 
+    async def go_back_node_by_node(self, version):
+        """Helm then finds MetalLB's objects as it wants them, and replaces no Pod."""
+        manifest = self.lab.run_dir / "metallb.yaml"
+        manifest.write_text(await self.helm("get", "manifest", "metallb", "--revision=2"))
+        await self.migrate("--back", f"--to={manifest}", "--yes")
+        pods = await self.kubectl("get pods -o name")
+        if version == "helm3":
+            await self.helm("upgrade", "metallb", self.lab.run_dir / "metallb", "--reset-values")
+        else:
+            await self.helm("rollback", "metallb", "2")
+        await self.rolled()
+        assert await self.kubectl("get pods -o name") == pods
+
     @asynccontextmanager
     async def routed_by(self, nodes):
         """Each address has so many next hops before and after the block, and at most one fewer during it."""
@@ -119,3 +132,12 @@ async def test_upgrade_and_rollback_with_layer_2_and_bgp(version):
     async with there_and_back(metallb, partial(HelmUser, version), ("frr",)) as user, user.routed_by(3):
         await user.upgrade()
         await user.roll_back()
+
+
+@pytest.mark.slow(seconds=90)
+@pytest.mark.parametrize("version", ["helm4", "helm3"])
+async def test_the_way_back_node_by_node(version):
+    metallb = Installation(15, True, "native", "lb", IGNORING)
+    async with there_and_back(metallb, partial(HelmUser, version), ("frr",)) as user, user.routed_by(3):
+        await user.upgrade()
+        await user.go_back_node_by_node(version)

@@ -32,7 +32,7 @@ _VERSIONS: Final = {
     "EndpointSlice": "discovery.k8s.io/v1",
     "Lease": "coordination.k8s.io/v1",
     "AddressPool": "metallb.io/v1beta1",
-    "FRRConfiguration": "frrk8s.metallb.io/v1beta1",
+    **dict.fromkeys(("FRRConfiguration", "FRRNodeState", "BGPSessionState"), "frrk8s.metallb.io/v1beta1"),
 }
 _PLURALS: Final = {kind.name: kind.plural for kind in KINDS.values()}
 _COUNTERS: Final = ("deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation")

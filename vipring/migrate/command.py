@@ -30,6 +30,7 @@ from vipring.terminal import (
 
 if TYPE_CHECKING:
     from vipring.kube.objects import Store
+    from vipring.migrate.rendered import Rendered
     from vipring.migrate.shell import Cluster
     from vipring.migrate.steps import Move, Skipped
 
@@ -41,6 +42,7 @@ EXAMPLES = examples(
     "vipring migrate --dry-run --files move    # prints commands to type",
     "vipring migrate --keep-helm    # then: helm upgrade",
     "vipring migrate --back",
+    "vipring migrate --back --to metallb.yaml    # then: helm rollback",
 )
 
 SkippedNodes = Annotated[
@@ -85,6 +87,7 @@ class MigrateDocument(msgspec.Struct):
     refusals: list[str] = []
     steps: list[StepDocument] = []
     problem: str | None = None
+    helm_values: dict[str, str] = {}
 
 
 def migrate(
@@ -127,6 +130,14 @@ def migrate(
         ),
     ] = False,
     skipped_architectures: SkippedArchitectures = None,
+    to: Annotated[
+        Path | None,
+        typer.Option(
+            "--to",
+            metavar="FILE",
+            help="With --back, for a release of vipring's chart: what `helm get manifest` prints for MetalLB's revision.",
+        ),
+    ] = None,
 ) -> None:
     """Replace MetalLB 0.13 to 0.16 by vipring while traffic runs, or go back.
 
@@ -140,6 +151,8 @@ def migrate(
         fail("--back takes MetalLB's images from what was saved: leave out --image", 2)
     if keep_helm and (back or files):
         fail(f"--keep-helm does not go with {'--back' if back else '--files'}", 2)
+    if to and (files or not back):
+        fail("--to does not go with --files" if back else "--to needs --back", 2)
     if files and not dry_run:
         fail("--files needs --dry-run", 2)
     if not (yes or dry_run or sys.stdin.isatty()):
@@ -150,12 +163,13 @@ def migrate(
     skips = skips_of(skipped, skipped_peers, skipped_addresses, skipped_architectures)
     end_as_interrupted()
     where, status = Where(kubeconfig=kubeconfig, context=context), 1
-    run = _Run(where, math.ceil(min(timeout_s, sys.maxsize)), image, back, skips, keep_helm)
+    run = _Run(where, math.ceil(min(timeout_s, sys.maxsize)), image, back, skips, keep_helm, to=to)
     try:
         run.where = locate(run.where, namespace, assume=tell)
+        run.read()
         move = run.look()
         # kubectl has no command that hands fields to another manager.
-        scripted = dry_run and not keep_helm
+        scripted = dry_run and not (keep_helm or to)
         run.show(move, with_steps=not scripted)
         if scripted:
             run.write(move, files, printed=not as_json)
@@ -197,7 +211,15 @@ def prefix_of(text: str) -> str:
 def findings(move: Move) -> list[str]:
     """What was found, the notes and the refusals, line by line."""
     found = [f"found: {move.found}"] if move.found else []
-    return [*found, *(f"note: {line}" for line in move.notes), *(f"error: {line}" for line in move.refusals)]
+    notes = [
+        *move.notes,
+        *[f"an upgrade to vipring's chart needs {_settings(move)}"] * bool(move.helm_values),
+    ]
+    return [*found, *(f"note: {line}" for line in notes), *(f"error: {line}" for line in move.refusals)]
+
+
+def _settings(move: Move) -> str:
+    return shlex.join(word for pair in move.helm_values.items() for word in ("--set", "=".join(pair)))
 
 
 def shipped() -> Store:
@@ -223,17 +245,34 @@ class _Run(msgspec.Struct):
     keep_helm: bool = False
     document: MigrateDocument = msgspec.field(default_factory=MigrateDocument)
     way_out: str = "nothing was touched"
+    to: Path | None = None
+    rendered: Rendered | None = None
+
+    def read(self) -> None:
+        """Read the file of --to once, because it may be a pipe."""
+        from vipring.migrate import rendered
+
+        if self.to:
+            try:
+                self.rendered = rendered.read(str(self.to), self.to.read_bytes(), self.where.namespace)
+            except OSError as error:
+                raise MigrateError(f"--to: {self.to}: {error.strerror}") from None
 
     def look(self) -> Move:
         return self._in_cluster(
             lambda cluster: cluster.look(
-                shipped(), self.image, self.skipped, back=self.back, keep_helm=self.keep_helm
+                shipped(),
+                self.image,
+                self.skipped,
+                back=self.back,
+                keep_helm=self.keep_helm,
+                to=self.rendered,
             )
         )
 
     def show(self, move: Move, *, with_steps: bool) -> None:
         steps = [StepDocument(step.title, done=False) for step in move.steps]
-        self.document = MigrateDocument(move.found, move.notes, move.refusals, steps)
+        self.document = MigrateDocument(move.found, move.notes, move.refusals, steps, None, move.helm_values)
         lines = findings(move)
         if with_steps and not move.refusals:
             lines += [f"{number:3}. {step.title}" for number, step in enumerate(steps, 1)]
@@ -285,7 +324,12 @@ class _Run(msgspec.Struct):
         finally:
             for step in self.document.steps[: len(done)]:
                 step.done = True
-        then = " Now upgrade the release to vipring's chart: see docs/helm.md" if self.keep_helm else way_back
+        then = way_back
+        if self.keep_helm:
+            settings = f", with {_settings(move)}" * bool(move.helm_values)
+            then = f" Now upgrade the release to vipring's chart{settings}: see docs/helm.md"
+        elif self.to:
+            then = " Now roll the release back to that revision: see docs/helm.md#the-way-back"
         tell(f"done: {'MetalLB' if self.back else 'vipring'} runs.{then}")
 
     def _in_cluster(self, work: Callable[[Cluster], Awaitable[T]]) -> T:

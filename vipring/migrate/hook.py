@@ -13,29 +13,19 @@ import msgspec
 
 from cluster.config.resources.kinds import PEER
 from cluster.text import few
-from speaker.decide.views import EXCLUDE_LABEL
 from speaker.options import SECRET_FILE
 from vipring.kube.objects import CRD, WEBHOOKS, Ref, Store, Tree, at, covers, has_patch, of_kind, webhooks
 from vipring.kube.ringsecret import ring_secret
-from vipring.migrate import architectures, checks, release, routers
+from vipring.migrate import architectures, checks, release, routers, values
 from vipring.migrate.metallb import CRDS, OLD_POOLS, SAVED, MetalLB, frr_scripts, speakers, status_protocols
 from vipring.migrate.steps import Action, Create, Delete, Gone, HandOver, Move, Patch, Pods
-from vipring.migrate.workloads import Workload, is_ready, node_of
+from vipring.migrate.workloads import Workload
 
 _PEERS: Final = Ref(CRD, "", Ref(PEER.name).resource)
 _WEBHOOKS: Final = Ref(WEBHOOKS, "", "metallb-webhook-configuration")
 _IGNORED: Final = "vipring.io/ignored-values"
 _NO_CONVERSION: Final = {"spec": {"conversion": {"strategy": "None", "webhook": None}}}
 _STOPPED: Final = {"spec": {"replicas": 0, "strategy": {"type": "Recreate", "rollingUpdate": None}}}
-_EFFECTS: Final = {
-    "loadBalancerClass": "the new speakers would announce other Services",
-    "speaker.memberlist.enabled": "old and new speakers would elect different owners",
-    "speaker.secretName": "the new speakers could not join the ring",
-    "speaker.memberlist.mlBindPort": "the new speakers could not join the ring",
-    "speaker.ignoreExcludeLB": f"a node has the label {EXCLUDE_LABEL}, whose effect would change",
-    "speaker.defaultLocalPref": "iBGP routers would get another LOCAL_PREF",
-}
-"""What a wrong value of the chart would do during the move."""
 
 
 class Chart(msgspec.Struct):
@@ -195,11 +185,10 @@ def _of_names(cluster: Store, chart: Chart) -> Iterator[str]:
 def _check_move(move: Move, cluster: Store, chart: Chart, old: Workload, skipped: Collection[str]) -> None:
     """`old` runs MetalLB, or what `vipring migrate --keep-helm` has made of it."""
     metallb = MetalLB(old.tree, {}, status_protocols=status_protocols(cluster, old))
-    nodes = {node_of(pod) for pod in old.pods(cluster).values()}
-    trees = [tree for ref, tree in of_kind(cluster, "Node").items() if ref.name in nodes]
+    nodes = values.nodes_of(cluster, old)
     move.refusals += _of_frr(cluster, chart, metallb)
-    move.refusals += _of_values(cluster, old, chart.speaker, trees)
-    for node in trees:
+    move.refusals += values.refusals(cluster, old, chart.speaker)
+    for node in nodes:
         if node["metadata"]["name"] not in skipped:
             move.refusals += checks.of_taints(node, chart.speaker)
     if not old.ours:
@@ -208,19 +197,19 @@ def _check_move(move: Move, cluster: Store, chart: Chart, old: Workload, skipped
         move.terms = routers.status_terms(cluster, metallb)
         move.refusals += checks.of_installation(cluster, metallb, old)
         move.refusals += routers.passwords(cluster, metallb)
-        move.refusals += _of_roll(old, chart.speaker, trees)
+        move.refusals += _of_roll(old, chart.speaker, nodes)
+        move.notes += routers.changes(cluster, metallb)
 
 
 def _of_roll(old: Workload, new: Workload, nodes: Collection[Tree]) -> Iterator[str]:
-    """Kubernetes counts each node that cannot have a ready speaker against maxUnavailable."""
     strategy = at(new.tree, "spec", "updateStrategy")
     limit = str(at(strategy, "rollingUpdate").get("maxUnavailable", 1))
     share = (len(nodes) + old.lacking) / 100 if limit.endswith("%") else 1
-    stuck = old.lacking + sum(not is_ready(node) for node in nodes)
+    stuck = values.stuck(old, nodes)
     if strategy.get("type") != "OnDelete" and 0 < math.ceil(int(limit.rstrip("%")) * share) <= stuck:
         yield (
             f"{stuck} of the nodes are down or have no speaker Pod, so Kubernetes would replace no speaker: "
-            f"repair them, or set speaker.updateStrategy.rollingUpdate.maxUnavailable={stuck + 1}"
+            f"repair them, or set {values.MAX_UNAVAILABLE}={stuck + 1}"
         )
 
 
@@ -237,27 +226,3 @@ def _of_frr(cluster: Store, chart: Chart, metallb: MetalLB) -> Iterator[str]:
     for ref, tree in release.frr_daemons(cluster, metallb.speaker).items():
         if release.KEEP in at(tree, "metadata", "annotations").items():
             yield f"{ref} would stay outside the release, and Helm 3 could not roll back: remove its annotation {release.KEEP[0]}"
-
-
-def _of_values(cluster: Store, old: Workload, new: Workload, nodes: Collection[Tree]) -> Iterator[str]:
-    """Old and new speakers run side by side, so they must agree on the ring and on who announces what."""
-
-    def settings(speaker: Workload) -> Tree:
-        found = {
-            "loadBalancerClass": speaker.setting("lb-class"),
-            "speaker.memberlist.enabled": speaker.has_ring,
-        }
-        if old.has_ring and new.has_ring:
-            found["speaker.secretName"] = speaker.ring_secret
-            found["speaker.memberlist.mlBindPort"] = speaker.ring_port
-        if any(EXCLUDE_LABEL in at(node, "metadata", "labels") for node in nodes):
-            found["speaker.ignoreExcludeLB"] = speaker.program.ignores_label
-        if routers.sends_default_local_pref(cluster):
-            found["speaker.defaultLocalPref"] = speaker.local_pref
-        return found
-
-    wanted = settings(new)
-    for key, value in settings(old).items():
-        if value != wanted[key]:
-            shown = str(value).lower() if isinstance(value, bool) else value or '""'
-            yield f"{_EFFECTS[key]}: set {key}={shown}, as the running speakers have it"

@@ -84,6 +84,11 @@ class MetalLB(msgspec.Struct):
         return self.mode != FRR_K8S and (self.speaker.program.version or _HTTPS_SINCE) < _HTTPS_SINCE
 
     @property
+    def monitors_frr_k8s(self) -> bool:
+        """Whether its chart has made the Service through which Prometheus scrapes frr-k8s."""
+        return any(tree["metadata"]["name"].endswith(f"{FRR_K8S}-monitor-service") for tree in self.leftovers)
+
+    @property
     def release(self) -> str:
         """Helm's name for it; empty without Helm."""
         return _release(self.daemon_set)

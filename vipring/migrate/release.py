@@ -82,12 +82,16 @@ def disowned(cluster: Store, controller: Workload) -> list[Action]:
 
 def claimed(crd: Tree, metallb: MetalLB) -> Tree:
     """A CRD with the marks by which Helm knew MetalLB's. Without them Helm refuses to write it."""
-    model = stored(metallb.crds).get(ref_of(crd)) or next(iter(metallb.crds), {})
-    metadata = dict(crd["metadata"])
+    return marked(crd, stored(metallb.crds).get(ref_of(crd)) or next(iter(metallb.crds), {}))
+
+
+def marked(tree: Tree, model: Tree) -> Tree:
+    """An object that Helm counts as part of the same release as `model`."""
+    metadata = dict(tree["metadata"])
     for field, keys in (("labels", (_MANAGED_BY,)), ("annotations", _HELM)):
         if marks := {key: value for key, value in at(model, "metadata", field).items() if key in keys}:
             metadata[field] = at(metadata, field) | marks
-    return crd | {"metadata": metadata}
+    return tree | {"metadata": metadata}
 
 
 def folded(rbac: Store, metallb: MetalLB) -> Store:

@@ -48,8 +48,7 @@ def both_families(cluster: Store, metallb: MetalLB) -> list[Patch]:
 
 
 def notes(cluster: Store, metallb: MetalLB) -> Iterator[str]:
-    """What routers will notice."""
-    peers = _peers(cluster)
+    """What routers will notice after `vipring migrate`."""
     if metallb.mode != "native":
         yield (
             f"the speakers get --default-local-pref={FRR_LOCAL_PREF}: as with FRR, that is the LOCAL_PREF "
@@ -57,6 +56,22 @@ def notes(cluster: Store, metallb: MetalLB) -> Iterator[str]:
         )
     if metallb.frr_daemons:
         yield "frr-k8s goes, so alerts on `frrk8s_*` metrics go silent: use `metallb_bgp_*` and `metallb_bfd_*`"
+        yield (
+            "nothing updates frr-k8s's BGPSessionState and FRRNodeState objects any more, and they go away: "
+            "let scripts read `vipring status --json` or the ServiceBGPStatus objects"
+        )
+    yield from changes(cluster, metallb)
+
+
+def changes(cluster: Store, metallb: MetalLB) -> Iterator[str]:
+    """Which defaults of the sessions change, by either way to vipring."""
+    peers = _peers(cluster)
+    untimed = [name for name, spec in peers.items() if not spec.keys() & {"holdTime", "keepaliveTime"}]
+    if untimed and metallb.mode != "native":
+        yield (
+            f"BGPPeer {few(untimed)}: the default hold time falls from FRR's 180 s to 90 s, which a router's minimum may refuse. "
+            "`holdTime: 180s` keeps it"
+        )
     if silent := [name for name, spec in peers.items() if "enableGracefulRestart" not in spec]:
         yield (
             f"BGPPeer {few(silent)}: vipring offers graceful restart, so routers keep a stopped speaker's routes for up to 20 s. "

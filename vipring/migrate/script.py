@@ -11,10 +11,23 @@ from typing import Final
 
 from speaker.decide.protocols import BGP
 from vipring.kube.objects import Ref, Tree, ref_of
+from vipring.migrate import frrk8s
 from vipring.migrate.announcements import ANNOUNCED_METRIC, SESSION, SESSION_METRIC, Baseline, Item
 from vipring.migrate.errors import MigrateError
 from vipring.migrate.metallb import secrets_in
-from vipring.migrate.steps import Action, Clear, Delete, End, Observed, Patch, Pods, Put, Ready
+from vipring.migrate.steps import (
+    STEADY_S,
+    Action,
+    Clear,
+    Delete,
+    End,
+    Established,
+    Observed,
+    Patch,
+    Pods,
+    Put,
+    Ready,
+)
 
 _MISSING: Final = rf"""
   function label(name) {{
@@ -77,6 +90,8 @@ class Script:
                 return self._pods("delete", pods)
             case Ready():
                 return self._ready(action)
+            case Established():
+                return self._established(action)
             case _:
                 raise MigrateError(f"kubectl has no command for {action}")
 
@@ -103,6 +118,21 @@ class Script:
         excused = self.baseline.skipped_peers or any(each.node == node for each in self.baseline.excused)
         sessions = any(each.kind == SESSION for each in items)
         return check if excused and not sessions else f"{check}\n{ready}"
+
+    def _established(self, wanted: Established) -> str:
+        up = f'jsonpath={{.items[?(@.status.bgpStatus=="{frrk8s.ESTABLISHED}")].status.peer}}'
+        states, label = Ref(frrk8s.SESSION_STATE, wanted.namespace), f"{frrk8s.NODE_LABEL}={wanted.node}"
+        shown = self._kubectl("get", states, "-l", label, "-o", up)
+        refresh = "; ".join(
+            self._kubectl("annotate", Ref(frrk8s.NODE_STATE, "", wanted.node), "--overwrite", change)
+            + " || true"
+            for change in (f"{frrk8s.REFRESH}=now", f"{frrk8s.REFRESH}-")
+        )
+        waits = [
+            f"until {shown} | tr ' ' '\\n' | grep -qxF {shlex.quote(router)}; do {refresh}; sleep 1; done"
+            for router in frrk8s.sessions(self.baseline, wanted.node)
+        ]
+        return "\n".join([*waits, f"sleep {STEADY_S:g}"] if waits else ["true"])
 
     def _text(self, text: str) -> str:
         """A word of the shell that has this text. Nodes with the same text share a file."""

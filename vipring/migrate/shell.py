@@ -34,18 +34,21 @@ from vipring.kube.objects import (
 )
 from vipring.kube.pods import RunningPod
 from vipring.kube.redaction import redacted
-from vipring.migrate import announcements, checks, planner, release, routers
+from vipring.migrate import announcements, checks, frrk8s, planner, release, routers
 from vipring.migrate.announcements import SESSION, Baseline, Item
 from vipring.migrate.errors import MigrateError
 from vipring.migrate.hook import Chart, prepare
 from vipring.migrate.metallb import CRDS, secrets_in
+from vipring.migrate.rendered import Rendered
 from vipring.migrate.scrape import Survey
 from vipring.migrate.steps import (
+    STEADY_S,
     Action,
     Clear,
     Create,
     Delete,
     End,
+    Established,
     Gone,
     HandOver,
     Move,
@@ -66,8 +69,6 @@ from vipring.plan.planner import PlanResult, plan
 T = TypeVar("T")
 
 _POLL_S: Final = 0.25
-_STEADY_S: Final = 3.0
-"""How long sessions must last. A router may accept a session, and end it when the routes arrive."""
 _SURVEY_S: Final = 1.0
 _REPLAN_S: Final = 5.0
 """Between two looks at Services and their Pods while something is missing."""
@@ -104,19 +105,29 @@ class Cluster:
         self._plan_changed = False
 
     async def look(
-        self, shipped: Store, image: str | None, skipped: Skipped, *, back: bool, keep_helm: bool = False
+        self,
+        shipped: Store,
+        image: str | None,
+        skipped: Skipped,
+        *,
+        back: bool,
+        keep_helm: bool = False,
+        to: Rendered | None = None,
     ) -> Move:
-        """The move, with all reasons against it. Changes nothing."""
+        """The move, with all reasons against it. Changes nothing. `to` is as for `planner.back`."""
         lists = [*(Ref(kind, self._namespace) for kind in _IN_NAMESPACE), *map(Ref, _EVERYWHERE)]
         statuses = [Ref(kind, self._namespace) for kind in STATUS_KINDS.values()]
         read = (*lists, *statuses, *map(Ref, _FOR_PLAN))
         if lacking := await self._lacking([Right("get", Ref(CRD)), *(Right("list", ref) for ref in read)]):
             return Move(refusals=lacking)
         cluster = await self._read(lists) | await self._samples(statuses)
+        for ref in {frrk8s.SESSION_CRD, *of_kind(to.objects if to else {}, CRD)} - cluster.keys():
+            if back and (tree := await self._get(ref)):
+                cluster[ref] = tree
 
         def planned_with(troubled: Collection[str]) -> Move:
             if back:
-                return planner.back(cluster, self._namespace, shipped, skipped.nodes, troubled)
+                return planner.back(cluster, self._namespace, shipped, skipped.nodes, troubled, to=to)
             return planner.forward(
                 cluster,
                 self._namespace,
@@ -129,9 +140,8 @@ class Cluster:
             )
 
         move = await self._checked(cluster, planned_with, skipped, back=back)
-        move.refusals += await self._lacking(right for action in move.actions for right in rights(action))
-        if not move.refusals:
-            move.refusals += await self._rehearse(move)
+        lacking = await self._lacking(right for action in move.actions for right in rights(action))
+        move.refusals += lacking or await self._rehearse(move)
         return move
 
     async def look_before(self, chart: Chart, key: str, skipped: Skipped) -> Move:
@@ -210,7 +220,8 @@ class Cluster:
             self._tell(f"{number}/{len(move.steps)} {step.title}")
             try:
                 for action in step.actions:
-                    await self._until(partial(self._act, action))
+                    poll_s = _SURVEY_S if isinstance(action, Established) else _POLL_S
+                    await self._until(partial(self._act, action), poll_s=poll_s)
             except ApiError as error:
                 raise MigrateError(redacted(str(error), move.secrets)) from None
             waits = [action for action in step.actions if isinstance(action, Ready)]
@@ -257,7 +268,7 @@ class Cluster:
             return baseline.explained(unmet[0]) + f" ({len(unmet) - 1} more are missing)" * (len(unmet) > 1)
 
         sessions = any(item.kind == SESSION for item in self._baseline.of_node(wanted.pods.node))
-        await self._until(attempt, _STEADY_S if sessions else 0, _SURVEY_S)
+        await self._until(attempt, STEADY_S if sessions else 0, _SURVEY_S)
 
     async def _unmet(self, baseline: Baseline, pods: Collection[Tree], checked: set[str]) -> list[Item]:
         """Asks the `checked` nodes and the owners on layer 2. The others are asked only for an address that these lack."""
@@ -362,12 +373,7 @@ class Cluster:
                 if not await self._get(ref_of(tree)):
                     await self._client.create(ref_of(tree).collection.path, tree, msgspec.Raw)
             case HandOver(ref, heir):
-                if (live := await self._get(ref)) and release.written_by_move(live):
-                    metadata = {
-                        "resourceVersion": live["metadata"]["resourceVersion"],
-                        "managedFields": release.handed_over(live, heir),
-                    }
-                    await self._client.patch(ref.path, {"metadata": metadata}, msgspec.Raw)
+                await self._hand_over(ref, heir)
             case Gone(pods):
                 return few(
                     f"Pod {pod.metadata.name} is still there" for pod in await self._pods(pods, RunningPod)
@@ -391,7 +397,29 @@ class Cluster:
                     )
             case Ready():
                 return await self._ready(action)
+            case Established():
+                return await self._established(action)
         return ""
+
+    async def _hand_over(self, ref: Ref, heir: str) -> None:
+        if (live := await self._get(ref)) and release.written_by_move(live):
+            metadata = {
+                "resourceVersion": live["metadata"]["resourceVersion"],
+                "managedFields": release.handed_over(live, heir),
+            }
+            await self._client.patch(ref.path, {"metadata": metadata}, msgspec.Raw)
+
+    async def _established(self, wanted: Established) -> str:
+        path, label = Ref(frrk8s.SESSION_STATE, wanted.namespace).path, f"{frrk8s.NODE_LABEL}={wanted.node}"
+        states, _ = await self._client.list(path, Tree, label_selector=label)
+        if not (lacking := frrk8s.lacking(self._baseline, wanted.node, states)):
+            return ""
+        for value in ("now", None):
+            patch = {"metadata": {"annotations": {frrk8s.REFRESH: value}}}
+            await if_there(
+                self._client.patch(Ref(frrk8s.NODE_STATE, "", wanted.node).path, patch, msgspec.Raw)
+            )
+        return self._baseline.explained(lacking[0])
 
     async def _put(self, put: Put, **params: str) -> None:
         ref = ref_of(put.tree)

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from typing_extensions import override
 
 from vipring.kube.objects import BINDINGS, ROLES, Ref, Tree, ref_of
 from vipring.migrate.announcements import Baseline, StatusTerms
+from vipring.migrate.frrk8s import NODE_STATE, SESSION_STATE
+
+STEADY_S: Final = 3.0
+"""How long sessions must last. A router may accept a session, and end it when the routes arrive."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +114,15 @@ class Ready:
     port: int = 0
 
 
-Action = Put | Create | HandOver | Patch | Delete | Clear | Observed | End | Gone | Ready
+@dataclass(frozen=True, slots=True)
+class Established:
+    """Wait until the frr-k8s in this namespace has a node's BGP sessions. MetalLB's speaker is ready without them."""
+
+    namespace: str
+    node: str
+
+
+Action = Put | Create | HandOver | Patch | Delete | Clear | Observed | End | Gone | Ready | Established
 
 
 class Step(NamedTuple):
@@ -121,8 +133,8 @@ class Step(NamedTuple):
 
     @property
     def only_waits(self) -> bool:
-        """Whether it only waits for Pods to be ready."""
-        return all(isinstance(action, Ready) for action in self.actions)
+        """Whether it only waits for Pods and their sessions."""
+        return all(isinstance(action, Ready | Established) for action in self.actions)
 
 
 @dataclass(slots=True)
@@ -139,6 +151,8 @@ class Move:
     baseline: Baseline = field(default_factory=Baseline)
     secrets: set[str] = field(default_factory=set, repr=False)
     """Keys and passwords that a message of the API server may quote."""
+    helm_values: dict[str, str] = field(default_factory=dict)
+    """What an upgrade of the release to vipring's chart needs."""
 
     @property
     def actions(self) -> list[Action]:
@@ -199,6 +213,7 @@ def rights(action: Action) -> Iterator[Right]:
             yield from rights(Delete(Ref("Pod", pods.namespace)))
         case Gone(pods):
             yield Right("list", Ref("Pod", pods.namespace))
+        case Established(namespace):
+            yield from (Right("list", Ref(SESSION_STATE, namespace)), Right("patch", Ref(NODE_STATE)))
         case Ready(pods, _, port):
-            if port:
-                yield Right("get", Ref("Pod", pods.namespace), "proxy")
+            yield from [Right("get", Ref("Pod", pods.namespace), "proxy")] * bool(port)

@@ -62,7 +62,8 @@ class Installation:
     def crds(self):
         found = [self._crd(kind) for kind, since in KINDS_SINCE.items() if since <= self.minor]
         found += [self._crd("AddressPool")] * (self.minor == 13)
-        return found + [self._crd("FRRConfiguration", "frrk8s.metallb.io")] * (self.mode == "frr-k8s")
+        of_frr = ["FRRConfiguration", "FRRNodeState", *["BGPSessionState"] * (self.minor >= 15)]
+        return found + [self._crd(kind, "frrk8s.metallb.io") for kind in of_frr if self.mode == "frr-k8s"]
 
     def objects(self):
         """All but CRDs and configuration. Nobody serves the webhooks, so they block every change."""

@@ -1,5 +1,6 @@
 """What the chart's hook refuses and does, on paper. tests/kube/test_helm_hook.py runs it with the chart."""
 
+import re
 from copy import deepcopy
 
 import pytest
@@ -11,6 +12,7 @@ from tests.unit.vipring.migrate.paper import SHIPPED, Paper
 from vipring.cli import app
 from vipring.kube.objects import BINDINGS, CRD, ROLES, Ref, at, of_kind, stored
 from vipring.migrate import planner, release
+from vipring.migrate.command import findings
 from vipring.migrate.hook import Chart, prepare
 from vipring.migrate.steps import Create, HandOver
 from vipring.migrate.workloads import Workload, converted
@@ -248,3 +250,55 @@ def test_fields_are_handed_to_the_applier_or_dropped():
 def test_wrong_calls_get_one_line(words, said):
     done = CliRunner().invoke(app, words.split())
     assert (done.exit_code, said in done.stderr) == (2, True)
+
+
+@pytest.mark.parametrize(("mode", "told"), [("frr-k8s", 2), ("frr", 1), ("native", 0)])
+def test_a_move_names_what_would_change_in_silence(mode, told):
+    def notes(move):
+        return [note for note in move.notes if "180 s to 90 s" in note or "BGPSessionState" in note]
+
+    paper = released(16, mode)
+    assert len(notes(paper.forward())) == told
+    assert len(notes(prepare(paper.objects, chart_for(paper), ""))) == bool(told)
+    paper.objects[PEER]["spec"]["holdTime"] = "180s"
+    assert not any("hold time" in note for note in paper.forward().notes)
+
+
+def test_before_its_first_change_a_move_names_every_value_that_the_hook_will_ask_for():
+    paper = Paper(Installation(16, True, "frr-k8s", "lb", ("--lb-class=mine", "--ml-bindport=7000")))
+    paper.objects[SECRET]["data"] = {"secretkey": "a2V5"}
+    paper.objects[Ref("Node", "", "n2")]["metadata"]["labels"] = {EXCLUDE_LABEL: ""}
+    paper.objects[PEER]["spec"]["peerASN"] = paper.objects[PEER]["spec"]["myASN"]
+    paper.add("BGPAdvertisement", "all")
+    move = keep_helm(paper)
+    assert paper.forward().helm_values == move.helm_values
+    assert "needs --set loadBalancerClass=mine --set " in findings(move)[-1]
+
+    paper.take(move.actions)
+    defaults = chart_for(
+        paper, "--lb-class=", "--ml-bindport=7946", "--ignore-exclude-lb", "--default-local-pref=0"
+    )
+    asked = [
+        re.search(r"set (\S+)=(\S+),", line).groups()
+        for line in prepare(paper.objects, defaults, "").refusals
+    ]
+    assert dict(asked) == move.helm_values
+    assert len(asked) == 4
+
+
+def test_the_values_that_only_some_releases_need():
+    assert not released().forward().helm_values
+    assert not Paper(Installation(mode="frr")).forward().helm_values
+    paper = released(16, "frr-k8s")
+    paper.add(
+        "Service",
+        "metallb-frr-k8s-frr-k8s-monitor-service",
+        meta={"annotations": paper.speaker.tree["metadata"]["annotations"]},
+        spec={},
+    )
+    paper.objects[Ref("Node", "", "n3")]["status"] = {}
+    assert keep_helm(paper).helm_values == {
+        "speaker.defaultLocalPref": "100",
+        "prometheus.frrk8sMetricNames": "true",
+        "speaker.updateStrategy.rollingUpdate.maxUnavailable": "2",
+    }

@@ -6,7 +6,7 @@ import pytest
 
 from vipring.migrate.announcements import SESSION, Baseline, Item
 from vipring.migrate.script import Script
-from vipring.migrate.steps import Pods, Ready
+from vipring.migrate.steps import Established, Pods, Ready
 
 ADDRESSES = [f"198.19.{number // 250}.{number % 250 + 1}" for number in range(1000)]
 TWICE = Item(SESSION, "n1", "198.18.0.1")
@@ -68,3 +68,14 @@ def test_with_files_the_commands_hold_no_address_and_nodes_share_a_list(tmp_path
     script = Script(directory=tmp_path, baseline=BASELINE)
     assert "198.19." not in check(script, "n2") + check(script, "n3")
     assert len(script.files) == 1
+
+
+@pytest.mark.system
+def test_the_way_back_asks_frr_k8s_until_each_session_is_established(tmp_path):
+    routers = frozenset(Item(SESSION, "n1", name) for name in ("198.18.0.1", "2001:2::1"))
+    kubectl = 'sleep() { :; }; kubectl() { case "$*" in get*) head -n "$(wc -l <asked)" up | xargs;; *-) echo >>asked;; esac; }'
+    (tmp_path / "up").write_text("198.18.0.10\n198.18.0.1\n2001-0002-0000-0000-0000-0000-0000-0001\n")
+    (tmp_path / "asked").touch()
+    commands = f"{kubectl}\n{Script(baseline=Baseline(routers)).command(Established('lb', 'n1'))}"
+    subprocess.run(["sh", "-e"], input=commands, cwd=tmp_path, text=True, check=True, timeout=20)
+    assert (tmp_path / "asked").read_text() == "\n" * 3

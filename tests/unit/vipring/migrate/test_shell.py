@@ -45,7 +45,7 @@ def take(monkeypatch):
                 return plan(len(replaced)) if plan else SimpleNamespace(refused=True)
 
         monkeypatch.setattr(shell, "Survey", lambda *_: SimpleNamespace(reports=reports, addresses=addresses))
-        for name in ("_STEADY_S", "_REPLAN_S"):
+        for name in ("STEADY_S", "_REPLAN_S"):
             monkeypatch.setattr(shell, name, 0)
         steps = [Step(node, [Delete(node), Ready(Pods("lb", "new", node))]) for node in nodes]
         anyio.run(Cluster(None, "lb", -1, print).take, Move(steps=steps, baseline=baseline), [])

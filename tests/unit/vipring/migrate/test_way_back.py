@@ -1,0 +1,187 @@
+"""The way back to frr-k8s, and from a release of vipring's chart. `make test-move` tries both with the real programs."""
+
+import codecs
+from copy import deepcopy
+from types import SimpleNamespace
+
+import anyio
+import pytest
+import yaml
+from typer.testing import CliRunner
+
+from tests.unit.vipring.migrate.installations import Installation
+from tests.unit.vipring.migrate.paper import NODES, SHIPPED, Paper
+from vipring.cli import app
+from vipring.kube.objects import CRD, REVISION, Ref, at, of_kind
+from vipring.migrate import frrk8s, planner, rendered, shell
+from vipring.migrate.announcements import SESSION, Baseline, Item
+from vipring.migrate.errors import MigrateError
+from vipring.migrate.steps import Delete, End, Established, Move, Put, Ready, Step
+from vipring.migrate.workloads import Workload
+
+DEFAULT = Installation(16, True, "frr-k8s", "lb")
+RELEASE = {"meta.helm.sh/release-name": "metallb"}
+
+
+def manifest(start=DEFAULT):
+    """As Helm prints it: without its marks and records, and with kinds that a move leaves alone."""
+    trees = [tree for tree in start.crds() + start.objects() if "sh.helm." not in tree["metadata"]["name"]]
+    for tree in trees:
+        tree["metadata"]["annotations"] = None
+    return yaml.safe_dump_all([*trees, None, {"kind": "PodMonitor", "metadata": {"name": "other"}}])
+
+
+def upgraded(start=DEFAULT):
+    """A release after the upgrade to vipring's chart, whose Pods lack the label of a move."""
+    paper = Paper(start)
+    paper.take(planner.forward(paper.objects, "lb", SHIPPED, keep_helm=True).actions)
+    paper.objects = {ref: deepcopy(tree) for ref, tree in paper.objects.items() if "frrk8s" not in ref.name}
+    for tree in paper.objects.values():
+        for holder in (tree, at(tree, "spec", "template")):
+            at(holder, "metadata", "labels").pop(REVISION, None)
+    return paper
+
+
+def back(paper, text=None):
+    to = rendered.read("metallb.yaml", (text or manifest(paper.installation)).encode(), "lb")
+    return planner.back(paper.objects, "lb", SHIPPED, to=to)
+
+
+def moved():
+    paper = Paper(DEFAULT)
+    return paper.take(paper.forward().actions)
+
+
+@pytest.mark.parametrize("way", [lambda: moved().back(), lambda: back(upgraded())], ids=["saved", "chart"])
+def test_no_speaker_goes_before_the_webhook_works_and_the_last_node_has_its_sessions(way):
+    move, order = way(), []
+    for action in move.actions:
+        match action:
+            case Ready(pods) if "statuscleaner" in pods.labels:
+                order.append("webhook")
+            case Delete(ref) if ref.kind == "Pod":
+                order.append("speaker")
+            case End(pods):
+                order.append(f"restart on {pods.node}")
+            case Established("lb", node):
+                order.append(f"sessions on {node}")
+    turns = [word for node in NODES for word in ("speaker", f"restart on {node}", f"sessions on {node}")]
+    assert order == ["webhook", *turns]
+    assert not move.refusals
+    assert not move.notes
+
+
+@pytest.mark.parametrize(
+    "start", [Installation(14, True, "frr-k8s", "lb"), Installation(16, True, "frr", "lb")]
+)
+def test_sessions_that_cannot_be_read_get_a_note(start):
+    move = back(upgraded(start))
+    assert not any(isinstance(action, Established) for action in move.actions)
+    assert any("does not show its BGP sessions" in note for note in move.notes)
+
+
+def test_helm_finds_all_objects_as_its_own_and_replaces_no_pod():
+    paper, start = upgraded(), Paper(DEFAULT)
+    paper.take(back(paper).actions)
+    assert paper.images() == start.images()
+    for ref, tree in rendered.read("file", manifest().encode(), "lb").objects.items():
+        assert paper.objects[ref].get("spec") == tree.get("spec"), ref
+        assert paper.objects[ref].get("rules") == tree.get("rules"), ref
+        assert RELEASE.items() <= paper.objects[ref]["metadata"]["annotations"].items(), ref
+    assert not any(isinstance(action, Put | Delete | End) for action in back(paper).actions)
+
+
+def test_after_any_action_the_way_back_goes_on():
+    paper = upgraded()
+    actions, objects = back(paper).actions, deepcopy(paper.objects)
+    for taken in range(1, len(actions), 3):
+        paper.objects = deepcopy(objects)
+        paper.take(actions[:taken])
+        assert paper.take(back(paper).actions).images() == Paper(DEFAULT).images(), taken
+
+
+def test_crds_outside_the_release_stay():
+    paper = upgraded()
+    before = deepcopy(of_kind(paper.objects, CRD))
+    text = yaml.safe_dump_all(tree for tree in yaml.safe_load_all(manifest()) if tree and tree["kind"] != CRD)
+    assert of_kind(paper.take(back(paper, text).actions).objects, CRD) == before
+
+
+def test_the_wrong_way_names_the_right_one():
+    with pytest.raises(MigrateError, match=r"helm get manifest .* --to FILE"):
+        upgraded().back()
+    with pytest.raises(MigrateError, match="leave out --to"):
+        back(moved())
+    (refusal,) = back(upgraded(), manifest().replace("name: metallb-", "name: other-")).refusals[:1]
+    assert "metallb.yaml: DaemonSet other-speaker has another name or selector" in refusal
+    for flags in (["--to=file"], ["--back", "--to=file", "--dry-run", "--files=dir"]):
+        assert CliRunner().invoke(app, ["migrate", "--yes", *flags]).exit_code == 2
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("", "it has no DaemonSet of speakers"),
+        ("a: [", "line "),
+        ("kind: DaemonSet", "an object is incomplete"),
+        ("kind: Service\nmetadata: 3", "an object is incomplete"),
+        (yaml.safe_dump_all(SHIPPED.values()), "it has vipring"),
+        (manifest().replace("namespace: lb", "namespace: other"), "is in other, and not in lb"),
+        (manifest().replace("selector:", "other:"), "lacks its selector"),
+    ],
+    ids=range(7),
+)
+def test_a_bad_file_gets_one_line(text, said):
+    with pytest.raises(MigrateError, match=f"^file: .*{said}[^\n]*$"):
+        rendered.read("file", text.encode(), "lb")
+
+
+def test_a_file_from_powershell_or_without_namespaces_reads_the_same():
+    clean = rendered.read("file", manifest().encode(), "lb")
+    windows = codecs.BOM_UTF16_LE + manifest().replace("\n", "\r\n").encode("utf-16-le")
+    assert rendered.read("file", windows, "lb") == clean
+    assert (
+        rendered.read("file", manifest().replace("\n  namespace: lb\nspec", "\nspec").encode(), "lb") == clean
+    )
+    assert Workload(clean.objects[Ref("DaemonSet", "lb", "metallb-speaker")]).mode == "frr-k8s"
+
+
+class FRRK8s:
+    """Like the real one, it renews its BGPSessionState objects only when the node's FRRNodeState changes."""
+
+    def __init__(self, comes_up):
+        self.comes_up, self.state, self.annotations = comes_up, "Connect", {}
+
+    async def list(self, path, _model, label_selector):
+        assert (path.split("/")[-2:], label_selector) == (
+            ["lb", "bgpsessionstates"],
+            "frrk8s.metallb.io/node=n1",
+        )
+        states = {"198.18.0.1": "Established", "2001-0002-0000-0000-0000-0000-0000-0001": self.state}
+        return [{"status": {"peer": peer, "bgpStatus": state}} for peer, state in states.items()], ""
+
+    async def patch(self, path, body, _model):
+        assert path.endswith("/frrnodestates/n1")
+        self.annotations |= body["metadata"]["annotations"]
+        self.state = "Established" if self.comes_up else "Active"
+
+
+@pytest.mark.parametrize("comes_up", [True, False])
+def test_the_move_asks_frr_k8s_to_look_again(monkeypatch, comes_up):
+    async def addresses():
+        return {}
+
+    monkeypatch.setattr(shell, "Survey", lambda *_: SimpleNamespace(addresses=addresses))
+    monkeypatch.setattr(shell, "_SURVEY_S", 0)
+    routers = frozenset(Item(SESSION, "n1", name) for name in ("198.18.0.1", "2001:2::1"))
+    move, api = (
+        Move(steps=[Step("n1", [Established("lb", "n1")])], baseline=Baseline(routers)),
+        FRRK8s(comes_up),
+    )
+    cluster = shell.Cluster(api, "lb", 60 if comes_up else -1, print)
+    if comes_up:
+        anyio.run(cluster.take, move, [])
+    else:
+        with pytest.raises(MigrateError, match=r"n1 has no BGP session with 2001:2::1\. .*--skip-peer"):
+            anyio.run(cluster.take, move, [])
+    assert api.annotations == {frrk8s.REFRESH: None}

@@ -1,0 +1,147 @@
+"""MetalLB as its chart has rendered it, for a way back to which no move has saved anything. Pure.
+
+Decision 084 has the reasons.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+import yaml
+
+from cluster.config.document import yaml_problem
+from cluster.text import shown
+from cluster.yamlfiles import FileLoader
+from vipring.kube.objects import (
+    BINDINGS,
+    CRD,
+    ROLES,
+    WEBHOOKS,
+    Ref,
+    Store,
+    Tree,
+    at,
+    bare,
+    covers,
+    of_kind,
+    stored,
+    webhooks,
+)
+from vipring.migrate import release
+from vipring.migrate.errors import MigrateError
+from vipring.migrate.metallb import (
+    CRDS,
+    FRR_K8S,
+    OLD_POOLS,
+    MetalLB,
+    generations,
+    speakers,
+    status_protocols,
+    workloads,
+)
+from vipring.plan.objectfiles import text_of
+
+HOW: Final = "`helm get manifest RELEASE --revision NUMBER`"
+
+_OF_CLUSTER: Final = (CRD, "ClusterRole", "ClusterRoleBinding", WEBHOOKS)
+_KINDS: Final = (
+    *(CRD, "ServiceAccount", "Secret", "ConfigMap", *ROLES, *BINDINGS),
+    *("Service", "Deployment", WEBHOOKS, "DaemonSet"),
+)
+"""What MetalLB needs to run, in the order of its creation. Monitors, alerts and policies are left to Helm."""
+_STRATEGIES: Final = {"DaemonSet": "updateStrategy", "Deployment": "strategy"}
+
+
+class Rendered(NamedTuple):
+    """The objects of a release of MetalLB, and the name of their file."""
+
+    name: str
+    objects: Store
+
+    def refusals(self, cluster: Store, namespace: str) -> Iterator[str]:
+        """Why these objects cannot replace the speakers that run."""
+        wanted, _ = workloads(self.objects, namespace)
+        live, _ = workloads(cluster, namespace)
+        if wanted.ref != live.ref or not covers(
+            *(at(one.tree, "spec", "selector") for one in (live, wanted))
+        ):
+            yield f"{self.name}: {wanted.ref} has another name or selector than the running {live.ref}; allowed: a revision of its release"
+
+    def metallb(self, cluster: Store, namespace: str) -> MetalLB:
+        """The installation, with the marks by which Helm knows the running speakers as part of its release."""
+        live, _ = workloads(cluster, namespace)
+        rest = {ref: release.marked(tree, live.tree) for ref, tree in self.objects.items()}
+        speaker, controller = workloads(rest, namespace)
+
+        def take(*refs: Ref) -> list[Tree]:
+            return [rest.pop(ref) for ref in refs]
+
+        found = MetalLB(rest.pop(speaker.ref), rest.pop(controller.ref), generations=generations(cluster))
+        found.status_protocols = status_protocols(cluster, speaker)
+        found.rbac = take(*of_kind(rest, *ROLES, *BINDINGS))
+        # CRDs that the release does not have stay as they are.
+        found.crds = take(*(ref for ref in CRDS if ref in rest and ref != OLD_POOLS)) or [
+            bare(cluster[ref]) for ref in CRDS if ref in cluster
+        ]
+        found.webhooks = take(*webhooks(rest, namespace))
+        found.frr_daemons = take(*(ref for ref in of_kind(rest, "DaemonSet") if FRR_K8S in ref.name))
+        found.leftovers = list(rest.values())
+        return found
+
+
+def read(name: str, data: bytes, namespace: str) -> Rendered:
+    """What `helm get manifest` or `helm template` has printed. Raises MigrateError."""
+    name, text = shown(name), ""
+    try:
+        text = text_of(data)
+        trees = [_without_nulls(tree) for tree in yaml.load_all(text, FileLoader)]
+    except yaml.YAMLError as error:
+        line, problem = yaml_problem(error, text)
+        raise MigrateError(f"{name}: {f'line {line}: ' if line else ''}{problem}") from None
+    except (ValueError, RecursionError) as error:
+        raise MigrateError(f"{name}: {error}") from None
+    try:
+        objects = stored(
+            _completed(tree, namespace)
+            for kind in _KINDS
+            for tree in trees
+            if isinstance(tree, dict) and tree.get("kind") == kind
+        )
+        _check(objects, namespace)
+    except MigrateError as error:
+        raise MigrateError(
+            f"{name}: {error}; allowed: what {HOW} prints for a revision with MetalLB"
+        ) from None
+    except (AttributeError, KeyError, TypeError):
+        raise MigrateError(f"{name}: an object is incomplete; allowed: all that {HOW} prints") from None
+    return Rendered(name, objects)
+
+
+def _check(objects: Store, namespace: str) -> None:
+    found = speakers(objects)
+    if not found or any(daemon.ours for daemon in found):
+        raise MigrateError(f"it has {'vipring' if found else 'no DaemonSet of speakers'}")
+    for part in workloads(objects, found[0].ref.namespace):
+        if part.ref.namespace != namespace:
+            raise MigrateError(f"{part.ref} is in {shown(part.ref.namespace)}, and not in {namespace}")
+        if not (part.selector and part.container.get("image")):
+            raise MigrateError(f"{part.ref} lacks its selector or its image")
+
+
+def _completed(tree: Tree, namespace: str) -> Tree:
+    """An object with those of the API server's defaults that a move reads."""
+    tree = bare(tree)
+    if tree["kind"] in _OF_CLUSTER:
+        tree["metadata"].pop("namespace", None)
+    else:
+        tree["metadata"].setdefault("namespace", namespace)
+    if key := _STRATEGIES.get(tree["kind"]):
+        tree["spec"].setdefault(key, {}).setdefault("type", "RollingUpdate")
+    return tree
+
+
+def _without_nulls(value: object) -> object:
+    if isinstance(value, dict):
+        return {key: _without_nulls(inner) for key, inner in value.items() if inner is not None}
+    return [*map(_without_nulls, value)] if isinstance(value, list) else value
