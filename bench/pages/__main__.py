@@ -2,12 +2,12 @@
 
 import sys
 
-from bench.pages import compare, cost, failover, nodes, ring, services, spread, website
+from bench.pages import compare, cost, failover, nodes, ring, services, spread, switch, website
 
 
 def main() -> int:
     """Write all pages."""
-    for page in (compare, cost, failover, nodes, ring, services, spread, website):
+    for page in (compare, cost, failover, nodes, ring, services, spread, switch, website):
         page.write()
     return 0
 

@@ -73,14 +73,17 @@ class LabSettings(msgspec.Struct, frozen=True):
     """With `stacked`, etcd's election timeout. Its heartbeats come ten times as often. k3s sets 5."""
     api_vip: bool = False
     """With `stacked`, kube-proxy reaches the API servers at an address of keepalived. Otherwise it uses its own node's."""
+    webhooks: bool = False
+    """A real API server calls webhooks at their Pods' addresses. Without `stacked`, it reaches no ClusterIP."""
 
     def service_networks(self) -> tuple[IPv4Network | IPv6Network, ...]:
         """Where the ClusterIPs come from."""
         return (SERVICE_NETWORK, SERVICE_NETWORK6) if self.ipv6 else (SERVICE_NETWORK,)
 
     def server_flags(self) -> list[str]:
-        """The timers of a real API server."""
-        return [f"--default-unreachable-toleration-seconds={round(self.eviction_s)}"]
+        """The timers of a real API server, and its way to webhooks."""
+        routing = ["--enable-aggregator-routing"] if self.webhooks else []
+        return [f"--default-unreachable-toleration-seconds={round(self.eviction_s)}", *routing]
 
     def manager_flags(self) -> list[str]:
         """The timers of a real controller manager."""

@@ -237,18 +237,19 @@ class Site:
                 return f"the reporter on {pod.spec.node_name} says {msgspec.json.encode(status).decode()}"
         return ""
 
-    def keep_logs(self, directory: Path) -> None:
-        """Copy the output of all containers and of the control plane, and the records of the cases."""
-        directory.mkdir(parents=True, exist_ok=True)
-        for log in self.lab.run_dir.glob("logs/*/*/*/*.log"):
-            node, pod, _, run = log.parts[-4:]
-            with contextlib.suppress(FileNotFoundError):
-                shutil.copyfile(log, directory / f"{node}-{pod.split('_')[1]}-{run}")
-        for pattern in ("*.out", "*.jsonl"):
-            for file in self.lab.run_dir.glob(pattern):
-                shutil.copyfile(file, directory / file.name)
-        for log in self.lab.run_dir.glob("n*/log/*.log"):
-            shutil.copyfile(log, directory / f"{log.parts[-3]}-{log.name}")
+
+def keep_logs(lab: Lab, directory: Path) -> None:
+    """Copy the output of all containers and of the control plane, and the records of the cases."""
+    directory.mkdir(parents=True, exist_ok=True)
+    for log in lab.run_dir.glob("logs/*/*/*/*.log"):
+        node, pod, container, run = log.parts[-4:]
+        with contextlib.suppress(FileNotFoundError):
+            shutil.copyfile(log, directory / f"{node}-{pod.split('_')[1]}-{container}-{run}")
+    for pattern in ("*.out", "*.jsonl"):
+        for file in lab.run_dir.glob(pattern):
+            shutil.copyfile(file, directory / file.name)
+    for log in lab.run_dir.glob("n*/log/*.log"):
+        shutil.copyfile(log, directory / f"{log.parts[-3]}-{log.name}")
 
 
 def ready_after(pod: objects.Object, since: float) -> bool:
@@ -308,7 +309,7 @@ async def running_website(
             yield site
         finally:
             if logs is not None:
-                site.keep_logs(logs)
+                keep_logs(lab, logs)
 
 
 async def _plan_addresses(layout: Layout, names: Sequence[str]) -> tuple[dict[str, str], dict[str, str]]:

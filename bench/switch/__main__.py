@@ -1,0 +1,127 @@
+"""Move from a real MetalLB with BGP to vipring and back, as the manual says, while a router and a client watch.
+
+Each case starts a lab with real kubelets, and needs root. The results are added to bench/results/switch/ and
+docs/figures/metallb.md. Exits with 1 if a promise was broken.
+
+examples:
+  python -m bench.switch --metallb ../images                              all cases
+  python -m bench.switch --metallb ../images --trial helm-ebgp            one case, which is not recorded
+  python -m bench.switch --metallb ../images --trial --pause helm-ebgp    look around before each direction
+"""
+
+import argparse
+import os
+import sys
+import tempfile
+from pathlib import Path
+from typing import Final
+
+import anyio
+import yaml
+
+from bench import services
+from bench.pages import switch as page
+from bench.switch import objects, results
+from bench.switch.cases import CASES
+from bench.switch.results import Trip
+from bench.switch.shell import Shell
+from bench.switch.trip import SETTINGS, play
+from bench.website import FAILURES
+from chaos import install
+from chaos.helm import build_image
+from chaos.lab.kubernetes.programs import tool
+from chaos.lab.lab import Lab
+from chaos.website.site import keep_logs
+from tools.publish import package_chart
+from vipring.daemon.exceptions import leaves
+from vipring.terminal import end_as_interrupted
+
+CONTENT: Final = "MetalLB's chart in the folder `chart`, and an archive NAME.tar of each image that it names"
+
+
+async def in_lab(trip: Trip, args: argparse.Namespace, chart: Path) -> None:
+    """Play the trip's case. A failure is part of the result."""
+    case = CASES[trip.case]
+    archives = {file.name: file for file in (await build_image(), *args.metallb.glob("*.tar"))}
+    variables = {
+        "METALLB": str(args.metallb.absolute() / "chart"),
+        "CHART": str(chart),
+        "IMAGE": install.image_name(),
+        "ASKED": case.asked,
+    }
+    async with Lab(objects.NODES, settings=SETTINGS, archives=archives) as lab:
+        shell = Shell(lab, variables)
+        try:
+            try:
+                await play(lab, shell, case, trip, pause=args.pause)
+            except* FAILURES as group:
+                trip.error = str(leaves(group)[0])
+            trip.load = round(os.getloadavg()[0], 1)
+            print(*page.details(trip), sep="\n", flush=True)
+            if args.pause:
+                await shell.pause("at the end")
+        finally:
+            if args.logs:
+                keep_logs(lab, args.logs / trip.case)
+
+
+def run(args: argparse.Namespace, scratch: Path) -> list[Trip]:
+    """Play the chosen cases, and record each at once."""
+    (scratch / "helm").symlink_to(tool(args.helm))
+    os.environ["PATH"] = f"{scratch}:{os.environ['PATH']}"
+    chart = package_chart(install.image_name().rpartition(":")[0], scratch, "metallb")
+    fresh, metallb = services.fresh_facts(), yaml.safe_load((args.metallb / "chart/Chart.yaml").read_text())
+    versions = f"MetalLB {metallb['version']}, Kubernetes {fresh.kubernetes}, Helm {args.helm[-1]}"
+    trips = [Trip(case=name, commit=fresh.commit, versions=versions) for name in args.cases or CASES]
+    for trip in trips:
+        print(f"== {trip.case}", flush=True)
+        anyio.run(in_lab, trip, args, chart)
+        if not args.trial:
+            results.record(trip)
+            page.write()
+    return trips
+
+
+def parse(argv: list[str] | None = None) -> argparse.Namespace:
+    """The arguments. Exits with 2 if they are invalid."""
+    parser = argparse.ArgumentParser(
+        prog="python -m bench.switch",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("cases", nargs="*", metavar="CASE", help=f"{', '.join(CASES)} (default: all)")
+    parser.add_argument(
+        "--metallb", type=Path, metavar="DIR", required=True, help=f"a directory with {CONTENT}"
+    )
+    parser.add_argument("--helm", choices=("helm3", "helm4"), default="helm4", help="(default: helm4)")
+    parser.add_argument("--trial", action="store_true", help="record nothing")
+    parser.add_argument("--pause", action="store_true", help="wait before each direction and at the end")
+    parser.add_argument(
+        "--logs", type=Path, metavar="DIR", help="keep each lab's logs and objects in a folder of DIR"
+    )
+    args = parser.parse_args(argv)
+    if unknown := [name for name in args.cases if name not in CASES]:
+        parser.error(f"{unknown[0]}: the cases are {', '.join(CASES)}")
+    if not (args.metallb / "chart/Chart.yaml").is_file() or not any(args.metallb.glob("*.tar")):
+        parser.error(f"{args.metallb} must have {CONTENT}")
+    return args
+
+
+def main(argv: list[str] | None = None) -> int:
+    """Measure, and print the table."""
+    args = parse(argv)
+    end_as_interrupted()
+    try:
+        with tempfile.TemporaryDirectory(prefix="vipring-switch-") as scratch:
+            trips = run(args, Path(scratch))
+    except FAILURES as error:
+        print(f"failed: {error}", file=sys.stderr)
+        return 1
+    except KeyboardInterrupt:
+        return 130
+    print(*page.measured(trips), sep="\n")
+    return 1 if any(trip.complaints() for trip in trips) else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
