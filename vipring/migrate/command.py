@@ -329,7 +329,7 @@ class _Run(msgspec.Struct):
             settings = f", with {_settings(move)}" * bool(move.helm_values)
             then = f" Now upgrade the release to vipring's chart{settings}: see docs/helm.md"
         elif self.to:
-            then = " Now roll the release back to that revision: see docs/helm.md#the-way-back"
+            then = " Now run `helm rollback`, or with Helm 3 `helm upgrade` to MetalLB's chart: see docs/helm.md#the-way-back"
         tell(f"done: {'MetalLB' if self.back else 'vipring'} runs.{then}")
 
     def _in_cluster(self, work: Callable[[Cluster], Awaitable[T]]) -> T:

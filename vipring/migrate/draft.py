@@ -43,8 +43,8 @@ from vipring.migrate.workloads import (
 )
 
 _BY_HAND: Final = {"type": "OnDelete"}
-_OF_CHART: Final = "chart"
-"""The label REVISION of Pods that vipring's chart has made, during a way back."""
+_UNKNOWN: Final = "unknown"
+"""The label REVISION of Pods that no move has made, during a way back."""
 
 
 class Draft:
@@ -89,12 +89,14 @@ class Draft:
         return actions
 
     def label(self, wanted: Workload, program_in: Callable[[Tree], Workload]) -> None:
-        """A move tells vipring's Pods from MetalLB's by a label, which the Pods of vipring's chart lack."""
+        """A way back takes Pods without a label for its own. Label those of vipring's chart, or of another MetalLB."""
+        live = Workload(self.cluster.get(wanted.ref, wanted.tree))
+        another = not live.ours and live.image != wanted.image
         actions: list[Action] = []
         for ref, pod in wanted.pods(self.cluster).items():
-            if program_in(pod).ours and revision_of(pod) is None:
-                actions.append(self._labelled(ref, {REVISION: _OF_CHART}))
-        self.step(f"Label vipring's Pods of {wanted.ref}", actions)
+            if (another or program_in(pod).ours) and revision_of(pod) is None:
+                actions.append(self._labelled(ref, {REVISION: _UNKNOWN}))
+        self.step(f"Label the Pods of {wanted.ref} that are to be replaced", actions)
 
     def _labelled(self, ref: Ref, labels: dict[str, str]) -> Patch:
         tree = self.cluster[ref]
@@ -185,7 +187,7 @@ class Draft:
                 self.move.refusals += checks.of_taints(self.cluster[Ref("Node", "", node)], wanted)
                 self.step(f"Replace the speaker on {node}", [Delete(ref), *self._frr(wanted, node), *ready])
             elif unfinished and node in up:
-                frr = self._frr(wanted, node) if wanted.ours else []
+                frr = self._frr(wanted, node) if wanted.ours or not self._frr_is_ready(node) else []
                 self.step(f"Check the speaker on {node}", [*frr, *ready])
         self.step(
             f"Give {wanted.ref} its update strategy back",
@@ -208,6 +210,16 @@ class Draft:
         elif live.lacking > observed.spared:
             self.step("Wait until every node has a speaker", [observed])
 
+    def _frr_is_ready(self, node: str) -> bool:
+        """It is not if its BFD daemon has started beside vipring's."""
+        daemons = map(Workload, self._metallb.frr_daemons)
+        return all(
+            is_ready(pod)
+            for daemon in daemons
+            for pod in daemon.pods(self.cluster).values()
+            if node_of(pod) == node
+        )
+
     def _frr(self, wanted: Workload, node: str) -> list[Action]:
         """frr-k8s would go on with the node's sessions, and it holds the ports of BFD. On the way back it starts again to get them."""
         actions = self.delete([self._metallb.frr_configuration(node)]) if wanted.ours else []
@@ -222,10 +234,11 @@ class Draft:
         return actions
 
     def _template(self, wanted: Workload, key: str, strategy: Tree) -> list[Action]:
-        live = self.cluster.get(wanted.ref)
-        if live is not None and (Workload(live).revision, Workload(live).ours) == (
+        live = Workload(self.cluster.get(wanted.ref, {}))
+        if live.tree and (live.revision, live.ours, live.image) == (
             wanted.revision,
             wanted.ours,
+            wanted.image,
         ):
             return []
         return self.put([wanted.tree | {"spec": wanted.tree["spec"] | {key: strategy}}])

@@ -117,6 +117,7 @@ def forward(
         move.notes += [
             *_notes(metallb, speaker, tools, keep_helm=keep_helm),
             *routers.notes(cluster, metallb),
+            *values.notes(metallb),
         ]
     if release.from_chart(metallb.daemon_set) and (keep_helm or not speaker.ours):
         move.helm_values = values.needed(cluster, metallb, new_speaker)
@@ -171,7 +172,11 @@ def back(
     metallb = _destination(cluster, namespace, to)
     draft = Draft(cluster, metallb)
     draft.move.refusals += to.refusals(cluster, namespace) if to else checks.of_saved(cluster, metallb)
-    if changed := sorted(name for name, _ in generations(cluster).items() - metallb.generations.items()):
+    if to:
+        draft.move.notes.append(
+            "check that MetalLB takes the resources that you have changed since that revision"
+        )
+    elif changed := sorted(name for name, _ in generations(cluster).items() - metallb.generations.items()):
         draft.move.notes.append(f"changed since the move, so check that MetalLB takes them: {few(changed)}")
     if of_kind(cluster, PEER.name) and not (metallb.shows_sessions or draft.has_session_states):
         draft.move.notes.append(
@@ -202,7 +207,8 @@ def back(
     added = [ref for ref in CRDS if ref not in kept and ref.name not in configuring]
     draft.step(
         "Take away the rights and objects that only vipring needed",
-        draft.narrow(stored(metallb.rbac), _rbac(shipped, metallb, controller))
+        # Helm deletes the roles of vipring's chart.
+        draft.narrow(stored(metallb.rbac), {} if to else _rbac(shipped, metallb, controller))
         + draft.delete([*added, Ref("Lease", namespace, lease_name(controller.setting("lb-class")))]),
     )
     heir = release.applier(workloads(cluster, namespace)[0].tree) if to else ""

@@ -67,6 +67,8 @@ class Rendered(NamedTuple):
             *(at(one.tree, "spec", "selector") for one in (live, wanted))
         ):
             yield f"{self.name}: {wanted.ref} has another name or selector than the running {live.ref}; allowed: a revision of its release"
+        for ref in of_kind(cluster, "BFDProfile") if wanted.mode == "native" else ():
+            yield f"{ref}: MetalLB's native mode would reject the whole configuration: delete it, and its name in the BGPPeers"
 
     def metallb(self, cluster: Store, namespace: str) -> MetalLB:
         """The installation, with the marks by which Helm knows the running speakers as part of its release."""
@@ -125,7 +127,7 @@ def _check(objects: Store, namespace: str) -> None:
     for part in workloads(objects, found[0].ref.namespace):
         if part.ref.namespace != namespace:
             raise MigrateError(f"{part.ref} is in {shown(part.ref.namespace)}, and not in {namespace}")
-        if not (part.selector and part.container.get("image")):
+        if not (part.selector and part.image):
             raise MigrateError(f"{part.ref} lacks its selector or its image")
 
 

@@ -59,6 +59,15 @@ def needed(cluster: Store, metallb: MetalLB, speaker: Workload) -> dict[str, str
     return found
 
 
+def notes(metallb: MetalLB) -> Iterator[str]:
+    """What the chart asks for beside the `needed` values, and where the owner has a choice."""
+    if metallb.monitors_frr_k8s:
+        yield (
+            "prometheus.frrk8sMetricNames=true keeps the names `frrk8s_*`, and needs prometheus.serviceMonitor "
+            "or prometheus.podMonitor. With false, you accept the new names"
+        )
+
+
 def nodes_of(cluster: Store, speaker: Workload) -> list[Tree]:
     """The nodes that have one of its Pods."""
     names = {node_of(pod) for pod in speaker.pods(cluster).values()}

@@ -80,6 +80,11 @@ class Workload:
         return containers.get(self.part) or containers.get(f"metallb-{self.part}", {})
 
     @property
+    def image(self) -> str:
+        """That of the program."""
+        return str(self.container.get("image", ""))
+
+    @property
     def ours(self) -> bool:
         """Whether it runs vipring."""
         return self.part in self.container.get("args", ())[:1]

@@ -68,7 +68,7 @@ def test_no_speaker_goes_before_the_webhook_works_and_the_last_node_has_its_sess
     turns = [word for node in NODES for word in ("speaker", f"restart on {node}", f"sessions on {node}")]
     assert order == ["webhook", *turns]
     assert not move.refusals
-    assert not move.notes
+    assert not any("does not show" in note for note in move.notes)
 
 
 @pytest.mark.parametrize(
@@ -98,6 +98,35 @@ def test_after_any_action_the_way_back_goes_on():
         paper.objects = deepcopy(objects)
         paper.take(actions[:taken])
         assert paper.take(back(paper).actions).images() == Paper(DEFAULT).images(), taken
+
+
+def test_a_run_that_stopped_before_the_restart_of_frr_k8s_makes_up_for_it():
+    paper = upgraded()
+    actions = back(paper).actions
+    paper.take(actions[: next(place for place, action in enumerate(actions) if isinstance(action, End))])
+    for pod in Workload(paper.objects[DEFAULT.ref("DaemonSet", "frr-k8s")]).pods(paper.objects).values():
+        pod["status"] = {}
+    assert [action.pods.node for action in back(paper).actions if isinstance(action, End)] == [*NODES]
+
+
+def test_the_right_file_replaces_what_a_wrong_one_has_begun():
+    paper = upgraded()
+    actions = back(paper, manifest().replace("metallb/speaker", "wrong/speaker")).actions
+    paper.take(actions[: next(place for place, action in enumerate(actions) if isinstance(action, End))])
+    assert paper.take(back(paper).actions).images() == Paper(DEFAULT).images()
+
+
+def test_roles_outside_the_release_stay():
+    paper = upgraded()
+    paper.add("Role", "pod-lister", rules=[])
+    assert Ref("Role", "lb", "pod-lister") in paper.take(back(paper).actions).objects
+
+
+def test_native_mode_gets_no_bfd_profile():
+    paper = upgraded(Installation(16, True, "native", "lb"))
+    paper.add("BFDProfile", "fast")
+    (refusal,) = back(paper).refusals
+    assert refusal.startswith("BFDProfile fast: ")
 
 
 def test_crds_outside_the_release_stay():
