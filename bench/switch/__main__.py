@@ -22,7 +22,7 @@ import yaml
 from bench import services
 from bench.pages import switch as page
 from bench.switch import objects, results
-from bench.switch.cases import CASES
+from bench.switch.cases import ASKED, CASES
 from bench.switch.results import Trip
 from bench.switch.shell import Shell
 from bench.switch.trip import SETTINGS, play
@@ -43,11 +43,13 @@ async def in_lab(trip: Trip, args: argparse.Namespace, chart: Path) -> None:
     """Play the trip's case. A failure is part of the result."""
     case = CASES[trip.case]
     archives = {file.name: file for file in (await build_image(), *args.metallb.glob("*.tar"))}
+    metallb = str(args.metallb.absolute() / "chart")
     variables = {
-        "METALLB": str(args.metallb.absolute() / "chart"),
+        "METALLB": metallb,
+        "RETURN": case.ending(metallb),
         "CHART": str(chart),
         "IMAGE": install.image_name(),
-        "ASKED": case.asked,
+        "ASKED": ASKED,
     }
     async with Lab(objects.NODES, settings=SETTINGS, archives=archives) as lab:
         shell = Shell(lab, variables)
@@ -67,14 +69,17 @@ async def in_lab(trip: Trip, args: argparse.Namespace, chart: Path) -> None:
 
 def run(args: argparse.Namespace, scratch: Path) -> list[Trip]:
     """Play the chosen cases, and record each at once."""
-    (scratch / "helm").symlink_to(tool(args.helm))
+    helm = scratch / "helm"
+    helm.symlink_to(tool("helm4"))
     os.environ["PATH"] = f"{scratch}:{os.environ['PATH']}"
     chart = package_chart(install.image_name().rpartition(":")[0], scratch, "metallb")
     fresh, metallb = services.fresh_facts(), yaml.safe_load((args.metallb / "chart/Chart.yaml").read_text())
-    versions = f"MetalLB {metallb['version']}, Kubernetes {fresh.kubernetes}, Helm {args.helm[-1]}"
+    versions = f"MetalLB {metallb['version']}, Kubernetes {fresh.kubernetes}"
     trips = [Trip(case=name, commit=fresh.commit, versions=versions) for name in args.cases or CASES]
     for trip in trips:
         print(f"== {trip.case}", flush=True)
+        helm.unlink()
+        helm.symlink_to(tool(CASES[trip.case].helm))
         anyio.run(in_lab, trip, args, chart)
         if not args.trial:
             results.record(trip)
@@ -93,7 +98,6 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument(
         "--metallb", type=Path, metavar="DIR", required=True, help=f"a directory with {CONTENT}"
     )
-    parser.add_argument("--helm", choices=("helm3", "helm4"), default="helm4", help="(default: helm4)")
     parser.add_argument("--trial", action="store_true", help="record nothing")
     parser.add_argument("--pause", action="store_true", help="wait before each direction and at the end")
     parser.add_argument(

@@ -3,51 +3,50 @@
 from dataclasses import dataclass
 from typing import Final, Literal
 
+_UPGRADE: Final = "helm upgrade metallb $CHART -n metallb-system -f values.yaml $ASKED"
+_ROLLOUT: Final = "kubectl rollout status daemonset/metallb-speaker -n metallb-system"
+_BACK: Final = (
+    "helm get manifest metallb --revision 1 -n metallb-system > metallb.yaml",
+    "vipring migrate --back --to metallb.yaml -n metallb-system --yes",
+    "kubectl get pods -n metallb-system -o name > pods",
+    "helm $RETURN -n metallb-system",
+    _ROLLOUT,
+    "kubectl get pods -n metallb-system -o name | diff pods -",
+)
 WAYS: Final = {
     # docs/helm.md, with frr-k8s
     "helm": {
         "there": (
+            'vipring migrate --keep-helm --dry-run --image $IMAGE 2>&1 | tee /dev/stderr | grep -qe "needs $ASKED$"',
+            f"{_UPGRADE} --dry-run=server 2>&1 | tee /dev/stderr | grep -q 'vipring migrate --keep-helm'",
             "vipring migrate --keep-helm --image $IMAGE --yes",
-            "helm upgrade metallb $CHART -n metallb-system -f values.yaml $ASKED",
-            "kubectl rollout status daemonset/metallb-speaker -n metallb-system",
+            _UPGRADE,
+            _ROLLOUT,
         ),
-        "back": (
-            "kubectl scale deployment/metallb-controller --replicas=0 -n metallb-system",
-            "kubectl wait --for=delete pod -l app.kubernetes.io/component=controller -n metallb-system",
-            "helm rollback metallb 1 -n metallb-system",
-            "kubectl scale deployment/metallb-controller --replicas=1 -n metallb-system",
-        ),
+        "back": _BACK,
     },
     # docs/helm.md, in FRR mode
-    "upgrade": {
-        "there": (
-            "helm upgrade metallb $CHART -n metallb-system -f values.yaml $ASKED",
-            "kubectl rollout status daemonset/metallb-speaker -n metallb-system",
-        ),
-        "back": (
-            "kubectl scale deployment/metallb-controller --replicas=0 -n metallb-system",
-            "kubectl wait --for=delete pod -l app.kubernetes.io/component=controller -n metallb-system",
-            "helm rollback metallb 1 -n metallb-system",
-            "kubectl scale deployment/metallb-controller --replicas=1 -n metallb-system",
-        ),
-    },
+    "upgrade": {"there": ("vipring migrate --dry-run --image $IMAGE", _UPGRADE, _ROLLOUT), "back": _BACK},
     # docs/migration.md
     "migrate": {
         "there": ("vipring migrate --dry-run --image $IMAGE", "vipring migrate --image $IMAGE --yes"),
         "back": ("vipring migrate --back --yes",),
     },
 }
-"""Lines for a shell. $IMAGE is vipring's, $CHART is its chart `metallb`, and $ASKED is the case's `asked`."""
+"""Lines for a shell. `grep` and `diff` check what the manual says of a command. $IMAGE is vipring's, and $CHART its chart `metallb`."""
+
+ASKED: Final = "--set speaker.defaultLocalPref=100"
+"""The values that vipring tells the owner to add."""
 
 
 @dataclass(frozen=True)
 class Case:
-    """One trip there and back. `asked` has Helm's arguments for the values that vipring tells this owner to add."""
+    """One trip there and back."""
 
     way: str
     session: Literal["ebgp", "ibgp"]
     mode: Literal["frr-k8s", "frr"] = "frr-k8s"
-    asked: str = ""
+    helm: Literal["helm3", "helm4"] = "helm4"
 
     @property
     def values(self) -> str:
@@ -56,10 +55,18 @@ class Case:
             "{}" if self.mode == "frr-k8s" else "{frrk8s: {enabled: false}, speaker: {frr: {enabled: true}}}"
         )
 
+    def ending(self, chart: str) -> str:
+        """Helm's arguments for the last step back. `chart` is MetalLB's."""
+        return (
+            "rollback metallb 1"
+            if self.helm == "helm4"
+            else f"upgrade metallb {chart} -f values.yaml --reset-values"
+        )
+
 
 CASES: Final = {
     "helm-ebgp": Case("helm", "ebgp"),
-    "helm-ibgp": Case("helm", "ibgp", asked="--set speaker.defaultLocalPref=100"),
+    "helm-ibgp": Case("helm", "ibgp", helm="helm3"),
     "migrate-ebgp": Case("migrate", "ebgp"),
     "migrate-ibgp": Case("migrate", "ibgp"),
     "frr-mode": Case("upgrade", "ibgp", "frr"),
