@@ -39,10 +39,10 @@ from vipring.terminal import end_as_interrupted
 CONTENT: Final = "MetalLB's chart in the folder `chart`, and an archive NAME.tar of each image that it names"
 
 
-async def in_lab(trip: Trip, args: argparse.Namespace, chart: Path) -> None:
+async def in_lab(trip: Trip, args: argparse.Namespace, chart: Path, image: Path) -> None:
     """Play the trip's case. A failure is part of the result."""
     case = CASES[trip.case]
-    archives = {file.name: file for file in (await build_image(), *args.metallb.glob("*.tar"))}
+    archives = {file.name: file for file in (image, *args.metallb.glob("*.tar"))}
     metallb = str(args.metallb.absolute() / "chart")
     variables = {
         "METALLB": metallb,
@@ -73,6 +73,8 @@ def run(args: argparse.Namespace, scratch: Path) -> list[Trip]:
     helm.symlink_to(tool("helm4"))
     os.environ["PATH"] = f"{scratch}:{os.environ['PATH']}"
     chart = package_chart(install.image_name().rpartition(":")[0], scratch, "metallb")
+    # Once, because each recorded trip changes the manual, which is part of the image.
+    image = anyio.run(build_image)
     fresh, metallb = services.fresh_facts(), yaml.safe_load((args.metallb / "chart/Chart.yaml").read_text())
     versions = f"MetalLB {metallb['version']}, Kubernetes {fresh.kubernetes}"
     trips = [Trip(case=name, commit=fresh.commit, versions=versions) for name in args.cases or CASES]
@@ -80,7 +82,7 @@ def run(args: argparse.Namespace, scratch: Path) -> list[Trip]:
         print(f"== {trip.case}", flush=True)
         helm.unlink()
         helm.symlink_to(tool(CASES[trip.case].helm))
-        anyio.run(in_lab, trip, args, chart)
+        anyio.run(in_lab, trip, args, chart, image)
         if not args.trial:
             results.record(trip)
             page.write()

@@ -184,7 +184,7 @@ def back(
         )
     draft.step("Give the service accounts the rights of both programs", draft.unite(metallb.rbac))
     missing = [tree for tree in (*metallb.leftovers, *metallb.frr_daemons) if ref_of(tree) not in cluster]
-    draft.step(f"Bring back {', '.join(map(str, stored(missing)))}", draft.put(missing))
+    draft.step(f"Bring back {few(map(str, reversed(stored(missing))))}", draft.put(missing))
     for server in map(Workload, of_kind(stored(metallb.leftovers), "Deployment").values()):
         if not any(map(is_ready, server.pods(cluster).values())):
             # Until then, the API server refuses the FRRConfigurations of the speakers.
