@@ -10,6 +10,7 @@ from itertools import chain, filterfalse, islice, product
 from cluster.address import Address, by_number
 from cluster.config.model import Config, Pool, Source
 from cluster.config.orphans import orphans, refusal_for
+from cluster.config.reading import Refusal
 from cluster.config.reservations import Reservations
 from cluster.families import Version
 from cluster.text import NAMED
@@ -63,6 +64,10 @@ class Allocator:
         self.source: Source = "configmap"
         self.reservations = Reservations()
 
+    def conflict(self, config: Config) -> Refusal | None:
+        """Why `set_pools` would refuse the pools of this configuration."""
+        return refusal_for(config, {address: use.users for address, use in self._uses.items()})
+
     def set_pools(self, pools: Sequence[Pool], source: Source = "configmap") -> None:
         """Replace the pools; every address in use goes to the pool that holds it.
 
@@ -70,7 +75,7 @@ class Allocator:
         Pools of a ConfigMap raise IncompatiblePoolsError.
         """
         config = Config(tuple(pools), source=source)
-        if refusal := refusal_for(config, {address: use.users for address, use in self._uses.items()}):
+        if refusal := self.conflict(config):
             raise IncompatiblePoolsError(refusal.error)
         for address in orphans(config, self._uses):
             for service in list(self._uses[address].users):

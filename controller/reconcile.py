@@ -13,14 +13,13 @@ from collections.abc import Iterator, Mapping
 from cluster.address import Address
 from cluster.annotations import FROM_POOL, reserved_addresses
 from cluster.config.model import Config
-from cluster.config.reading import MISSING, Refusal, applicable, read_config
+from cluster.config.reading import ConfigGate, Refusal, read_config
 from cluster.objects import ConfigMap, LoadBalancerIngress, Namespace, Service
 from cluster.status import shows
 from cluster.uses import UseReader
 from controller.allocator import Allocator
 from controller.clashes import clash_warning, predates, seniority, set_uses, users_of_held
 from controller.configwords import no_config, stale_event, stale_pools, unused_event
-from controller.errors import IncompatiblePoolsError
 from controller.grace import Grace
 from controller.notices import Notices
 from controller.outcome import EventFact, LogFact, Outcome, Pending, Step, ingress_of
@@ -72,11 +71,10 @@ class Reconciler:
         self.pending: dict[str, Pending] = self._notices.pending
         self.lacking: dict[str, str] = self._notices.lacking
         self.config: Config | None = None
-        self.refusal: Refusal | None = None
         self.unused = ""
         self.config_seen = False
         self.services_synced = False
-        self._refused: Config | None = None
+        self._gate = ConfigGate()
         self._uses: UseReader | None = None
         self._services: dict[str, Service] = {}
         self._writes = Writes()
@@ -91,8 +89,13 @@ class Reconciler:
         return self.services_synced and self.config is not None
 
     @property
-    def config_error(self) -> str | None:
+    def refusal(self) -> Refusal | None:
         """Why the configuration that is written is not in force, or not all of it."""
+        return self._gate.refusal
+
+    @property
+    def config_error(self) -> str | None:
+        """The text of `refusal`."""
         return None if self.refusal is None else self.refusal.error
 
     @property
@@ -194,25 +197,9 @@ class Reconciler:
         return self.take_config(read_config(config_map))
 
     def take_config(self, found: Config | Refusal) -> list[LogFact]:
-        """The configuration was read, from either source.
-
-        Without one from the start there is nothing to do but to tell who waits; one that vanishes stays in force. A
-        configuration that does not parse, or that has no room for an address in use, changes nothing: the last good one
-        stays in force. One refused for an address in use is tried again when something is released.
-
-        Resources are never refused for an address in use, nor for an invalid BGP object.
-        """
+        """The configuration was read, from either source. One refused for an address in use is tried again at each release."""
         self.config_seen = True
-        self._refused = None
-        if isinstance(found, Config):
-            return self._accept(found, tell=True)
-        if (rest := applicable(found)) is not None:
-            return [self._load(rest), *self._stale(found, tell=True)]
-        if found == MISSING and self.config is None:
-            self.refusal = None
-            self._queue_all()
-            return [LogFact("noConfig", {"why": self.no_pool} if self.no_pool else {})]
-        return self._stale(found, tell=True)
+        return self._take(found, post=True)
 
     def handle_timer(self, now: float) -> None:
         """Queue the services whose grace period is over. None is while the pools are refused: they may hold the address."""
@@ -406,37 +393,32 @@ class Reconciler:
             yield None, unused_event(self.unused)
         yield from ((self._services[key], event) for key, event in self._notices.reminders())
 
-    def _accept(self, config: Config, *, tell: bool = False) -> list[LogFact]:
-        mended = (
-            EventFact("Normal", "configLoaded", "the configuration is in force") if self.refusal else None
-        )
-        try:
-            loaded = self._load(config, mended)
-        except IncompatiblePoolsError as error:
-            self._refused = config
-            return self._stale(Refusal(str(error)), tell=tell)
-        self._refused = self.refusal = None
-        return [loaded]
+    def _take(self, found: Config | Refusal, *, post: bool) -> list[LogFact]:
+        """Apply what the gate accepts, and log a new refusal. With `post`, that also gets an Event."""
+        before, facts = self.config_error, []
+        config = self._gate.take(found, self.allocator.conflict, loaded=self.config is not None)
+        refusal = self.refusal
+        if config is not None:
+            facts.append(self._load(config, mended=before is not None and refusal is None))
+        elif refusal is None:
+            self._queue_all()
+            facts.append(LogFact("noConfig", {"why": self.no_pool} if self.no_pool else {}))
+        if refusal is not None and refusal.error != before:
+            if self.config is None:
+                self._queue_all()
+            else:
+                self._queue.update(dict.fromkeys(self.pending))
+            event = stale_event(refusal, loaded=self.config is not None) if post else None
+            facts.append(LogFact("configStale", {"error": refusal.error}, event=event))
+        return facts
 
-    def _load(self, config: Config, event: EventFact | None = None) -> LogFact:
-        """Put the pools in force. Raises IncompatiblePoolsError."""
+    def _load(self, config: Config, *, mended: bool) -> LogFact:
         self.allocator.set_pools(config.pools, config.source)
         self.config = config
         self._uses = UseReader(config, self.allocator.reservations, self._lb_class)
         self._queue_all()
+        event = EventFact("Normal", "configLoaded", "the configuration is in force") if mended else None
         return LogFact("configLoaded", {"pools": ",".join(pool.name for pool in config.pools)}, event=event)
-
-    def _stale(self, refusal: Refusal, *, tell: bool = False) -> list[LogFact]:
-        """Keep what is in force. `tell` is false where the same text was refused before, and only the reason is another."""
-        before, self.refusal = self.config_error, refusal
-        if refusal.error == before:
-            return []
-        if self.config is None:
-            self._queue_all()
-        else:
-            self._queue.update(dict.fromkeys(self.pending))
-        event = stale_event(refusal, loaded=self.config is not None) if tell else None
-        return [LogFact("configStale", {"error": refusal.error}, event=event)]
 
     def _queue_all(self) -> None:
         """Queue every service, those with an address first. These addresses are taken before any is given, oldest Service first."""
@@ -464,7 +446,7 @@ class Reconciler:
         if self.allocator.releases == before:
             return []
         self._queue.update(self._notices.waiting())
-        return self._accept(self._refused) if self._refused is not None else []
+        return self._take(self._gate.waiting, post=False) if self._gate.waiting is not None else []
 
     def _current(self, service: Service) -> tuple[Address, ...]:
         """The addresses a service has: as wanted while the watch does not show that yet, else as in its status.

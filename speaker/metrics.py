@@ -141,7 +141,7 @@ class SpeakerCollector(Collector):
         yield GaugeMetricFamily(
             "metallb_k8s_client_config_stale_bool",
             "1 if the current configuration was refused and an earlier one is in force.",
-            value=int(state.config_stale),
+            value=int(state.config_error is not None),
         )
         yield GaugeMetricFamily(
             "vipring_api_connected",

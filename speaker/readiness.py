@@ -33,7 +33,6 @@ class _State(Protocol):
 
     awaited: frozenset[str]
     synced: set[str]
-    config_error: str | None
     ring_selector: str
     peers: SpeakerPods
     joined: bool
@@ -41,6 +40,8 @@ class _State(Protocol):
 
     @property
     def announcers(self) -> Sequence[Announcer]: ...
+    @property
+    def config_error(self) -> str | None: ...
     def lacks_config(self) -> bool: ...
 
 

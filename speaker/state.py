@@ -10,6 +10,8 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.address import Address, by_number
+from cluster.config.model import Config
+from cluster.config.reading import MISSING, ConfigGate, Refusal, without_room
 from cluster.objects import Service
 from gossip.counters import Counters as RingCounters
 from gossip.member import MemberState, MemberView
@@ -111,12 +113,7 @@ class SpeakerState:
     awaited: frozenset[str] = frozenset()
     synced: set[str] = field(default_factory=set)
     api_errors: dict[str, str] = field(default_factory=dict)
-    config_stale: bool = False
-    config_error: str | None = None
-    config_missing: bool = False
-    """The error only says that there is no configuration."""
-    config_bgp_only: bool = False
-    """Only BGP objects are invalid, and everything else is applied."""
+    gate: ConfigGate = field(default_factory=ConfigGate)
     partial_config: bool = False
     """The Decider has only the valid part of a refused configuration."""
     fallback_active: bool = False
@@ -143,6 +140,36 @@ class SpeakerState:
         """Whether the first list of every kind is complete."""
         return self.awaited <= self.synced
 
+    @property
+    def config_error(self) -> str | None:
+        """Why the written configuration is not active, or not all of it."""
+        return None if self.gate.refusal is None else self.gate.refusal.error
+
+    def take_config(self, found: Config | Refusal) -> Config | None:
+        """What to apply, if anything. Without a last good configuration, the Decider gets the valid part of a refused one."""
+        loaded = self.decider.config is not None
+        if (config := self.gate.take(found, self._conflict, loaded=loaded)) is not None:
+            self.partial_config = False
+        elif isinstance(found, Refusal) and found.rest is not None and (self.partial_config or not loaded):
+            self.partial_config = True
+            self.decider.set_config(found.rest)
+        return config
+
+    def retry_config(self) -> Config | None:
+        """As `take_config`, for a configuration that waits. It is judged again only once its orphaned address is unused."""
+        config, refusal = self.gate.waiting, self.gate.refusal
+        if config is None or refusal is None or (orphan := refusal.orphan) is None:
+            return None
+        used = self.decider.users(orphan) or orphan in self.on_wire()
+        return None if used and not self.decider.replaced(orphan, config) else self.take_config(config)
+
+    def _conflict(self, config: Config) -> Refusal | None:
+        """A ConfigMap needs a pool for each address in use. Other nodes' addresses count too, since this node may take them over."""
+        if config.source == "resources":
+            return None
+        orphan = self.decider.unpooled(config, {*self.on_wire(), *self.decider.in_use()})
+        return None if orphan is None else without_room(orphan, self.decider.users(orphan))
+
     def lacks_config(self) -> bool:
         """Whether this speaker has no configuration, while others may still use an earlier one and expect it to announce.
 
@@ -151,7 +178,8 @@ class SpeakerState:
         """
         if self.decider.config is not None:
             return self.partial_config
-        return self.config_stale or (self.looked() and any(map(_has_address, self.decider.services.values())))
+        refused = self.gate.refusal is not None
+        return refused or (self.looked() and any(map(_has_address, self.decider.services.values())))
 
     def may_own(self) -> bool:
         """Whether this node may own addresses: it has a configuration, and does not wait for kube-proxy.
@@ -237,15 +265,15 @@ class SpeakerState:
 
     def config_status(self) -> ConfigStatus:
         """The configuration's part of /status."""
-        config = self.decider.config
+        config, refusal = self.decider.config, self.gate.refusal
         return ConfigStatus(
             loaded=config is not None,
-            stale=self.config_stale,
+            stale=refusal is not None,
             error=self.config_error,
             source=self.config_source,
             unused=self.config_unused,
-            bgp_only=self.config_stale and self.config_bgp_only,
-            missing=self.config_stale and self.config_missing,
+            bgp_only=refusal is not None and refusal.bgp_only,
+            missing=refusal == MISSING,
             pools=tuple(pool.name for pool in config.pools) if config is not None else (),
         )
 

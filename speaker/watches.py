@@ -1,4 +1,4 @@
-"""Watches the Kubernetes objects, passes their changes to the Decider, and accepts or refuses each configuration."""
+"""Watches the Kubernetes objects, passes their changes to the Decider, and applies and logs each configuration."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ import random
 import time
 from collections.abc import Callable, Coroutine
 from functools import partial
-from typing import NamedTuple, Never, TypeVar
+from typing import Never, TypeVar
 
 import anyio
 import structlog
 
 from cluster import markedpods
-from cluster.address import Address, by_number
+from cluster.address import by_number
 from cluster.backoff import Backoff
 from cluster.client import ApiClient
 from cluster.config.model import Config
-from cluster.config.reading import MISSING, Refusal, applicable, no_pool, without_room
+from cluster.config.reading import MISSING, no_pool
 from cluster.config.sources import Reading
 from cluster.configwatch import ConfigWatch
 from cluster.connections import Connections
@@ -41,13 +41,6 @@ T = TypeVar("T", bound=KubeObject)
 log = structlog.get_logger()
 
 
-class _Refused(NamedTuple):
-    """A configuration that was refused because it has no pool for an address in use."""
-
-    config: Config
-    orphan: Address
-
-
 class KubernetesWatches:
     """Lists and watches every kind that a speaker needs. Of Services and their slices, that is only its own LoadBalancers.
 
@@ -69,7 +62,6 @@ class KubernetesWatches:
         self._rng = rng
         self._put = put
         self._on_pods = on_pods
-        self._refused: _Refused | None = None
         self._grace = Grace(state.decider)
         self._namespace = ""
         self._troubles = ErrorLogFilter()
@@ -90,7 +82,7 @@ class KubernetesWatches:
             config_name=options.config_name,
             lb_class=options.lb_class,
             rng=self._rng,
-            on_reading=lambda reading: self._put(partial(self._read, reading)),
+            on_reading=lambda reading: self._put(partial(self.take_reading, reading)),
             on_trouble=self._trouble,
         )
         self.lookup.client = client
@@ -195,8 +187,8 @@ class KubernetesWatches:
         self._state.awaited |= {kind}
 
         def changed(change: Change[T]) -> None:
-            for each in also:
-                each(change)
+            for listener in also:
+                listener(change)
             if isinstance(change, Synced):
                 self._put(partial(self._synced, kind))
             else:
@@ -228,7 +220,7 @@ class KubernetesWatches:
             self._may_list_slices.set()
         if self._state.looked() and not self.looked.is_set():
             log.info("stateSynced", services=len(self._state.decider.services))
-            if self._state.decider.config is None and not self._state.config_stale:
+            if self._state.decider.config is None and self._state.config_error is None:
                 self._no_config()
             self._follow_grace()
             self.looked.set()
@@ -270,7 +262,8 @@ class KubernetesWatches:
                 end(value, [each.pid for each in self._state.announcers if isinstance(each, ProcessOwner)])
         self._on_pods()
 
-    def _read(self, reading: Reading) -> None:
+    def take_reading(self, reading: Reading) -> None:
+        """Apply and log what the active source of configuration says."""
         state = self._state
         state.updates += reading.about is not None
         state.decider.configured_by = reading.about
@@ -280,62 +273,24 @@ class KubernetesWatches:
             self.resources_came.set()
         # At the start the line on a missing configuration waits until all is read.
         if reading.found != MISSING or "configmaps" in state.synced:
-            self._configure(reading.found)
+            if (config := state.take_config(reading.found)) is not None:
+                self._accept(config)
+            elif state.config_error is None:
+                self._no_config()
+            if state.config_error is not None:
+                state.update_errors += 1
+                log.error("configStale", **self._source(), error=state.config_error)
         self._synced("configmaps")
-
-    def _configure(self, found: Config | Refusal) -> None:
-        self._refused = None
-        if found == MISSING and self._state.decider.config is None:
-            self._state.config_stale, self._state.config_error = False, None
-            self._no_config()
-        elif isinstance(found, Refusal):
-            if (rest := applicable(found)) is not None:
-                self._accept(rest)
-            elif found.rest is not None and (
-                self._state.decider.config is None or self._state.partial_config
-            ):
-                self._state.partial_config = True
-                self._state.decider.set_config(found.rest)
-            self._config_refused(found)
-        elif (orphan := self._orphan(found)) is not None:
-            self._refused = _Refused(found, orphan)
-            self._config_refused(self._without_room(orphan))
-        else:
-            self._accept(found)
 
     def retry_config(self) -> None:
         """Accept a refused configuration once its orphaned address is unused, and end grace periods. Called at every tick."""
         self._follow_grace()
-        if self._refused is None:
-            return
-        config, orphan = self._refused
-        decider = self._state.decider
-        used = decider.users(orphan) or orphan in self._state.on_wire()
-        if used and not decider.replaced(orphan, config):
-            return
-        other = self._orphan(config)
-        if other is None:
+        if (config := self._state.retry_config()) is not None:
             self._accept(config)
-        else:
-            self._refused = _Refused(config, other)
-            self._state.config_error = self._without_room(other).error
-
-    def _orphan(self, config: Config) -> Address | None:
-        """An address in use for which a ConfigMap has no pool. Other nodes' addresses count too, since this node may take them over."""
-        if config.source == "resources":
-            return None
-        decider = self._state.decider
-        return decider.unpooled(config, {*self._state.on_wire(), *decider.in_use()})
-
-    def _without_room(self, orphan: Address) -> Refusal:
-        return without_room(orphan, self._state.decider.users(orphan))
 
     def _accept(self, config: Config) -> None:
-        self._refused = None
-        self._state.partial_config = False
         with_grace = self._grace.set_config(config, time.monotonic(), listed=self._state.looked())
         self._announce_by(with_grace)
-        self._state.config_stale, self._state.config_error = False, None
         log.info("configLoaded", **self._source(), pools=[pool.name for pool in config.pools])
         for remark in config.remarks:
             log.warning("configRemark", **self._source(), msg=remark)
@@ -354,19 +309,11 @@ class KubernetesWatches:
 
     def _log_waiting(self) -> None:
         if self._grace.kept:
-            log.info(
-                "waitingForPool", ips=few([str(each) for each in sorted(self._grace.kept, key=by_number)])
-            )
+            log.info("waitingForPool", ips=few(list(map(str, sorted(self._grace.kept, key=by_number)))))
 
     def _no_config(self) -> None:
         why = {"why": no_pool(self._namespace)} if self._state.config_source == "resources" else {}
         log.warning("noConfig", **self._source(), **why)
-
-    def _config_refused(self, refusal: Refusal) -> None:
-        self._state.config_stale, self._state.config_error = True, refusal.error
-        self._state.config_bgp_only, self._state.config_missing = refusal.bgp_only, refusal == MISSING
-        self._state.update_errors += 1
-        log.error("configStale", **self._source(), error=refusal.error)
 
     def _source(self) -> dict[str, str]:
         """The field that names the ConfigMap in a log line, where there is or should be one."""

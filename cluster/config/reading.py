@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Final
 
@@ -21,6 +21,7 @@ class Refusal:
     `rest` is what a speaker without a last good configuration can still announce: resources without the faulty ones, say.
     With `bgp_only` nothing but BGP objects is invalid, and every process applies `rest`.
     With `stored` it has the stored last valid pools, and is applied too. Only a process without a valid configuration gets that.
+    `orphan` is the address in use for which the configuration has no pool.
     """
 
     error: str
@@ -28,6 +29,7 @@ class Refusal:
     source: Source = "configmap"
     bgp_only: bool = False
     stored: bool = False
+    orphan: Address | None = None
 
 
 MISSING: Final = Refusal("the ConfigMap is missing")
@@ -60,6 +62,28 @@ def read_config(config_map: ConfigMap | None, last_good: Config | None = None) -
 def without_room(address: Address, services: Collection[str]) -> Refusal:
     """The refusal of a configuration that does not allow an address in use. `services` are the keys of those that use it."""
     user = f'service "{min(services)}"' if services else "a deleted service"
-    return Refusal(
-        f'new config not compatible with assigned IPs: {user} cannot own "{address}" under new config'
-    )
+    error = f'new config not compatible with assigned IPs: {user} cannot own "{address}" under new config'
+    return Refusal(error, orphan=address)
+
+
+@dataclass(slots=True)
+class ConfigGate:
+    """Accepts or refuses each configuration of a controller or speaker. After a refusal, the last good one stays active.
+
+    `refusal` is why the written configuration is not active, or not all of it. `waiting` is that configuration if only an
+    address in use stands against it. The process passes it to `take` again when the address may be free.
+    """
+
+    refusal: Refusal | None = None
+    waiting: Config | None = None
+
+    def take(
+        self, found: Config | Refusal, conflict: Callable[[Config], Refusal | None], *, loaded: bool
+    ) -> Config | None:
+        """What to apply, if anything. `conflict` judges by the addresses in use. MISSING is no error until one is `loaded`."""
+        if isinstance(found, Config):
+            self.refusal = conflict(found)
+            self.waiting = found if self.refusal else None
+            return None if self.refusal else found
+        self.refusal, self.waiting = None if found == MISSING and not loaded else found, None
+        return applicable(found)

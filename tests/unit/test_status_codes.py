@@ -21,10 +21,8 @@ from controller.status import controller_status
 from speaker.announcer import NotReady
 from speaker.bgp.bfd import LOCKED_OUT, BfdMonitor
 from speaker.bgp.peer import PeerSession
-from speaker.options import SpeakerOptions
 from speaker.readiness import SENTENCES, first_reason
 from speaker.status import POD_NETWORK, BfdFault, Unready, WaitStatus
-from speaker.watches import KubernetesWatches
 from tests.unit.announcer.bgp.pair import LATER, in_state
 from tests.unit.controller.builders import config_map, dual, service
 from tests.unit.controller.settling import running
@@ -138,9 +136,7 @@ def status_of(core):
 def test_a_missing_configuration(written, missing):
     core, speaker = running(ONE), state()
     core.set_config(written)
-    options = SpeakerOptions(node_name="n1")
-    feed = KubernetesWatches(options=options, state=speaker, rng=random.Random(1), put=lambda call: call())
-    feed._configure(read_config(written))
+    speaker.take_config(read_config(written))
     for config in (status_of(core).config, speaker.config_status()):
         assert config.missing is missing
         assert codes.is_refused(config) == codes.is_refused(replace(config, missing=None))

@@ -10,6 +10,7 @@ import pytest
 
 from announcer.layer2.claims.states import Reason, State
 from announcer.layer2.messages import Announced, ClaimChanged, ForeignAnswer, LeaseExpired, Stalled
+from cluster.config.reading import Refusal
 from cluster.events import EventRecorder
 from speaker.main import Speaker
 from speaker.ring.shell import RingKeeper
@@ -97,7 +98,7 @@ def test_who_has_no_link_or_no_configuration_owns_no_addresses(speaker: Speaker)
     speaker._update_eligibility()
     layer2(speaker.state).facts.interfaces = ("eth0",)
     speaker._update_eligibility()
-    speaker.state.config_stale = True
+    speaker.state.take_config(Refusal("no"))
     speaker._update_eligibility()
     speaker.state.decider.config = None
     speaker._update_eligibility()

@@ -17,6 +17,7 @@ from structlog.testing import capture_logs
 
 from announcer.layer2.process.handle import Responder
 from cluster.client import ApiClient
+from cluster.config.reading import MISSING, Refusal
 from cluster.errors import UnreachableError
 from cluster.objects import Node, ObjectMeta
 from cluster.recall import PastEvent
@@ -113,8 +114,8 @@ async def test_a_speaker_that_lacks_its_configuration_owns_no_addresses(responde
     layer2(speaker.state).facts.interfaces = ("eth0",)
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(speaker._decide)
-        for stale in (True, False):
-            speaker._put(partial(setattr, speaker.state, "config_stale", stale))
+        for found in (Refusal("no"), MISSING):
+            speaker._put(partial(speaker.state.take_config, found))
             with anyio.fail_after(DEADLINE_S):
                 await changed.wait()
             changed = anyio.Event()

@@ -13,6 +13,7 @@ import pytest
 from announcer.layer2.claims.states import ANSWERING, Reason, State
 from announcer.layer2.messages import AddressCounters, ClaimChanged, ForeignAnswer
 from announcer.layer2.wire.arp import DropReason
+from cluster.config.reading import Refusal
 from gossip.errors import RejectReason
 from speaker.announcements import Notice, ServiceAnnounced, ServiceWithdrawn
 from speaker.layer2.claims import STATES
@@ -176,7 +177,7 @@ def test_api_and_config_status() -> None:
     assert made.api_status().connected is True
     made.api_errors["nodes"] = "refused"
     assert (made.api_status().connected, made.api_status().error) == (False, "nodes: refused")
-    made.config_stale, made.config_error = True, "no"
+    made.take_config(Refusal("no"))
     config = made.config_status()
     assert (config.loaded, config.stale, config.error, config.pools) == (
         True,
@@ -192,7 +193,8 @@ def test_metrics_of_layer2_kubernetes_and_ring() -> None:
     layer2(made).facts.counters[VIP + 1] = AddressCounters(7, 7, 7)
     layer2(made).facts.drops[DropReason.NOT_ANNOUNCED] = 4
     made.complaints.count("198.18.0.12", 6)
-    made.updates, made.config_stale = 8, True
+    made.updates = 8
+    made.take_config(Refusal("no"))
     assert made.ring_counters is not None
     made.ring_counters.rejected[RejectReason.UNDECRYPTABLE] = 6
     found = samples(made)

@@ -12,6 +12,7 @@ from structlog.testing import capture_logs
 from cluster.address import Address
 from cluster.config.model import Config
 from cluster.config.reading import Refusal, read_config
+from cluster.config.sources import Reading
 from cluster.errorlog import AGAIN_S
 from cluster.objects import ConfigMap, Node, NodeCondition, NodeStatus, ObjectMeta
 from cluster.watch import Deleted, Recovered, Trouble, Upserted
@@ -36,8 +37,8 @@ def test_a_configuration_refused_for_an_address_in_use_is_taken_once_that_is_gon
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
     before = speaker.decider.config
-    feed._configure(read_config(config_map("198.18.9.0/24")))
-    assert speaker.config_stale
+    feed.take_reading(Reading(read_config(config_map("198.18.9.0/24"))))
+    assert speaker.config_status().stale
     assert f'service "default/web" cannot own "{VIP}"' in (speaker.config_error or "")
     feed.retry_config()
     assert speaker.decider.config is before
@@ -62,7 +63,7 @@ def test_pools_that_the_controller_has_moved_every_service_to_are_taken() -> Non
     feed = KubernetesWatches(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
-    feed._configure(read_config(config_map("198.18.9.0/24")))
+    feed.take_reading(Reading(read_config(config_map("198.18.9.0/24"))))
     for name, shown, stale in (
         ("web", "198.18.9.1", True),
         ("api", "192.0.2.1", True),  # this is another controller's
@@ -71,7 +72,7 @@ def test_pools_that_the_controller_has_moved_every_service_to_are_taken() -> Non
         decider.set_service(service(name, shown))
         decider.take(3.0)
         feed.retry_config()
-        assert speaker.config_stale is stale, shown
+        assert speaker.config_status().stale is stale, shown
     decider.take(4.0)
     assert list(map(str, decider.addresses())) == ["198.18.9.1", "198.18.9.2"]
 
@@ -94,7 +95,7 @@ def test_all_addresses_are_looked_at_again_only_when_the_one_that_is_in_the_way_
     feed = KubernetesWatches(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
-    feed._configure(read_config(config_map("198.18.9.0/24")))
+    feed.take_reading(Reading(read_config(config_map("198.18.9.0/24"))))
     for number, name in enumerate(("web", "api"), start=1):
         assert f'service "default/{name}" cannot own "{VIP + number - 1}"' in (speaker.config_error or "")
         for _ in range(10):
@@ -104,7 +105,7 @@ def test_all_addresses_are_looked_at_again_only_when_the_one_that_is_in_the_way_
         decider.take(2.0 + number)
         feed.retry_config()
     assert len(looks) == 3
-    assert not speaker.config_stale
+    assert not speaker.config_status().stale
 
 
 def test_a_later_configuration_takes_the_place_of_a_refused_one() -> None:
@@ -113,9 +114,9 @@ def test_a_later_configuration_takes_the_place_of_a_refused_one() -> None:
     feed = KubernetesWatches(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
-    feed._configure(read_config(config_map("198.18.9.0/24")))
-    feed._configure(read_config(config_map("198.18.1.0/24")))
-    assert not speaker.config_stale
+    feed.take_reading(Reading(read_config(config_map("198.18.9.0/24"))))
+    feed.take_reading(Reading(read_config(config_map("198.18.1.0/24"))))
+    assert not speaker.config_status().stale
     accepted = speaker.decider.config
     speaker.decider.remove_service("default/web")
     speaker.decider.take(2.0)
@@ -131,11 +132,11 @@ def test_a_speaker_that_starts_with_a_broken_configuration_lacks_one() -> None:
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
     assert not speaker.lacks_config(), "there may be none at all, for nobody"
-    feed._configure(read_config(config_map("nonsense")))
+    feed.take_reading(Reading(read_config(config_map("nonsense"))))
     assert speaker.lacks_config()
-    feed._configure(read_config(config_map("198.18.1.0/24")))
+    feed.take_reading(Reading(read_config(config_map("198.18.1.0/24"))))
     assert not speaker.lacks_config()
-    feed._configure(read_config(config_map("nonsense")))
+    feed.take_reading(Reading(read_config(config_map("nonsense"))))
     assert not speaker.lacks_config(), "the last good one stays"
 
 
@@ -192,10 +193,10 @@ def test_a_speaker_that_starts_with_the_stored_pools_may_own_and_reports_the_err
     )
     stored = resources.config(resources.pool(), resources.l2())
     speaker.partial_config = True
-    feed._configure(Refusal("overlaps", stored, "resources", stored=True))
+    feed.take_reading(Reading(Refusal("overlaps", stored, "resources", stored=True), "resources"))
     assert (speaker.decider.config, speaker.lacks_config()) == (stored, False)
-    assert (speaker.config_stale, speaker.config_error) == (True, "overlaps")
-    feed._configure(Refusal("overlaps", Config(source="resources"), "resources"))
+    assert (speaker.config_status().stale, speaker.config_error) == (True, "overlaps")
+    feed.take_reading(Reading(Refusal("overlaps", Config(source="resources"), "resources"), "resources"))
     assert speaker.decider.config == stored, "it does not depend on the copy any more"
 
 

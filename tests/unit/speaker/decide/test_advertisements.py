@@ -207,12 +207,12 @@ def test_a_speaker_that_starts_beside_a_faulty_object_is_not_ready_and_owns_only
     feed = KubernetesWatches(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
-    feed._read(sources(pool(), pool(name="b")).reading())
-    feed._read(sources(pool(), l2(), pool(name="b")).reading())
+    feed.take_reading(sources(pool(), pool(name="b")).reading())
+    feed.take_reading(sources(pool(), l2(), pool(name="b")).reading())
     for members, owns in ((["n2"], False), ([], True), (["n1", "n2"], True), (["n1"], True)):
         decider.set_members(members, "joined")
         decider.take(1.0)
         assert (speaker.may_own(), speaker.lacks_config()) == (owns, True)
     assert decider.table == {VIP}
-    feed._read(sources(pool(), l2()).reading())
+    feed.take_reading(sources(pool(), l2()).reading())
     assert not speaker.lacks_config()

@@ -57,7 +57,7 @@ class Speaker:
         made = sources(pool())
         made.reading()
         made.set_resource(POOL, "a", None)
-        self.feed._read(sources(*objects, into=made).reading())
+        self.feed.take_reading(sources(*objects, into=made).reading())
         return self.after(0)
 
     def show(self, each):
@@ -88,7 +88,7 @@ def test_an_address_without_a_pool_is_announced_until_the_controller_takes_it(mo
         assert speaker.apply(*objects) == speaker.after(10 * GRACE_S) == ON_LAYER2
     assert "waitingForPool" in [line["event"] for line in lines]
     assert "grace period of 10 s" in speaker.decider.diagnose("default/web").notes[0]
-    assert (speaker.state.config_stale, speaker.state.update_errors) == (False, 0)
+    assert (speaker.state.config_error, speaker.state.update_errors) == (None, 0)
     speaker.show(service("web"))
     assert speaker.after(0) == set()
     assert speaker.decider.pool_of(VIP) is None
@@ -148,6 +148,6 @@ def test_users_of_resources_are_told_of_a_missing_pool(monkeypatch):
     speaker, made = Speaker(monkeypatch), Sources()
     speaker.decider.config, made.has_crds = None, True
     with capture_logs() as lines:
-        speaker.feed._read(made.reading())
+        speaker.feed.take_reading(made.reading())
     assert "There is no IPAddressPool in" in lines[0]["why"]
     assert "configmap" not in str(lines).lower()

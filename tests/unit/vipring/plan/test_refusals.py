@@ -1,13 +1,10 @@
 """Controller, speaker and `vipring plan` refuse the same configurations in the same words."""
 
-import random
-
 import pytest
 
 from cluster.config.reading import read_config
 from controller.reconcile import Reconciler
-from speaker.options import SpeakerOptions
-from speaker.watches import KubernetesWatches
+from speaker.state import SpeakerState
 from tests.unit.speaker.builders import VIP
 from tests.unit.speaker.states import state
 from vipring.plan.objectfiles import Objects, load
@@ -27,7 +24,7 @@ def objects(data: str) -> Objects:
     return load([("x", f"kind: ConfigMap\nmetadata: {metadata}\n{data}\n---\n{WEB}")])
 
 
-def in_force(found: Objects) -> tuple[Reconciler, KubernetesWatches]:
+def in_force(found: Objects) -> tuple[Reconciler, SpeakerState]:
     """A controller and a speaker that run with these objects."""
     core = Reconciler()
     core.set_service(found.services["default/web"])
@@ -35,11 +32,7 @@ def in_force(found: Objects) -> tuple[Reconciler, KubernetesWatches]:
     core.set_synced()
     while core.step():
         pass
-    speaker = state()
-    feed = KubernetesWatches(
-        options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
-    )
-    return core, feed
+    return core, state()
 
 
 @pytest.mark.parametrize(
@@ -54,22 +47,22 @@ def in_force(found: Objects) -> tuple[Reconciler, KubernetesWatches]:
     ids=["shape", "field", "key", "encoding", "in use"],
 )
 def test_a_bad_configuration(data: str) -> None:
-    core, feed = in_force(objects(f"data: {{config: '{GOOD}'}}"))
+    core, speaker = in_force(objects(f"data: {{config: '{GOOD}'}}"))
     bad = objects(data)
     core.set_config(bad.config_maps["metallb-system/config"])
-    feed._configure(read_config(bad.config_maps["metallb-system/config"]))
+    speaker.take_config(read_config(bad.config_maps["metallb-system/config"]))
     assert core.config_error
-    assert feed._state.config_error == core.config_error
+    assert speaker.config_error == core.config_error
     assert any(core.config_error in error for error in plan(bad).errors)
 
 
 def test_a_deleted_configuration() -> None:
     good = objects(f"data: {{config: '{GOOD}'}}")
-    core, feed = in_force(good)
+    core, speaker = in_force(good)
     core.set_config(None)
-    feed._configure(read_config(None))
-    assert feed._state.config_error == core.config_error == "the ConfigMap is missing"
-    core.config = feed._state.decider.config = None
+    speaker.take_config(read_config(None))
+    assert speaker.config_error == core.config_error == "the ConfigMap is missing"
+    core.config = speaker.decider.config = None
     core.set_config(None)
-    feed._configure(read_config(None))
-    assert feed._state.config_error is core.config_error is None, "nobody can go on with an earlier one"
+    speaker.take_config(read_config(None))
+    assert speaker.config_error is core.config_error is None, "nobody can go on with an earlier one"
