@@ -18,7 +18,7 @@ from prometheus_client import CollectorRegistry
 
 from cluster.backoff import MAX_RETRY_AFTER_S
 from cluster.client import ApiClient, process_access
-from cluster.errorlog import ErrorLogFilter
+from cluster.errorlog import ApiTroubles
 from cluster.errors import ApiError, ClusterError, UnreachableError
 from cluster.events import EventRecorder
 from cluster.inventory import VIEW, Inventory, inventory_in_turns
@@ -52,8 +52,7 @@ class Controller:
         self._term = self._new_term()
         self._events: EventRecorder | None = None
         self._stop = anyio.Event()
-        self._api_errors: dict[str, str] = {}
-        self._troubles = ErrorLogFilter()
+        self._troubles = ApiTroubles()
         self._blocked = ""
 
     # For vipring/daemon/server.py
@@ -77,7 +76,7 @@ class Controller:
 
     def ready(self) -> str | None:
         """None once services and configuration were read from the API, or another controller is at work; else what is missing."""
-        core, errors = self._term.core, self._api_errors
+        core, errors = self._term.core, self._troubles.errors
         if self._standing_by():
             return None
         why = next(iter(errors.values()), "waiting for the API server")
@@ -103,7 +102,7 @@ class Controller:
                 version=self._options.version,
                 ready=self.ready() is None,
                 waiting_writes=len(self._term.writes),
-                api_errors=dict(self._api_errors),
+                api_errors=dict(self._troubles.errors),
                 events=self._event_counts(),
                 contested=self._term.contests.present(time.monotonic()),
                 blocked=self._blocked,
@@ -190,7 +189,7 @@ class Controller:
                 await self._lease.end_of_term()
                 tasks.cancel_scope.cancel()
             self._term = self._new_term()
-            self._api_errors.clear()
+            self._troubles.errors.clear()
 
     def _new_term(self) -> Leader:
         return Leader(self._options, self._lease, self._counts, self._rng, self._trouble)
@@ -199,18 +198,9 @@ class Controller:
         return ApiClient(process_access(self._options.kubeconfig, os.environ))
 
     def _trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
-        match trouble:
-            case Trouble():
-                self._api_errors[kind] = trouble.error
-                if self._troubles.is_new(kind, trouble.error, time.monotonic()):
-                    log.warning("apiTrouble", kind=kind, error=trouble.error)
-            case Recovered():
-                self._troubles.over(kind)
-                if self._api_errors.pop(kind, None) is not None:
-                    log.info("apiRecovered", kind=kind)
-            case ObjectSkipped():
-                self._counts.update_errors += 1
-                log.warning("objectSkipped", kind=kind, error=trouble.error)
+        self._counts.update_errors += isinstance(trouble, ObjectSkipped)
+        if line := self._troubles.note(kind, trouble, time.monotonic()):
+            getattr(log, line.level)(line.event, **line.fields)
 
 
 async def run(options: ControllerOptions) -> None:

@@ -20,7 +20,7 @@ from cluster import markedpods
 from cluster.backoff import Backoff
 from cluster.client import ApiClient, process_access
 from cluster.connections import Connections
-from cluster.errorlog import ErrorLogFilter
+from cluster.errorlog import ApiTroubles
 from cluster.errors import ClusterError
 from cluster.events import EventRecorder
 from cluster.reflector import Reflector
@@ -73,8 +73,7 @@ class Reporter:
             options.node_name, port=options.speaker_port, rng=self._rng, wall=_wall
         )
         self._unlisted = list(_KINDS)
-        self._errors: dict[str, str] = {}
-        self._troubles = ErrorLogFilter()
+        self._troubles = ApiTroubles()
         self._stop = anyio.Event()
         self._input = anyio.Event()
         self._turned = anyio.Event()
@@ -88,7 +87,7 @@ class Reporter:
             return f"waiting for the first list of {', '.join(self._unlisted)}"
         if not self.core.confined:
             found = self.core.obstacles.shown.get(Obstacle.POLICY)
-            why = found.message if found else self._errors.get(_DRY_RUN, "no dry run has ended yet")
+            why = found.message if found else self._troubles.errors.get(_DRY_RUN, "no dry run has ended yet")
             return f"the admission policy is not confirmed: {why}"
         speakers = self.core.detector.speakers
         if not speakers.any_answered:
@@ -314,22 +313,16 @@ class Reporter:
         self._input.set()
 
     def _trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
-        if isinstance(trouble, ObjectSkipped):
-            log.warning("objectSkipped", kind=kind, error=trouble.error)
-        else:
-            self._set_error(kind, trouble.error if isinstance(trouble, Trouble) else "")
+        if line := self._troubles.note(kind, trouble, time.monotonic()):
+            getattr(log, line.level)(line.event, **line.fields)
+        errors = self._troubles.errors.items()
+        self.core.api_error = min(
+            (f"{name}: {text}" for name, text in errors if name not in _PUBLICATION), default=""
+        )
 
     def _set_error(self, kind: str, error: str) -> None:
         """An empty `error` ends the last one."""
-        if error:
-            self._errors[kind] = error
-            if self._troubles.is_new(kind, error, time.monotonic()):
-                log.warning("apiTrouble", kind=kind, error=error)
-        elif self._errors.pop(kind, None) is not None:
-            self._troubles.over(kind)
-            log.info("apiRecovered", kind=kind)
-        errors = (f"{name}: {text}" for name, text in self._errors.items() if name not in _PUBLICATION)
-        self.core.api_error = min(errors, default="")
+        self._trouble(kind, Trouble(error, 0.0) if error else Recovered())
 
 
 def _reader(model: type[W], reduce: Callable[[W], T | None]) -> Callable[[msgspec.Raw], T | None]:

@@ -146,7 +146,7 @@ class SpeakerCollector(Collector):
         yield GaugeMetricFamily(
             "vipring_api_connected",
             "1 while every watch of the API server runs.",
-            value=int(not state.api_errors),
+            value=int(not state.troubles.errors),
         )
 
     def _ring(self) -> Iterator[Metric]:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from cluster.address import Address, by_number
 from cluster.config.model import Config
 from cluster.config.reading import MISSING, ConfigGate, Refusal, without_room
+from cluster.errorlog import ApiTroubles
 from cluster.objects import Service
 from gossip.counters import Counters as RingCounters
 from gossip.member import MemberState, MemberView
@@ -85,9 +86,8 @@ class LastEvent(NamedTuple):
 class SpeakerState:
     """Times are monotonic seconds; `wall` turns them into RFC 3339.
 
-    `api_errors` has the last error for each kind of object, and is empty while all watches work. `awaited` names the
-    kinds that the speaker needs, and `synced` those whose first list is complete. `members`, `watchers`, `doubts`,
-    `node_gone` and `ring_queue` are the ring's methods.
+    `awaited` names the kinds that the speaker needs, and `synced` those whose first list is complete. `members`,
+    `watchers`, `doubts`, `node_gone` and `ring_queue` are the ring's methods.
     """
 
     node: str
@@ -112,7 +112,7 @@ class SpeakerState:
     joined: bool = False
     awaited: frozenset[str] = frozenset()
     synced: set[str] = field(default_factory=set)
-    api_errors: dict[str, str] = field(default_factory=dict)
+    troubles: ApiTroubles = field(default_factory=ApiTroubles)
     gate: ConfigGate = field(default_factory=ConfigGate)
     partial_config: bool = False
     """The Decider has only the valid part of a refused configuration."""
@@ -279,7 +279,7 @@ class SpeakerState:
 
     def api_status(self) -> ApiStatus:
         """The API server's part of /status."""
-        error = next((f"{kind}: {text}" for kind, text in sorted(self.api_errors.items())), None)
+        error = next((f"{kind}: {text}" for kind, text in sorted(self.troubles.errors.items())), None)
         return ApiStatus(connected=error is None and self.looked(), error=error)
 
     def _member(self, view: MemberView) -> MemberStatus:

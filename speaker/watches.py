@@ -20,7 +20,6 @@ from cluster.config.reading import MISSING, no_pool
 from cluster.config.sources import Reading
 from cluster.configwatch import ConfigWatch
 from cluster.connections import Connections
-from cluster.errorlog import ErrorLogFilter
 from cluster.objects import SERVICE_NAME, ConfigMap, EndpointSlice, Node, Pod, Service
 from cluster.reflector import Reflector
 from cluster.slicewatch import SliceWatch
@@ -64,7 +63,6 @@ class KubernetesWatches:
         self._on_pods = on_pods
         self._grace = Grace(state.decider)
         self._namespace = ""
-        self._troubles = ErrorLogFilter()
         self._drill = Drill(options.node_name)
         self._may_list_slices = anyio.Event()
         """Set once the Services and Nodes are listed: they decide what is held of a slice."""
@@ -201,18 +199,9 @@ class KubernetesWatches:
         handle()
 
     def _trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
-        match trouble:
-            case Trouble():
-                self._state.api_errors[kind] = trouble.error
-                if self._troubles.is_new(kind, trouble.error, time.monotonic()):
-                    log.warning("apiTrouble", kind=kind, error=trouble.error)
-            case Recovered():
-                self._troubles.over(kind)
-                if self._state.api_errors.pop(kind, None) is not None:
-                    log.info("apiRecovered", kind=kind)
-            case ObjectSkipped():
-                self._state.update_errors += 1
-                log.warning("objectSkipped", kind=kind, error=trouble.error)
+        self._state.update_errors += isinstance(trouble, ObjectSkipped)
+        if line := self._state.troubles.note(kind, trouble, time.monotonic()):
+            getattr(log, line.level)(line.event, **line.fields)
 
     def _synced(self, kind: str) -> None:
         self._state.synced.add(kind)

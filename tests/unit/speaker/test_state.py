@@ -175,7 +175,7 @@ def test_api_and_config_status() -> None:
     assert made.api_status().connected is False
     made.synced = {"nodes", "services"}
     assert made.api_status().connected is True
-    made.api_errors["nodes"] = "refused"
+    made.troubles.errors["nodes"] = "refused"
     assert (made.api_status().connected, made.api_status().error) == (False, "nodes: refused")
     made.take_config(Refusal("no"))
     config = made.config_status()

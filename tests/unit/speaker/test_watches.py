@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterable
-from types import SimpleNamespace
 
 import pytest
 from structlog.testing import capture_logs
@@ -13,9 +12,8 @@ from cluster.address import Address
 from cluster.config.model import Config
 from cluster.config.reading import Refusal, read_config
 from cluster.config.sources import Reading
-from cluster.errorlog import AGAIN_S
 from cluster.objects import ConfigMap, Node, NodeCondition, NodeStatus, ObjectMeta
-from cluster.watch import Deleted, Recovered, Trouble, Upserted
+from cluster.watch import Deleted, ObjectSkipped, Trouble, Upserted
 from speaker.options import SpeakerOptions
 from speaker.watches import KubernetesWatches
 from tests import resources
@@ -140,36 +138,19 @@ def test_a_speaker_that_starts_with_a_broken_configuration_lacks_one() -> None:
     assert not speaker.lacks_config(), "the last good one stays"
 
 
-def test_an_outage_that_changes_its_kind_is_logged_again_but_not_often(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+def test_trouble_with_the_api_server_is_logged_counted_and_shown() -> None:
     speaker = state()
     feed = KubernetesWatches(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
-    now = 1000.0
-    monkeypatch.setattr("speaker.watches.time", SimpleNamespace(monotonic=lambda: now))
     with capture_logs() as lines:
-        for after, error in (
-            (0.0, "no answer within 30 s"),
-            (1.0, "401 Unauthorized: expired"),
-            (AGAIN_S, "no answer within 31 s"),
-            (0.0, "401 Unauthorized: expired"),
-            (AGAIN_S, "401 Unauthorized: expired"),
-        ):
-            now += after
-            feed._trouble("nodes", Trouble(error, 1.0))
-            assert speaker.api_errors == {"nodes": error}
-        feed._trouble("services", Trouble("refused", 1.0))
-        feed._trouble("nodes", Recovered())
-        feed._trouble("nodes", Trouble("401 Unauthorized: expired", 1.0))
-    told = [(line["kind"], line["error"]) for line in lines if line["event"] == "apiTrouble"]
-    assert told == [
-        ("nodes", "no answer within 30 s"),
-        ("nodes", "401 Unauthorized: expired"),
-        ("services", "refused"),
-        ("nodes", "401 Unauthorized: expired"),
+        feed._trouble("nodes", Trouble("refused", 1.0))
+        feed._trouble("pods", ObjectSkipped("unreadable"))
+    assert lines == [
+        {"log_level": "warning", "event": "apiTrouble", "kind": "nodes", "error": "refused"},
+        {"log_level": "warning", "event": "objectSkipped", "kind": "pods", "error": "unreadable"},
     ]
+    assert (speaker.api_status().error, speaker.update_errors) == ("nodes: refused", 1)
 
 
 def test_the_ring_hears_of_a_node_that_is_gone() -> None:
