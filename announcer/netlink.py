@@ -1,9 +1,35 @@
-"""The attributes of netlink messages: struct nlattr in linux/netlink.h. Pure."""
+"""Netlink's messages and their attributes: nlmsghdr, nlmsgerr and nlattr in linux/netlink.h. Pure."""
 
 import struct
+from collections.abc import Iterator
 
-_HEADER = struct.Struct("=HH")
+NLMSG_ERROR, NLMSG_DONE, NLMSG_OVERRUN = 2, 3, 4
+NLM_F_REQUEST, NLM_F_ACK, NLM_F_DUMP_INTR, NLM_F_DUMP = 0x1, 0x4, 0x10, 0x300
+
+_HEADER = struct.Struct("=IHHII")
+_ATTRIBUTE = struct.Struct("=HH")
 _TYPE_MASK = 0x3FFF
+
+
+def message(kind: int, body: bytes, flags: int = 0, sequence: int = 0) -> bytes:
+    """Encode one request to the kernel."""
+    return _HEADER.pack(_HEADER.size + len(body), kind, NLM_F_REQUEST | flags, sequence, 0) + body
+
+
+def messages(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
+    """The kind, flags, sequence number and body of each message. Raises ValueError at an impossible length."""
+    offset, size, end = 0, _HEADER.size, len(data)
+    while offset + size <= end:
+        length, kind, flags, sequence, _port = _HEADER.unpack_from(data, offset)
+        if length < size or offset + length > end:
+            raise ValueError("message longer than its datagram")
+        yield kind, flags, sequence, data[offset + size : offset + length]
+        offset += aligned(length)
+
+
+def error_number(body: bytes) -> int:
+    """The errno in the body of NLMSG_ERROR or NLMSG_DONE, or 0 for success."""
+    return -int(struct.unpack_from("=i", body)[0])
 
 
 def aligned(length: int) -> int:
@@ -13,17 +39,17 @@ def aligned(length: int) -> int:
 
 def attribute(kind: int, value: bytes) -> bytes:
     """Encode one attribute, with its padding."""
-    return _HEADER.pack(_HEADER.size + len(value), kind) + value + bytes(-len(value) % 4)
+    return _ATTRIBUTE.pack(_ATTRIBUTE.size + len(value), kind) + value + bytes(-len(value) % 4)
 
 
 def attributes(data: bytes) -> dict[int, bytes]:
     """Decode one level of attributes. Raises ValueError if a length is impossible."""
     found = {}
-    offset, end = 0, len(data)
-    while offset + _HEADER.size <= end:
-        length, kind = _HEADER.unpack_from(data, offset)
-        if length < _HEADER.size or offset + length > end:
+    offset, size, end = 0, _ATTRIBUTE.size, len(data)
+    while offset + size <= end:
+        length, kind = _ATTRIBUTE.unpack_from(data, offset)
+        if length < size or offset + length > end:
             raise ValueError("attribute longer than its message")
-        found[kind & _TYPE_MASK] = data[offset + _HEADER.size : offset + length]
-        offset += aligned(length)
+        found[kind & _TYPE_MASK] = data[offset + size : offset + length]
+        offset += (length + 3) & ~3  # a call of `aligned` would slow down a large conntrack table
     return found

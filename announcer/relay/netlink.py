@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from announcer.netlink import aligned, attribute
+from announcer import netlink
 
 FAMILY: Final = {4: socket.AF_INET, 6: socket.AF_INET6}
 NESTED: Final = 0x8000
@@ -17,15 +17,9 @@ SO_SNDBUFFORCE: Final = 32
 _NETLINK_NETFILTER: Final = 12
 _SOL_NETLINK: Final = 270
 _NETLINK_CAP_ACK: Final = 10
-_REQUEST: Final = 0x1
-_ACK: Final = 0x4
-_DUMP: Final = 0x300
-_ERROR: Final = 2
-_DONE: Final = 3
 _BATCH_BEGIN: Final = 16
 _BATCH_END: Final = 17
 _NFTABLES: Final = 10
-_HEADER: Final = struct.Struct("=IHHII")
 _GENERIC: Final = struct.Struct("!BxH")
 _RECEIVE_BYTES: Final = 65_536
 _TIMEOUT_S: Final = 5.0
@@ -42,7 +36,7 @@ class Request(NamedTuple):
 
 def name(kind: int, text: str) -> bytes:
     """Encode a string attribute."""
-    return attribute(kind, text.encode() + b"\0")
+    return netlink.attribute(kind, text.encode() + b"\0")
 
 
 class Netfilter:
@@ -60,16 +54,16 @@ class Netfilter:
 
     def ask(self, request: Request) -> list[bytes]:
         """Send one request, and return its answers."""
-        return list(self._exchange([request._replace(flags=request.flags | _ACK)]))
+        return list(self._exchange([request._replace(flags=request.flags | netlink.NLM_F_ACK)]))
 
     def dump(self, request: Request) -> Iterator[bytes]:
         """Yield all objects that match the request. Read to the end before the next request."""
-        return self._exchange([request._replace(flags=_DUMP)])
+        return self._exchange([request._replace(flags=netlink.NLM_F_DUMP)])
 
     def transaction(self, requests: Sequence[Request]) -> None:
         """Apply all these requests to nftables, or none."""
         *first, last = requests
-        acknowledged = last._replace(flags=last.flags | _ACK)
+        acknowledged = last._replace(flags=last.flags | netlink.NLM_F_ACK)
         list(self._exchange([Request(_BATCH_BEGIN, 0), *first, acknowledged, Request(_BATCH_END, 0)]))
 
     def _exchange(self, requests: Sequence[Request]) -> Iterator[bytes]:
@@ -82,27 +76,17 @@ class Netfilter:
                     self._socket.setsockopt(socket.SOL_SOCKET, option, len(data))
         self._socket.send(data)
         while True:
-            data = self._socket.recv(_RECEIVE_BYTES)
-            offset = 0
-            while offset < len(data):
-                length, kind, _flags, sequence, _port = _HEADER.unpack_from(data, offset)
-                start, end = offset + _HEADER.size, offset + length
-                offset = aligned(end)
+            for kind, _flags, sequence, body in netlink.messages(self._socket.recv(_RECEIVE_BYTES)):
                 if sequence != self._sequence:
                     continue  # a further error of an earlier transaction
-                if kind in (_ERROR, _DONE):
-                    if error := -struct.unpack_from("=i", data, start)[0]:
+                if kind in (netlink.NLMSG_ERROR, netlink.NLMSG_DONE):
+                    if error := netlink.error_number(body):
                         raise OSError(error, os.strerror(error))
                     return
-                yield data[start + _GENERIC.size : end]
+                yield body[_GENERIC.size :]
 
     def _encode(self, request: Request) -> bytes:
         generic = (
             _GENERIC.pack(FAMILY[request.version], 0) if request.version else _GENERIC.pack(0, _NFTABLES)
         )
-        length = _HEADER.size + len(generic) + len(request.body)
-        return (
-            _HEADER.pack(length, request.kind, _REQUEST | request.flags, self._sequence, 0)
-            + generic
-            + request.body
-        )
+        return netlink.message(request.kind, generic + request.body, request.flags, self._sequence)

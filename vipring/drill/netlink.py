@@ -6,29 +6,26 @@ import socket
 import struct
 from typing import Final
 
-_NLMSG_ERROR: Final = 2
+from announcer.netlink import NLM_F_ACK, NLMSG_ERROR, attribute, attributes, error_number, message, messages
+
 _RTM_DELNEIGH: Final = 29
 _RTM_GETNEIGH: Final = 30
-_NLM_F_REQUEST: Final = 1
-_NLM_F_ACK: Final = 4
 _NDA_DST: Final = 1
 _NDA_LLADDR: Final = 2
 _NUD_VALID: Final = 0xDE
 """Every state in which the kernel sends to the entry's MAC address (include/net/neighbour.h)."""
-_HEADER: Final = struct.Struct("=IHHII")
 _NDMSG: Final = struct.Struct("=BBHiHBB")
 
 
 def _message(kind: int, flags: int, index: int, vip: bytes) -> bytes:
     """A netlink message about the entry of a VIP on an interface (rtnetlink(7)): nlmsghdr, ndmsg, one attribute."""
     family = socket.AF_INET6 if len(vip) == 16 else socket.AF_INET
-    body = _NDMSG.pack(family, 0, 0, index, 0, 0, 0) + struct.pack("=HH", 4 + len(vip), _NDA_DST) + vip
-    return _HEADER.pack(_HEADER.size + len(body), kind, _NLM_F_REQUEST | flags, 0, 0) + body
+    return message(kind, _NDMSG.pack(family, 0, 0, index, 0, 0, 0) + attribute(_NDA_DST, vip), flags)
 
 
 def deletion(index: int, vip: bytes) -> bytes:
     """The netlink message that deletes an entry and asks whether it did."""
-    return _message(_RTM_DELNEIGH, _NLM_F_ACK, index, vip)
+    return _message(_RTM_DELNEIGH, NLM_F_ACK, index, vip)
 
 
 def question(index: int, vip: bytes) -> bytes:
@@ -41,17 +38,12 @@ def found_in(answer: bytes) -> str:
 
     Raises OSError where the kernel refuses.
     """
-    if _HEADER.unpack_from(answer)[1] == _NLMSG_ERROR:
-        _refused(answer, "read")
+    kind, _, _, body = next(messages(answer))
+    if kind == NLMSG_ERROR:
+        _refused(body, "read")
         return ""
-    state = _NDMSG.unpack_from(answer, _HEADER.size)[4]
-    attributes = answer[_HEADER.size + _NDMSG.size :]
-    while state & _NUD_VALID and len(attributes) >= 4:
-        length, attribute = struct.unpack_from("=HH", attributes)
-        if attribute == _NDA_LLADDR:
-            return attributes[4:length].hex(":")
-        attributes = attributes[(length + 3) & ~3 :]
-    return ""
+    valid = _NDMSG.unpack_from(body)[4] & _NUD_VALID
+    return attributes(body[_NDMSG.size :]).get(_NDA_LLADDR, b"").hex(":") if valid else ""
 
 
 def deleted(answer: bytes) -> bool:
@@ -59,12 +51,12 @@ def deleted(answer: bytes) -> bool:
 
     Raises OSError where it refuses.
     """
-    return not _refused(answer, "deleted")
+    return not _refused(next(messages(answer))[3], "deleted")
 
 
-def _refused(answer: bytes, what: str) -> int:
+def _refused(body: bytes, what: str) -> int:
     """The error number in a nlmsgerr (netlink(7)): 0 or ENOENT. Raises OSError for any other."""
-    code: int = -struct.unpack_from("=i", answer, _HEADER.size)[0]
+    code = error_number(body)
     if code not in (0, errno.ENOENT):
         raise OSError(code, f"the neighbour entry cannot be {what}: {os.strerror(code)}")
     return code

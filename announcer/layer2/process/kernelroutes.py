@@ -4,17 +4,16 @@ import _socket as socket
 import struct
 from typing import Final
 
+from announcer.netlink import attribute, message, messages
+
 _RTM_NEWROUTE: Final = 24
 _RTM_GETROUTE: Final = 26
-_NLM_F_REQUEST: Final = 0x1
 _RTA_DST: Final = 1
 _RTN_LOCAL: Final = 2
 _FAMILIES: Final = {4: socket.AF_INET, 16: socket.AF_INET6}
 _ANSWER_BYTES: Final = 4_096
-_HEADER: Final = struct.Struct("=IHHII")
 _ROUTE: Final = struct.Struct("=BBBBBBBBI")
 """Family, length of the destination, of the source, service, table, protocol, scope, type, flags."""
-_ATTRIBUTE: Final = struct.Struct("=HH")
 
 
 class KernelRoutes:
@@ -28,16 +27,11 @@ class KernelRoutes:
     def has(self, address: bytes) -> bool:
         """Whether an address, packed, is one of this node: on an interface, or by a route of type local."""
         body = _ROUTE.pack(_FAMILIES[len(address)], len(address) * 8, 0, 0, 0, 0, 0, 0, 0)
-        body += _ATTRIBUTE.pack(_ATTRIBUTE.size + len(address), _RTA_DST) + address
         try:
-            self._socket.send(
-                _HEADER.pack(_HEADER.size + len(body), _RTM_GETROUTE, _NLM_F_REQUEST, 0, 0) + body
-            )
+            self._socket.send(message(_RTM_GETROUTE, body + attribute(_RTA_DST, address)))
             # The kernel has answered when `send` returns.
-            answer = self._socket.recv(_ANSWER_BYTES)
-        except OSError:
+            kind, _, _, route = next(messages(self._socket.recv(_ANSWER_BYTES)))
+        except (OSError, ValueError):
             return False
-        if _HEADER.unpack_from(answer)[1] != _RTM_NEWROUTE:
-            # There is no route at all.
-            return False
-        return bool(_ROUTE.unpack_from(answer, _HEADER.size)[7] == _RTN_LOCAL)
+        # Any other kind means that there is no route at all.
+        return kind == _RTM_NEWROUTE and _ROUTE.unpack_from(route)[7] == _RTN_LOCAL

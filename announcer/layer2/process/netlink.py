@@ -14,13 +14,10 @@ from collections.abc import Iterator
 from ipaddress import ip_interface
 from typing import Final, Literal, NamedTuple, TypeAlias
 
+from announcer import netlink
 from announcer.layer2.process.filters import assembled, attach_filter
 from announcer.layer2.segment.interfaces import Address, Link, LinkTable
-from announcer.netlink import aligned, attributes
 
-_NLMSG_ERROR = 2
-_NLMSG_DONE = 3
-_NLMSG_OVERRUN = 4
 _RTM_NEWLINK = 16
 _RTM_DELLINK = 17
 _RTM_GETLINK = 18
@@ -29,9 +26,6 @@ _RTM_DELADDR = 21
 _RTM_GETADDR = 22
 _RTM_NEWROUTE = 24
 _RTM_DELROUTE = 25
-_NLM_F_REQUEST = 0x1
-_NLM_F_DUMP = 0x300
-_NLM_F_DUMP_INTR = 0x10
 _IFLA_ADDRESS = 1
 _IFLA_IFNAME = 3
 _IFLA_MASTER = 10
@@ -42,11 +36,8 @@ _GROUPS = 0x1 | 0x10 | 0x40 | 0x100 | 0x400
 """RTMGRP_LINK, RTMGRP_IPV4_IFADDR, RTMGRP_IPV4_ROUTE, RTMGRP_IPV6_IFADDR, RTMGRP_IPV6_ROUTE."""
 _KERNEL = 0
 
-_HEADER = struct.Struct("=IHHII")
 _LINK = struct.Struct("=BxHiII")
 _ADDRESS = struct.Struct("=BBBBI")
-_DUMP_REQUEST = struct.Struct("=IHHIIB3x")
-_ERROR = struct.Struct("=i")
 _NO_OTHER_ROUTES: Final = assembled(
     (0x28, 0, 0, 4),  # load nlmsg_type; a load takes it for network order
     (0x15, 1, 0, socket.htons(_RTM_NEWROUTE)),
@@ -109,8 +100,8 @@ Notice: TypeAlias = LinkSet | LinkGone | AddressSet | AddressGone | DumpDone | I
 
 def dump_request(kind: Literal["links", "addresses"], *, sequence: int) -> bytes:
     """Build the request for a dump of all links, or of the addresses of all families."""
-    message = _RTM_GETLINK if kind == "links" else _RTM_GETADDR
-    return _DUMP_REQUEST.pack(_DUMP_REQUEST.size, message, _NLM_F_REQUEST | _NLM_F_DUMP, sequence, 0, 0)
+    request = _RTM_GETLINK if kind == "links" else _RTM_GETADDR
+    return netlink.message(request, bytes(4), netlink.NLM_F_DUMP, sequence)
 
 
 def parse(data: bytes) -> Iterator[Notice]:
@@ -118,34 +109,25 @@ def parse(data: bytes) -> Iterator[Notice]:
 
     Messages of no interest are passed over.
     """
-    offset = 0
     interrupted = False
-    while offset + _HEADER.size <= len(data):
-        length, kind, flags, sequence, _port = _HEADER.unpack_from(data, offset)
-        if length < _HEADER.size or offset + length > len(data):
-            yield Inconsistent()
-            return
-        if kind == _NLMSG_OVERRUN:
-            yield Inconsistent()
-            return
-        if flags & _NLM_F_DUMP_INTR and not interrupted:
-            # What follows is true all the same, and the end of the dump must not be missed.
-            interrupted = True
-            yield Inconsistent()
-        try:
-            notice = _notice(kind, sequence, data[offset + _HEADER.size : offset + length])
-        except (struct.error, ValueError):
-            yield Inconsistent()
-            return
-        if notice is not None:
-            yield notice
-        offset += aligned(length)
+    try:
+        for kind, flags, sequence, body in netlink.messages(data):
+            if kind == netlink.NLMSG_OVERRUN:
+                yield Inconsistent()
+                return
+            if flags & netlink.NLM_F_DUMP_INTR and not interrupted:
+                # What follows is true all the same, and the end of the dump must not be missed.
+                interrupted = True
+                yield Inconsistent()
+            if (notice := _notice(kind, sequence, body)) is not None:
+                yield notice
+    except (struct.error, ValueError):
+        yield Inconsistent()
 
 
 def _notice(kind: int, sequence: int, body: bytes) -> Notice | None:
-    if kind in (_NLMSG_DONE, _NLMSG_ERROR):
-        # Both begin with zero or a negative errno.
-        return DumpDone(sequence, -_ERROR.unpack_from(body)[0])
+    if kind in (netlink.NLMSG_DONE, netlink.NLMSG_ERROR):
+        return DumpDone(sequence, netlink.error_number(body))
     if kind in (_RTM_NEWLINK, _RTM_DELLINK):
         return _link_notice(body, deleted=kind == _RTM_DELLINK)
     if kind in (_RTM_NEWADDR, _RTM_DELADDR):
@@ -160,7 +142,7 @@ def _link_notice(body: bytes, *, deleted: bool) -> Notice | None:
         return None
     if deleted:
         return LinkGone(index)
-    fields = attributes(body[_LINK.size :])
+    fields = netlink.attributes(body[_LINK.size :])
     name = fields.get(_IFLA_IFNAME)
     if name is None or _IFLA_WIRELESS in fields:
         # Events of wireless drivers carry a few attributes only and tell no state.
@@ -175,7 +157,7 @@ def _address_notice(body: bytes, *, deleted: bool) -> Notice | None:
     family, prefix, _flags, _scope, index = _ADDRESS.unpack_from(body)
     if family not in (socket.AF_INET, socket.AF_INET6):
         return None
-    fields = attributes(body[_ADDRESS.size :])
+    fields = netlink.attributes(body[_ADDRESS.size :])
     # On a point-to-point link IFA_ADDRESS is the far end.
     packed = fields.get(_IFA_LOCAL, fields.get(_IFA_ADDRESS))
     if packed is None:
