@@ -29,8 +29,6 @@ _ENTRIES_A_STEP: Final = 200
 """Entries that are read between two pauses. With a higher value, a Commit waits longer for its turn."""
 _TUPLES: Final = {4: struct.Struct("8x4s4x4s8xc7x4s4x4s"), 6: struct.Struct("8x16s4x16s8xc7x4s4x4s")}
 """A tuple's addresses, protocol and padded ports, in the kernel's order. Decoding each attribute would take twice as long."""
-_PROTOCOL_AT: Final = {4: 32, 6: 56}
-"""Where an entry has that protocol. Other protocols have other tuples."""
 _RECORDS_A_STEP: Final = 5000
 
 
@@ -90,14 +88,6 @@ class Listing:
                     yield Connection._make(fields)
 
 
-class _Flow(NamedTuple):
-    protocol: bytes
-    address: bytes
-    endpoint: bytes
-    status: int
-    fields: Mapping[int, bytes]
-
-
 def count_connections(
     serial: int, addresses: Mapping[int, Container[bytes]]
 ) -> Generator[None, None, Connections]:
@@ -107,11 +97,11 @@ def count_connections(
     status = _ASSURED if kubeproxy.uses_ipvs() else _DNAT | _ASSURED
     try:
         for version, known in addresses.items():
-            for flow in _flows(version, known, status):
-                if flow is None:
+            for fields in _entries(version, status, status, addresses=known):
+                if fields is None:
                     yield
-                elif flow.protocol == _TCP:
-                    count += is_established(flow.fields)
+                else:
+                    count += is_established(fields)
     except OSError:
         count = -1
     return Connections(serial, count)
@@ -137,27 +127,29 @@ def delete_flows(
     `reset` gets the open TCP connections, and must delete their entries.
     """
 
-    def is_meant(flow: _Flow, scope: bytes) -> bool:
-        if (command := asked.get((scope, flow.endpoint))) is None:
+    def is_meant(command: DeleteFlows | None, protocol: bytes, fields: Mapping[int, bytes]) -> bool:
+        if command is None:
             return False
-        unreplied = not flow.status & _SEEN_REPLY
-        if flow.protocol == _TCP:
-            return unreplied or command.tcp
-        return flow.protocol == _UDP and (command.udp or (unreplied and command.unreplied_udp))
+        if protocol == _TCP:
+            return command.tcp or not _is_answered(fields)
+        return command.udp or (command.unreplied_udp and not _is_answered(fields))
 
     deleted = {_TCP: 0, _UDP: 0}
     with suppress(OSError), closing(Netfilter()) as kernel:
         for version in {version_of(endpoint) for _, endpoint in asked}:
-            for flow in _flows(version, addresses[version], _DNAT):
-                if flow is None:
+            for fields in _entries(version, _DNAT, _DNAT, (_TCP, _UDP), addresses[version]):
+                if fields is None:
                     yield
-                elif is_meant(flow, flow.address) or is_meant(flow, b""):
+                    continue
+                endpoint = _TUPLES[version].unpack_from(fields[_REPLY])[0]
+                _, address, protocol, _, _ = _TUPLES[version].unpack_from(fields[_ORIGINAL])
+                if any(is_meant(asked.get((scope, endpoint)), protocol, fields) for scope in (address, b"")):
                     with suppress(FileNotFoundError):
-                        if flow.protocol == _TCP and _is_open(flow.fields):
-                            reset(_connection(version, flow.fields))
+                        if protocol == _TCP and _is_open(fields):
+                            reset(_connection(version, fields))
                         else:
-                            _delete(kernel, version, flow.fields)
-                        deleted[flow.protocol] += 1
+                            _delete(kernel, version, fields)
+                        deleted[protocol] += 1
     return FlowsDeleted(deleted[_TCP], deleted[_UDP])
 
 
@@ -166,11 +158,11 @@ def list_connections(versions: Iterable[int]) -> Generator[None, None, Listing]:
     listing = Listing()
     for version in versions:
         with suppress(OSError):
-            for connection in _connections(version, _ASSURED, _ASSURED):
-                if connection is None:
+            for fields in _entries(version, _ASSURED, _ASSURED):
+                if fields is None:
                     yield
                 else:
-                    listing.add(version, connection)
+                    listing.add(version, _connection(version, fields))
     return listing
 
 
@@ -178,10 +170,12 @@ def delete_unanswered(endpoints: Collection[tuple[bytes, int]]) -> Generator[Non
     """Delete the unreplied TCP entries that DNAT leads to these addresses and ports. Port 0 stands for all."""
     with suppress(OSError), closing(Netfilter()) as kernel:
         for version in {version_of(address) for address, _ in endpoints}:
-            for connection in _connections(version, _DNAT, _DNAT | _SEEN_REPLY):
-                if connection is None:
+            for fields in _entries(version, _DNAT, _DNAT | _SEEN_REPLY):
+                if fields is None:
                     yield
-                elif any(
+                    continue
+                connection = _connection(version, fields)
+                if any(
                     (connection.endpoint[:-4], port) in endpoints for port in (0, connection.endpoint_port)
                 ):
                     delete(kernel, connection, if_unanswered=True)
@@ -259,46 +253,30 @@ def _connection(version: int, fields: Mapping[int, bytes]) -> Connection:
     return Connection(*ends, fields[_ID], fields.get(_ZONE, bytes(2)))
 
 
-def _connections(version: int, status: int, mask: int) -> Iterator[Connection | None]:
-    """The TCP entries whose bits of status in `mask` are these, and None for each pause."""
-    protocol = _PROTOCOL_AT[version]
-    for entry in _entries(version, status, mask):
-        if entry is None:
-            yield None
-        elif entry[protocol : protocol + 1] == _TCP:
-            fields = attributes(entry)
-            if int.from_bytes(fields[_STATUS]) & mask == status:
-                yield _connection(version, fields)
-
-
-def _entries(version: int, status: int, mask: int) -> Iterator[bytes | None]:
-    """The entries whose bits of status in `mask` are these, and None for each pause. Kernels before 5.15 give all."""
+def _entries(
+    version: int,
+    status: int,
+    mask: int,
+    protocols: Container[bytes] = (_TCP,),
+    addresses: Container[bytes] | None = None,
+) -> Iterator[Mapping[int, bytes] | None]:
+    """The entries to `addresses`, or to any, whose bits of status in `mask` are these. None stands for a pause."""
     only = attribute(_STATUS, status.to_bytes(4)) + attribute(_STATUS_MASK, mask.to_bytes(4))
+    unpack = _TUPLES[version].unpack_from
     with closing(Netfilter()) as kernel:
         for number, entry in enumerate(kernel.dump(Request(_GET, version, only)), 1):
             if not number % _ENTRIES_A_STEP:
                 yield None
-            yield entry
+            # The original tuple comes first. Its protocol has the same place in tuples without ports.
+            _, address, protocol, _, _ = unpack(entry, 4)
+            if protocol in protocols and (addresses is None or address in addresses):
+                fields = attributes(entry)
+                # Kernels before 5.15 ignore the filter.
+                if int.from_bytes(fields[_STATUS]) & mask == status:
+                    yield fields
 
 
 def _delete(kernel: Netfilter, version: int, fields: Mapping[int, bytes]) -> None:
     # The id spares a newer entry with the same ports.
     which = b"".join(attribute(kind, fields[kind]) for kind in (_ID, _ZONE) if kind in fields)
     kernel.ask(Request(_DELETE, version, attribute(_ORIGINAL | NESTED, fields[_ORIGINAL]) + which))
-
-
-def _flows(version: int, addresses: Container[bytes], status: int) -> Iterator[_Flow | None]:
-    """The entries to these addresses that have all these bits of status, and None for each pause."""
-    source, destination = _ADDRESSES[version]
-    for entry in _entries(version, status, status):
-        if entry is None:
-            yield None
-            continue
-        # The original tuple comes first. Most entries are not ours, so the rest is decoded only for a match.
-        original = attributes(entry[4 : memoryview(entry)[:2].cast("H")[0]])
-        if (address := attributes(original[1])[destination]) in addresses:
-            fields = attributes(entry)
-            found = int.from_bytes(fields[_STATUS])
-            if found & status == status:
-                endpoint = attributes(attributes(fields[_REPLY])[1])[source]
-                yield _Flow(attributes(original[2])[1], address, endpoint, found, fields)
