@@ -12,11 +12,12 @@ import yaml
 from cluster.address import Address, Network, parsed
 from cluster.config.resources.kinds import GROUP
 from cluster.flags import is_on
-from cluster.objects import Container, EndpointSlice, Object, ObjectMeta, Pod
+from cluster.objects import Container, EndpointSlice, Pod
 from speaker.journal.causes import Cause
 from vipring.health.environment import CILIUM, METALLB, SERVICE_LB, VIPRING
 from vipring.health.inspection import Balancer, Flapping, KubeProxy, PooledVip, Webhook
 from vipring.history.model import Timeline
+from vipring.kube.apitypes import Ingress, Workload
 from vipring.kube.objects import WEBHOOKS, Ref, Tree, at, webhooks
 from vipring.kube.pods import RunningPod
 
@@ -29,56 +30,6 @@ _PRODUCTS: Final = {
 }
 """What the names of their images contain."""
 _FAILURES: Final = frozenset({Cause.NODE_DEAD, Cause.LINK_LOST})
-
-
-class _WorkloadSpec(Object, frozen=True):
-    template: Pod = Pod()
-
-
-class _WorkloadStatus(Object, frozen=True):
-    replicas: int = 0
-    current_number_scheduled: int = 0
-
-
-class Workload(Object, frozen=True):
-    """A DaemonSet or a Deployment."""
-
-    metadata: ObjectMeta = ObjectMeta()
-    spec: _WorkloadSpec = _WorkloadSpec()
-    status: _WorkloadStatus = _WorkloadStatus()
-
-
-class _Named(Object, frozen=True):
-    name: str = ""
-    namespace: str = ""
-
-
-class _Backend(Object, frozen=True):
-    service: _Named | None = None
-
-
-class _Path(Object, frozen=True):
-    backend: _Backend = _Backend()
-
-
-class _Http(Object, frozen=True):
-    paths: tuple[_Path, ...] = ()
-
-
-class _Rule(Object, frozen=True):
-    http: _Http = _Http()
-
-
-class _IngressSpec(Object, frozen=True):
-    default_backend: _Backend = _Backend()
-    rules: tuple[_Rule, ...] = ()
-
-
-class Ingress(Object, frozen=True):
-    """An Ingress, as far as it names Services."""
-
-    metadata: _Named = _Named()
-    spec: _IngressSpec = _IngressSpec()
 
 
 class _Ipvs(msgspec.Struct):

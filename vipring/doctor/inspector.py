@@ -19,6 +19,7 @@ from vipring.doctor import facts
 from vipring.health.environment import BALANCERS, STRICT_ARP, WEBHOOKS_CHECK
 from vipring.health.inspection import Balancer, Inspection, Webhook
 from vipring.health.snapshot import Snapshot
+from vipring.kube.apitypes import Ingress, Workload
 from vipring.kube.client import if_allowed, if_there, listed
 from vipring.kube.fanout import AT_ONCE, side_by_side
 from vipring.kube.objects import CRD, WEBHOOKS, Ref, Tree, of_kubernetes
@@ -115,7 +116,7 @@ class _Reader:
 
     async def balancers(self) -> None:
         for kind in ("DaemonSet", "Deployment"):
-            workloads, _ = await self._client.list(Ref(kind).path, facts.Workload)
+            workloads, _ = await self._client.list(Ref(kind).path, Workload)
             self._add_balancers(*facts.balancers(kind, workloads))
         for version in ("v2", "v2alpha1"):
             path = f"/apis/cilium.io/{version}/ciliumloadbalancerippools"
@@ -157,7 +158,7 @@ class _Reader:
                 self.seen = replace(self.seen, ingress_classes=(*self.seen.ingress_classes, *found))
 
     async def ingresses(self) -> None:
-        if page := await if_there(self._client.list(_INGRESSES, facts.Ingress)):
+        if page := await if_there(self._client.list(_INGRESSES, Ingress)):
             self.seen = replace(self.seen, ingress_backends=facts.ingress_backends(page[0]))
 
     async def endpoint_slices(self) -> None:

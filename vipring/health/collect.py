@@ -45,6 +45,7 @@ from vipring.health.snapshot import (
 )
 from vipring.health.speakers import down_nodes
 from vipring.kube import pods
+from vipring.kube.apitypes import DetailedService, PodSlice, Workload
 from vipring.kube.client import (
     FORBIDDEN,
     NO_SERVICE,
@@ -129,7 +130,7 @@ class Collector:
         self._comparison = Comparison()
         self._compared = ("", "")
         """The leader's Pod and the time of the list of Services, as of the last comparison."""
-        self._daemon_sets: list[objects.DaemonSet] = []
+        self._daemon_sets: list[Workload] = []
         self._resources: tuple[ResourceFacts, ...] = ()
         self._config_namespace = ""
 
@@ -258,10 +259,10 @@ class Collector:
             name: each for name, each in self._questions.items() if name in listed or name[0] == "/"
         }
 
-    async def _list_daemon_sets(self, speakers: list[pods.RunningPod]) -> list[objects.DaemonSet]:
+    async def _list_daemon_sets(self, speakers: list[pods.RunningPod]) -> list[Workload]:
         """Those of the speakers. A Pod's name is its DaemonSet's, with a suffix."""
         try:
-            found, _ = await self.client.list(Ref("DaemonSet", self._where.namespace).path, objects.DaemonSet)
+            found, _ = await self.client.list(Ref("DaemonSet", self._where.namespace).path, Workload)
         except ClusterError as error:
             self._unread["daemonsets"] = str(error)
             return []
@@ -288,7 +289,7 @@ class Collector:
 
     async def _list_services(self) -> None:
         began = _now()
-        self._services = tuple(await load_balancers(self.client, objects.DatedService, objects.service_facts))
+        self._services = tuple(await load_balancers(self.client, DetailedService, objects.service_facts))
         self._services_listed = began
 
     def _compare(self) -> list[anyio.Event]:
@@ -330,9 +331,9 @@ class Collector:
         return [self._list(_ENDPOINTS, partial(self._list_endpoints, down), kept_s)]
 
     async def _list_endpoints(self, down: set[str]) -> None:
-        self._down, began, found = down, _now(), list[objects.PodSlice]()
+        self._down, began, found = down, _now(), list[PodSlice]()
         try:
-            found, _ = await self.client.list(Ref("EndpointSlice").path, objects.PodSlice, limit=1000)
+            found, _ = await self.client.list(Ref("EndpointSlice").path, PodSlice, limit=1000)
             await self._questions["/services"].done.wait()
         finally:
             # After a failure, the former endpoints would keep an error alive that Kubernetes has long ended.

@@ -1,4 +1,4 @@
-"""Kubernetes' objects as the API server sends them, and the little of them that a snapshot keeps. Pure.
+"""The little that a snapshot keeps of Kubernetes' objects. Pure.
 
 Annotations, arguments and variables stay out, because they can hold secrets.
 """
@@ -13,7 +13,6 @@ from cluster.datagrams import bad_datagram_ports, single_datagram_ports
 from cluster.inventory import gateway_of
 from cluster.limits import MAX_EXTERNAL_IPS
 from cluster.nearmisses import near_misses
-from cluster.objects import Endpoint, EndpointSlice, LoadBalancerIngress, Object, Service, ServiceSpec
 from cluster.sharing import sharing_key
 from speaker.ring.compatibility import speaker_of
 from vipring.health.snapshot import (
@@ -24,73 +23,9 @@ from vipring.health.snapshot import (
     PortFacts,
     ServiceFacts,
 )
-from vipring.kube.pods import ContainerState, DatedMeta, RunningPod
-from vipring.kube.scheduling import PlacedNode, Placement
-
-
-class RangedSpec(ServiceSpec, frozen=True):
-    """Service.spec with the clients that may connect."""
-
-    load_balancer_source_ranges: list[str] | None = None
-
-
-class _ModedIngress(LoadBalancerIngress, frozen=True):
-    ip_mode: str | None = None
-
-
-class _LoadBalancer(Object, frozen=True):
-    ingress: tuple[_ModedIngress, ...] = ()
-
-
-class _ModedStatus(Object, frozen=True):
-    load_balancer: _LoadBalancer = _LoadBalancer()
-
-
-class DatedService(Service, frozen=True):
-    """A v1 Service with the time of its creation, and fields that no resident process needs."""
-
-    metadata: DatedMeta = DatedMeta()
-    spec: RangedSpec = RangedSpec()
-    status: _ModedStatus = _ModedStatus()  # type: ignore[assignment]  # it is frozen
-
-
-class _Target(Object, frozen=True):
-    namespace: str = ""
-    name: str = ""
-
-
-class _PodEndpoint(Endpoint, frozen=True):
-    target_ref: _Target | None = None
-
-
-class PodSlice(EndpointSlice, frozen=True):
-    """An EndpointSlice with the Pod of each endpoint."""
-
-    endpoints: list[_PodEndpoint] | None = None  # type: ignore[assignment]  # it is frozen
-
-
-class DaemonSetStatus(Object, frozen=True):
-    """DaemonSet.status."""
-
-    desired_number_scheduled: int = 0
-    current_number_scheduled: int = 0
-    updated_number_scheduled: int = 0
-
-
-class _Template(Object, frozen=True):
-    spec: Placement = Placement()
-
-
-class _DaemonSetSpec(Object, frozen=True):
-    template: _Template = _Template()
-
-
-class DaemonSet(Object, frozen=True):
-    """An apps/v1 DaemonSet."""
-
-    metadata: DatedMeta = DatedMeta()
-    spec: _DaemonSetSpec = _DaemonSetSpec()
-    status: DaemonSetStatus = DaemonSetStatus()
+from vipring.kube.apitypes import DetailedService, PodSlice, Workload
+from vipring.kube.pods import ContainerState, RunningPod
+from vipring.kube.scheduling import PlacedNode
 
 
 def pod_facts(pod: RunningPod, *, speaker: bool) -> PodFacts:
@@ -130,7 +65,7 @@ def _meant_for(pod: RunningPod) -> str:
     return next((name for each in fields if each.operator == "In" for name in each.values), pod.metadata.name)
 
 
-def node_facts(node: PlacedNode, daemon_sets: Sequence[DaemonSet] = ()) -> NodeFacts:
+def node_facts(node: PlacedNode, daemon_sets: Sequence[Workload] = ()) -> NodeFacts:
     """A Node, and what keeps the speakers of these DaemonSets away from it."""
     placements = (each.spec.template.spec for each in daemon_sets)
     taints = min((each.obstacles(node) for each in placements if each.selects(node)), key=len, default=[])
@@ -145,7 +80,7 @@ def node_facts(node: PlacedNode, daemon_sets: Sequence[DaemonSet] = ()) -> NodeF
     )
 
 
-def service_facts(service: DatedService) -> ServiceFacts:
+def service_facts(service: DetailedService) -> ServiceFacts:
     """A Service."""
     key = sharing_key(service).encode(errors="surrogatepass")
     annotations = service.metadata.annotations
@@ -192,7 +127,7 @@ def endpoint_facts(
     )
 
 
-def daemon_set_facts(daemons: DaemonSet) -> DaemonSetFacts:
+def daemon_set_facts(daemons: Workload) -> DaemonSetFacts:
     """A DaemonSet."""
     status = daemons.status
     return DaemonSetFacts(

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
-from cluster.objects import Container, Object, ObjectMeta, Pod, PodSpec, PodStatus
+from cluster.objects import Container, Object, Pod, PodSpec, PodStatus
 from speaker.ring.compatibility import program_of, speaker_of
 from vipring.kube.objects import Ref
 from vipring.kube.scheduling import Affinity
@@ -78,16 +78,9 @@ class RunningStatus(PodStatus, frozen=True):
     container_statuses: list[ContainerStatus] | None = None
 
 
-class DatedMeta(ObjectMeta, frozen=True):
-    """metadata with the time of creation."""
-
-    creation_timestamp: str | None = None
-
-
 class RunningPod(Pod, frozen=True):
     """A v1 Pod, and how it fares."""
 
-    metadata: DatedMeta = DatedMeta()
     spec: RunningSpec = RunningSpec()
     status: RunningStatus = RunningStatus()
 

@@ -18,6 +18,7 @@ from vipring.health.findings import findings
 from vipring.health.inspection import Inspection, KubeProxy, Webhook
 from vipring.health.snapshot import Snapshot
 from vipring.history.model import Move, Timeline
+from vipring.kube.apitypes import Ingress, Workload
 
 CLUSTER = snapshot()
 SERVICE = CLUSTER.services[0].key
@@ -38,7 +39,7 @@ def with_status(cluster, node, **changes):
 def running(*containers, namespace="other", replicas=1):
     spec = {"template": {"spec": {"containers": list(containers)}}}
     tree = {"metadata": {"name": "x", "namespace": namespace}, "spec": spec, "status": {"replicas": replicas}}
-    return tuple(facts.balancers("Deployment", [msgspec.convert(tree, facts.Workload)]))
+    return tuple(facts.balancers("Deployment", [msgspec.convert(tree, Workload)]))
 
 
 def shipped(namespace, *flags):
@@ -225,7 +226,7 @@ def test_the_backends_of_an_ingress_are_the_services_that_it_names():
         "b": {"defaultBackend": backend("shop")},
     }
     trees = [{"metadata": {"namespace": name}, "spec": spec} for name, spec in specs.items()]
-    assert facts.ingress_backends(msgspec.convert(trees, list[facts.Ingress])) == ("a/shop", "b/shop")
+    assert facts.ingress_backends(msgspec.convert(trees, list[Ingress])) == ("a/shop", "b/shop")
 
 
 def test_a_service_behind_an_ingress_is_named_once_if_its_pods_are_on_one_node():

@@ -16,10 +16,11 @@ from tests.unit.vipring.fakeapi import FakePod, fake_api
 from vipring.health import comparison
 from vipring.health.collect import collect
 from vipring.health.findings import findings
-from vipring.health.objects import DatedService, service_facts
+from vipring.health.objects import service_facts
 from vipring.health.overview import overview
 from vipring.health.snapshot import INVENTORY, Snapshot
 from vipring.health.subjects import about_services
+from vipring.kube.apitypes import DetailedService
 from vipring.kube.client import Where
 
 ANNOUNCED, OTHER, FREE = "198.19.1.0", "198.19.1.1", "198.19.1.99"
@@ -44,7 +45,7 @@ def service(name, *addresses, uid="", version="1", port=80, labels=None, share=N
         "spec": {"type": "LoadBalancer", "ports": [{"port": port}], **spec},
         "status": {"loadBalancer": {"ingress": [{"ip": each} for each in addresses]}},
     }
-    return msgspec.convert(tree, DatedService)
+    return msgspec.convert(tree, DetailedService)
 
 
 def inventory(services, pool=POOL):

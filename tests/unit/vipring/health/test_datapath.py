@@ -10,8 +10,9 @@ from vipring.doctor.diagnosis import diagnosis
 from vipring.health.datapath import MOST_TRIES, NODE_TRIES, THOROUGH, wanted_connections
 from vipring.health.findings import findings
 from vipring.health.inspection import Inspection
-from vipring.health.objects import DatedService, service_facts
+from vipring.health.objects import service_facts
 from vipring.health.snapshot import EndpointFacts, PortFacts, ServiceFacts
+from vipring.kube.apitypes import DetailedService
 
 CLUSTER = snapshot(3, 12, routed=6)
 WANTED = wanted_connections(CLUSTER)
@@ -153,7 +154,7 @@ def test_the_cause_has_the_ending_and_the_remedy_its_usual_causes(ending, observ
 
 def test_ip_mode_proxy_is_named_in_place_of_the_firewall():
     ingress = [{"ip": ONE.address, "ipMode": "Proxy"}, {"ip": "198.18.77.1", "ipMode": "VIP"}]
-    read = service_facts(msgspec.convert({"status": {"loadBalancer": {"ingress": ingress}}}, DatedService))
+    read = service_facts(msgspec.convert({"status": {"loadBalancer": {"ingress": ingress}}}, DetailedService))
     assert read.proxied == (ONE.address,)
     cluster = with_service(proxied=read.proxied)
     other = ServiceFacts(

@@ -28,9 +28,10 @@ from tests.unit.vipring.health.snapshots import ALL, ago, each_of, leader_says, 
 from vipring.health.answers import as_brief, as_table, current_pods, teller
 from vipring.health.catalog import CATALOG
 from vipring.health.findings import findings
-from vipring.health.objects import DatedService, pod_facts, service_facts
+from vipring.health.objects import pod_facts, service_facts
 from vipring.health.overview import overview
 from vipring.health.snapshot import Controller, DaemonSetFacts, Snapshot, Speaker
+from vipring.kube.apitypes import DetailedService
 from vipring.kube.pods import RunningPod
 
 POOL = Pool("a", "layer2", (ip_network("198.18.1.0/24"),))
@@ -466,7 +467,7 @@ def test_bad_annotations_of_pools_and_services_are_findings():
     known = snapshot()
     known = leader_says(known, config=replace(known.leader().config, ignored=("IPAddressPool a: bad",)))
     tree = {"metadata": {"name": "web", "namespace": "x", "annotations": {"vipring.io/spread": "yes"}}}
-    known = replace(known, services=(*known.services, service_facts(msgspec.convert(tree, DatedService))))
+    known = replace(known, services=(*known.services, service_facts(msgspec.convert(tree, DetailedService))))
     assert [(each.id, each.object) for each in findings(known)] == [
         ("AnnotationIgnored", "the configuration"),
         ("AnnotationIgnored", "Service x/web"),

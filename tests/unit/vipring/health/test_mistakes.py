@@ -12,10 +12,11 @@ from tests.unit.vipring.health.snapshots import ALL, ago, each_of, leader_says, 
 from vipring.health.collect import collect
 from vipring.health.findings import findings
 from vipring.health.mistakes import check_namespaces, check_near_misses
-from vipring.health.objects import DaemonSet, DatedService, node_facts, service_facts
+from vipring.health.objects import node_facts, service_facts
 from vipring.health.overview import overview
 from vipring.health.resources import mistaken
 from vipring.health.snapshot import NodeFacts, ResourceFacts, ServiceFacts
+from vipring.kube.apitypes import DetailedService, Workload
 from vipring.kube.client import Where
 from vipring.kube.scheduling import PlacedNode
 
@@ -89,7 +90,7 @@ def test_an_external_ip_is_noted_unless_somebody_answers_for_it():
     row = known.table.addresses[0]
 
     def having(address, key=row.services[0]):
-        facts = service_facts(msgspec.convert({"spec": {"externalIPs": [address]}}, DatedService))
+        facts = service_facts(msgspec.convert({"spec": {"externalIPs": [address]}}, DetailedService))
         return told(replace(known, services=(replace(facts, key=key, addresses=(row.address,)),)))
 
     assert having("198.18.9.92") == [("note", "ExternalIpNotAnnounced")]
@@ -195,7 +196,7 @@ NOT_HERE = {"matchExpressions": [{"key": "rack", "operator": "NotIn", "values": 
 )
 def test_which_taint_keeps_a_speaker_away(taint, placement, expected):
     node = msgspec.convert({"metadata": {"labels": {"rack": "a"}}, "spec": {"taints": [taint]}}, PlacedNode)
-    daemons = msgspec.convert({"spec": {"template": {"spec": placement}}}, DaemonSet)
+    daemons = msgspec.convert({"spec": {"template": {"spec": placement}}}, Workload)
     assert node_facts(node, [daemons]).taint == expected
 
 

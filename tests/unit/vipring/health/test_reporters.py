@@ -11,9 +11,10 @@ from tests.unit.pages import DOCS
 from tests.unit.vipring.health.snapshots import ALL, BOTH, WELL, ago, each_of, replica, says, speaker, told
 from vipring.health.findings import findings
 from vipring.health.inspection import Inspection, KubeProxy
-from vipring.health.objects import DatedService, PodSlice, endpoint_facts, pod_facts, service_facts
+from vipring.health.objects import endpoint_facts, pod_facts, service_facts
 from vipring.health.overview import overview
 from vipring.health.snapshot import EndpointFacts, Snapshot
+from vipring.kube.apitypes import DetailedService, PodSlice
 from vipring.kube.pods import RunningPod
 
 WEB = WELL.services[0].key
@@ -237,7 +238,7 @@ def test_a_working_relay_avoids_nothing_with_affinity_two_nodes_or_no_neighbour(
 def test_a_working_relay_passes_on_only_tcp_and_single_datagrams(port, protocol, expected):
     known = after_death(ON)
     spec = {"ports": [{"port": port, "protocol": protocol}]}
-    facts = service_facts(msgspec.convert({"spec": spec}, DatedService))
+    facts = service_facts(msgspec.convert({"spec": spec}, DetailedService))
     services = each_of(ports=facts.ports, single_datagram_ports=facts.single_datagram_ports)(known.services)
     found = findings(replace(known, services=services))
     assert {each.id for each in found} - {each.id for each in findings(known)} == expected
