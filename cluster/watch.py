@@ -8,13 +8,12 @@ list gives a resourceVersion, a watch from it gives every later change, bookmark
 change, 410 (as an HTTP status or as an ERROR event) means that the version is too old and the list must be
 read again.
 
-After a restore of etcd the versions begin anew below ours, and a watch from ours is accepted although it belongs to another
-history. So an outage is followed by a list, and a shorter interruption by a comparison of versions (docs/decisions/075-restore.md).
+`_State` says which request or pause is under way. Which request comes next is decided in `outages.py`, which is told of
+every answer and interruption.
 """
 
 from __future__ import annotations
 
-import math
 import random
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -27,6 +26,7 @@ import msgspec
 
 from cluster.backoff import MAX_RETRY_AFTER_S, Backoff
 from cluster.errors import ApiError, BadResponseError, ClusterError
+from cluster.outages import OUTAGE_S, Event, Outages
 from cluster.wire import (
     MAX_OBJECT_BYTES,
     MAX_PAGES,
@@ -52,11 +52,6 @@ WATCH_TIMEOUT_S = (240, 320)
 READ_GRACE_S = 15.0
 # A watch that lived this long proves that the server works, events or not.
 PROVEN_AFTER_S = 5.0
-# A server that gave no answer for this long may have been restored. A longer time misses a quick restore, and with a shorter one,
-# watches list during a rolling restart.
-OUTAGE_S = 2.0
-# The same for a request that is answered, since a proxy may have held it. With a shorter time, a busy server gets lists.
-HELD_S = 5.0
 # The longest pause between two attempts. With a longer one, a restore is not noticed within 30 s of the server's return.
 LONGEST_PAUSE_S = 20.0
 # A watch that had bookmarks and has none for so long, the time of two and some more for a busy server, stalls above TCP, as
@@ -187,24 +182,19 @@ class ListWatch(Generic[T]):
         self._next_limit = limit
         self._asked_for = 0
         """The sum of the limits of this list's pages so far."""
-        self._interrupted = False
-        """An outage came between two pages, so they may be of two histories. The list goes on, and another follows."""
         self._page_failures = 0
         self._page_backoff = Backoff(rng, cap_s=LONGEST_PAUSE_S)
         """Between tries to get the next page of a list: each page that comes resets it, or on a busy server a long list would take longer
         than its pages are kept."""
         self._continue_token = ""
         self._version = ""
-        self._must_list = True
-        self._must_compare = False
+        self._outages = Outages()
         self._expired = False
         self._stuck_at: str | None = None
         self._buffer = bytearray()
         self._opened_at = 0.0
-        self._unanswered_since: float | None = None
-        self._comparison_refused = False
-        """The interruption goes on, but a server that refuses even the comparison gets no list."""
-        self._had_outage = False
+        self._awaits_server = False
+        """A request got no answer, so `server_returned` may cut one pause short."""
         self._not_before = 0.0
         """The end of the server's Retry-After."""
         self._heard = False
@@ -229,18 +219,17 @@ class ListWatch(Generic[T]):
     @property
     def in_doubt(self) -> bool:
         """Whether `store` may be of another history than the server's, until a list or a comparison of versions has come."""
-        interrupted = self._must_compare and not self._watching()
-        return self._must_list or interrupted or self._unanswered_since is not None
+        return self._outages.in_doubt
 
     def start(self) -> None:
         """Begin with a list."""
         if self._state is _State.IDLE:
-            self._proceed()
+            self._request()
 
     def suspend(self, now: float) -> None:
         """The shell abandons its request or pause. The time until `resume` counts as an outage."""
-        self._must_compare = self._must_compare and not self._watching()
-        self._no_answer(now)
+        self._outages.handle(Event.WATCH_FINISHED, now)
+        self._outages.handle(Event.NO_ANSWER, now)
 
     def resume(self, now: float) -> None:
         """Go on from the same page or version. At first, as `start`."""
@@ -248,8 +237,8 @@ class ListWatch(Generic[T]):
 
     def server_returned(self, now: float) -> None:
         """Another watch has recovered: cut a pause short that followed an outage. Refused watches must not hurry each other."""
-        if self._state is _State.WAITING and self._deadline is not None and self._had_outage:
-            self._had_outage = False
+        if self._state is _State.WAITING and self._deadline is not None and self._awaits_server:
+            self._awaits_server = False
             self._deadline = min(self._deadline, max(now, self._not_before) + self._backoff.spread())
 
     def begin_part(self) -> Part:
@@ -284,14 +273,14 @@ class ListWatch(Generic[T]):
         elif self._state is _State.WATCHING:
             # The server sends bookmarks, and ends a watch by itself at its time-out: this one is a connection to nobody.
             self._close()
-            self._no_answer(now - OUTAGE_S)
+            self._outages.handle(Event.NO_ANSWER, now - OUTAGE_S)
             self._retry("watch: silent for too long", now)
 
     def receive_page(self, page: Page[T], now: float) -> None:
         """A page of the list has come."""
         if self._state not in {_State.LISTING, _State.COMPARING}:
             return
-        self._answered(now)
+        self._outages.handle(Event.ANSWER, now)
         if self._state is _State.COMPARING:
             self._compare(page.resource_version, now)
             return
@@ -301,6 +290,7 @@ class ListWatch(Generic[T]):
                 self._pages[skipped.key] = self._store[skipped.key]
         for obj in page.items:
             self._pages[obj.metadata.key] = obj
+        self._outages.handle(Event.PAGE, now)
         self._asked_for += self._next_limit
         self._next_limit = next_limit(page, self._limit)
         self._page_failures = 0
@@ -310,17 +300,17 @@ class ListWatch(Generic[T]):
             self._outputs.append(RequestPage(self._next_limit, page.continue_token))
             return
         if page.continue_token:
-            self._forget_pages()
+            self._forget_pages(now)
             self._retry(f"list: has more than {MAX_PAGES} pages", now)
             return
         if not page.resource_version:
-            self._forget_pages()
+            self._forget_pages(now)
             self._retry("list: the answer has no metadata.resourceVersion", now)
             return
         self._version = page.resource_version
-        self._must_list, self._must_compare = self._interrupted, False
-        self._hand_over()
-        self._proceed()
+        self._outages.handle(Event.LIST_COMPLETE, now)
+        self._hand_over(now)
+        self._request()
 
     def watch_opened(self, now: float) -> None:
         """The server accepted the watch."""
@@ -329,7 +319,8 @@ class ListWatch(Generic[T]):
         self._state = _State.WATCHING
         self._opened_at = now
         self._heard = self._bookmarked = False
-        self._must_compare, self._unanswered_since, self._had_outage = True, None, False
+        self._awaits_server = False
+        self._outages.handle(Event.WATCH_OPENED, now)
         self._be_patient(now)
         self._recovered()
 
@@ -359,10 +350,10 @@ class ListWatch(Generic[T]):
             self._proven()
         if lasted_s >= self._timeout_s - PROVEN_AFTER_S:
             # A watch without even a bookmark may follow a version that is yet to come (kubernetes/kubernetes#107457).
-            self._must_compare = not self._heard
-            self._proceed()
+            self._outages.handle(Event.WATCH_FINISHED if self._heard else Event.VERSION_DOUBTED, now)
+            self._request()
         else:
-            self._no_answer(now)
+            self._outages.handle(Event.NO_ANSWER, now)
             self._pause(self._backoff.next_delay(), now)
 
     def request_failed(
@@ -372,15 +363,15 @@ class ListWatch(Generic[T]):
         if self._state not in {_State.LISTING, _State.COMPARING, _State.OPENING, _State.WATCHING}:
             return
         if not isinstance(error, ApiError) or error.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-            self._no_answer(now)
-            self._had_outage |= not self._watching()
+            self._outages.handle(Event.NO_ANSWER, now)
+            self._awaits_server |= not self._watching()
         elif self._state is _State.COMPARING:
-            self._no_answer(now)
-            self._comparison_refused = True
+            self._outages.handle(Event.COMPARISON_REFUSED, now)
         else:
-            self._answered(now)
-            # etcd may be restored during the pause that follows.
-            self._must_compare |= error.status == HTTPStatus.TOO_MANY_REQUESTS
+            self._outages.handle(Event.ANSWER, now)
+            if error.status == HTTPStatus.TOO_MANY_REQUESTS:
+                # etcd may be restored during the pause that follows.
+                self._outages.handle(Event.VERSION_DOUBTED, now)
         if self._state is _State.WATCHING and now - self._opened_at >= PROVEN_AFTER_S:
             # What stands in between may cut a connection on which nothing happens. If it is more, no other will open.
             self._proven()
@@ -388,11 +379,11 @@ class ListWatch(Generic[T]):
             return
         refused = isinstance(error, ApiError) and not error.transient
         if refused and self._state in {_State.COMPARING, _State.OPENING}:
-            self._doubt_version()
+            self._failed_at_version(now)
         if self._state is _State.LISTING:
             self._page_failures += 1
             if self._page_failures == PAGE_TRIES or refused:
-                self._forget_pages()
+                self._forget_pages(now)
         if expired:
             self._relist(str(error), now)
         else:
@@ -406,42 +397,27 @@ class ListWatch(Generic[T]):
     def _watching(self) -> bool:
         return self._state is _State.WATCHING
 
-    def _no_answer(self, now: float) -> None:
-        self._comparison_refused = False
-        if self._unanswered_since is None:
-            self._unanswered_since = now
-
-    def _answered(self, now: float) -> None:
-        """An interruption is over. After a long one, what came before it may be of another history."""
-        if self._unanswered_s(now) >= HELD_S:
-            self._must_list, self._interrupted = True, self._asked_for > 0
-        self._unanswered_since = None
-
-    def _unanswered_s(self, now: float) -> float:
-        return -math.inf if self._unanswered_since is None else now - self._unanswered_since
-
     def _try_again(self, now: float) -> None:
-        if self._unanswered_s(now) < OUTAGE_S or self._comparison_refused:
-            self._proceed()
-        elif self._must_list:
-            self._interrupted = self._asked_for > 0
-            self._proceed()
-        else:
+        was_listing = self._outages.must_list
+        self._outages.handle(Event.WATCH_BROKEN, now)
+        self._outages.before_retry(now)
+        if self._outages.must_list and not was_listing:
             self._list_soon(now)
+        else:
+            self._request()
 
     def _list_soon(self, now: float) -> None:
         """All clients have the same reason to list, and must not do it at once."""
-        self._must_list = True
         self._pause(self._backoff.spread(), now)
 
-    def _proceed(self) -> None:
+    def _request(self) -> None:
         """Ask for what is needed now."""
         self._buffer.clear()
         self._deadline = None
-        if self._must_list:
+        if self._outages.must_list:
             self._state = _State.LISTING
             self._outputs.append(RequestPage(self._next_limit, self._continue_token))
-        elif self._must_compare:
+        elif self._outages.must_compare:
             self._state = _State.COMPARING
             self._outputs.append(RequestPage(1, "", version_only=True))
         else:
@@ -451,16 +427,17 @@ class ListWatch(Generic[T]):
 
     def _compare(self, version: str, now: float) -> None:
         """A server whose version is below ours has been restored."""
-        self._must_compare = False
-        if self._must_list or not (version == self._version or _is_before(self._version, version)):
+        same_history = version == self._version or _is_before(self._version, version)
+        self._outages.handle(Event.VERSION_CONFIRMED if same_history else Event.VERSION_REJECTED, now)
+        if self._outages.must_list:
             self._list_soon(now)
         else:
-            self._proceed()
+            self._request()
 
-    def _hand_over(self) -> None:
+    def _hand_over(self, now: float) -> None:
         """The list is complete."""
         fresh = self._pages
-        self._forget_pages()
+        self._forget_pages(now)
         self._parts.clear()
         self._merge(fresh, list(self._store))
         if not self._synced:
@@ -475,13 +452,13 @@ class ListWatch(Generic[T]):
         for key, obj in fresh.items():
             self._upsert(key, obj)
 
-    def _forget_pages(self) -> None:
+    def _forget_pages(self, now: float) -> None:
         """The next list begins with its first page. After a failure that may pass it goes on where it was: a large list would
         never end on a server that fails now and then."""
         self._pages = {}
         self._next_limit, self._asked_for = self._limit, 0
         self._page_failures = 0
-        self._interrupted = False
+        self._outages.handle(Event.PAGES_DROPPED, now)
         self._continue_token = ""
 
     def _upsert(self, key: str, obj: T) -> None:
@@ -547,19 +524,19 @@ class ListWatch(Generic[T]):
         if status.code == 410 or status.reason in {"Expired", "Gone"}:
             self._relist(error, now)
         else:
-            self._doubt_version()
+            self._failed_at_version(now)
             self._retry(error, now)
 
     def _garbage(self, what: str, now: float) -> None:
         """A line that is no event."""
         self._close()
-        self._doubt_version()
+        self._failed_at_version(now)
         self._retry(f"watch: {what}", now)
 
-    def _doubt_version(self) -> None:
+    def _failed_at_version(self, now: float) -> None:
         """A watch from this version failed: resume there once more; after the second time, list."""
         if self._stuck_at == self._version:
-            self._must_list = True
+            self._outages.handle(Event.VERSION_REJECTED, now)
         self._stuck_at = self._version
 
     def _relist(self, error: str, now: float) -> None:
@@ -567,15 +544,15 @@ class ListWatch(Generic[T]):
 
         The watches of all clients end so at once, and their lists must not come at once.
         """
-        self._must_list = True
+        self._outages.handle(Event.VERSION_REJECTED, now)
         if self._expired:
             self._retry(error, now)
             return
         self._expired = True
         if self._state is _State.LISTING:
-            self._proceed()
+            self._request()
         else:
-            self._pause(self._backoff.spread(), now)
+            self._list_soon(now)
 
     def _retry(self, error: str, now: float, retry_after_s: float = 0.0, status: int = 0) -> None:
         amid_list = self._state is _State.LISTING and self._asked_for > 0
@@ -586,6 +563,7 @@ class ListWatch(Generic[T]):
         self._pause(delay, now)
 
     def _pause(self, delay_s: float, now: float) -> None:
+        self._outages.handle(Event.WATCH_BROKEN, now)
         self._state = _State.WAITING
         self._buffer.clear()
         self._deadline = now + delay_s

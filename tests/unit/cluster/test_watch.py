@@ -9,10 +9,9 @@ import pytest
 from cluster.backoff import MAX_RETRY_AFTER_S, Backoff
 from cluster.errors import ApiError, UnreachableError
 from cluster.objects import Service
+from cluster.outages import HELD_S, OUTAGE_S
 from cluster.watch import (
-    HELD_S,
     MAX_LINE_BYTES,
-    OUTAGE_S,
     PAGE_TRIES,
     READ_GRACE_S,
     STALLED_AFTER_S,

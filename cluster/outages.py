@@ -1,0 +1,166 @@
+"""Outages of the API server and restores of etcd, as one list-and-watch sees them. Pure; time is monotonic seconds.
+
+After a restore of etcd the versions begin anew below ours, and a watch from ours is accepted although it belongs to another
+history. A restore needs all API servers stopped. So an outage is followed by a list, and a shorter interruption by a comparison
+of versions (docs/decisions/075-restore.md).
+
+Two small machines decide that. Both get every `Event`, and an event that is not in a state's row leaves that state as it is.
+
+`Version` says how far our resourceVersion can be trusted, and so what to ask for next:
+
+    LOST      There is none, or it may be of another history. A list is needed, from its first page.
+    PAGING    Some pages of that list have come.
+    MIXED     An outage came between two pages, so they may be of two histories. The list goes on, and another follows.
+    TRUSTED   A watch may begin at it.
+    WATCHED   A watch follows it.
+    DOUBTED   There was an interruption. It must be compared with the server's version first.
+
+`Contact` says whether the server answers:
+
+    ANSWERING     It does.
+    INTERRUPTED   It has not answered since some moment. A status from 500 up is no answer, because proxies send those.
+    REFUSING      The interruption goes on, but the server has refused even the comparison. It gets no list until it answers.
+
+The machines meet in one place: an interruption that has lasted too long becomes the event OUTAGE. That is checked before each
+new attempt (`before_retry`), and when an answer ends the interruption (`handle`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import Enum, auto
+from typing import Final
+
+OUTAGE_S: Final = 2.0
+"""A server that gave no answer for this long may have been restored. A longer time misses a quick restore, and with a shorter one,
+watches list during a rolling restart."""
+HELD_S: Final = 5.0
+"""The same for a request that is answered, since a proxy may have held it. With a shorter time, a busy server gets lists."""
+
+
+class Version(Enum):
+    """How far our resourceVersion can be trusted."""
+
+    LOST = auto()
+    PAGING = auto()
+    MIXED = auto()
+    TRUSTED = auto()
+    WATCHED = auto()
+    DOUBTED = auto()
+
+
+class Contact(Enum):
+    """Whether the server answers."""
+
+    ANSWERING = auto()
+    INTERRUPTED = auto()
+    REFUSING = auto()
+
+
+class Event(Enum):
+    """What has happened to the list, the watch or the server."""
+
+    ANSWER = auto()
+    NO_ANSWER = auto()
+    COMPARISON_REFUSED = auto()
+    OUTAGE = auto()
+    PAGE = auto()
+    PAGES_DROPPED = auto()
+    LIST_COMPLETE = auto()
+    WATCH_OPENED = auto()
+    WATCH_FINISHED = auto()
+    """It has run its full time, or this process has given it up."""
+    WATCH_BROKEN = auto()
+    """Any watch that was still open has ended early."""
+    VERSION_DOUBTED = auto()
+    VERSION_CONFIRMED = auto()
+    VERSION_REJECTED = auto()
+    """It has expired, is above the server's, or has failed twice."""
+
+
+VERSION_TRANSITIONS: Final[Mapping[Version, Mapping[Event, Version]]] = {
+    Version.LOST: {
+        Event.PAGE: Version.PAGING,
+    },
+    Version.PAGING: {
+        Event.LIST_COMPLETE: Version.TRUSTED,
+        Event.PAGES_DROPPED: Version.LOST,
+        Event.OUTAGE: Version.MIXED,
+    },
+    Version.MIXED: {
+        Event.LIST_COMPLETE: Version.LOST,
+        Event.PAGES_DROPPED: Version.LOST,
+    },
+    Version.TRUSTED: {
+        Event.WATCH_OPENED: Version.WATCHED,
+        Event.VERSION_DOUBTED: Version.DOUBTED,
+        Event.VERSION_REJECTED: Version.LOST,
+        Event.OUTAGE: Version.LOST,
+    },
+    Version.WATCHED: {
+        Event.WATCH_FINISHED: Version.TRUSTED,
+        Event.WATCH_BROKEN: Version.DOUBTED,
+        Event.VERSION_DOUBTED: Version.DOUBTED,
+        Event.VERSION_REJECTED: Version.LOST,
+    },
+    Version.DOUBTED: {
+        Event.VERSION_CONFIRMED: Version.TRUSTED,
+        Event.VERSION_REJECTED: Version.LOST,
+        Event.OUTAGE: Version.LOST,
+    },
+}
+
+CONTACT_TRANSITIONS: Final[Mapping[Contact, Mapping[Event, Contact]]] = {
+    Contact.ANSWERING: {
+        Event.NO_ANSWER: Contact.INTERRUPTED,
+        Event.COMPARISON_REFUSED: Contact.REFUSING,
+    },
+    Contact.INTERRUPTED: {
+        Event.ANSWER: Contact.ANSWERING,
+        Event.WATCH_OPENED: Contact.ANSWERING,
+        Event.COMPARISON_REFUSED: Contact.REFUSING,
+    },
+    Contact.REFUSING: {
+        Event.ANSWER: Contact.ANSWERING,
+        Event.NO_ANSWER: Contact.INTERRUPTED,
+    },
+}
+
+
+class Outages:
+    """Both machines of one ListWatch. Only `handle` changes their states."""
+
+    def __init__(self) -> None:
+        self._version = Version.LOST
+        self._contact = Contact.ANSWERING
+        self._since = 0.0
+        """The start of the interruption. It has no meaning while the server answers."""
+
+    @property
+    def must_list(self) -> bool:
+        """Whether the next request is for a page."""
+        return self._version in {Version.LOST, Version.PAGING, Version.MIXED}
+
+    @property
+    def must_compare(self) -> bool:
+        """Whether the next request is for the server's version."""
+        return self._version is Version.DOUBTED
+
+    @property
+    def in_doubt(self) -> bool:
+        """Whether the known objects may be of another history than the server's."""
+        return self.must_list or self.must_compare or self._contact is not Contact.ANSWERING
+
+    def handle(self, event: Event, now: float) -> None:
+        """The event has happened at `now`."""
+        if self._contact is Contact.ANSWERING:
+            self._since = now
+        elif event is Event.ANSWER and now - self._since >= HELD_S:
+            self.handle(Event.OUTAGE, now)
+        self._version = VERSION_TRANSITIONS[self._version].get(event, self._version)
+        self._contact = CONTACT_TRANSITIONS[self._contact].get(event, self._contact)
+
+    def before_retry(self, now: float) -> None:
+        """A pause is over, and the next request is about to be chosen."""
+        if self._contact is Contact.INTERRUPTED and now - self._since >= OUTAGE_S:
+            self.handle(Event.OUTAGE, now)
