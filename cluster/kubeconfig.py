@@ -222,7 +222,7 @@ def _find(
 def _load_kubeconfig(path: Path) -> _Kubeconfig:
     import yaml
 
-    from cluster.config.document import yaml_problem
+    from cluster.yamlerrors import yaml_problem
     from cluster.yamlfiles import first_document
 
     try:

@@ -44,7 +44,7 @@ class _Values:
 class FileLoader(_Values, _LOADER):  # type: ignore[misc, valid-type]  # whichever PyYAML was built with
     """Raises yaml.YAMLError for every text that it cannot read, or that is beyond the bounds of `cluster.yamlbounds`.
 
-    `cluster.config.document.yaml_problem` says what is wrong without quoting the text; the error itself may quote it, and that may be
+    `cluster.yamlerrors.yaml_problem` says what is wrong without quoting the text; the error itself may quote it, and that may be
     a token.
     """
 

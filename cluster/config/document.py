@@ -9,7 +9,6 @@ keys, and follow aliases without bound. Here the C parser's events are consumed 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, TypeAlias
@@ -18,7 +17,8 @@ import yaml
 
 from cluster.errors import ConfigError
 from cluster.text import shown
-from cluster.yamlbounds import BoundError, bounded
+from cluster.yamlbounds import bounded
+from cluster.yamlerrors import NEEDS_QUOTES, PLAIN_KEY, yaml_problem
 
 # The API server takes no ConfigMap above 1 MiB.
 MAX_TEXT_BYTES: Final = 2**20
@@ -59,62 +59,6 @@ def load_document(text: str, named: Callable[[str], str] = shown) -> Tree:
         raise ConfigError(f"line {line}: {problem}" if line else problem) from None
 
 
-_NO_TEXT: Final = re.compile(r"[^\t\n\r -~\x85\xa0-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
-"""What YAML 1.1 takes for no character of a text (section 5.1)."""
-_KEY: Final = "a key must be plain text"
-_BARE: Final = {
-    "!": "a value that begins with ! is read as a tag: it needs quotes",
-    "*": "a value that begins with * is read as an alias, and no such anchor stands before it: it needs quotes",
-}
-
-
-def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int | None, str]:
-    """The line of a mistake, from 1, where it is known, and what is wrong, without quoting the text."""
-    if isinstance(error, yaml.reader.ReaderError):
-        line = _NO_TEXT.split(text, maxsplit=1)[0].count("\n") + 1
-        return line, "is not YAML: holds a control character, or one that is no character at all"
-    mark = (error.problem_mark or error.context_mark) if isinstance(error, yaml.MarkedYAMLError) else None
-    if not isinstance(error, yaml.MarkedYAMLError) or mark is None:
-        return None, "is not YAML"
-    line, problem = mark.line + 1, error.problem or ""
-    if isinstance(error, BoundError):
-        return line, problem
-    if "unhashable" in problem:
-        problem = f"{_KEY} (a template that was not filled in?)"
-    elif isinstance(error, yaml.constructor.ConstructorError) or "tag" in problem:
-        problem = _BARE["!"]
-    elif "alias" in problem:
-        problem = _BARE["*"]
-    elif "\t" in _indentation(text, line):
-        problem = "the line begins with a tab: indentation has to be blanks"
-    elif problem.startswith("block sequence entries") and ": - " in _line(text, line):
-        problem = "a list has to begin on a line of its own (is the text joined by > where | belongs?)"
-    elif not hasattr(yaml, "CSafeLoader"):
-        # The parser in C says one of its fixed sentences; that in Python quotes the text.
-        problem = "wrong punctuation or indentation"
-    elif error.context and error.context_mark is not None and error.context_mark.line != mark.line:
-        problem += f" {error.context} that begins in line {error.context_mark.line + 1}"
-    return line, f"is not YAML: {problem}{_unseen_near(text, line)}"
-
-
-def _indentation(text: str, line: int) -> str:
-    whole = _line(text, line)
-    return whole[: len(whole) - len(whole.lstrip())]
-
-
-def _unseen_near(text: str, line: int) -> str:
-    """Whether a line holds a character that only looks like a blank, as text from a web page does; the line before it counts too."""
-    for number in (line, line - 1):
-        if any(char != "\t" and not char.isprintable() for char in _line(text, number).rstrip("\r")):
-            return f"; line {number} holds an invisible character that is no blank"
-    return ""
-
-
-def _line(text: str, number: int) -> str:
-    lines = text.split("\n", max(number, 0))
-    return lines[number - 1] if 0 < number <= len(lines) else ""
-
-
 class _Builder:
     def __init__(self, text: str, named: Callable[[str], str]) -> None:
         self._named = named
@@ -145,13 +89,13 @@ class _Builder:
     def _aliased(self, event: yaml.AliasEvent) -> Tree:
         name = event.anchor or ""
         if name not in self._anchors:
-            raise _error(event, _BARE["*"])
+            raise _error(event, NEEDS_QUOTES["*"])
         return self._anchors[name]
 
     def _value(self, event: yaml.Event, path: str) -> Tree:
         assert isinstance(event, yaml.ScalarEvent | yaml.CollectionStartEvent)
         if event.tag is not None and event.tag not in _TAGS and event.tag != "!":
-            raise _error(event, _BARE["!"])
+            raise _error(event, NEEDS_QUOTES["!"])
         if isinstance(event, yaml.SequenceStartEvent):
             items: list[Tree] = []
             while not isinstance(part := self._next(), yaml.SequenceEndEvent):
@@ -185,7 +129,7 @@ class _Builder:
 
     def _key(self, event: yaml.Event) -> str:
         if not isinstance(event, yaml.ScalarEvent):
-            raise _error(event, f"{_KEY} (a template that was not filled in?)")
+            raise _error(event, f"{PLAIN_KEY} (a template that was not filled in?)")
         if len(event.value) > MAX_KEY:
             raise _error(event, f"a key must have at most {MAX_KEY} characters")
         if event.anchor is not None:

@@ -13,7 +13,6 @@ from typing import Final, NamedTuple, TypeVar
 import msgspec
 import yaml
 
-from cluster.config.document import yaml_problem
 from cluster.fielderrors import in_words
 from cluster.objects import (
     SERVICE_NAME,
@@ -27,6 +26,7 @@ from cluster.objects import (
 )
 from cluster.text import quoted, shown
 from cluster.yamlbounds import MAX_DEPTH
+from cluster.yamlerrors import yaml_problem
 from cluster.yamlfiles import FileLoader
 from vipring.kube.pods import RunningPod
 from vipring.kube.scheduling import PlacedNode

@@ -12,8 +12,9 @@ import yaml
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
-from cluster.config.document import load_document, yaml_problem
+from cluster.config.document import load_document
 from cluster.errors import ConfigError as DocumentError
+from cluster.yamlerrors import yaml_problem
 from cluster.yamlfiles import first_document
 from gossip.config import SwimConfig
 from gossip.errors import ConfigError

@@ -1,0 +1,65 @@
+"""What is wrong with a YAML text, in words that never quote it: it may hold a password that lacks its quotes. Pure."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+import yaml
+
+from cluster.yamlbounds import BoundError
+
+_NO_TEXT: Final = re.compile(r"[^\t\n\r -~\x85\xa0-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+"""What YAML 1.1 takes for no character of a text (section 5.1)."""
+PLAIN_KEY: Final = "a key must be plain text"
+NEEDS_QUOTES: Final = {
+    "!": "a value that begins with ! is read as a tag: it needs quotes",
+    "*": "a value that begins with * is read as an alias, and no such anchor stands before it: it needs quotes",
+}
+
+
+def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int | None, str]:
+    """The line of a mistake, from 1, where it is known, and what is wrong, without quoting the text."""
+    if isinstance(error, yaml.reader.ReaderError):
+        line = _NO_TEXT.split(text, maxsplit=1)[0].count("\n") + 1
+        return line, "is not YAML: holds a control character, or one that is no character at all"
+    mark = (error.problem_mark or error.context_mark) if isinstance(error, yaml.MarkedYAMLError) else None
+    if not isinstance(error, yaml.MarkedYAMLError) or mark is None:
+        return None, "is not YAML"
+    line, problem = mark.line + 1, error.problem or ""
+    if isinstance(error, BoundError):
+        return line, problem
+    if "unhashable" in problem:
+        problem = f"{PLAIN_KEY} (a template that was not filled in?)"
+    elif isinstance(error, yaml.constructor.ConstructorError) or "tag" in problem:
+        problem = NEEDS_QUOTES["!"]
+    elif "alias" in problem:
+        problem = NEEDS_QUOTES["*"]
+    elif "\t" in _indentation(text, line):
+        problem = "the line begins with a tab: indentation has to be blanks"
+    elif problem.startswith("block sequence entries") and ": - " in _line(text, line):
+        problem = "a list has to begin on a line of its own (is the text joined by > where | belongs?)"
+    elif not hasattr(yaml, "CSafeLoader"):
+        # The parser in C says one of its fixed sentences; that in Python quotes the text.
+        problem = "wrong punctuation or indentation"
+    elif error.context and error.context_mark is not None and error.context_mark.line != mark.line:
+        problem += f" {error.context} that begins in line {error.context_mark.line + 1}"
+    return line, f"is not YAML: {problem}{_unseen_near(text, line)}"
+
+
+def _indentation(text: str, line: int) -> str:
+    whole = _line(text, line)
+    return whole[: len(whole) - len(whole.lstrip())]
+
+
+def _unseen_near(text: str, line: int) -> str:
+    """Whether a line holds a character that only looks like a blank, as text from a web page does; the line before it counts too."""
+    for number in (line, line - 1):
+        if any(char != "\t" and not char.isprintable() for char in _line(text, number).rstrip("\r")):
+            return f"; line {number} holds an invisible character that is no blank"
+    return ""
+
+
+def _line(text: str, number: int) -> str:
+    lines = text.split("\n", max(number, 0))
+    return lines[number - 1] if 0 < number <= len(lines) else ""
