@@ -57,9 +57,9 @@ class Announcements:
                 known = table - self._unannounced.get(index, set())
                 told += [
                     Announced(unpacked(address), view.name, now)
-                    for address in sorted(known - self._neighbours.confined.keys())
+                    for address in sorted(known - self._neighbours.selection.confined.keys())
                 ]
-                for address in sorted(table & self._neighbours.confined.keys()):
+                for address in sorted(table & self._neighbours.selection.confined.keys()):
                     self.anew(address, now)
         return told
 
@@ -77,12 +77,12 @@ class Announcements:
     def repeat(self, address: bytes, now: float) -> None:
         """Say once more where an address is."""
         for index in self._interfaces:
-            if self._neighbours.allows(index, address):
+            if self._neighbours.selection.allows(index, address):
                 self._schedule.repeat(address, index, now=now, directed=self._users(address, index, now))
 
     def tell_members(self, address: bytes, now: float) -> None:
         """Go on for a while with what was begun at `now`: a member may be there that hears nothing for a moment."""
-        for index in self._neighbours.home(address):
+        for index in self._neighbours.selection.home(address):
             self._schedule.tell_members(address, index, now=now)
 
     def answered(self, interface: int, heard: Said) -> None:
@@ -131,35 +131,35 @@ class Announcements:
 
     def _make_known(self, address: bytes, index: int, now: float) -> None:
         """Tell everybody on the interface, and those one by one who are known to have use for it."""
-        if not self._neighbours.allows(index, address):
+        if not self._neighbours.selection.allows(index, address):
             return
-        at_home = index in self._neighbours.home(address)
+        at_home = index in self._neighbours.selection.home(address)
         turn = self._turns.of(address) if at_home else ELSEWHERE
         self._schedule.start(address, index, now=now, turn=turn, directed=self._users(address, index, now))
 
     def _users(self, address: bytes, index: int, now: float) -> list[Requester]:
         """Who has use for an address on an interface: none where it is not at home."""
-        if index not in self._neighbours.home(address):
+        if index not in self._neighbours.selection.home(address):
             return []
         self._settle(now)
         hosts = self._requesters.of(index, address, now)
-        gateway = self._neighbours.gateway_at(index)
+        gateway = self._neighbours.witnesses.gateway_at(index)
         if gateway is not None and all(host.address != gateway[1] for host in hosts):
             hosts.append(Requester(*gateway))
         return hosts
 
     def _frames(self, due: Due, view: InterfaceView) -> list[bytes]:
         """The frame that is due, or one in each key that members need."""
-        wire = self._neighbours.wire
+        wire = self._neighbours.sender.wire
         if due.to is not None:
             host, address = due.to
             told = directed(wire.told_by, mac=view.mac, address=due.address, to_mac=host, to_address=address)
             return [wire.encode(told)]
         frame = gratuitous(due.operation, mac=view.mac, address=due.address)
-        signer = self._neighbours.signer
+        signer = self._neighbours.sender.signer
         if signer is None:
             return [wire.encode(frame)]
-        listeners = self._neighbours.listeners
+        listeners = self._neighbours.hellos.listeners
         if due.for_members:
             return signer.sign_for_all(frame, Kind.ANNOUNCEMENT, to=listeners)
         flags = FLAG_PERIODIC if due.periodic else 0

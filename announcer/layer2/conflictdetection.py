@@ -141,13 +141,13 @@ class ConflictDetector:
         if now < self._ask_at or not announced:
             return
         # All members together ask no more often than few do.
-        self._ask_at = now + max(0.0, (self._neighbours.living + 1) / ASKED_TOGETHER - ASK_S / 2)
+        self._ask_at = now + max(0.0, (self._neighbours.ring.living + 1) / ASKED_TOGETHER - ASK_S / 2)
         address = self._next(announced, now)
         if address is None:
             return
         self._asked = address, self._entropy(NONCE_BYTES)
-        for index in self._neighbours.home(address):
-            self._neighbours.question(index, address, self._asked[1], probe=True)
+        for index in self._neighbours.selection.home(address):
+            self._neighbours.sender.question(index, address, self._asked[1], probe=True)
 
     def take_events(self) -> list[ForeignAnswer]:
         """Return what to tell since the last call."""
@@ -186,19 +186,19 @@ class ConflictDetector:
         if now - self._tested < TEST_S:
             return
         self._tested = now
-        if self._neighbours.wire.version == 4:
+        if self._neighbours.sender.wire.version == 4:
             high, low = self._entropy(2)
             self._test = bytes((169, 254, 1 + high % 254, low))
         else:
             self._test = address[:8] + self._entropy(8)
-        for index in self._neighbours.home(address):
-            self._neighbours.ask_whoever(index, self._test)
+        for index in self._neighbours.selection.home(address):
+            self._neighbours.sender.ask_whoever(index, self._test)
 
     def _judge(
         self, alarm: Alarm, announced: Collection[bytes], now: float, *, plain: bytes | None = None
     ) -> None:
         who, member = self._who(alarm, now, plain)
-        if member and who is Who.MEMBER and not self._neighbours.find_signing(member):
+        if member and who is Who.MEMBER and not self._neighbours.members.find_signing(member):
             # It answered as a responder that nobody knew yet.
             return
         contest = Contest.NONE
@@ -211,7 +211,7 @@ class ConflictDetector:
         """Who it is, and which member; `plain`: which plain member it was at first, who may have left since."""
         if alarm.marked:
             return Who.OTHER_RING, b""
-        member = self._neighbours.member_with(alarm.mac, now)
+        member = self._neighbours.members.member_with(alarm.mac, now)
         if member is not None:
             return Who.MEMBER, member
         if self._answers_everything(alarm.mac, now):

@@ -8,7 +8,9 @@ import heapq
 from typing import Final
 
 from announcer.layer2.messages import MembersHeard
-from announcer.layer2.segment.neighbours import UNHEARD_S, Neighbours
+from announcer.layer2.segment.membertable import UNHEARD_S, MemberTable
+from announcer.layer2.segment.selection import InterfaceSelection
+from announcer.layer2.segment.sender import Sender
 from announcer.layer2.wire.frame import Address, unpacked
 
 SAMPLE: Final = 3
@@ -21,8 +23,10 @@ A lower value costs CPU time in a large ring. A higher one leaves /status outdat
 class HeardMembers:
     """Times are monotonic seconds."""
 
-    def __init__(self, neighbours: Neighbours) -> None:
-        self._neighbours = neighbours
+    def __init__(self, selection: InterfaceSelection, members: MemberTable, sender: Sender) -> None:
+        self._selection = selection
+        self._members = members
+        self._sender = sender
         self._told: dict[str, tuple[Address, ...]] = {}
         self._due = float("-inf")
 
@@ -31,7 +35,7 @@ class HeardMembers:
         if now < self._due:
             return []
         self._due = now + EVERY_S
-        views = self._neighbours.interfaces.items()
+        views = self._selection.interfaces.items()
         samples = {view.name: sample for index, view in views if (sample := self._sample(index, now))}
         if samples == self._told:
             return []
@@ -39,6 +43,6 @@ class HeardMembers:
         return [MembersHeard(samples)]
 
     def _sample(self, interface: int, now: float) -> tuple[Address, ...]:
-        members = self._neighbours.witnesses(interface)
-        senders = {each.address for each in members if now - each.heard < UNHEARD_S}
-        return tuple(map(unpacked, heapq.nsmallest(SAMPLE, senders - {self._neighbours.nowhere})))
+        members = self._members.alive_on(interface)
+        senders = {member.address for member in members if now - member.heard < UNHEARD_S}
+        return tuple(map(unpacked, heapq.nsmallest(SAMPLE, senders - {self._sender.nowhere})))

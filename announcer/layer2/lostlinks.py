@@ -8,15 +8,17 @@ hello, and after a stall no address has.
 from collections.abc import Collection
 
 from announcer.layer2.messages import LinkProven
-from announcer.layer2.segment.neighbours import Neighbours
+from announcer.layer2.segment.membertable import MemberTable
+from announcer.layer2.segment.selection import InterfaceSelection
 from announcer.layer2.wire.frame import Network
 
 
 class LostLinks:
     """Tells each link once, by name: methods return what is to be said."""
 
-    def __init__(self, neighbours: Neighbours) -> None:
-        self._neighbours = neighbours
+    def __init__(self, selection: InterfaceSelection, members: MemberTable) -> None:
+        self._selection = selection
+        self._members = members
         self._used: frozenset[str] = frozenset()
         self._told: dict[str, tuple[Network, ...]] = {}
         """Those told as lost, with the prefixes that are missed with them."""
@@ -25,8 +27,8 @@ class LostLinks:
 
     def look(self) -> None:
         """Other interfaces are in use, or members are back, as `neighbours` knows by now."""
-        self._used = frozenset(view.name for view in self._neighbours.interfaces.values())
-        left = self._neighbours.left_behind
+        self._used = frozenset(view.name for view in self._selection.interfaces.values())
+        left = self._members.left_behind
         self.left = (self.left & left(living=False) | left(living=True)) - self._used
 
     def tell(self, *names: str, proven: bool) -> list[LinkProven]:
@@ -34,7 +36,7 @@ class LostLinks:
         told = []
         for name in names:
             alone = self._used == {name}
-            prefixes = () if alone else self._neighbours.missing(name)
+            prefixes = () if alone else self._selection.missing(name)
             if proven or not (alone or prefixes):
                 if self._told.pop(name, None) is not None:
                     told.append(LinkProven(name, True))

@@ -42,9 +42,9 @@ class MemberFrames:
 
     def trailer(self, frame: bytes) -> Trailer | None:
         """The frame's signature trailer, not yet verified. None if it has none, or this node has no keys yet."""
-        if self._neighbours.signer is None:
+        if self._neighbours.sender.signer is None:
             return None
-        return signed.read(self._neighbours.wire.trailer(frame))
+        return signed.read(self._neighbours.sender.wire.trailer(frame))
 
     def answer(
         self,
@@ -61,28 +61,28 @@ class MemberFrames:
         For an address that this node announces, `reply` is the ordinary reply. A probe for one of the node's
         own addresses tests whether the member is alive, so it is answered only if `lives` is true.
         """
-        target = self._neighbours.wire.target_ip(frame)
-        at_home = self._neighbours.is_home(view.index, target)
+        target = self._neighbours.sender.wire.target_ip(frame)
+        at_home = self._neighbours.selection.is_home(view.index, target)
         if isinstance(reply, bytes):
             go = at_home and self._claims.asked(target, trailer, now)
             return self._sign_answer(reply, trailer, flags=FLAG_GO if go else 0)
         if reply is not DropReason.NOT_ANNOUNCED:
             return reply
-        own = {address.packed for address in self._neighbours.own_addresses(view.index)}
+        own = {address.packed for address in self._neighbours.sender.own_addresses(view.index)}
         if not own and frame[:6] == view.mac:
             # The hellos of an interface without an address have the sender address zero, so members probe for that.
-            own = {self._neighbours.nowhere}
+            own = {self._neighbours.sender.nowhere}
         if target not in own:
             if at_home:
                 self._claims.asked(target, trailer, now)
             return reply
         if not lives:
             return reply
-        reply = self._neighbours.wire.answer(frame, view.mac, own)
+        reply = self._neighbours.sender.wire.answer(frame, view.mac, own)
         return reply if isinstance(reply, DropReason) else self._sign_answer(reply, trailer)
 
     def _sign_answer(self, reply: bytes, question: Trailer, *, flags: int = 0) -> bytes:
-        signer, answer = self._neighbours.signer, self._neighbours.wire.parse(reply)
+        signer, answer = self._neighbours.sender.signer, self._neighbours.sender.wire.parse(reply)
         assert signer is not None
         assert isinstance(answer, Said)
         return signer.sign(answer, Kind.ANSWER, to=question.name, flags=flags, nonce=question.proof)
@@ -98,31 +98,31 @@ class MemberFrames:
         """Handle a reply with a trailer. It counts as a member's answer only if it signs an outstanding probe's
         nonce.
         """
-        signer = self._neighbours.signer
+        signer = self._neighbours.sender.signer
         assert signer is not None
         address, name = heard.sender_ip, trailer.name
         lost, asked = self._reunion.nonce(name), self._questions.nonce(name)
         reunited = lost is not None and signer.verifies(heard, trailer, lost)
         vouched = asked is not None and signer.verifies(heard, trailer, asked)
-        claimed = self._neighbours.is_home(interface, address) and any(
+        claimed = self._neighbours.selection.is_home(interface, address) and any(
             signer.verifies(heard, trailer, nonce) for nonce in self._claims.nonces(address, name)
         )
         audit = self._strangers.nonce(address)
         twice = bool(audit) and signer.verifies(heard, trailer, audit)
         if reunited or vouched or claimed or twice:
-            self._neighbours.prove(interface, heard, now)
+            self._neighbours.witnesses.prove(interface, heard, now)
         else:
-            self._neighbours.hear(interface, heard, now)
+            self._neighbours.witnesses.hear(interface, heard, now)
             # A member's reply may sign a probe that is no longer outstanding. It was late, or one of the two nodes has
             # two interfaces on the segment. Only one MAC of a member is known, so the recent nonces are tried too.
-            of_member = self._neighbours.is_at(interface, name, heard.sender_mac) or any(
+            of_member = self._neighbours.members.is_at(interface, name, heard.sender_mac) or any(
                 signer.verifies(heard, trailer, nonce) for nonce in self._claims.recent_nonces(address)
             )
             if not of_member:
                 self._unsigned.hear(interface, heard, now, marked=True)
         if reunited and self._reunion.answered(name, now):
             self._claims.cut_ended(now)
-            self._neighbours.reunited(interface, now)
+            self._neighbours.hellos.reunited(interface, now)
         if vouched:
             self._questions.answered(name)
         elif claimed:
@@ -132,20 +132,23 @@ class MemberFrames:
 
     def _receive_news(self, interface: int, heard: Said, trailer: Trailer, now: float) -> None:
         """Handle a hello, an announcement or an offer."""
-        signer = self._neighbours.signer
+        signer = self._neighbours.sender.signer
         assert signer is not None
         if not signer.verifies(heard, trailer):
             self._unsigned.hear(interface, heard, now, marked=True)
             return
         address, name = heard.sender_ip, trailer.name
-        at_home = self._neighbours.is_home(interface, address)
+        at_home = self._neighbours.selection.is_home(interface, address)
         if trailer.kind is not Kind.HELLO:
-            self._neighbours.meet([name], now)
+            self._neighbours.hellos.meet([name], now)
         match trailer.kind:
             case Kind.HELLO:
                 welcome = bool(trailer.flags & FLAG_GO)
                 silent = self._reunion.greeted(name, now)
-                if self._neighbours.hello(interface, name, heard, welcome=welcome, now=now) or silent:
+                if (
+                    self._neighbours.hellos.receive(interface, name, heard, welcome=welcome, now=now)
+                    or silent
+                ):
                     self._claims.cut_ended(now)
             case Kind.ANNOUNCEMENT if at_home:
                 self._requesters.share(address)

@@ -63,9 +63,10 @@ from announcer.layer2.segment.gateways import Gateway
 from announcer.layer2.segment.groups import Groups
 from announcer.layer2.segment.interfaces import MAX_INTERFACES, InterfaceView
 from announcer.layer2.segment.linkproof import CHECK_S, LinkProof
-from announcer.layer2.segment.neighbours import Neighbours, Outgoing
+from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.segment.places import Places
 from announcer.layer2.segment.requesters import Requesters
+from announcer.layer2.segment.sender import Outgoing
 from announcer.layer2.unsigned import UnsignedFrames
 from announcer.layer2.wire import arp, mld
 from announcer.layer2.wire.echo import MULTICAST
@@ -136,19 +137,21 @@ class ResponderCore:
         )
         self._outputs: list[ResponderEvent] = []
         self._renewed = float("-inf")
-        self._neighbours = Neighbours(wire)
-        self._groups = Groups(self._neighbours) if wire.version == 6 else None
+        self._neighbours = neighbours = Neighbours(wire)
+        self._groups = Groups(neighbours.selection, neighbours.sender) if wire.version == 6 else None
         self._priorities = Priorities()
-        self._claims = ClaimBook(self._neighbours, self._priorities, entropy, now=now)
-        self._member_probes = MemberQuestions(self._neighbours, entropy)
-        self._link = LinkProof(self._neighbours, entropy)
+        self._claims = ClaimBook(neighbours, self._priorities, entropy, now=now)
+        self._member_probes = MemberQuestions(
+            neighbours.members, neighbours.sender, neighbours.witnesses, entropy
+        )
+        self._link = LinkProof(neighbours.selection, neighbours.members, neighbours.witnesses, entropy)
         self._watch_at = now
-        self._lost = LostLinks(self._neighbours)
-        self._heard = HeardMembers(self._neighbours)
+        self._lost = LostLinks(neighbours.selection, neighbours.members)
+        self._heard = HeardMembers(neighbours.selection, neighbours.members, neighbours.sender)
         self._requesters = Requesters()
         self._announcing = Announcements(
             self._schedule,
-            neighbours=self._neighbours,
+            neighbours=neighbours,
             requesters=self._requesters,
             settle=self._count_requests,
             turns=self._priorities,
@@ -160,14 +163,14 @@ class ResponderCore:
             interfaces=lambda: self._interfaces,
             may_send=self._owns_on,
         )
-        self._heal_probes = HealProbes(self._neighbours, entropy)
+        self._heal_probes = HealProbes(neighbours.ring, neighbours.members, neighbours.sender, entropy)
         self._places = Places()
-        self._conflicts = ConflictDetector(self._neighbours, self._places, entropy, now=now)
+        self._conflicts = ConflictDetector(neighbours, self._places, entropy, now=now)
         self._unsigned = UnsignedFrames(
-            neighbours=self._neighbours, places=self._places, claims=self._claims, strangers=self._conflicts
+            neighbours=neighbours, places=self._places, claims=self._claims, strangers=self._conflicts
         )
         self._members = MemberFrames(
-            neighbours=self._neighbours,
+            neighbours=neighbours,
             claims=self._claims,
             questions=self._member_probes,
             reunion=self._heal_probes,
@@ -209,11 +212,11 @@ class ResponderCore:
         """Apply a command of the speaker. Renewals and table changes from an earlier epoch are ignored."""
         match command:
             case Introduce(name=name, keys=keys):
-                self._neighbours.introduce(Signer(name, keys, self._wire), now)
+                self._neighbours.hellos.introduce(Signer(name, keys, self._wire), now)
             case Members():
                 self._set_members(command, now)
             case Able(able=able, names=names, prefixes=prefixes):
-                self._neighbours.set_able(names, able=able, lost=prefixes)
+                self._neighbours.ring.set_able(names, able=able, lost=prefixes)
             # The addresses of vipring speakers are needed only if signatures can be stripped.
             case Locate(plain=plain, places=places) if plain or self._wire.loses_trailers:
                 self._places.locate(places, plain=plain)
@@ -243,7 +246,7 @@ class ResponderCore:
                 self.pings.choose(networks, self._table, more=more)
             case Confine(addresses=addresses, interfaces=names):
                 for address in addresses:
-                    self._neighbours.confine(address, names)
+                    self._neighbours.selection.confine(address, names)
                     if address in self._table:
                         self._announcing.anew(address, now)
                 if any(address in self._claims for address in addresses):
@@ -255,18 +258,18 @@ class ResponderCore:
                 self._places.lose(names)
             case ForgetMembers(names=names):
                 self._places.forget(set(names))
-                self._neighbours.forget_members(set(names))
+                self._neighbours.members.forget_members(set(names))
             case ForgetAddresses(addresses=addresses):
                 for address in addresses:
                     if address not in self._table:
                         self._counts.forget(address)
                         self._requesters.unshare(address)
-                        self._neighbours.forget_home(address)
+                        self._neighbours.selection.forget_home(address)
 
     def _set_members(self, command: Members, now: float) -> None:
-        self._neighbours.set_alive(command.names, alive=command.alive)
+        self._neighbours.ring.set_alive(command.names, alive=command.alive)
         if command.alive:
-            self._neighbours.meet(command.names, now)
+            self._neighbours.hellos.meet(command.names, now)
             self._lost.look()
             self._report_vanished_links()
             if self._heal_probes.back(command.names, now):
@@ -279,7 +282,7 @@ class ResponderCore:
             case Add(addresses=addresses, known=known, turn=turn):
                 self._priorities.give(addresses, turn)
                 for address in addresses:
-                    if self._neighbours.signer is not None:
+                    if self._neighbours.sender.signer is not None:
                         self._claims.want(address, now, known=known)
                     else:
                         self._add(address, now)
@@ -343,15 +346,15 @@ class ResponderCore:
         No address waits for a deleted link, unless members were heard on it. Those members can announce the
         address.
         """
-        kept = {*names, *self._neighbours.left_behind(living=False)}
+        kept = {*names, *self._neighbours.members.left_behind(living=False)}
         self._outputs += self._lost.forget(but=kept)
-        if self._neighbours.forget_prefixes(but=kept):
+        if self._neighbours.selection.forget_prefixes(but=kept):
             self._claims.interfaces_changed(now)
             self._drain_outputs(now)
 
     def set_gateways(self, gateways: Mapping[int, Gateway], *, now: float) -> None:
         """Set the default gateway of each interface that has one."""
-        self._neighbours.set_gateways(gateways, now)
+        self._neighbours.witnesses.set_gateways(gateways, now)
 
     def interface_failed(self, interface: str, detail: str) -> None:
         """Report that an interface cannot be used."""
@@ -380,9 +383,9 @@ class ResponderCore:
         else:
             reply = self._wire.answer(frame, view.mac, self._table)
             if (
-                self._neighbours.confined
+                self._neighbours.selection.confined
                 and isinstance(reply, bytes)
-                and not self._neighbours.allows(interface, self._wire.target_ip(frame))
+                and not self._neighbours.selection.allows(interface, self._wire.target_ip(frame))
             ):
                 reply = DropReason.NOT_ANNOUNCED
             if (
@@ -456,7 +459,7 @@ class ResponderCore:
             if not isinstance(heard, Said) or self._members.trailer(request) is not None:
                 continue
             # Not `now`: this process may have stalled since.
-            self._neighbours.notice(interface, heard, self._uncounted_since)
+            self._neighbours.witnesses.notice(interface, heard, self._uncounted_since)
             self._requesters.hear(interface, heard, now)
             self._unsigned.hear(interface, heard, now)
 
@@ -474,14 +477,14 @@ class ResponderCore:
     def _owns_on(self, address: bytes, interface: int) -> bool:
         """Whether this node answers for the address there, and is not handing it over. Without a ring there are no claims."""
         owned = self._claims.announces(address) if address in self._claims else address in self._table
-        return owned and self._neighbours.allows(interface, address)
+        return owned and self._neighbours.selection.allows(interface, address)
 
     def take_questions(self) -> list[Outgoing]:
         """Return the frames to send now for claims, hellos and member probes.
 
         The caller does not report their results.
         """
-        frames, self._neighbours.frames = self._neighbours.frames, []
+        frames, self._neighbours.sender.frames = self._neighbours.sender.frames, []
         return frames
 
     def making_known(self) -> bool:
@@ -518,7 +521,7 @@ class ResponderCore:
             self._conflicts.next_deadline(),
             self._link.next_deadline(),
             self._watch_at if len(self._claims) else None,
-            self._neighbours.next_deadline(),
+            self._neighbours.hellos.next_deadline(),
             self._groups.next_deadline() if self._groups is not None else None,
             self._uncounted_since + SETTLE_S if self._uncounted else None,
         )
@@ -537,7 +540,7 @@ class ResponderCore:
             self._member_probes.handle_timer(now)
             self._conflicts.handle_timer(self._table, now)
         self._watch_links(now)
-        self._neighbours.handle_timer(now)
+        self._neighbours.hellos.handle_timer(now)
         if self._groups is not None:
             self._groups.handle_timer(now)
         if not self.stalled:
@@ -560,7 +563,7 @@ class ResponderCore:
             self._link.handle_timer(now)
         for index, proven in self._link.take_changes():
             if proven:
-                self._neighbours.greet(index)
+                self._neighbours.hellos.request_greetings(index)
             else:
                 self._claims.link_lost(index, now)
             self._outputs += self._lost.tell(self._interfaces[index].name, proven=proven)
@@ -587,7 +590,7 @@ class ResponderCore:
         heard = self._wire.parse(frame)
         if isinstance(heard, DropReason):
             return reply
-        self._neighbours.notice(interface, heard, now)
+        self._neighbours.witnesses.notice(interface, heard, now)
         trailer = self._members.trailer(frame)
         if trailer is not None:
             if trailer.kind is Kind.QUESTION:
@@ -612,7 +615,7 @@ class ResponderCore:
             return self._unsigned.answer(interface, heard, reply, now)
         if heard.operation == REPLY:
             self._announcing.answered(interface, heard)
-            if self._neighbours.hear(interface, heard, now):
+            if self._neighbours.witnesses.hear(interface, heard, now):
                 self._claims.gateway_back(interface, now)
         if self._unsigned.hear(interface, heard, now) or heard.operation == REPLY:
             self.busy = True
@@ -645,7 +648,7 @@ class ResponderCore:
                     self._conflicts.alarm(output, now)
         self._outputs += self._conflicts.take_events()
         for address in self._conflicts.take_defended():
-            self._neighbours.announce(address)
+            self._neighbours.sender.announce(address, self._neighbours.hellos.listeners)
         self._outputs += [
             MemberEvidence(name, answer, proven)
             for name, answer, proven in self._member_probes.take_results()

@@ -7,8 +7,9 @@ repeats the nonce of a question that only a responder answers (announcer/layer2/
 
 from announcer.layer2.claims.book import ClaimBook
 from announcer.layer2.conflictdetection import ConflictDetector
-from announcer.layer2.segment.neighbours import GREET_ME, Neighbours
+from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.segment.places import Places
+from announcer.layer2.segment.sender import GREET_ME
 from announcer.layer2.segment.strippedhellos import StrippedHellos
 from announcer.layer2.wire import arp, echo
 from announcer.layer2.wire.frame import BROADCAST, REPLY, REQUEST, DropReason, Said, is_nowhere
@@ -31,20 +32,22 @@ class UnsignedFrames:
         """Take in what a frame says of its sender; `marked`: it is signed with none of our keys. Tells whether it was of interest."""
         if not marked:
             member = self._places.hear(heard)
-            if member is not None and not self._neighbours.is_mine(heard.sender_mac):
+            if member is not None and not self._neighbours.selection.is_mine(heard.sender_mac):
                 welcome = heard.destination == BROADCAST and heard.target_mac == GREET_ME
-                if self._neighbours.hello(interface, member, heard, welcome=welcome, now=now, signs=False):
+                if self._neighbours.hellos.receive(
+                    interface, member, heard, welcome=welcome, now=now, signs=False
+                ):
                     self._claims.cut_ended(now)
                     self._claims.look_again(now)
-                return self._neighbours.unsigned_at(interface, heard.sender_mac) is not None
+                return self._neighbours.members.unsigned_at(interface, heard.sender_mac) is not None
             if self._is_unknown_hello(interface, heard, now):
                 self._claims.heard_unknown_speaker(interface, now)
             if self._strangers.tested(heard, now):
                 return True
         address = heard.sender_ip
-        if address not in self._claims or not self._neighbours.is_home(interface, address):
+        if address not in self._claims or not self._neighbours.selection.is_home(interface, address):
             return is_nowhere(address) and self._asked(interface, heard, now)
-        member = None if marked else self._neighbours.unsigned_at(interface, heard.sender_mac)
+        member = None if marked else self._neighbours.members.unsigned_at(interface, heard.sender_mac)
         if member is not None:
             self._hear_member(member, heard, now)
         elif not marked and self._is_kernel(heard, now):
@@ -57,9 +60,11 @@ class UnsignedFrames:
 
     def answer(self, interface: int, question: Said, reply: bytes, now: float) -> bytes:
         """The answer to a question that only responders answer: whether the asker may have the address."""
-        if question.destination == BROADCAST or not self._neighbours.is_home(interface, question.target_ip):
+        if question.destination == BROADCAST or not self._neighbours.selection.is_home(
+            interface, question.target_ip
+        ):
             return reply
-        member = self._neighbours.member_with(question.sender_mac, now)
+        member = self._neighbours.members.member_with(question.sender_mac, now)
         if member is None:
             return reply
         trailer = self._places.trailer(Kind.QUESTION, member, question.target_ip)
@@ -71,19 +76,19 @@ class UnsignedFrames:
 
     def _is_unknown_hello(self, interface: int, heard: Said, now: float) -> bool:
         return (
-            self._neighbours.wire.loses_trailers
-            and not self._neighbours.hears_signatures(interface)
+            self._neighbours.sender.wire.loses_trailers
+            and not self._neighbours.members.hears_signatures(interface)
             and self._hellos.hear(interface, heard, now)
-            and not self._neighbours.is_mine(heard.sender_mac)
+            and not self._neighbours.selection.is_mine(heard.sender_mac)
         )
 
     def _asked(self, interface: int, heard: Said, now: float) -> bool:
         """A member asks for an address that this node asks for as well, perhaps."""
         if heard.target_ip not in self._claims or heard.operation != REQUEST:
             return False
-        member = self._neighbours.unsigned_at(interface, heard.sender_mac)
+        member = self._neighbours.members.unsigned_at(interface, heard.sender_mac)
         trailer = self._places.trailer(Kind.QUESTION, member, heard.target_ip) if member is not None else None
-        if trailer is not None and self._neighbours.is_home(interface, heard.target_ip):
+        if trailer is not None and self._neighbours.selection.is_home(interface, heard.target_ip):
             self._claims.asked(heard.target_ip, trailer, now)
         return trailer is not None
 
@@ -111,6 +116,6 @@ class UnsignedFrames:
         else:
             passing = heard.target_ip != address
         return passing and (
-            self._neighbours.member_with(heard.sender_mac, now) is not None
+            self._neighbours.members.member_with(heard.sender_mac, now) is not None
             or self._places.plain_with(heard.sender_mac) is not None
         )

@@ -15,7 +15,7 @@ from announcer.layer2.messages import ClaimChanged, ForeignAnswer
 from announcer.layer2.priority import LAST_TURN
 from announcer.layer2.process.handle import Responder
 from announcer.layer2.segment.evidence import Answer
-from announcer.layer2.segment.neighbours import KEPT_S
+from announcer.layer2.segment.membertable import KEPT_S
 from announcer.layer2.wire.signed import name_hash
 from cluster.address import Address, Network
 from gossip.fastlane.watch import WireAnswer

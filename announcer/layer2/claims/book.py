@@ -68,7 +68,7 @@ class ClaimBook:
         self._neighbours = neighbours
         self._machine = ClaimMachine(neighbours, turns, entropy, now=now)
         self._claims = self._machine.claims
-        self._reannouncements = Reannouncements(self._claims, neighbours)
+        self._reannouncements = Reannouncements(self._claims, neighbours.selection, neighbours.members)
 
     # Commands
 
@@ -140,7 +140,7 @@ class ClaimBook:
         """Handle links that went up or down. Withdraw addresses whose segment is down, and probe where it is back."""
         self._machine.retry_all_unanswered(now)
         for address, claim in list(self._claims.items()):
-            if not self._neighbours.home(address):
+            if not self._neighbours.selection.home(address):
                 self._machine.start_fresh(address, claim, now, Reason.LINK_DOWN)
             elif claim.state is State.ASKING and claim.reason is Reason.LINK_DOWN:
                 self._machine.start_fresh(address, claim, now, Reason.WANTED)
@@ -151,12 +151,12 @@ class ClaimBook:
         An unreachable owner thus stops before another node takes over, no matter when its link returns.
         """
         for address, claim in list(self._claims.items()):
-            if claim.state in ANSWERING and self._neighbours.home(address) == (interface,):
+            if claim.state in ANSWERING and self._neighbours.selection.home(address) == (interface,):
                 self._machine.start_fresh(address, claim, now, Reason.LINK_NOT_PROVEN)
 
     def sole_homes(self) -> set[int]:
         """The interfaces that are the only interface of some address."""
-        homes = {self._neighbours.home(address) for address in self._claims}
+        homes = {self._neighbours.selection.home(address) for address in self._claims}
         return {home[0] for home in homes if len(home) == 1}
 
     def clear(self) -> None:
@@ -185,7 +185,7 @@ class ClaimBook:
         self._machine.unknown_hellos[interface] = now
 
     def _hears_signatures(self, address: bytes) -> bool:
-        return any(map(self._neighbours.hears_signatures, self._neighbours.home(address)))
+        return any(map(self._neighbours.members.hears_signatures, self._neighbours.selection.home(address)))
 
     def _may_take_over(self, claim: Claim, name: bytes, now: float) -> bool:
         """Whether this member may take the address over.
@@ -195,12 +195,12 @@ class ClaimBook:
         """
         if claim.successor != ANYONE:
             return claim.successor == name
-        known = self._neighbours.is_alive(name) or not self._neighbours.living
+        known = self._neighbours.ring.is_alive(name) or not self._neighbours.ring.living
         return known or now - claim.since >= HEIRS_FIRST_S
 
     def _ranks_higher(self, trailer: Trailer, address: bytes) -> bool:
         """Whether the sender ranks higher than this node for the address. Both nodes compute the same order."""
-        signer = self._neighbours.signer
+        signer = self._neighbours.sender.signer
         assert signer is not None
         return (trailer.rank, trailer.name) < (rank(signer.name, address), signer.hash)
 
@@ -229,7 +229,7 @@ class ClaimBook:
         self._machine.holders.answered(address, name)
         if claim.state is State.ASKING:
             self._machine.hold(address, claim, name, Reason.HOLDER_ANSWERS, now)
-            if not self._neighbours.is_alive(name):
+            if not self._neighbours.ring.is_alive(name):
                 # The segment shows a healed partition before the ring does, and the ring may never show it.
                 self.cut_ended(now)
 
@@ -282,7 +282,7 @@ class ClaimBook:
         if claim.state is State.HELD and claim.holder == name:
             self._machine.announce(address, claim, Reason.TOLD_TO, now, name)
         elif claim.state is State.ANNOUNCING:
-            self._neighbours.announce_to(interface, address, name)
+            self._neighbours.sender.announce_to(interface, address, name)
 
     def found(self, address: bytes, trailer: Trailer, now: float) -> None:
         """Another member answers, with a valid signature, for an address that this node announces.
@@ -330,32 +330,36 @@ class ClaimBook:
         """
         address = frame.sender_ip
         claim = self._claims.get(address)
-        if claim is None or claim.state is not State.ASKING or self._neighbours.is_mine(frame.sender_mac):
+        if (
+            claim is None
+            or claim.state is not State.ASKING
+            or self._neighbours.selection.is_mine(frame.sender_mac)
+        ):
             self.announced_unsigned(frame, marked=marked)
             return
         self._machine.outputs.append(Alarm(address, frame.sender_mac, marked))
-        if self._neighbours.member_with(frame.sender_mac, now) is not None:
+        if self._neighbours.members.member_with(frame.sender_mac, now) is not None:
             self.ask_at(address, frame.sender_mac)
         elif claim.known:
             return
         elif self._may_be_unknown_member(claim, now) and not marked:
             self._machine.open_window(address, claim, now + UNKNOWN_S / 4)
         else:
-            self._neighbours.call(self._neighbours.home(address), now)
+            self._neighbours.hellos.call(self._neighbours.selection.home(address), now)
             self._machine.set_state(
                 address, claim, State.CONFLICTED, Reason.STRANGER_ANSWERS, mac=frame.sender_mac
             )
             self._machine.steps.schedule(address, claim, now + claim.back_off)
             if claim.back_off == BACK_OFF_S[0]:
                 claim.conflicted = now
-            may_be_speaker = marked or self._neighbours.misses_members()
+            may_be_speaker = marked or self._neighbours.members.misses_members()
             soon = may_be_speaker and now - claim.conflicted < EXCHANGED_S
             claim.back_off = min(claim.back_off * 2, MARKED_BACK_OFF_S if soon else BACK_OFF_S[1])
 
     def _may_be_unknown_member(self, claim: Claim, now: float) -> bool:
         """Whether the reply may come from a member whose MAC will be known shortly."""
         first = claim.back_off == BACK_OFF_S[0]
-        return first and now - claim.since < UNKNOWN_S and self._neighbours.misses_members()
+        return first and now - claim.since < UNKNOWN_S and self._neighbours.members.misses_members()
 
     def announced_unsigned(self, frame: Said, *, marked: bool = False) -> None:
         """Handle an announcement that no responder of this ring signed.
@@ -368,7 +372,7 @@ class ClaimBook:
         """
         address = frame.sender_ip
         claim = self._claims.get(address)
-        if claim is None or self._neighbours.is_mine(frame.sender_mac):
+        if claim is None or self._neighbours.selection.is_mine(frame.sender_mac):
             return
         if claim.state is State.ANNOUNCING:
             self._machine.outputs.append(Alarm(address, frame.sender_mac, marked))
@@ -392,8 +396,8 @@ class ClaimBook:
         nonce = claim.nonce if claim.state is State.ASKING else audit
         if nonce and claim.unicast_nonce != nonce:
             claim.unicast_nonce = nonce
-            for index in self._neighbours.home(address):
-                self._neighbours.question(index, address, nonce, to=mac, probe=True)
+            for index in self._neighbours.selection.home(address):
+                self._neighbours.sender.question(index, address, nonce, to=mac, probe=True)
 
     def look_again(self, now: float) -> None:
         """A member's MAC has become known.

@@ -13,7 +13,9 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from announcer.layer2.segment.neighbours import Neighbours
+from announcer.layer2.segment.membertable import MemberTable
+from announcer.layer2.segment.ringmembers import RingMembers
+from announcer.layer2.segment.sender import Sender
 from announcer.layer2.wire.signed import NONCE_BYTES
 
 ASK_S: Final = 0.2
@@ -56,8 +58,12 @@ class _Lost:
 class HealProbes:
     """Probes the members that have died or left. Times are monotonic seconds, and names are hashed."""
 
-    def __init__(self, neighbours: Neighbours, entropy: Callable[[int], bytes]) -> None:
-        self._neighbours = neighbours
+    def __init__(
+        self, ring: RingMembers, members: MemberTable, sender: Sender, entropy: Callable[[int], bytes]
+    ) -> None:
+        self._ring = ring
+        self._members = members
+        self._sender = sender
         self._entropy = entropy
         self._lost: dict[bytes, _Lost] = {}
         self._left: dict[bytes, float] = {}
@@ -77,7 +83,7 @@ class HealProbes:
             self._left.pop(name, None)
             if left and len(self._left) < MAX_LEFT:
                 self._left[name] = now
-            if name not in self._lost and self._neighbours.find_signing(name):
+            if name not in self._lost and self._members.find_signing(name):
                 self._lost[name] = _Lost(now, 0 if left else SILENT)
                 self._rotation.append(name)
         if self._rotation:
@@ -132,14 +138,14 @@ class HealProbes:
 
     def _interval_s(self) -> float:
         """The interval between this node's rounds."""
-        return ASK_S * max(1.0, (self._neighbours.living + 1) / len(self._rotation))
+        return ASK_S * max(1.0, (self._ring.living + 1) / len(self._rotation))
 
     def handle_timer(self, now: float) -> None:
         """Probe the next members, if a round is due."""
         if not self._rotation or now < self._due:
             return
         self._due = now + self._interval_s()
-        share = len(self._rotation) // (self._neighbours.living + 1)
+        share = len(self._rotation) // (self._ring.living + 1)
         for _ in range(min(A_ROUND, max(1, share))):
             name = self._rotation.popleft()
             lost = self._lost[name]
@@ -149,5 +155,5 @@ class HealProbes:
             self._rotation.append(name)
             lost.misses += bool(lost.nonce)
             lost.nonce = self._entropy(NONCE_BYTES)
-            for index, neighbour in self._neighbours.find_signing(name):
-                self._neighbours.question(index, neighbour.address, lost.nonce, to=neighbour.mac)
+            for index, neighbour in self._members.find_signing(name):
+                self._sender.question(index, neighbour.address, lost.nonce, to=neighbour.mac)

@@ -7,7 +7,9 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from announcer.layer2.segment.evidence import APART_S, QUESTIONS
-from announcer.layer2.segment.neighbours import Neighbours
+from announcer.layer2.segment.membertable import MemberTable
+from announcer.layer2.segment.selection import InterfaceSelection
+from announcer.layer2.segment.sender import Sender
 from announcer.layer2.wire.signed import NONCE_BYTES
 
 POLL_S: Final = 0.25
@@ -39,8 +41,16 @@ class _Holder:
 class Holders:
     """The holders and their addresses. Times are monotonic seconds, addresses are packed, and names are hashed."""
 
-    def __init__(self, neighbours: Neighbours, entropy: Callable[[int], bytes]) -> None:
-        self._neighbours = neighbours
+    def __init__(
+        self,
+        selection: InterfaceSelection,
+        members: MemberTable,
+        sender: Sender,
+        entropy: Callable[[int], bytes],
+    ) -> None:
+        self._selection = selection
+        self._members = members
+        self._sender = sender
         self._entropy = entropy
         self._holders: dict[bytes, _Holder] = {}
         """Ordered by the last poll, oldest first."""
@@ -117,10 +127,10 @@ class Holders:
         holder.probed = list(holder.addresses)[:POLL_ADDRESSES]
         for address in holder.probed:
             holder.addresses[address] = holder.addresses.pop(address)
-        for index, neighbour in self._neighbours.find(name):
+        for index, neighbour in self._members.find(name):
             for address in holder.probed:
-                if index in self._neighbours.home(address):
-                    self._neighbours.question(index, address, holder.nonce, to=neighbour.mac, probe=True)
+                if index in self._selection.home(address):
+                    self._sender.question(index, address, holder.nonce, to=neighbour.mac, probe=True)
         holder.due = now + QUESTIONS * APART_S
 
     def _end_poll(self, holder: _Holder, now: float) -> list[bytes]:

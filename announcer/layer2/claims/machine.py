@@ -26,7 +26,8 @@ from announcer.layer2.claims.transitions import TRANSITIONS
 from announcer.layer2.claims.unanswered import Unanswered
 from announcer.layer2.priority import Priorities
 from announcer.layer2.segment.evidence import APART_S, QUESTIONS
-from announcer.layer2.segment.neighbours import UNHEARD_S, Neighbours
+from announcer.layer2.segment.membertable import UNHEARD_S
+from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.wire.signed import NONCE_BYTES
 
 OFFER_S: Final = 0.3
@@ -41,7 +42,7 @@ class ClaimMachine:
         self, neighbours: Neighbours, turns: Priorities, entropy: Callable[[int], bytes], *, now: float
     ) -> None:
         self.claims: dict[bytes, Claim] = {}
-        self.holders = Holders(neighbours, entropy)
+        self.holders = Holders(neighbours.selection, neighbours.members, neighbours.sender, entropy)
         self.steps = StepQueue(self.claims, turns, now=now)
         self.outputs: list[ClaimOutput] = []
         self.unknown_hellos: dict[int, float] = {}
@@ -93,7 +94,7 @@ class ClaimMachine:
             self.end(address, claim, reason)
             return
         claim.since = now
-        if not self._neighbours.home(address):
+        if not self._neighbours.selection.home(address):
             self.set_state(address, claim, State.ASKING, Reason.LINK_DOWN)
             if claim.successor:
                 self.steps.schedule(address, claim, claim.give_up_at)
@@ -112,7 +113,7 @@ class ClaimMachine:
         """The address is free or released. Answer for it, as its owner or until the successor takes over."""
         claim.known = True
         claim.back_off = BACK_OFF_S[0]
-        self._retry_unanswered(self._neighbours.home(address), now)
+        self._retry_unanswered(self._neighbours.selection.home(address), now)
         if claim.successor:
             self.hand_over(address, claim, now)
             return
@@ -136,7 +137,7 @@ class ClaimMachine:
     def hold(self, address: bytes, claim: Claim, name: bytes, reason: Reason, now: float) -> None:
         """A member answers for the address. Poll that member until it releases the address or stops replying."""
         claim.known = True
-        self._retry_unanswered(self._neighbours.home(address), now)
+        self._retry_unanswered(self._neighbours.selection.home(address), now)
         if claim.successor:
             self.end(address, claim, Reason.TAKEN_OVER)
             return
@@ -185,10 +186,10 @@ class ClaimMachine:
 
         Such a successor is only behind with its election, and nobody else would answer for the address.
         """
-        hellos = [(index, member.heard) for index, member in self._neighbours.find(claim.successor)]
+        hellos = [(index, member.heard) for index, member in self._neighbours.members.find(claim.successor)]
         # An unidentified speaker may be the successor.
         for index, heard in (*hellos, *self.unknown_hellos.items()):
-            if index in self._neighbours.home(address):
+            if index in self._neighbours.selection.home(address):
                 claim.give_up_at = max(claim.give_up_at, heard + UNHEARD_S)
         told = claim.state is State.HANDING_OVER and claim.release_at is not None
         return not told and now >= claim.give_up_at
@@ -196,11 +197,11 @@ class ClaimMachine:
     def _offer(self, address: bytes, claim: Claim) -> None:
         """Send an offer to the successor. If that is ANYONE, probe whether a member already has the address."""
         if claim.successor != ANYONE:
-            self._neighbours.offer(address, claim.successor)
+            self._neighbours.sender.offer(address, claim.successor)
             return
         claim.renew_nonce(self._entropy(NONCE_BYTES))
-        for index in self._neighbours.home(address):
-            self._neighbours.question(index, address, claim.nonce, probe=True)
+        for index in self._neighbours.selection.home(address):
+            self._neighbours.sender.question(index, address, claim.nonce, probe=True)
 
     def defend(self, address: bytes, claim: Claim, now: float) -> None:
         """Announce the address again, against a lower-ranked member that announces it too."""
@@ -222,16 +223,17 @@ class ClaimMachine:
         if claim.probes == 0:
             claim.started = now
         claim.probes += 1
-        for index in self._neighbours.home(address):
-            self._neighbours.question(index, address, claim.nonce, probe=True)
-            self._neighbours.ask_witnesses(index, claim.nonce, now, since=claim.started)
+        for index in self._neighbours.selection.home(address):
+            self._neighbours.sender.question(index, address, claim.nonce, probe=True)
+            self._neighbours.witnesses.ask_witnesses(index, claim.nonce, now, since=claim.started)
         self.steps.schedule(address, claim, now + APART_S)
 
     def _close_window(self, address: bytes, claim: Claim, now: float) -> None:
         """The window has ended without a reply. Announce if the silence is evidence, and otherwise probe again."""
         claim.fresh = False
-        home = self._neighbours.home(address)
-        if (reason := reason_to_announce(self._neighbours, home, claim, now)) is not None:
+        home = self._neighbours.selection.home(address)
+        reason = reason_to_announce(self._neighbours.members, self._neighbours.witnesses, home, claim, now)
+        if reason is not None:
             self.announce(address, claim, reason, now)
         elif now - claim.since < ALONE_S:
             self.open_window(address, claim, now)

@@ -8,7 +8,8 @@ from announcer.layer2.claims.claim import Claim
 from announcer.layer2.claims.states import (
     ANSWERING,
 )
-from announcer.layer2.segment.neighbours import Neighbours
+from announcer.layer2.segment.membertable import MemberTable
+from announcer.layer2.segment.selection import InterfaceSelection
 
 REANNOUNCE_S: Final = 0.25
 """The minimum interval between re-announcements, against a second owner or after a partition.
@@ -33,9 +34,12 @@ attract traffic while the kernel lacks the MACs of the nodes that it forwards to
 class Reannouncements:
     """The re-announcements that wait. Times are monotonic seconds, and addresses are packed."""
 
-    def __init__(self, claims: Mapping[bytes, Claim], neighbours: Neighbours) -> None:
+    def __init__(
+        self, claims: Mapping[bytes, Claim], selection: InterfaceSelection, members: MemberTable
+    ) -> None:
         self._claims = claims
-        self._neighbours = neighbours
+        self._selection = selection
+        self._members = members
         self._last = float("-inf")
         self._all_due: float | None = None
         """When all addresses are re-announced."""
@@ -60,10 +64,10 @@ class Reannouncements:
     def gateway_back(self, interface: int, now: float) -> None:
         """Schedule all addresses if one depends on this interface, whose gateway replies after a silence."""
         if self._all_due is None and any(
-            claim.state in ANSWERING and interface in self._neighbours.home(address)
+            claim.state in ANSWERING and interface in self._selection.home(address)
             for address, claim in self._claims.items()
         ):
-            wait = 0.0 if self._neighbours.expects_members(interface) else GATEWAY_BACK_ALONE_S
+            wait = 0.0 if self._members.expects_members(interface) else GATEWAY_BACK_ALONE_S
             self.repeat_all(max(now + wait, self._gateway_back_at))
             saved = (GATEWAY_BACK_AT_ONCE - 1) * GATEWAY_BACK_S
             self._gateway_back_at = max(self._gateway_back_at, now - saved) + GATEWAY_BACK_S

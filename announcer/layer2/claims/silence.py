@@ -7,7 +7,8 @@ from announcer.layer2.claims.claim import Claim
 from announcer.layer2.claims.states import (
     Reason,
 )
-from announcer.layer2.segment.neighbours import Neighbours
+from announcer.layer2.segment.membertable import MemberTable
+from announcer.layer2.segment.witnesses import Witnesses
 
 ALONE_S: Final = 1.0
 """How long to probe if no known neighbour could prove that the link works.
@@ -19,11 +20,11 @@ the link works, so a lower value may miss it on a quiet segment. A higher one de
 
 
 def reason_to_announce(
-    neighbours: Neighbours, home: Collection[int], claim: Claim, now: float
+    members: MemberTable, witnesses: Witnesses, home: Collection[int], claim: Claim, now: float
 ) -> Reason | None:
     """Why the claim may announce after a window without a reply on its interfaces `home`. None if it may not."""
-    proven = {index for index in home if neighbours.proved_since(index, claim.started)}
-    witnessed = {index for index in home if neighbours.has_witness(index)}
+    proven = {index for index in home if witnesses.proved_since(index, claim.started)}
+    witnessed = {index for index in home if witnesses.has_witness(index)}
     waited = now - claim.since >= ALONE_S
     if proven and witnessed <= proven:
         return Reason.SILENCE
@@ -31,17 +32,19 @@ def reason_to_announce(
         # One of several interfaces is cut off. An owner that is reachable at all would reply on the others.
         return Reason.LINK_NOT_PROVEN
     if (waited and not witnessed) or (
-        now - claim.since >= LONELY_S and _hears_only_hosts(neighbours, witnessed, now)
+        now - claim.since >= LONELY_S and _hears_only_hosts(members, witnesses, witnessed, now)
     ):
         return Reason.ALONE
     return None
 
 
-def _hears_only_hosts(neighbours: Neighbours, silent: Collection[int], now: float) -> bool:
+def _hears_only_hosts(
+    members: MemberTable, witnesses: Witnesses, silent: Collection[int], now: float
+) -> bool:
     """Whether the `silent` interfaces hear no member, so that at most a gateway is missing, but do receive frames.
 
     A node that receives nothing may have a dead link, and the addresses may have other owners.
     """
-    return not any(neighbours.hears_members(index, now) for index in silent) and any(
-        neighbours.noticed_since(index, now - LONELY_S) for index in silent
+    return not any(members.hears_members(index, now) for index in silent) and any(
+        witnesses.noticed_since(index, now - LONELY_S) for index in silent
     )

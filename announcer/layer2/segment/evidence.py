@@ -4,7 +4,9 @@ from collections.abc import Callable
 from enum import IntEnum
 from typing import Final, NamedTuple
 
-from announcer.layer2.segment.neighbours import Neighbours
+from announcer.layer2.segment.membertable import MemberTable
+from announcer.layer2.segment.sender import Sender
+from announcer.layer2.segment.witnesses import Witnesses
 from announcer.layer2.wire.signed import NONCE_BYTES
 
 QUESTIONS: Final = 2
@@ -45,8 +47,12 @@ class _Window:
 class MemberQuestions:
     """Probes members on the interfaces where they were heard. A signed reply proves that their responder runs."""
 
-    def __init__(self, neighbours: Neighbours, entropy: Callable[[int], bytes]) -> None:
-        self._neighbours = neighbours
+    def __init__(
+        self, members: MemberTable, sender: Sender, witnesses: Witnesses, entropy: Callable[[int], bytes]
+    ) -> None:
+        self._members = members
+        self._sender = sender
+        self._witnesses = witnesses
         self._entropy = entropy
         self._open: dict[bytes, _Window] = {}
         self._results: list[Evidence] = []
@@ -55,7 +61,7 @@ class MemberQuestions:
         """Probe the member with this hashed name and ring address, unless that is under way."""
         if name in self._open:
             return
-        if not self._neighbours.find_signing(name, address) or len(self._open) >= MAX_OPEN:
+        if not self._members.find_signing(name, address) or len(self._open) >= MAX_OPEN:
             self._results.append(Evidence(name, Answer.NO_WIRE, proven=False))
             return
         self._open[name] = _Window(now, address, self._entropy(NONCE_BYTES))
@@ -86,18 +92,18 @@ class MemberQuestions:
         for name, window in list(self._open.items()):
             if now < window.due:
                 continue
-            places = self._neighbours.find_signing(name, window.address)
+            places = self._members.find_signing(name, window.address)
             if window.asked == QUESTIONS:
                 del self._open[name]
-                proven = any(self._neighbours.proved_since(index, window.started) for index, _ in places)
+                proven = any(self._witnesses.proved_since(index, window.started) for index, _ in places)
                 answer = Answer.SILENT if places else Answer.NO_WIRE
                 self._results.append(Evidence(name, answer, proven=proven))
                 continue
             window.asked += 1
             window.due = now + APART_S
             for index, neighbour in places:
-                self._neighbours.question(index, neighbour.address, window.nonce, to=neighbour.mac)
-                self._neighbours.ask_witnesses(index, window.nonce, now, since=window.started, but=name)
+                self._sender.question(index, neighbour.address, window.nonce, to=neighbour.mac)
+                self._witnesses.ask_witnesses(index, window.nonce, now, since=window.started, but=name)
 
     def take_results(self) -> list[Evidence]:
         """Return what was found out since the last call."""

@@ -9,8 +9,9 @@ from itertools import islice
 from math import inf
 from typing import Final
 
-from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.segment.querier import Querier
+from announcer.layer2.segment.selection import InterfaceSelection
+from announcer.layer2.segment.sender import Sender
 from announcer.layer2.wire.mld import Query, reports, v1_report
 from announcer.layer2.wire.ndp import solicited
 
@@ -30,8 +31,9 @@ class Groups:
     Times are monotonic seconds, and addresses are packed.
     """
 
-    def __init__(self, neighbours: Neighbours) -> None:
-        self._neighbours = neighbours
+    def __init__(self, selection: InterfaceSelection, sender: Sender) -> None:
+        self._selection = selection
+        self._sender = sender
         self._wanted: dict[bytes, None] = {}
         self._new: list[bytes] = []
         self._again: list[bytes] = []
@@ -86,7 +88,7 @@ class Groups:
     def handle_timer(self, now: float) -> None:
         """Report the groups that are new, due or queried."""
         for index, querier in list(self._queriers.items()):
-            if index not in self._neighbours.interfaces:
+            if index not in self._selection.interfaces:
                 del self._queriers[index]
                 self._v1_unsent.pop(index, None)
             elif due := querier.take_due(self._wanted, now):
@@ -109,18 +111,16 @@ class Groups:
 
     def _report(self, addresses: Iterable[bytes], now: float) -> None:
         known = [address for address in addresses if address in self._wanted]
-        for index in self._neighbours.interfaces:
+        for index in self._selection.interfaces:
             self._report_on(index, known, now, asked=False)
 
     def _report_on(self, index: int, addresses: Iterable[bytes], now: float, *, asked: bool) -> None:
         querier = self._queriers.get(index)
         if querier is not None and now < querier.v1_until:
             self._v1_unsent.setdefault(index, {}).update(dict.fromkeys(addresses))
-        elif (sender := self._sender(index)) is not None:
-            frames = reports(
-                addresses, mac=self._neighbours.interfaces[index].mac, sender=sender, asked=asked
-            )
-            self._neighbours.frames += [(index, frame) for frame in frames]
+        elif (sender := self._own_address(index)) is not None:
+            frames = reports(addresses, mac=self._selection.interfaces[index].mac, sender=sender, asked=asked)
+            self._sender.frames += [(index, frame) for frame in frames]
 
     def _send_v1(self) -> None:
         for index, unsent in list(self._v1_unsent.items()):
@@ -129,12 +129,10 @@ class Groups:
                 del unsent[address]
             if not unsent:
                 del self._v1_unsent[index]
-            if (sender := self._sender(index)) is not None:
-                mac = self._neighbours.interfaces[index].mac
+            if (sender := self._own_address(index)) is not None:
+                mac = self._selection.interfaces[index].mac
                 groups = dict.fromkeys(solicited(each) for each in addresses if each in self._wanted)
-                self._neighbours.frames += [
-                    (index, v1_report(each, mac=mac, sender=sender)) for each in groups
-                ]
+                self._sender.frames += [(index, v1_report(group, mac=mac, sender=sender)) for group in groups]
 
-    def _sender(self, index: int) -> bytes | None:
-        return next((own.packed for own in self._neighbours.own_addresses(index)), None)
+    def _own_address(self, index: int) -> bytes | None:
+        return next((own.packed for own in self._sender.own_addresses(index)), None)

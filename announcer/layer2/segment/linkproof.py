@@ -16,7 +16,9 @@ Limits:
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from announcer.layer2.segment.neighbours import SEVERAL, Neighbours
+from announcer.layer2.segment.membertable import SEVERAL, MemberTable
+from announcer.layer2.segment.selection import InterfaceSelection
+from announcer.layer2.segment.witnesses import Witnesses
 from announcer.layer2.wire.signed import NONCE_BYTES
 
 CHECK_S: Final = 1.0
@@ -57,8 +59,16 @@ class _Check:
 class LinkProof:
     """Probes the neighbours in rotation on every watched interface. Times are monotonic seconds."""
 
-    def __init__(self, neighbours: Neighbours, entropy: Callable[[int], bytes]) -> None:
-        self._neighbours = neighbours
+    def __init__(
+        self,
+        selection: InterfaceSelection,
+        members: MemberTable,
+        witnesses: Witnesses,
+        entropy: Callable[[int], bytes],
+    ) -> None:
+        self._selection = selection
+        self._members = members
+        self._witnesses = witnesses
         self._entropy = entropy
         self._checks: dict[int, _Check] = {}
         self._gateways: set[int] = set()
@@ -70,12 +80,12 @@ class LinkProof:
         """Watch these interfaces. A lost one stays watched until it recovers or disappears."""
         wanted = set(interfaces)
         for index, check in list(self._checks.items()):
-            gone = index not in self._neighbours.interfaces
+            gone = index not in self._selection.interfaces
             if gone or (index not in wanted and not check.lost):
                 del self._checks[index]
         for index in wanted - self._checks.keys():
             self._checks[index] = _Check(now)
-        self._gateways &= self._neighbours.interfaces.keys()
+        self._gateways &= self._selection.interfaces.keys()
 
     def is_lost(self, interface: int) -> bool:
         """Whether no neighbour replies on the interface, although some must be there."""
@@ -103,13 +113,13 @@ class LinkProof:
         return changes
 
     def _run_check(self, index: int, check: _Check, now: float) -> None:
-        answered = check.probed_at is not None and self._neighbours.answered_since(index, check.probed_at)
+        answered = check.probed_at is not None and self._witnesses.answered_since(index, check.probed_at)
         check.misses = check.misses + 1 if check.enough and not answered else 0
         if answered:
-            answers = self._neighbours.gateway_answers(index)
+            answers = self._witnesses.gateway_answers(index)
             (self._gateways.add if answers else self._gateways.discard)(index)
-        known = self._neighbours.members_on(index) + (index in self._gateways)
-        enough = known >= SEVERAL or self._neighbours.is_deaf(index)
+        known = self._members.members_on(index) + (index in self._gateways)
+        enough = known >= SEVERAL or self._witnesses.is_deaf(index)
         if check.lost and (answered or not enough):
             check.lost = False
             self._changes.append(LinkChanged(index, proven=True))
@@ -119,7 +129,7 @@ class LinkProof:
         check.probed_at, check.enough = now, enough
         if check.lost or (enough and check.misses):
             check.due = now + AGAIN_S
-            self._neighbours.ask_witnesses(index, self._entropy(NONCE_BYTES), now)
+            self._witnesses.ask_witnesses(index, self._entropy(NONCE_BYTES), now)
         else:
             check.due = now + CHECK_S
-            self._neighbours.ask_one(index, self._entropy(NONCE_BYTES), now)
+            self._witnesses.ask_one(index, self._entropy(NONCE_BYTES), now)

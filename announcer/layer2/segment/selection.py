@@ -37,6 +37,10 @@ class InterfaceSelection:
             if before.get(index) != view:
                 self._remember(view, returned=index not in before)
 
+    def is_mine(self, mac: bytes) -> bool:
+        """Whether a MAC is one of this node's."""
+        return any(view.mac == mac for view in self.interfaces.values())
+
     def confine(self, address: bytes, names: frozenset[str]) -> None:
         """Restrict an address to the named interfaces. An empty set removes the restriction."""
         self.forget_home(address)

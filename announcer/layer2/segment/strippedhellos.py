@@ -6,7 +6,8 @@ Without its signature, a hello is an ordinary gratuitous ARP request. Hosts send
 from collections import OrderedDict
 from typing import Final
 
-from announcer.layer2.segment.neighbours import GREET_ME, HELLO_S, UNHEARD_S
+from announcer.layer2.segment.membertable import HELLO_S, UNHEARD_S
+from announcer.layer2.segment.sender import GREET_ME
 from announcer.layer2.wire.frame import BROADCAST, REQUEST, Said
 
 SLOT_S: Final = 0.5

@@ -9,7 +9,7 @@ from announcer.layer2.claims.machine import OFFER_S
 from announcer.layer2.claims.states import State
 from announcer.layer2.messages import Confine, RepeatEvery, Sighted
 from announcer.layer2.responder import LEASE_S
-from announcer.layer2.segment.neighbours import UNHEARD_S
+from announcer.layer2.segment.membertable import UNHEARD_S
 from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import BROADCAST, REQUEST, Said
 from tests.seed import chosen_seed

@@ -36,7 +36,7 @@ class Bench:
         self.witness = witness
         self.neighbours = Neighbours()
         self.turns = Priorities()
-        self.neighbours.introduce(Signer("n1", [b"key"]), self.now)
+        self.neighbours.hellos.introduce(Signer("n1", [b"key"]), self.now)
         self.neighbours.set_interfaces({2: ETH0}, self.now)
         self.book = ClaimBook(self.neighbours, self.turns, random.Random(1).randbytes, now=self.now)
         self.asked: list[tuple[float, bytes]] = []
@@ -49,8 +49,8 @@ class Bench:
         frame = Said(
             arp.BROADCAST, OTHER_MAC, arp.REQUEST, OTHER_MAC, bytes([198, 18, 0, 12]), bytes(6), bytes(4)
         )
-        self.neighbours.hello(2, OTHER, frame, welcome=False, now=self.now)
-        self.neighbours.set_alive([OTHER], alive=True)
+        self.neighbours.hellos.receive(2, OTHER, frame, welcome=False, now=self.now)
+        self.neighbours.ring.set_alive([OTHER], alive=True)
 
     def run(self, seconds: float) -> None:
         end = self.now + seconds
@@ -61,7 +61,7 @@ class Bench:
 
     def take(self) -> None:
         self.outputs += self.book.take_outputs()
-        frames, self.neighbours.frames = self.neighbours.frames, []
+        frames, self.neighbours.sender.frames = self.neighbours.sender.frames, []
         for _, frame in frames:
             heard, trailer = arp.parse(frame), signed.read(arp.trailer(frame))
             assert isinstance(heard, Said)
@@ -72,7 +72,7 @@ class Bench:
             elif heard.target_ip == VIP:
                 self.asked.append((self.now, heard.destination))
             elif self.witness and heard.destination == OTHER_MAC:
-                self.neighbours.hear(2, self.reply(OTHER_MAC, heard.target_ip), self.now)
+                self.neighbours.witnesses.hear(2, self.reply(OTHER_MAC, heard.target_ip), self.now)
 
     def reply(self, mac: bytes, address: bytes = VIP) -> Said:
         return Said(ETH0.mac, mac, REPLY, mac, address, ETH0.mac, bytes(4))

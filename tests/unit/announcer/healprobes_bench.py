@@ -22,7 +22,7 @@ class Bench:
     def __init__(self) -> None:
         self.now = 100.0
         self.neighbours = Neighbours()
-        self.neighbours.introduce(Signer("n1", [b"key"]), self.now)
+        self.neighbours.hellos.introduce(Signer("n1", [b"key"]), self.now)
         self.neighbours.set_interfaces({2: ETH0}, self.now)
         for number, name in enumerate(NAMES, 2):
             frame = Said(
@@ -34,9 +34,11 @@ class Bench:
                 bytes(6),
                 bytes(4),
             )
-            self.neighbours.hello(2, name, frame, welcome=False, now=self.now)
-        self.neighbours.frames.clear()
-        self.reunion = HealProbes(self.neighbours, random.Random(1).randbytes)
+            self.neighbours.hellos.receive(2, name, frame, welcome=False, now=self.now)
+        self.neighbours.sender.frames.clear()
+        self.reunion = HealProbes(
+            self.neighbours.ring, self.neighbours.members, self.neighbours.sender, random.Random(1).randbytes
+        )
 
     def rounds(self, count: int) -> list[bytes]:
         """Where the questions of so many rounds go."""
@@ -46,6 +48,6 @@ class Bench:
                 break
             self.now = max(self.now, due)
             self.reunion.handle_timer(self.now)
-        frames, self.neighbours.frames = self.neighbours.frames, []
+        frames, self.neighbours.sender.frames = self.neighbours.sender.frames, []
         assert all(signed.read(arp.trailer(frame)) is not None for _, frame in frames)
         return [frame[:6] for _, frame in frames]

@@ -8,7 +8,7 @@ from announcer.layer2.claims.states import State
 from announcer.layer2.conflictdetection import ALARM_S, LOOK_S, MAX_ALARMED
 from announcer.layer2.conflicts import Contest, Who
 from announcer.layer2.messages import Add, ClaimChanged, ForeignAnswer, Introduce, Renew
-from announcer.layer2.segment.neighbours import Neighbours
+from announcer.layer2.segment.membertable import MemberTable
 from announcer.layer2.wire import arp, signed
 from announcer.layer2.wire.frame import Said, directed, gratuitous
 from announcer.layer2.wire.signed import Kind, Signer
@@ -211,7 +211,7 @@ def test_made_up_macs_are_told_of_at_a_bounded_rate() -> None:
 
 def test_whose_mac_it_is_is_not_looked_for_in_what_is_not_told(monkeypatch: pytest.MonkeyPatch) -> None:
     looked: list[bytes] = []
-    monkeypatch.setattr(Neighbours, "member_with", lambda _, mac, __: looked.append(mac))
+    monkeypatch.setattr(MemberTable, "member_with", lambda _, mac, __: looked.append(mac))
     bench = owner()
     for _ in range(100):
         bench.say(arp.encode(gratuitous(arp.REPLY, mac=ASKER, address=VIP)))

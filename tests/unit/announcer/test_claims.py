@@ -18,7 +18,7 @@ from announcer.layer2.claims.states import (
 )
 from announcer.layer2.segment.gateways import Gateway
 from announcer.layer2.segment.interfaces import InterfaceView
-from announcer.layer2.segment.neighbours import UNHEARD_S
+from announcer.layer2.segment.membertable import UNHEARD_S
 from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import gratuitous
 from announcer.layer2.wire.signed import Kind, name_hash
@@ -70,13 +70,13 @@ def test_who_may_not_own_addresses_need_not_prove_the_link() -> None:
     """Its own link may be dead, as it says in the ring: of two nodes without a gateway the other is the only one left."""
     bench = Bench(witness=False)
     bench.meet()
-    bench.neighbours.set_able([OTHER], able=False)
+    bench.neighbours.ring.set_able([OTHER], able=False)
     bench.want()
     bench.run(0.9)
     assert not bench.answering()
     bench.run(0.3)
     assert (bench.answering(), bench.last().reason) == (True, Reason.ALONE)
-    bench.neighbours.set_able([OTHER], able=True)
+    bench.neighbours.ring.set_able([OTHER], able=True)
     bench.book.fence(bench.now)
     bench.run(5.0)
     assert (bench.answering(), bench.last().reason) == (False, Reason.LINK_NOT_PROVEN)
@@ -88,7 +88,7 @@ def test_who_may_not_own_addresses_need_not_prove_the_link() -> None:
 def test_who_has_lost_another_segment_has_to_prove_the_link(lost: str, reason: Reason) -> None:
     bench = Bench(witness=False)
     bench.meet()
-    bench.neighbours.set_able([OTHER], able=False, lost=(IPv4Network(lost),))
+    bench.neighbours.ring.set_able([OTHER], able=False, lost=(IPv4Network(lost),))
     bench.want()
     bench.run(5.0)
     assert bench.last().reason is reason
@@ -97,7 +97,7 @@ def test_who_has_lost_another_segment_has_to_prove_the_link(lost: str, reason: R
 def test_who_may_not_own_addresses_proves_the_link_all_the_same() -> None:
     bench = Bench()
     bench.meet()
-    bench.neighbours.set_able([OTHER], able=False)
+    bench.neighbours.ring.set_able([OTHER], able=False)
     bench.own()
     assert bench.last().reason is Reason.SILENCE
 
@@ -194,7 +194,7 @@ def test_who_leaves_tells_everybody_to_take_over_whose_ring_is_whole() -> None:
     assert not bench.book.asked(VIP, cut_off, bench.now)
     assert bench.book.asked(VIP, trailer(Kind.QUESTION), bench.now)
     assert bench.book.asked(VIP, cut_off, bench.now + HEIRS_FIRST_S), "nobody else wants it"
-    bench.neighbours.set_alive([OTHER], alive=False)
+    bench.neighbours.ring.set_alive([OTHER], alive=False)
     assert bench.book.asked(VIP, cut_off, bench.now), "it may be our own ring"
 
 
@@ -302,7 +302,7 @@ def test_a_holder_that_the_ring_calls_dead_means_that_a_cut_has_ended(alive: boo
     bench = Bench()
     bench.meet()
     bench.own()
-    bench.neighbours.set_alive([OTHER], alive=alive)
+    bench.neighbours.ring.set_alive([OTHER], alive=alive)
     bench.book.want(SECOND, bench.now, known=True)
     bench.book.answered(SECOND, OTHER, bench.now, go=False)
     bench.run(STEP_S)
@@ -506,7 +506,7 @@ def test_one_dark_link_of_several_does_not_keep_an_address_from_being_taken() ->
     bench.neighbours.set_interfaces({2: ETH0, 3: ETH0._replace(index=3, name="eth1")}, bench.now)
     bench.meet()
     hello = bench.reply(OTHER_MAC, bytes([198, 18, 0, 12]))
-    bench.neighbours.hello(3, OTHER, hello, welcome=False, now=bench.now)
+    bench.neighbours.hellos.receive(3, OTHER, hello, welcome=False, now=bench.now)
     bench.want()
     bench.run(0.5)
     assert not bench.answering()
@@ -518,8 +518,8 @@ def lonely() -> Bench:
     """A node whose gateway answered once and does not any more, and which wants an address."""
     bench = Bench()
     gateway = bytes([198, 18, 0, 1])
-    bench.neighbours.set_gateways({2: Gateway(gateway, STRANGER_MAC)}, bench.now)
-    bench.neighbours.hear(2, bench.reply(STRANGER_MAC, gateway), bench.now)
+    bench.neighbours.witnesses.set_gateways({2: Gateway(gateway, STRANGER_MAC)}, bench.now)
+    bench.neighbours.witnesses.hear(2, bench.reply(STRANGER_MAC, gateway), bench.now)
     bench.want()
     return bench
 
@@ -527,7 +527,7 @@ def lonely() -> Bench:
 def test_a_gateway_that_went_away_does_not_keep_the_last_member_silent() -> None:
     bench = lonely()
     bench.run(silence.LONELY_S - 0.5)
-    bench.neighbours.notice(2, bench.reply(STRANGER_MAC, bytes([198, 18, 0, 9])), bench.now)
+    bench.neighbours.witnesses.notice(2, bench.reply(STRANGER_MAC, bytes([198, 18, 0, 9])), bench.now)
     assert not bench.answering()
     bench.run(1.0)
     assert (bench.answering(), bench.last().reason) == (True, Reason.ALONE)
@@ -539,7 +539,7 @@ def test_a_member_that_says_nothing_for_long_does_not_keep_the_other_of_two_sile
     bench.meet()
     bench.want()
     for _ in range(int(UNHEARD_S) - 1):
-        bench.neighbours.notice(2, bench.reply(STRANGER_MAC, bytes([198, 18, 0, 9])), bench.now)
+        bench.neighbours.witnesses.notice(2, bench.reply(STRANGER_MAC, bytes([198, 18, 0, 9])), bench.now)
         bench.run(1.0)
     assert (bench.answering(), bench.last().reason) == (False, Reason.LINK_NOT_PROVEN)
     bench.run(2.0)
@@ -550,12 +550,12 @@ def test_who_hears_nothing_takes_nothing_until_somebody_is_heard() -> None:
     bench = lonely()
     bench.run(60.0)
     assert (bench.answering(), bench.last().reason) == (False, Reason.LINK_NOT_PROVEN)
-    bench.neighbours.notice(
-        2, bench.reply(bench.neighbours.interfaces[2].mac, bytes([198, 18, 0, 9])), bench.now
+    bench.neighbours.witnesses.notice(
+        2, bench.reply(bench.neighbours.selection.interfaces[2].mac, bytes([198, 18, 0, 9])), bench.now
     )
     bench.run(1.0)
     assert not bench.answering()
-    bench.neighbours.notice(2, bench.reply(STRANGER_MAC, bytes([198, 18, 0, 9])), bench.now)
+    bench.neighbours.witnesses.notice(2, bench.reply(STRANGER_MAC, bytes([198, 18, 0, 9])), bench.now)
     bench.run(1.0)
     assert (bench.answering(), bench.last().reason) == (True, Reason.ALONE)
 

@@ -17,7 +17,7 @@ def test_ten_thousand_claims_keep_the_pace() -> None:
     for vip in vips:
         bench.book.want(vip, bench.now, known=True)
     bench.book.handle_timer(bench.now)
-    frames = len(bench.neighbours.frames)
+    frames = len(bench.neighbours.sender.frames)
     assert frames <= steps.STEPS_AT_ONCE + 3, "the questions of one moment, and those that prove the link"
     bench.run(1.0)
     assert sum(isinstance(output, Announce) for output in bench.outputs) == len(vips)
@@ -98,8 +98,8 @@ def test_what_is_asked_for_in_vain_again_and_again_keeps_nothing_of_a_higher_tur
     bench.meet()
     deaf = bytes.fromhex("020000000003")
     hello = Said(arp.BROADCAST, deaf, arp.REQUEST, deaf, bytes([198, 19, 0, 13]), bytes(6), bytes(4))
-    bench.neighbours.hello(3, name_hash("n3"), hello, welcome=False, now=bench.now)
-    bench.neighbours.set_alive([name_hash("n3")], alive=True)
+    bench.neighbours.hellos.receive(3, name_hash("n3"), hello, welcome=False, now=bench.now)
+    bench.neighbours.ring.set_alive([name_hash("n3")], alive=True)
     silent = [bytes([198, 19, 1 + number // 200, number % 200]) for number in range(2_000)]
     bench.turns.give(silent, 1)
     for vip in silent:

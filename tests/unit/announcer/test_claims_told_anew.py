@@ -87,7 +87,7 @@ def test_where_no_member_lives_the_return_of_a_gateway_waits_for_the_first_of_th
     bench = Bench()
     bench.meet()
     bench.own()
-    bench.neighbours.set_alive([OTHER], alive=not alone)
+    bench.neighbours.ring.set_alive([OTHER], alive=not alone)
     bench.book.gateway_back(2, bench.now)
     bench.run(GATEWAY_BACK_ALONE_S / 2)
     assert bench.reannounced() == (not alone)
@@ -99,7 +99,7 @@ def test_the_first_member_that_answers_is_told_for_a_gateway_too() -> None:
     bench = Bench()
     bench.meet()
     bench.own()
-    bench.neighbours.set_alive([OTHER], alive=False)
+    bench.neighbours.ring.set_alive([OTHER], alive=False)
     bench.book.gateway_back(2, bench.now)
     bench.run(10 * STEP_S)
     assert bench.reannounced() == 0

@@ -42,7 +42,7 @@ def play(rng, inputs):
 
     def meet_on_both():
         bench.meet()
-        neighbours.hello(3, OTHER, bench.reply(OTHER_MAC), welcome=False, now=bench.now)
+        neighbours.hellos.receive(3, OTHER, bench.reply(OTHER_MAC), welcome=False, now=bench.now)
 
     stranger = Said(BROADCAST, STRANGER_MAC, REQUEST, STRANGER_MAC, VIP, bytes(6), VIP)
     weights = {
@@ -63,9 +63,9 @@ def play(rng, inputs):
         lambda: book.announced_unsigned(stranger): 0.5,
         lambda: wait(0.0, 0.03, 0.3, 1.0, HANDOVER_S): 6,
         lambda: [wait(0.3) for _ in range(6)]: 1,
-        lambda: neighbours.set_alive([OTHER], alive=False): 0.5,
-        lambda: len(neighbours.interfaces) == 2 and meet_on_both(): 1,
-        lambda: neighbours.prove(2, bench.reply(OTHER_MAC), bench.now + 1.0): 1,
+        lambda: neighbours.ring.set_alive([OTHER], alive=False): 0.5,
+        lambda: len(neighbours.selection.interfaces) == 2 and meet_on_both(): 1,
+        lambda: neighbours.witnesses.prove(2, bench.reply(OTHER_MAC), bench.now + 1.0): 1,
         change_links: 2,
     }
     for happen in rng.choices(list(weights), list(weights.values()), k=inputs):

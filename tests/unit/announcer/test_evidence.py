@@ -6,10 +6,10 @@ from ipaddress import IPv4Address, IPv4Interface
 
 import pytest
 
-from announcer.layer2.segment import neighbours
 from announcer.layer2.segment.evidence import Answer, Evidence, MemberQuestions
 from announcer.layer2.segment.gateways import Gateway, parse_gateways, parse_neighbours
 from announcer.layer2.segment.interfaces import MAX_INTERFACES, InterfaceView
+from announcer.layer2.segment.membertable import MAX_NEIGHBOURS
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.wire import arp, signed
 from announcer.layer2.wire.frame import REPLY, Said
@@ -28,25 +28,27 @@ def hello(mac: bytes, address: bytes) -> Said:
 @pytest.fixture
 def known() -> Neighbours:
     made = Neighbours()
-    made.introduce(Signer("n1", [b"key"]), 100.0)
+    made.hellos.introduce(Signer("n1", [b"key"]), 100.0)
     made.set_interfaces({2: ETH0, 3: ETH1}, 100.0)
-    made.set_alive([N2, N3], alive=True)
-    made.hello(2, N2, hello(b"\x02" + bytes(4) + b"\x02", RING), welcome=False, now=100.0)
-    made.hello(3, N2, hello(b"\x02" + bytes(4) + b"\x12", bytes([198, 19, 0, 12])), welcome=False, now=100.0)
-    made.hello(2, N3, hello(b"\x02" + bytes(4) + b"\x03", N3_ADDRESS), welcome=False, now=100.0)
-    made.frames.clear()
+    made.ring.set_alive([N2, N3], alive=True)
+    made.hellos.receive(2, N2, hello(b"\x02" + bytes(4) + b"\x02", RING), welcome=False, now=100.0)
+    made.hellos.receive(
+        3, N2, hello(b"\x02" + bytes(4) + b"\x12", bytes([198, 19, 0, 12])), welcome=False, now=100.0
+    )
+    made.hellos.receive(2, N3, hello(b"\x02" + bytes(4) + b"\x03", N3_ADDRESS), welcome=False, now=100.0)
+    made.sender.frames.clear()
     return made
 
 
 def test_a_member_is_asked_twice_where_its_ring_is(known: Neighbours) -> None:
-    questions = MemberQuestions(known, random.Random(1).randbytes)
+    questions = MemberQuestions(known.members, known.sender, known.witnesses, random.Random(1).randbytes)
     questions.ask(N2, RING, 101.0)
     questions.ask(N2, RING, 101.0)
     questions.handle_timer(101.031)
-    to_n2 = [index for index, frame in known.frames if frame[:6] == b"\x02" + bytes(4) + b"\x02"]
+    to_n2 = [index for index, frame in known.sender.frames if frame[:6] == b"\x02" + bytes(4) + b"\x02"]
     assert to_n2 == [2, 2]
     assert questions.take_results() == []
-    known.hear(2, hello(b"\x02" + bytes(4) + b"\x03", N3_ADDRESS)._replace(operation=REPLY), 101.04)
+    known.witnesses.hear(2, hello(b"\x02" + bytes(4) + b"\x03", N3_ADDRESS)._replace(operation=REPLY), 101.04)
     questions.handle_timer(101.062)
     assert questions.take_results() == [Evidence(N2, Answer.SILENT, proven=True)]
     assert questions.next_deadline() is None
@@ -56,12 +58,12 @@ def test_who_proved_the_link_is_not_asked_again_beside_the_second_question(known
     n2, n3 = (b"\x02" + bytes(4) + bytes([number]) for number in (2, 3))
 
     def asked(now: float, *, answers: bool) -> list[bytes]:
-        questions = MemberQuestions(known, random.Random(1).randbytes)
+        questions = MemberQuestions(known.members, known.sender, known.witnesses, random.Random(1).randbytes)
         questions.ask(N2, RING, now)
         if answers:
-            known.hear(2, hello(n3, N3_ADDRESS)._replace(operation=REPLY), now + 0.001)
+            known.witnesses.hear(2, hello(n3, N3_ADDRESS)._replace(operation=REPLY), now + 0.001)
         questions.handle_timer(now + 0.031)
-        frames, known.frames = known.frames, []
+        frames, known.sender.frames = known.sender.frames, []
         return [frame[:6] for _, frame in frames]
 
     assert asked(101.0, answers=True) == [n2, n3, n2]
@@ -70,21 +72,21 @@ def test_who_proved_the_link_is_not_asked_again_beside_the_second_question(known
 
 def test_a_gateway_that_answers_proves_the_link_in_place_of_a_member(known: Neighbours) -> None:
     gateway, mac = bytes([198, 18, 0, 1]), b"\x02" + bytes(4) + b"\xfe"
-    known.set_gateways({2: Gateway(gateway, mac)}, 101.0)
-    known.hear(2, hello(mac, gateway)._replace(operation=REPLY, destination=ETH0.mac), 101.0)
+    known.witnesses.set_gateways({2: Gateway(gateway, mac)}, 101.0)
+    known.witnesses.hear(2, hello(mac, gateway)._replace(operation=REPLY, destination=ETH0.mac), 101.0)
 
     def asked(now: float) -> int:
-        known.frames.clear()
-        known.ask_witnesses(2, bytes(8), now)
-        assert known.frames[0][1][:6] == mac
-        return len(known.frames) - 1
+        known.sender.frames.clear()
+        known.witnesses.ask_witnesses(2, bytes(8), now)
+        assert known.sender.frames[0][1][:6] == mac
+        return len(known.sender.frames) - 1
 
     assert asked(102.0) == 1
     assert asked(102.03) == 2, "it owes an answer"
 
 
 def test_silence_is_not_proven_where_nobody_else_answers(known: Neighbours) -> None:
-    questions = MemberQuestions(known, random.Random(1).randbytes)
+    questions = MemberQuestions(known.members, known.sender, known.witnesses, random.Random(1).randbytes)
     questions.ask(N2, RING, 101.0)
     questions.handle_timer(101.031)
     questions.handle_timer(101.062)
@@ -92,7 +94,7 @@ def test_silence_is_not_proven_where_nobody_else_answers(known: Neighbours) -> N
 
 
 def test_an_answer_ends_the_window_and_an_unknown_member_has_no_wire(known: Neighbours) -> None:
-    questions = MemberQuestions(known, random.Random(1).randbytes)
+    questions = MemberQuestions(known.members, known.sender, known.witnesses, random.Random(1).randbytes)
     questions.ask(N2, RING, 101.0)
     assert questions.nonce(N2) is not None
     questions.answered(N2)
@@ -105,9 +107,11 @@ def test_an_answer_ends_the_window_and_an_unknown_member_has_no_wire(known: Neig
 
 def test_a_member_whose_signatures_get_lost_where_its_ring_is_has_no_wire(known: Neighbours) -> None:
     """They may get through on another network, where it is not asked."""
-    questions = MemberQuestions(known, random.Random(1).randbytes)
+    questions = MemberQuestions(known.members, known.sender, known.witnesses, random.Random(1).randbytes)
     questions.ask(N2, RING, 101.0)
-    known.hello(2, N2, hello(b"\x02" + bytes(4) + b"\x02", RING), welcome=True, now=101.01, signs=False)
+    known.hellos.receive(
+        2, N2, hello(b"\x02" + bytes(4) + b"\x02", RING), welcome=True, now=101.01, signs=False
+    )
     questions.handle_timer(101.031)
     questions.handle_timer(101.062)
     assert questions.take_results() == [Evidence(N2, Answer.NO_WIRE, proven=False)]
@@ -117,8 +121,8 @@ def test_a_member_whose_signatures_get_lost_where_its_ring_is_has_no_wire(known:
 
 def test_a_welcome_is_said_back_to_who_asked_for_it(known: Neighbours) -> None:
     mac = b"\x02" + bytes(4) + b"\x09"
-    known.hello(2, name_hash("n9"), hello(mac, bytes([198, 18, 0, 19])), welcome=True, now=102.0)
-    (sent,) = known.frames
+    known.hellos.receive(2, name_hash("n9"), hello(mac, bytes([198, 18, 0, 19])), welcome=True, now=102.0)
+    (sent,) = known.sender.frames
     said = signed.read(arp.trailer(sent[1]))
     assert (sent[0], sent[1][:6]) == (2, mac)
     assert said is not None
@@ -128,26 +132,26 @@ def test_a_welcome_is_said_back_to_who_asked_for_it(known: Neighbours) -> None:
 def test_hellos_go_out_at_link_up_and_every_thirty_seconds(known: Neighbours) -> None:
     known.set_interfaces({2: ETH0}, 103.0)
     known.set_interfaces({2: ETH0, 3: ETH1}, 104.0)
-    assert [index for index, _ in known.frames] == [3]
-    known.frames.clear()
-    known.handle_timer(129.9)
-    assert known.frames == []
-    known.handle_timer(130.0)
-    assert [index for index, _ in known.frames] == [2, 3]
-    assert known.next_deadline() == 160.0
+    assert [index for index, _ in known.sender.frames] == [3]
+    known.sender.frames.clear()
+    known.hellos.handle_timer(129.9)
+    assert known.sender.frames == []
+    known.hellos.handle_timer(130.0)
+    assert [index for index, _ in known.sender.frames] == [2, 3]
+    assert known.hellos.next_deadline() == 160.0
 
 
 def test_who_is_heard_for_the_first_time_is_greeted_and_may_have_announced_unheard(known: Neighbours) -> None:
     mac, n9 = b"\x02" + bytes(4) + b"\x09", name_hash("n9")
-    known.set_alive([n9], alive=True)
+    known.ring.set_alive([n9], alive=True)
 
     def heard(index: int, name: bytes) -> bool:
-        return known.hello(index, name, hello(mac, RING), welcome=False, now=102.0)
+        return known.hellos.receive(index, name, hello(mac, RING), welcome=False, now=102.0)
 
     assert heard(2, n9), "alive in the ring before it was heard"
     assert not heard(2, n9)
     assert not heard(2, name_hash("n10")), "not in the ring yet: it announces nothing"
-    assert [(index, frame[:6]) for index, frame in known.frames] == [(2, mac)] * 2
+    assert [(index, frame[:6]) for index, frame in known.sender.frames] == [(2, mac)] * 2
 
 
 def test_who_was_away_for_long_is_greeted_again(known: Neighbours) -> None:
@@ -155,31 +159,31 @@ def test_who_was_away_for_long_is_greeted_again(known: Neighbours) -> None:
     mac, n9 = b"\x02" + bytes(4) + b"\x09", name_hash("n9")
     greeted = []
     for now in (102.0, 132.0, 193.0):
-        known.frames.clear()
-        known.hello(2, n9, hello(mac, RING), welcome=False, now=now)
-        greeted.append(bool(known.frames))
+        known.sender.frames.clear()
+        known.hellos.receive(2, n9, hello(mac, RING), welcome=False, now=now)
+        greeted.append(bool(known.sender.frames))
     assert greeted == [True, False, True]
     for alive in (True, False, True):
-        known.set_alive([n9], alive=alive)
-    known.frames.clear()
-    known.hello(2, n9, hello(mac, RING), welcome=False, now=194.0)
-    assert len(known.frames) == 1, "the ring says that it was away"
-    known.hello(2, n9, hello(mac, RING), welcome=False, now=195.0)
-    assert len(known.frames) == 1
+        known.ring.set_alive([n9], alive=alive)
+    known.sender.frames.clear()
+    known.hellos.receive(2, n9, hello(mac, RING), welcome=False, now=194.0)
+    assert len(known.sender.frames) == 1, "the ring says that it was away"
+    known.hellos.receive(2, n9, hello(mac, RING), welcome=False, now=195.0)
+    assert len(known.sender.frames) == 1
 
 
 def test_a_member_that_was_never_heard_is_sought_three_times_a_second_for_ten_seconds(
     known: Neighbours,
 ) -> None:
     n9 = name_hash("n9")
-    known.set_alive([n9], alive=True)
-    known.meet([n9], 110.0)
+    known.ring.set_alive([n9], alive=True)
+    known.hellos.meet([n9], 110.0)
     said = [0.0]
-    while (due := known.next_deadline()) is not None and due < 130.0:
-        known.handle_timer(due)
-        if any(index == 2 for index, _ in known.frames):
+    while (due := known.hellos.next_deadline()) is not None and due < 130.0:
+        known.hellos.handle_timer(due)
+        if any(index == 2 for index, _ in known.sender.frames):
             said.append(due - 110.0)
-        known.frames.clear()
+        known.sender.frames.clear()
     pauses = [after - before for before, after in itertools.pairwise(said)]
     assert max(pause for at, pause in zip(said, pauses, strict=False) if at < 9.5) < 0.31
     assert max(pauses) > 1.0, "it may be on another segment"
@@ -187,24 +191,28 @@ def test_a_member_that_was_never_heard_is_sought_three_times_a_second_for_ten_se
 
 def test_everybody_is_called_where_somebody_unknown_answers_a_young_member(known: Neighbours) -> None:
     for now, called in ((110.0, True), (110.5, False), (112.0, True), (170.0, False)):
-        known.frames.clear()
-        known.call([3], now)
-        assert [index for index, _ in known.frames] == ([3] if called else [])
-        assert all((said := read(arp.trailer(frame))) and said.flags == FLAG_GO for _, frame in known.frames)
+        known.sender.frames.clear()
+        known.hellos.call([3], now)
+        assert [index for index, _ in known.sender.frames] == ([3] if called else [])
+        assert all(
+            (said := read(arp.trailer(frame))) and said.flags == FLAG_GO for _, frame in known.sender.frames
+        )
 
 
 @pytest.mark.parametrize("young", [True, False])
 def test_only_a_young_member_asks_all_others_to_greet(young: bool, known: Neighbours) -> None:
     """Else all on a segment would greet all whenever a speaker starts on another one."""
     now = 110.0 if young else 170.0
-    known.handle_timer(now - 5.0)
-    known.set_alive([name_hash("n9")], alive=True)
-    known.meet([name_hash("n9")], now)
-    known.frames.clear()
-    while (due := known.next_deadline()) is not None and due < now + 35.0:
-        known.handle_timer(due)
+    known.hellos.handle_timer(now - 5.0)
+    known.ring.set_alive([name_hash("n9")], alive=True)
+    known.hellos.meet([name_hash("n9")], now)
+    known.sender.frames.clear()
+    while (due := known.hellos.next_deadline()) is not None and due < now + 35.0:
+        known.hellos.handle_timer(due)
     flags = [
-        trailer.flags for index, frame in known.frames if index == 2 and (trailer := read(arp.trailer(frame)))
+        trailer.flags
+        for index, frame in known.sender.frames
+        if index == 2 and (trailer := read(arp.trailer(frame)))
     ]
     assert len(flags) > 5
     assert (FLAG_GO in flags) is young
@@ -212,42 +220,41 @@ def test_only_a_young_member_asks_all_others_to_greet(young: bool, known: Neighb
 
 def test_only_a_young_member_seeks_others(known: Neighbours) -> None:
     n9 = name_hash("n9")
-    known.set_alive([n9], alive=True)
-    known.handle_timer(165.0)
-    known.frames.clear()
-    known.meet([n9], 165.0)
-    known.handle_timer(165.4)
-    assert known.frames == []
-    known.handle_timer(165.5)
-    assert known.frames
+    known.ring.set_alive([n9], alive=True)
+    known.hellos.handle_timer(165.0)
+    known.sender.frames.clear()
+    known.hellos.meet([n9], 165.0)
+    known.hellos.handle_timer(165.4)
+    assert known.sender.frames == []
+    known.hellos.handle_timer(165.5)
+    assert known.sender.frames
 
 
 def test_a_flood_of_hellos_does_not_grow_the_table(known: Neighbours) -> None:
-    for number in range(neighbours.MAX_NEIGHBOURS + 100):
-        known.hello(2, number.to_bytes(4, "big"), hello(ETH1.mac, RING), welcome=False, now=105.0)
-    assert len(known.witnesses(2)) == 2, "the living members are kept"
+    for number in range(MAX_NEIGHBOURS + 100):
+        known.hellos.receive(2, number.to_bytes(4, "big"), hello(ETH1.mac, RING), welcome=False, now=105.0)
+    assert len(known.members.alive_on(2)) == 2, "the living members are kept"
     assert (
-        sum(bool(known.find(number.to_bytes(4, "big"))) for number in range(5_000))
-        <= neighbours.MAX_NEIGHBOURS
+        sum(bool(known.members.find(number.to_bytes(4, "big"))) for number in range(5_000)) <= MAX_NEIGHBOURS
     )
 
 
 def test_an_address_is_at_home_where_its_prefix_is_or_was(known: Neighbours) -> None:
     vip, elsewhere = bytes([198, 18, 1, 0]), bytes([203, 0, 113, 1])
-    assert (known.home(vip), known.home(elsewhere)) == ((2,), (2, 3))
+    assert (known.selection.home(vip), known.selection.home(elsewhere)) == ((2,), (2, 3))
     known.set_interfaces({3: ETH1}, 106.0)
-    assert (known.home(vip), known.home(elsewhere)) == ((), (3,))
+    assert (known.selection.home(vip), known.selection.home(elsewhere)) == ((), (3,))
 
 
 def test_only_an_answer_of_who_was_asked_from_its_own_place_proves_the_link(known: Neighbours) -> None:
     n2, n3, cache = (bytes([2, 0, 0, 0, 0, number]) for number in (2, 3, 9))
 
     def proves(mac: bytes, address: bytes, *, operation: int = REPLY) -> bool:
-        known.hear(2, hello(mac, address)._replace(operation=operation), 107.0)
-        return known.proved_since(2, 106.0)
+        known.witnesses.hear(2, hello(mac, address)._replace(operation=operation), 107.0)
+        return known.witnesses.proved_since(2, 106.0)
 
     assert not proves(n2, RING), "nobody asked it"
-    known.ask_witnesses(2, bytes(8), 106.5)
+    known.witnesses.ask_witnesses(2, bytes(8), 106.5)
     assert not proves(ETH1.mac, RING), "ourselves"
     assert not proves(n2, RING, operation=arp.REQUEST)
     assert not proves(n2, bytes([198, 18, 1, 0])), "a cache, of an address that moves"
@@ -291,6 +298,6 @@ def test_interfaces_that_come_and_go_do_not_take_the_prefixes_of_others_away() -
         )
         known.set_interfaces({2: ETH0, 3: ETH1, bridge.index: bridge}, 0.0)
         known.set_interfaces({2: ETH0, 3: ETH1}, 0.0)
-    assert known.home(vip) == (2,)
+    assert known.selection.home(vip) == (2,)
     known.set_interfaces({3: ETH1}, 0.0)
-    assert known.home(vip) == (), "its segment is down"
+    assert known.selection.home(vip) == (), "its segment is down"

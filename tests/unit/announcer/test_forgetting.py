@@ -28,7 +28,7 @@ def test_counters_continue_until_the_address_is_forgotten():
     bench.run(1.0)
     command(bench, Remove, (VIP, OTHER))
     command(bench, ForgetAddresses, (VIP,))
-    assert list(bench.core._requesters._shared) == list(bench.core._neighbours._homes) == [OTHER]
+    assert list(bench.core._requesters._shared) == list(bench.core._neighbours.selection._homes) == [OTHER]
     command(bench, Add, (VIP, OTHER))
     for address in (VIP, OTHER):
         bench.ask(address)
@@ -50,13 +50,13 @@ def test_a_forgotten_member_leaves_no_name_address_or_mac():
     command(bench, Locate, True, (("n2", at), ("n3", bytes([198, 18, 0, 13]))))
     frame = Said(arp.BROADCAST, ASKER, arp.REQUEST, ASKER, at, bytes(6), VIP)
     places.hear(frame)
-    neighbours.hello(HOME.index, N2, frame, welcome=False, now=bench.now, signs=False)
+    neighbours.hellos.receive(HOME.index, N2, frame, welcome=False, now=bench.now, signs=False)
     command(bench, Lose, (N2,))
-    assert places.plain_with(ASKER) == neighbours.member_with(ASKER, bench.now) == N2
+    assert places.plain_with(ASKER) == neighbours.members.member_with(ASKER, bench.now) == N2
     command(bench, ForgetMembers, (N2,))
     assert not places.plain_with(ASKER)
-    assert neighbours.member_with(ASKER, bench.now) is None
-    assert not neighbours._unsigned
+    assert neighbours.members.member_with(ASKER, bench.now) is None
+    assert not neighbours.members._unsigned
     assert places.trailer(Kind.ANNOUNCEMENT, N2, VIP) is None
     assert list(places._at.values()) == [N3]
 

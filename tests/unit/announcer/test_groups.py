@@ -30,14 +30,14 @@ ONE, TWO = (bytes(15) + bytes([n]) for n in (1, 2))
 class Told:
     def __init__(self) -> None:
         self.neighbours = Neighbours(ndp)
-        self.neighbours.use({2: VIEW})
-        self.groups = Groups(self.neighbours)
+        self.neighbours.selection.use({2: VIEW})
+        self.groups = Groups(self.neighbours.selection, self.neighbours.sender)
 
     def at(self, now: float) -> list[int]:
         """The last bytes of the groups that are reported at a time."""
         due = self.groups.next_deadline()
         self.groups.handle_timer(now)
-        frames, self.neighbours.frames = self.neighbours.frames, []
+        frames, self.neighbours.sender.frames = self.neighbours.sender.frames, []
         assert not frames or (due is not None and due <= now)
         self.frames = [frame for _, frame in frames]
         # The last byte of a report of MLDv1 is that of its group too.
@@ -192,6 +192,6 @@ def test_reports_of_version_1_are_paced(told: Told) -> None:
 
 def test_a_query_on_an_interface_that_is_gone_is_not_answered(joined: Told) -> None:
     joined.groups.hear(2, Query(1, None, 1.0), 1.0, 10.0)
-    joined.neighbours.use({})
+    joined.neighbours.selection.use({})
     assert joined.at(11.0) == []
     assert joined.groups.next_deadline() == 1.0 + ALL_S

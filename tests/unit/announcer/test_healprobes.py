@@ -83,7 +83,7 @@ def test_who_is_back_and_who_stayed_away_too_long_is_asked_no_more(bench: Bench)
 
 @pytest.mark.parametrize("living", [0, 1, 9])
 def test_all_who_live_ask_together_as_often_as_one_alone(bench: Bench, living: int) -> None:
-    bench.neighbours.set_alive(NAMES[1 : 1 + living], alive=True)
+    bench.neighbours.ring.set_alive(NAMES[1 : 1 + living], alive=True)
     bench.reunion.gone([N2], bench.now)
     bench.rounds(1)
     begun = bench.now
@@ -100,4 +100,4 @@ def test_questions_keep_their_distance(bench: Bench) -> None:
     bench.reunion.gone([N2], bench.now)
     bench.reunion.handle_timer(bench.now)
     bench.reunion.handle_timer(bench.now + ASK_S / 2)
-    assert len(bench.neighbours.frames) == 1
+    assert len(bench.neighbours.sender.frames) == 1

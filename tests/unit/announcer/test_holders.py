@@ -19,16 +19,16 @@ def holding(count: int) -> tuple[Neighbours, Holders]:
     """So many members that hold 50 addresses each."""
     now = 100.0
     neighbours = Neighbours()
-    neighbours.introduce(Signer("n0", [b"key"]), now)
+    neighbours.hellos.introduce(Signer("n0", [b"key"]), now)
     neighbours.set_interfaces({2: ETH0}, now)
-    holders = Holders(neighbours, random.Random(1).randbytes)
+    holders = Holders(neighbours.selection, neighbours.members, neighbours.sender, random.Random(1).randbytes)
     for number in range(count):
         mac = bytes([2, 0, 0, 0, 1, number])
         hello = Said(arp.BROADCAST, mac, arp.REQUEST, mac, bytes([198, 18, 0, number]), bytes(6), bytes(4))
-        neighbours.hello(2, name_hash(f"n{number + 1}"), hello, welcome=False, now=now)
+        neighbours.hellos.receive(2, name_hash(f"n{number + 1}"), hello, welcome=False, now=now)
         for address in range(50):
             holders.hold(name_hash(f"n{number + 1}"), bytes([198, 18, 1 + number, address]), now)
-    neighbours.frames.clear()
+    neighbours.sender.frames.clear()
     return neighbours, holders
 
 
@@ -51,8 +51,8 @@ def test_however_many_hold_addresses_so_many_questions_a_second_are_the_most(cou
     neighbours, holders = holding(count)
     run(holders, 20.0, count=count)
     most = min(count, POLLED_AT_ONCE) * POLL_ADDRESSES / POLL_S
-    assert len(neighbours.frames) / 20.0 == pytest.approx(most, rel=0.05)
-    assert len({frame[:6] for _, frame in neighbours.frames}) == count, "each in its turn"
+    assert len(neighbours.sender.frames) / 20.0 == pytest.approx(most, rel=0.05)
+    assert len({frame[:6] for _, frame in neighbours.sender.frames}) == count, "each in its turn"
 
 
 def test_who_fell_silent_among_many_is_asked_before_the_others() -> None:

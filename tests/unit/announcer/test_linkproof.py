@@ -26,7 +26,7 @@ class Bench:
     def __init__(self, *members: int, gateway: bool = False, hint: bytes = b"") -> None:
         self.now = 100.0
         self.neighbours = Neighbours()
-        self.neighbours.introduce(Signer("n1", [b"key"]), self.now)
+        self.neighbours.hellos.introduce(Signer("n1", [b"key"]), self.now)
         self.neighbours.set_interfaces({2: ETH0}, self.now)
         self.answering: set[bytes] = set()
         self.asked: list[bytes] = []
@@ -36,15 +36,20 @@ class Bench:
         for number in members:
             mac, address = bytes([2, 0, 0, 0, 0, number]), bytes([198, 18, 0, 10 + number])
             hello = Said(arp.BROADCAST, mac, arp.REQUEST, mac, address, bytes(6), address)
-            self.neighbours.notice(2, hello, self.now)
-            self.neighbours.hello(2, name_hash(f"n{number}"), hello, welcome=False, now=self.now)
+            self.neighbours.witnesses.notice(2, hello, self.now)
+            self.neighbours.hellos.receive(2, name_hash(f"n{number}"), hello, welcome=False, now=self.now)
             self.answering.add(mac)
-        self.neighbours.set_alive([name_hash(f"n{number}") for number in members], alive=True)
+        self.neighbours.ring.set_alive([name_hash(f"n{number}") for number in members], alive=True)
         if gateway:
-            self.neighbours.set_gateways({2: Gateway(GATEWAY, hint)}, self.now)
+            self.neighbours.witnesses.set_gateways({2: Gateway(GATEWAY, hint)}, self.now)
             self.answering.add(GATEWAY_MAC)
-        self.greeting, self.neighbours.frames = self.neighbours.frames, []
-        self.proof = LinkProof(self.neighbours, random.Random(1).randbytes)
+        self.greeting, self.neighbours.sender.frames = self.neighbours.sender.frames, []
+        self.proof = LinkProof(
+            self.neighbours.selection,
+            self.neighbours.members,
+            self.neighbours.witnesses,
+            random.Random(1).randbytes,
+        )
         self.proof.watch([2], self.now)
 
     def run(self, seconds: float) -> None:
@@ -53,7 +58,7 @@ class Bench:
             self.now += STEP_S
             self.proof.handle_timer(self.now)
             self.changes += [(self.now, change) for change in self.proof.take_changes()]
-            frames, self.neighbours.frames = self.neighbours.frames, []
+            frames, self.neighbours.sender.frames = self.neighbours.sender.frames, []
             for _, frame in frames:
                 self._answer(frame)
 
@@ -64,8 +69,8 @@ class Bench:
         mac = GATEWAY_MAC if heard.target_ip == GATEWAY else heard.destination
         if mac in self.answering:
             reply = Said(ETH0.mac, mac, REPLY, mac, heard.target_ip, ETH0.mac, heard.sender_ip)
-            self.neighbours.notice(2, reply, self.now)
-            if self.neighbours.hear(2, reply, self.now):
+            self.neighbours.witnesses.notice(2, reply, self.now)
+            if self.neighbours.witnesses.hear(2, reply, self.now):
                 self.returned.append(self.now)
 
 
@@ -108,7 +113,7 @@ def test_many_dead_paths_do_not_make_a_sound_one_seem_lost() -> None:
     """Those behind them say that they may not own addresses."""
     bench = Bench(*range(2, 30))
     bench.run(5.0)
-    bench.neighbours.set_able([name_hash(f"n{number}") for number in range(2, 29)], able=False)
+    bench.neighbours.ring.set_able([name_hash(f"n{number}") for number in range(2, 29)], able=False)
     bench.answering = {bytes([2, 0, 0, 0, 0, 29])}
     bench.run(60.0)
     assert bench.changes == []
@@ -117,7 +122,7 @@ def test_many_dead_paths_do_not_make_a_sound_one_seem_lost() -> None:
 def test_one_that_may_not_own_addresses_yet_proves_the_link_all_the_same() -> None:
     bench = Bench(2, 3)
     bench.run(5.0)
-    bench.neighbours.set_able([name_hash("n3")], able=False)
+    bench.neighbours.ring.set_able([name_hash("n3")], able=False)
     bench.answering = {bytes([2, 0, 0, 0, 0, 3])}
     bench.run(30.0)
     assert bench.changes == []
@@ -132,12 +137,12 @@ def test_a_dead_path_is_found_again_when_the_only_other_member_is_back(first: st
         bench.answering = set()
         bench.run(5.0)
         assert bench.proof.is_lost(2)
-    bench.neighbours.set_alive(n2, alive=False)
+    bench.neighbours.ring.set_alive(n2, alive=False)
     bench.run(5.0)
     bench.answering = set()
     bench.run(30.0)
     assert not bench.proof.is_lost(2), "the gateway may be dead"
-    bench.neighbours.set_alive(n2, alive=True)
+    bench.neighbours.ring.set_alive(n2, alive=True)
     bench.run(3.0)
     assert bench.proof.is_lost(2)
 
@@ -160,12 +165,12 @@ def test_a_link_on_which_nothing_was_ever_heard_is_lost_where_others_live(
     """A speaker that starts behind a dead data path knows nobody there."""
     bench = Bench(gateway=gateway)
     bench.answering = set()
-    bench.neighbours.set_alive([name_hash(f"n{number}") for number in range(living)], alive=True)
+    bench.neighbours.ring.set_alive([name_hash(f"n{number}") for number in range(living)], alive=True)
     bench.run(10.0)
     assert bench.proof.is_lost(2) is lost
     stranger = bytes.fromhex("0200000000aa")
     frame = Said(arp.BROADCAST, stranger, arp.REQUEST, stranger, bytes(4), bytes(6), GATEWAY)
-    bench.neighbours.notice(2, frame, bench.now)
+    bench.neighbours.witnesses.notice(2, frame, bench.now)
     bench.run(1.0)
     assert not bench.proof.is_lost(2), "frames come in, and nobody in particular is missing"
 
@@ -183,8 +188,8 @@ def test_a_gateway_that_answers_broadcasts_only_is_told_of_a_takeover_all_the_sa
     bench = Bench(2, 3, gateway=True, hint=GATEWAY_MAC)
     bench.answering.discard(GATEWAY_MAC)
     bench.run(5.0)
-    assert bench.neighbours.gateway_at(2) == (GATEWAY_MAC, GATEWAY)
-    assert not bench.neighbours.gateway_answers(2)
+    assert bench.neighbours.witnesses.gateway_at(2) == (GATEWAY_MAC, GATEWAY)
+    assert not bench.neighbours.witnesses.gateway_answers(2)
 
 
 def test_members_that_die_are_not_missed() -> None:
@@ -193,7 +198,7 @@ def test_members_that_die_are_not_missed() -> None:
     bench.answering = set()
     bench.run(2.5)
     assert bench.proof.is_lost(2)
-    bench.neighbours.set_alive([name_hash("n2")], alive=False)
+    bench.neighbours.ring.set_alive([name_hash("n2")], alive=False)
     bench.run(0.5)
     assert not bench.proof.is_lost(2), "the ring has another explanation by now"
 
@@ -224,8 +229,10 @@ def test_a_gateway_is_asked_at_its_own_mac_until_it_is_silent() -> None:
     assert set(bench.asked[1:]) == {GATEWAY_MAC}
     stranger = bytes.fromhex("0200000000aa")
     reply = Said(ETH0.mac, stranger, REPLY, stranger, GATEWAY, ETH0.mac, bytes(4))
-    bench.neighbours.hear(2, reply, bench.now)
-    assert bench.neighbours.gateway_at(2) == (GATEWAY_MAC, GATEWAY), "a second answer takes nobody's place"
+    bench.neighbours.witnesses.hear(2, reply, bench.now)
+    assert bench.neighbours.witnesses.gateway_at(2) == (GATEWAY_MAC, GATEWAY), (
+        "a second answer takes nobody's place"
+    )
     bench.answering = set()
     bench.asked.clear()
     bench.run(4.0)
@@ -241,10 +248,10 @@ def test_an_answer_to_a_broadcast_proves_nothing_before_it_is_given_again_at_its
     for _ in range(20):
         bench.run(0.5)
         if bench.asked and bench.asked[-1] == arp.BROADCAST:
-            bench.neighbours.hear(2, reply, bench.now)
+            bench.neighbours.witnesses.hear(2, reply, bench.now)
     assert GATEWAY_MAC in bench.asked
-    assert bench.neighbours.has_witness(2) is alive
-    assert bench.neighbours.answered_since(2, 0.0) is alive
+    assert bench.neighbours.witnesses.has_witness(2) is alive
+    assert bench.neighbours.witnesses.answered_since(2, 0.0) is alive
 
 
 def test_of_those_that_answer_for_the_gateway_by_broadcast_the_one_that_answers_when_it_is_asked_is_it() -> (
@@ -254,10 +261,12 @@ def test_of_those_that_answer_for_the_gateway_by_broadcast_the_one_that_answers_
     bench.answering = set()
     bench.run(0.5)
     for mac in (bytes.fromhex("0200000000aa"), GATEWAY_MAC):
-        bench.neighbours.hear(2, Said(ETH0.mac, mac, REPLY, mac, GATEWAY, ETH0.mac, bytes(4)), bench.now)
+        bench.neighbours.witnesses.hear(
+            2, Said(ETH0.mac, mac, REPLY, mac, GATEWAY, ETH0.mac, bytes(4)), bench.now
+        )
     bench.answering = {GATEWAY_MAC}
     bench.run(0.1)
-    assert bench.neighbours.gateway_at(2) == (GATEWAY_MAC, GATEWAY)
+    assert bench.neighbours.witnesses.gateway_at(2) == (GATEWAY_MAC, GATEWAY)
 
 
 def test_made_up_gateways_are_asked_few_at_a_time() -> None:
@@ -267,7 +276,9 @@ def test_made_up_gateways_are_asked_few_at_a_time() -> None:
     bench.asked.clear()
     for number in range(100):
         mac = bytes([2, 0, 0, 1, 0, number])
-        bench.neighbours.hear(2, Said(ETH0.mac, mac, REPLY, mac, GATEWAY, ETH0.mac, bytes(4)), bench.now)
+        bench.neighbours.witnesses.hear(
+            2, Said(ETH0.mac, mac, REPLY, mac, GATEWAY, ETH0.mac, bytes(4)), bench.now
+        )
     bench.run(0.1)
     assert len(bench.asked) == 4
 
@@ -280,11 +291,11 @@ def test_what_a_cache_answers_finds_no_lost_link_again() -> None:
     n2, vip = bytes([2, 0, 0, 0, 0, 2]), bytes([198, 18, 1, 0])
     for _ in range(500):
         bench.run(STEP_S)
-        bench.neighbours.hear(2, Said(ETH0.mac, n2, REPLY, n2, vip, ETH0.mac, bytes(4)), bench.now)
+        bench.neighbours.witnesses.hear(2, Said(ETH0.mac, n2, REPLY, n2, vip, ETH0.mac, bytes(4)), bench.now)
         if bench.asked and bench.asked[-1] == arp.BROADCAST:
             bench.asked.clear()
             cached = Said(ETH0.mac, GATEWAY_MAC, REPLY, GATEWAY_MAC, GATEWAY, ETH0.mac, bytes(4))
-            bench.neighbours.hear(2, cached, bench.now)
+            bench.neighbours.witnesses.hear(2, cached, bench.now)
     assert [change.proven for _, change in bench.changes] == [False]
 
 
@@ -300,8 +311,8 @@ def test_a_gateway_that_is_slow_to_answer_is_not_asked_by_broadcast() -> None:
     bench.run(6.0)
     bench.asked.clear()
     for step in range(10):
-        bench.neighbours.ask_witnesses(2, bytes(8), bench.now + 0.025 * step)
-    frames = [arp.parse(frame) for _, frame in bench.neighbours.frames]
+        bench.neighbours.witnesses.ask_witnesses(2, bytes(8), bench.now + 0.025 * step)
+    frames = [arp.parse(frame) for _, frame in bench.neighbours.sender.frames]
     asked = [frame for frame in frames if isinstance(frame, Said) and frame.target_ip == GATEWAY]
     assert len(asked) == 10
     assert {frame.destination for frame in asked} == {GATEWAY_MAC}
@@ -310,9 +321,9 @@ def test_a_gateway_that_is_slow_to_answer_is_not_asked_by_broadcast() -> None:
 def test_what_nobody_was_there_to_answer_is_not_missed_later() -> None:
     bench = Bench(2, 3)
     names = [name_hash("n2"), name_hash("n3")]
-    bench.neighbours.set_alive(names, alive=False)
+    bench.neighbours.ring.set_alive(names, alive=False)
     bench.run(10.0)
-    bench.neighbours.set_alive(names, alive=True)
+    bench.neighbours.ring.set_alive(names, alive=True)
     bench.run(5.0)
     assert bench.changes == []
 
@@ -324,8 +335,8 @@ def test_hellos_of_others_do_not_prove_that_we_are_heard() -> None:
         bench.run(0.5)
         mac, address = bytes([2, 0, 0, 0, 0, 2]), bytes([198, 18, 0, 12])
         hello = Said(arp.BROADCAST, mac, arp.REQUEST, mac, address, bytes(6), address)
-        bench.neighbours.hello(2, name_hash("n2"), hello, welcome=False, now=bench.now)
-        bench.neighbours.hear(2, hello._replace(operation=REPLY), bench.now)
+        bench.neighbours.hellos.receive(2, name_hash("n2"), hello, welcome=False, now=bench.now)
+        bench.neighbours.witnesses.hear(2, hello._replace(operation=REPLY), bench.now)
     assert [change.proven for _, change in bench.changes] == [False]
 
 
@@ -378,9 +389,9 @@ def test_a_gateway_that_is_slow_to_answer_was_not_silent(after_s: float, silent:
     bench.run(6.0)
     # For less than 0.3 s: then it is asked by broadcast, and an answer from where it was does not count.
     for step in range(10):
-        bench.neighbours.ask_witnesses(2, bytes(8), bench.now + 0.025 * step)
+        bench.neighbours.witnesses.ask_witnesses(2, bytes(8), bench.now + 0.025 * step)
     reply = Said(ETH0.mac, GATEWAY_MAC, REPLY, GATEWAY_MAC, GATEWAY, ETH0.mac, bytes(4))
-    assert bench.neighbours.hear(2, reply, bench.now + after_s) is silent
+    assert bench.neighbours.witnesses.hear(2, reply, bench.now + after_s) is silent
 
 
 def test_a_gateway_that_is_gone_for_long_is_sought_less_often() -> None:
@@ -392,9 +403,9 @@ def test_a_gateway_that_is_gone_for_long_is_sought_less_often() -> None:
     for _ in range(2):
         count = 0
         for second in range(100):
-            bench.neighbours.ask_one(2, bytes(8), bench.now + second)
-            frames = [arp.parse(frame) for _, frame in bench.neighbours.frames]
-            bench.neighbours.frames.clear()
+            bench.neighbours.witnesses.ask_one(2, bytes(8), bench.now + second)
+            frames = [arp.parse(frame) for _, frame in bench.neighbours.sender.frames]
+            bench.neighbours.sender.frames.clear()
             count += sum(
                 isinstance(f, Said) and f.target_ip == GATEWAY and f.destination == GATEWAY_MAC
                 for f in frames
@@ -410,7 +421,7 @@ def test_whoever_answers_for_a_silent_gateway_without_having_been_asked_does_not
     bench.answering.discard(GATEWAY_MAC)
     bench.run(10.0)
     stranger = bytes.fromhex("0200000000aa")
-    assert not bench.neighbours.hear(
+    assert not bench.neighbours.witnesses.hear(
         2, Said(ETH0.mac, stranger, REPLY, stranger, GATEWAY, ETH0.mac, bytes(4)), bench.now
     )
 
@@ -429,9 +440,9 @@ def test_a_gateway_that_is_gone_for_good_is_asked_in_its_turn_again() -> None:
 def test_a_gateway_is_asked_from_the_address_beside_it() -> None:
     neighbours, gateway = Neighbours(), bytes([198, 19, 0, 1])
     addresses = IPv4Interface("198.18.0.11/16"), IPv4Interface("198.19.0.11/16")
-    neighbours.introduce(Signer("n1", [b"key"]), 100.0)
+    neighbours.hellos.introduce(Signer("n1", [b"key"]), 100.0)
     neighbours.set_interfaces({2: ETH0._replace(addresses=addresses)}, 100.0)
-    neighbours.set_gateways({2: Gateway(gateway)}, 100.0)
-    asked = [arp.parse(frame) for _, frame in neighbours.frames]
+    neighbours.witnesses.set_gateways({2: Gateway(gateway)}, 100.0)
+    asked = [arp.parse(frame) for _, frame in neighbours.sender.frames]
     senders = [one.sender_ip for one in asked if isinstance(one, Said) and one.target_ip == gateway]
     assert senders == [addresses[1].packed]

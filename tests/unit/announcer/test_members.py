@@ -28,23 +28,23 @@ def test_a_member_proves_the_link_whether_or_not_it_has_an_address_there(
     bench.core.receive_command(Introduce(0, bench.now, "n1", (b"key",)), now=bench.now)
     bench.core.receive_command(Renew(0, bench.now), now=bench.now)
     asker = Neighbours()
-    asker.introduce(Signer("n2", (b"key",)), START)
+    asker.hellos.introduce(Signer("n2", (b"key",)), START)
     asker.set_interfaces({2: HERE}, START)
-    asker.set_alive([N1], alive=True)
+    asker.ring.set_alive([N1], alive=True)
     for _, data in bench.core.take_questions():
         heard, trailer = arp.parse(data), signed.read(arp.trailer(data))
         assert isinstance(heard, Said)
         if trailer is not None and trailer.kind is Kind.HELLO:
-            asker.hello(2, trailer.name, heard, welcome=False, now=START)
-    asker.frames.clear()
-    asker.ask_witnesses(2, bytes(8), START + 1.0)
-    [(_, question)] = asker.frames
+            asker.hellos.receive(2, trailer.name, heard, welcome=False, now=START)
+    asker.sender.frames.clear()
+    asker.witnesses.ask_witnesses(2, bytes(8), START + 1.0)
+    [(_, question)] = asker.sender.frames
     reply = bench.say(question)
     assert reply is not None
     answer = arp.parse(reply)
     assert isinstance(answer, Said)
-    asker.hear(2, answer, START + 1.1)
-    assert asker.answered_since(2, START + 1.1)
+    asker.witnesses.hear(2, answer, START + 1.1)
+    assert asker.witnesses.answered_since(2, START + 1.1)
 
 
 @pytest.mark.parametrize("addresses", [(), HOME.addresses], ids=["none", "IPv4"])
@@ -73,9 +73,9 @@ def test_a_member_lives_where_its_network_is_not_at_what_a_load_balancer_left_be
     hellos = [arp.parse(data) for _, data in bench.core.take_questions()]
     assert [hello.sender_ip for hello in hellos if isinstance(hello, Said)] == [home.packed]
     asker = Neighbours()
-    asker.introduce(Signer("n2", (b"key",)), START)
+    asker.hellos.introduce(Signer("n2", (b"key",)), START)
     asker.set_interfaces({2: HERE}, START)
-    asker.frames.clear()
+    asker.sender.frames.clear()
     for address in (home, vip):
-        asker.question(2, address.packed, bytes(8), to=HOME.mac, probe=True)
-    assert [bench.say(question) is not None for _, question in asker.frames] == [True, False]
+        asker.sender.question(2, address.packed, bytes(8), to=HOME.mac, probe=True)
+    assert [bench.say(question) is not None for _, question in asker.sender.frames] == [True, False]

@@ -480,8 +480,8 @@ def test_requests_from_before_a_stall_tell_nothing_of_now() -> None:
     bench.core.observe(bench.now)
     bench.core.handle_timer(bench.now)
     neighbours = bench.core._neighbours
-    assert neighbours.noticed_since(ETH0.index, heard_at)
-    assert not neighbours.noticed_since(ETH0.index, heard_at + 1.0)
+    assert neighbours.witnesses.noticed_since(ETH0.index, heard_at)
+    assert not neighbours.witnesses.noticed_since(ETH0.index, heard_at + 1.0)
 
 
 def test_many_addresses_are_made_known_by_turn_and_another_turn_changes_nothing_else() -> None:

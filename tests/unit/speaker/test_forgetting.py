@@ -5,7 +5,7 @@ import time
 import pytest
 
 from announcer.layer2.messages import AddressCounters, Counters
-from announcer.layer2.segment.neighbours import KEPT_S
+from announcer.layer2.segment.membertable import KEPT_S
 from announcer.layer2.wire.signed import name_hash
 from gossip.member import MemberState
 from gossip.meta import Meta

@@ -1,0 +1,233 @@
+"""Where each member was heard: its interfaces, MACs and addresses. Sans-IO.
+
+A segment is the set of members whose signed frames are heard on an interface. A prefix does not define it.
+"""
+
+from collections.abc import Container, Mapping
+from collections.abc import Set as AbstractSet
+from typing import Final, NamedTuple
+
+from announcer.layer2.segment.interfaces import MAX_INTERFACES
+from announcer.layer2.segment.ringmembers import RingMembers
+
+HELLO_S: Final = 30.0
+"""The interval between periodic hellos. A lower value costs a broadcast from every member more often.
+With a higher one, UNHEARD_S and the claims' HANDOVER_S must grow too, or healthy members count as unreachable."""
+EXPECTED_S: Final = 60.0
+"""How long an interface's earlier neighbours are expected after it comes back.
+Derived: twice the 30 s that a switch may need to forward again."""
+SEVERAL: Final = 2
+"""How many neighbours must be silent before this node blames its own link.
+Of two nodes, neither knows whose link failed."""
+UNHEARD_S: Final = 100.0
+"""A live member that was not heard for this long is behind a dead link.
+Derived: three missed hellos (HELLO_S), plus a margin of 10 s."""
+KEPT_S: Final = 86_400.0
+"""How long a member's MAC is remembered, even after its death, to recognise replies from ARP caches.
+If a cache keeps its entry for longer, its reply looks like an address conflict."""
+MAX_NEIGHBOURS: Final = 4_096
+"""The most members that are remembered on one interface.
+The hellos of further members are ignored, so it must exceed the nodes of one segment."""
+
+
+class SegmentMember(NamedTuple):
+    """A member as heard on one interface.
+
+    `signs` is False if its signatures do not arrive. The member is then recognised by its requests.
+    """
+
+    mac: bytes
+    address: bytes
+    heard: float
+    signs: bool = True
+
+
+class Recorded(NamedTuple):
+    """What a hello has shown. `first`: the member is new on the interface, or was expected back there."""
+
+    first: bool
+    silence_s: float
+    """The time since its previous hello, or 0 without one."""
+
+
+class MemberTable:
+    """The members heard on each interface. Names are hashed (signed.name_hash)."""
+
+    def __init__(self, ring: RingMembers) -> None:
+        self._ring = ring
+        self._heard: dict[int, dict[bytes, SegmentMember]] = {}
+        self._unsigned: dict[tuple[int, bytes], bytes] = {}
+        """By interface and MAC, the members whose signatures do not arrive, or once did not."""
+        self._heard_before: dict[str, dict[bytes, SegmentMember]] = {}
+        """By name, the neighbours of interfaces that are not in use.
+        They are expected when the interface comes back."""
+        self._successors: Mapping[str, str] = {}
+        self._expected: dict[int, tuple[float, set[bytes]]] = {}
+        """For an interface that came back: the deadline for its earlier neighbours, and those not heard yet."""
+
+    # Changes
+
+    def record(self, interface: int, name: bytes, member: SegmentMember, *, welcome: bool) -> Recorded | None:
+        """Store the sender of a hello. None if the hello is ignored, or the table is full.
+
+        An unsigned hello is ignored if the member's signatures arrive. The exception is one that requests a
+        greeting (`welcome`), which only speakers do.
+        """
+        now = member.heard
+        members = self._heard.setdefault(interface, {})
+        known = members.get(name)
+        if known is not None and known.signs > (member.signs or welcome) and now - known.heard < UNHEARD_S:
+            return None
+        _, expected = self._expected.get(interface, (now, set()))
+        first = known is None or name in expected
+        expected.discard(name)
+        if known is None and len(members) >= MAX_NEIGHBOURS:
+            members = self._heard[interface] = {
+                other: neighbour
+                for other, neighbour in members.items()
+                if self._ring.is_alive(other) or now - neighbour.heard < HELLO_S * 2
+            }
+            if len(members) >= MAX_NEIGHBOURS:
+                return None
+        members[name] = member
+        if member.signs:
+            self._unsigned.pop((interface, member.mac), None)
+        else:
+            self._unsigned[interface, member.mac] = name
+        return Recorded(first, 0.0 if known is None else now - known.heard)
+
+    def interface_gone(self, index: int, interface_name: str) -> None:
+        """An interface is no longer in use. Its neighbours are kept under its name, or its successor's."""
+        self._set_aside(self._successors.get(interface_name, interface_name), self._heard.pop(index, {}))
+        self._expected.pop(index, None)
+
+    def interface_used(self, index: int, interface_name: str, now: float) -> None:
+        """An interface is in use. If it has come back, its earlier neighbours are expected."""
+        if interface_name in self._heard_before:
+            self._heard[index] = self._heard_before.pop(interface_name) | self._heard.get(index, {})
+            self._expected[index] = now + EXPECTED_S, set(self._heard[index])
+
+    def succeed(self, successors: Mapping[str, str]) -> bool:
+        """Expect the neighbours of replaced interfaces on their `successors`, by name.
+
+        True if anything was known of them.
+        """
+        self._successors = successors
+        moved = [name for name in successors if name in self._heard_before]
+        for name in moved:
+            self._set_aside(successors[name], self._heard_before.pop(name))
+        return bool(moved)
+
+    def _set_aside(self, name: str, members: dict[bytes, SegmentMember]) -> None:
+        """Remember the neighbours of an interface that is no longer in use, for at most MAX_INTERFACES interfaces."""
+        self._heard_before.pop(name, None)
+        if members:
+            self._heard_before[name] = members
+        for oldest in list(self._heard_before)[: max(0, len(self._heard_before) - MAX_INTERFACES)]:
+            del self._heard_before[oldest]
+
+    def expire_expected(self, proven: Container[int], now: float) -> None:
+        """Forget earlier neighbours that were not heard within EXPECTED_S. The interface may be on another segment now.
+
+        They are kept if several are missing and the interface is not `proven`, because this node's own link is
+        then dead.
+        """
+        for index, (until, names) in list(self._expected.items()):
+            if now >= until and (index in proven or len(names) < SEVERAL):
+                del self._expected[index]
+                for name in names:
+                    self._heard[index].pop(name, None)
+
+    def forget_members(self, names: AbstractSet[bytes]) -> None:
+        """These members are gone for good. Forget where they were heard, on the interfaces in use."""
+        self._unsigned = {place: name for place, name in self._unsigned.items() if name not in names}
+        for members in self._heard.values():
+            for name in names:
+                members.pop(name, None)
+
+    # One member
+
+    def find(self, name: bytes, ring_address: bytes | None = None) -> list[tuple[int, SegmentMember]]:
+        """The interfaces on which a member was heard, each with its MAC and address.
+
+        If the member uses `ring_address` on an interface, only that interface is returned.
+        """
+        places = [(index, members[name]) for index, members in self._heard.items() if name in members]
+        return [place for place in places if place[1].address == ring_address] or places
+
+    def find_signing(self, name: bytes, ring_address: bytes | None = None) -> list[tuple[int, SegmentMember]]:
+        """Like `find`, but only where the member's signatures arrive.
+
+        There, its replies prove that its responder is alive.
+        """
+        return [place for place in self.find(name, ring_address) if place[1].signs]
+
+    def is_at(self, interface: int, name: bytes, mac: bytes) -> bool:
+        """Whether a member was last heard from this MAC on the interface."""
+        known = self._heard.get(interface, {}).get(name)
+        return known is not None and known.mac == mac
+
+    def member_with(self, mac: bytes, now: float) -> bytes | None:
+        """The member (hashed name) that has or had this MAC."""
+        for members in self._heard.values():
+            for name, neighbour in members.items():
+                if neighbour.mac == mac and now - neighbour.heard < KEPT_S:
+                    return name
+        return None
+
+    def unsigned_at(self, interface: int, mac: bytes) -> bytes | None:
+        """The member that has this MAC and whose signatures do not arrive."""
+        name = self._unsigned.get((interface, mac))
+        known = self._heard.get(interface, {}).get(name) if name is not None else None
+        return name if known is not None and known.mac == mac and not known.signs else None
+
+    # The members of an interface
+
+    def on(self, interface: int) -> Mapping[bytes, SegmentMember]:
+        """All members that were heard on the interface, alive or dead."""
+        return self._heard.get(interface, {})
+
+    def alive_on(self, interface: int) -> list[SegmentMember]:
+        """The live members on the interface, sorted by name."""
+        members = self.on(interface)
+        return [members[name] for name in sorted(members.keys() & self._ring.alive)]
+
+    def members_on(self, interface: int) -> int:
+        """How many live members were heard on the interface."""
+        return len(self.on(interface).keys() & self._ring.alive)
+
+    def expects_members(self, interface: int) -> bool:
+        """Whether a live, eligible member was heard on the interface."""
+        return bool((self.on(interface).keys() & self._ring.alive) - self._ring.ineligible_at(interface))
+
+    def hears_members(self, interface: int, now: float) -> bool:
+        """Whether such a member sent a hello there recently, or may not have had time since the interface came back."""
+        until, _ = self._expected.get(interface, (now, set()))
+        members = self.on(interface)
+        return self.expects_members(interface) and (
+            now < until
+            or any(
+                now - members[name].heard < UNHEARD_S
+                for name in members.keys() & self._ring.alive - self._ring.ineligible_at(interface)
+            )
+        )
+
+    def hears_signatures(self, interface: int) -> bool:
+        """Whether the signatures of a live member arrive on the interface."""
+        members = self.on(interface)
+        return any(members[name].signs for name in members.keys() & self._ring.alive)
+
+    def left_behind(self, *, living: bool) -> set[str]:
+        """The names of unused interfaces on which members were heard.
+
+        With `living`, one of those members must be alive.
+        """
+        return {
+            name
+            for name, members in self._heard_before.items()
+            if not living or members.keys() & self._ring.alive
+        }
+
+    def misses_members(self) -> bool:
+        """Whether a live member was never heard on any interface of this node."""
+        return any(not self.find(name) for name in self._ring.alive)

@@ -1,0 +1,80 @@
+"""What the ring says of the other members: which are alive, and which are eligible. Sans-IO."""
+
+from collections.abc import Iterable
+from collections.abc import Set as AbstractSet
+
+from announcer.layer2.segment.selection import InterfaceSelection
+from announcer.layer2.wire.frame import Network
+
+
+class RingMembers:
+    """Names are hashed (signed.name_hash)."""
+
+    def __init__(self, selection: InterfaceSelection) -> None:
+        self._selection = selection
+        self._alive: set[bytes] = set()
+        self._rejoined: set[bytes] = set()
+        """The live members that were not heard since they joined or rejoined the ring."""
+        self._ineligible: dict[bytes, tuple[Network, ...]] = {}
+        """The live members that are ineligible for the addresses in these prefixes, or for all addresses with ().
+        Their links may be dead, so no claim waits for their replies there."""
+        self._ineligible_on: dict[int, AbstractSet[bytes]] = {}
+        """A cache of the ineligible members on each interface."""
+
+    def set_alive(self, names: Iterable[bytes], *, alive: bool) -> None:
+        """Record which members are alive in the ring."""
+        if alive:
+            came = set(names) - self._alive
+            self._alive |= came
+            self._rejoined |= came
+        else:
+            self._alive.difference_update(names)
+            self._rejoined &= self._alive
+
+    def set_able(self, names: Iterable[bytes], *, able: bool, lost: tuple[Network, ...] = ()) -> None:
+        """Record which members advertise in the ring that they are eligible or not.
+
+        `lost` has the prefixes, or () for all.
+        """
+        for name in names:
+            self._ineligible.pop(name, None)
+            if not able:
+                self._ineligible[name] = lost
+        self._ineligible_on.clear()
+
+    def interfaces_changed(self) -> None:
+        """The interfaces in use or their prefixes have changed."""
+        self._ineligible_on.clear()
+
+    def take_rejoined(self, name: bytes) -> bool:
+        """A member was heard. True the first time after it has joined or rejoined the ring."""
+        rejoined = name in self._rejoined
+        self._rejoined.discard(name)
+        return rejoined
+
+    @property
+    def alive(self) -> AbstractSet[bytes]:
+        """The other members that are alive in the ring."""
+        return self._alive
+
+    @property
+    def living(self) -> int:
+        """How many other members are alive in the ring."""
+        return len(self._alive)
+
+    def is_alive(self, name: bytes) -> bool:
+        """Whether a member is alive in the ring."""
+        return name in self._alive
+
+    def ineligible_at(self, interface: int) -> AbstractSet[bytes]:
+        """The members that are ineligible for the addresses of the interface's segment."""
+        found = self._ineligible_on.get(interface)
+        if found is None:
+            # Most members have lost the same prefixes.
+            lost = {
+                prefixes: not prefixes or self._selection.is_in(interface, prefixes)
+                for prefixes in self._ineligible.values()
+            }
+            found = {name for name, prefixes in self._ineligible.items() if lost[prefixes]}
+            self._ineligible_on[interface] = found
+        return found

@@ -1,0 +1,155 @@
+"""Builds the frames for claims, hellos and probes, and queues them. Sans-IO."""
+
+from collections.abc import Set as AbstractSet
+from typing import Final
+
+from announcer.layer2.segment.interfaces import Address
+from announcer.layer2.segment.membertable import MemberTable
+from announcer.layer2.segment.selection import InterfaceSelection
+from announcer.layer2.wire import echo
+from announcer.layer2.wire.frame import (
+    ADDRESS_BYTES,
+    BROADCAST,
+    REPLY,
+    REQUEST,
+    Said,
+    Wire,
+    gratuitous,
+    unpacked,
+)
+from announcer.layer2.wire.signed import FLAG_GO, Kind, Signer
+
+_ZERO_MAC: Final = b"\x00" * 6
+GREET_ME: Final = BROADCAST
+"""The target MAC of a hello that requests a greeting. Other hosts ignore that field.
+It repeats the trailer's flag, for networks that strip the trailer."""
+_HOST_BITS: Final = 32
+
+Outgoing = tuple[int, bytes]
+"""An interface's index, and a frame to send on it."""
+
+
+class Sender:
+    """The caller drains `frames`, the frames to send. Nothing that needs a signature is sent without a `signer`."""
+
+    def __init__(self, wire: Wire, selection: InterfaceSelection, members: MemberTable) -> None:
+        self.wire = wire
+        """ARP or NDP."""
+        self.nowhere = bytes(ADDRESS_BYTES[wire.version])
+        self.signer: Signer | None = None
+        self.frames: list[Outgoing] = []
+        self._selection = selection
+        self._members = members
+
+    def question(
+        self, interface: int, target: bytes, nonce: bytes, *, to: bytes = BROADCAST, probe: bool = False
+    ) -> None:
+        """Send a request for `target` with a nonce.
+
+        With `probe` (RFC 5227), it has no sender address from which a host could learn a wrong entry.
+        """
+        if self.signer is None:
+            return
+        request = self._request_frame(interface, target, to, probe=probe)
+        if probe and to != BROADCAST and self._members.unsigned_at(interface, to) is not None:
+            request = request._replace(sender_ip=echo.sender(nonce))
+        self.frames.append((interface, self.signer.question(request, nonce)))
+
+    def ask_whoever(self, interface: int, target: bytes) -> None:
+        """Broadcast an ordinary probe for an address, as any host does before it uses one."""
+        self._send_request(interface, target, BROADCAST, probe=True)
+
+    def probe_host(self, interface: int, target: bytes, to: bytes) -> None:
+        """Probe a host that is not a member. This needs neither a nonce nor a signer."""
+        self._send_request(interface, target, to)
+
+    def announce(self, address: bytes, listeners: AbstractSet[bytes] | None) -> None:
+        """Send a signed announcement of the address on its segment, for the `listeners` or any member."""
+        if self.signer is None:
+            return
+        for index in self._selection.home(address):
+            frame = gratuitous(
+                self.wire.announced_as[0], mac=self._selection.interfaces[index].mac, address=address
+            )
+            signed = self.signer.sign_for_all(frame, Kind.ANNOUNCEMENT, to=listeners)
+            self.frames += [(index, one) for one in signed]
+
+    def offer(self, address: bytes, to: bytes) -> None:
+        """Ask a member to take the address over, on the address's segment."""
+        for index in self._selection.home(address):
+            self._send_to_member(index, address, to, Kind.OFFER)
+
+    def announce_to(self, interface: int, address: bytes, to: bytes) -> None:
+        """Send a signed announcement of the address to one member, from which no other host learns."""
+        self._send_to_member(interface, address, to, Kind.ANNOUNCEMENT)
+
+    def hello(
+        self, interface: int, listeners: AbstractSet[bytes] | None, *, welcome: bool, seeks: bool = False
+    ) -> None:
+        """Broadcast a hello that the `listeners` can verify, or any member.
+
+        `welcome` requests greetings, and `seeks` requests them only where signatures are stripped.
+        """
+        if self.signer is None:
+            return
+        frame, flags = self._hello_frame(interface, BROADCAST), FLAG_GO if welcome else 0
+        if welcome or seeks:
+            frame = frame._replace(target_mac=GREET_ME)
+        # The member that should greet this node may use any key.
+        to = None if welcome else listeners
+        signed = self.signer.sign_for_all(frame, Kind.HELLO, to=to, flags=flags)
+        self.frames += [(interface, one) for one in signed]
+
+    def greet(self, interface: int, name: bytes, mac: bytes) -> None:
+        """Send a unicast hello to one member."""
+        if self.signer is not None:
+            frame = self._hello_frame(interface, mac)
+            self.frames.append((interface, self.signer.sign(frame, Kind.HELLO, to=name)))
+
+    def own_addresses(self, interface: int) -> list[Address]:
+        """This node's addresses of the responder's IP version on an interface, lowest first.
+
+        A /32 address counts only if there is no other, because a load balancer may have left it behind. IPv6
+        prefers the link-local address, because the others may change every day.
+        """
+        own = [
+            one for one in self._selection.interfaces[interface].addresses if one.version == self.wire.version
+        ]
+        if self.wire.version == 6:
+            return [one for one in own if one.is_link_local] or own
+        return [one for one in own if one.network.prefixlen < _HOST_BITS] or own
+
+    def _send_to_member(self, interface: int, address: bytes, to: bytes, kind: Kind) -> None:
+        """Send a signed reply from the address, if the member was heard on the interface."""
+        member = self._members.on(interface).get(to)
+        if self.signer is not None and member is not None:
+            mac = self._selection.interfaces[interface].mac
+            frame = Said(member.mac, mac, REPLY, mac, address, member.mac, member.address)
+            self.frames.append((interface, self.signer.sign(frame, kind, to=to)))
+
+    def _send_request(self, interface: int, target: bytes, to: bytes, *, probe: bool = False) -> None:
+        self.frames.append(
+            (interface, self.wire.encode(self._request_frame(interface, target, to, probe=probe)))
+        )
+
+    def _hello_frame(self, interface: int, to: bytes) -> Said:
+        view, own = self._selection.interfaces[interface], self._own_address(interface)
+        return Said(to, view.mac, REQUEST, view.mac, own, _ZERO_MAC, own)
+
+    def _request_frame(self, interface: int, target: bytes, to: bytes, *, probe: bool = False) -> Said:
+        view = self._selection.interfaces[interface]
+        nowhere = probe and self.wire.probes_from_nowhere
+        sender = self.nowhere if nowhere else self._own_address(interface, target)
+        return Said(to, view.mac, REQUEST, view.mac, sender, _ZERO_MAC, target)
+
+    def _own_address(self, interface: int, target: bytes | None = None) -> bytes:
+        """The sender address for a frame, or zeros if the interface has none.
+
+        It is the lowest address, preferably in the target's network. A gateway may ignore senders from other
+        networks (`rp_filter` in the kernel's ip-sysctl).
+        """
+        own = self.own_addresses(interface)
+        if target is not None and len(own) > 1:
+            beside = unpacked(target)
+            own = [one for one in own if beside in one.network] or own
+        return own[0].packed if own else self.nowhere

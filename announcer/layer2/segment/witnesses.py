@@ -1,0 +1,239 @@
+"""Probes gateways and members, and records when their replies have proven a link. Sans-IO.
+
+A *witness* is a neighbour whose reply proves the link.
+"""
+
+from collections import Counter, deque
+from collections.abc import Container, Mapping
+from itertools import cycle
+from typing import Final
+
+from announcer.layer2.segment.askedgateway import GATEWAY_MISSES, AskedGateway
+from announcer.layer2.segment.gateways import Gateway
+from announcer.layer2.segment.membertable import SEVERAL, MemberTable, SegmentMember
+from announcer.layer2.segment.ringmembers import RingMembers
+from announcer.layer2.segment.selection import InterfaceSelection
+from announcer.layer2.segment.sender import Sender
+from announcer.layer2.wire.frame import (
+    REPLY,
+    Said,
+)
+
+WITNESSES: Final = 2
+"""How many members are probed, beside each probe, to prove the link. The gateway is probed too.
+It replaces one of these members if it replied the last time."""
+_WITNESS_GAP_S: Final = 0.02
+"""The minimum interval between rounds of witness probes on one interface.
+With a lower value, a takeover of many addresses sends more probes. With a higher one, claims wait longer for
+the proof of their link."""
+_RECENT_WITNESSES: Final = 64
+"""A reply proves the link if it comes from one of this many last probed members.
+That covers more than half a second."""
+
+
+class Witnesses:
+    """The gateway of each interface, and the proof that its link works. Times are monotonic seconds."""
+
+    def __init__(
+        self, selection: InterfaceSelection, ring: RingMembers, members: MemberTable, sender: Sender
+    ) -> None:
+        self._selection = selection
+        self._ring = ring
+        self._members = members
+        self._sender = sender
+        self._gateways: dict[int, AskedGateway] = {}
+        self._proved: dict[int, float] = {}
+        self._answered: dict[int, float] = {}
+        self._last_probed: dict[int, float] = {}
+        self._probed: dict[int, deque[tuple[bytes, bytes]]] = {}
+        self._noticed: dict[int, float] = {}
+        self._rotation: Counter[int] = Counter()
+
+    # Input
+
+    def set_gateways(self, gateways: Mapping[int, Gateway], now: float) -> None:
+        """Set the default gateway of each interface that has one.
+
+        A new gateway is probed at once. The sooner its MAC is known, the fewer probes go to other hosts.
+        """
+        before, self._gateways = self._gateways, {}
+        for index, gateway in gateways.items():
+            known = before.get(index)
+            if known is not None and known.address == gateway.address:
+                self._gateways[index] = known
+                known.hint = gateway.mac
+            else:
+                self._gateways[index] = AskedGateway(gateway)
+                if index in self._selection.interfaces:
+                    self.probe_gateway(index, now)
+
+    def interface_gone(self, interface: int) -> None:
+        """An interface is no longer in use. Forget its proofs."""
+        for known in (
+            self._proved,
+            self._answered,
+            self._last_probed,
+            self._probed,
+            self._noticed,
+            self._rotation,
+        ):
+            known.pop(interface, None)
+
+    def notice(self, interface: int, frame: Said, now: float) -> None:
+        """Record that the interface received a frame of any kind from another host."""
+        if not self._selection.is_mine(frame.sender_mac):
+            self._noticed[interface] = now
+
+    def hear(self, interface: int, frame: Said, now: float) -> bool:
+        """Handle a reply. True if it comes from the gateway after a silence.
+
+        A reply proves the link only if it comes from the gateway or a probed member, with the expected MAC and
+        address. A switch replies from its ARP cache even if everything behind it is unreachable. Any other
+        host's reply says nothing about the probed neighbours.
+        """
+        if frame.operation != REPLY or self._selection.is_mine(frame.sender_mac):
+            return False
+        gateway = self._gateways.get(interface)
+        if gateway is not None and gateway.address == frame.sender_ip:
+            silent = gateway.is_silent(now)
+            if gateway.answered(frame.sender_mac):
+                self.prove(interface, frame, now)
+                return silent
+            if gateway.answered_broadcast(frame.sender_mac):
+                self._sender.probe_host(interface, gateway.address, frame.sender_mac)
+        elif (frame.sender_mac, frame.sender_ip) in self._probed.get(interface, ()):
+            self.prove(interface, frame, now)
+        return False
+
+    def prove(self, interface: int, frame: Said, now: float) -> None:
+        """Record that a member or the gateway was heard. A frame to this node's MAC proves both directions."""
+        view = self._selection.interfaces.get(interface)
+        if view is not None:
+            self._proved[interface] = now
+            if frame.destination == view.mac:
+                self._answered[interface] = now
+
+    def heard_hello(self, interface: int, now: float) -> None:
+        """Record a signed hello. It proves only that the link receives."""
+        self._proved[interface] = now
+
+    # What is known of a link
+
+    @property
+    def proven(self) -> Container[int]:
+        """The interfaces on which a member or the gateway was heard since they came into use."""
+        return self._proved
+
+    def proved_since(self, interface: int, moment: float) -> bool:
+        """Whether a member or the gateway was heard on the interface since `moment`."""
+        return self._proved.get(interface, float("-inf")) >= moment
+
+    def noticed_since(self, interface: int, moment: float) -> bool:
+        """Whether the interface has received any frame since `moment`."""
+        return self._noticed.get(interface, float("-inf")) >= moment
+
+    def answered_since(self, interface: int, moment: float) -> bool:
+        """Whether a member or the gateway has replied to this node since `moment`, which proves both directions."""
+        return self._answered.get(interface, float("-inf")) >= moment
+
+    def has_witness(self, interface: int) -> bool:
+        """Whether a neighbour must reply if the link works: a member, or a gateway that has replied before."""
+        return self._expects_gateway(interface) or self._members.expects_members(interface)
+
+    def is_deaf(self, interface: int) -> bool:
+        """Whether the interface has never received a frame, although several neighbours may be there.
+
+        Its link may have been dead from the start.
+        """
+        return interface not in self._noticed and self._ring.living + (interface in self._gateways) >= SEVERAL
+
+    def gateway_answers(self, interface: int) -> bool:
+        """Whether the interface has a gateway that replied to a recent probe."""
+        gateway = self._gateways.get(interface)
+        return gateway is not None and bool(gateway.mac) and gateway.unanswered < GATEWAY_MISSES
+
+    def gateway_at(self, interface: int) -> tuple[bytes, bytes] | None:
+        """The MAC and address of the interface's gateway, or None if there is none or its MAC is unknown.
+
+        If the gateway replies only to broadcasts, the MAC comes from the kernel's neighbour table.
+        """
+        gateway = self._gateways.get(interface)
+        if gateway is None or not (mac := gateway.mac or gateway.hint):
+            return None
+        return mac, gateway.address
+
+    def _expects_gateway(self, interface: int) -> bool:
+        gateway = self._gateways.get(interface)
+        return gateway is not None and bool(gateway.mac)
+
+    # Probes
+
+    def ask_witnesses(
+        self,
+        interface: int,
+        nonce: bytes,
+        now: float,
+        *,
+        since: float = float("inf"),
+        but: bytes | None = None,
+    ) -> None:
+        """Probe the gateway and some members, whose replies prove the link.
+
+        Nothing is sent if the link was proven after `since`, the time of the first probe, or if witnesses were
+        just probed.
+        """
+        if (
+            self.proved_since(interface, since)
+            or now - self._last_probed.get(interface, float("-inf")) < _WITNESS_GAP_S
+        ):
+            return
+        self._last_probed[interface] = now
+        gateway = self._gateways.get(interface)
+        count = WITNESSES - (gateway is not None and bool(gateway.mac) and not gateway.unanswered)
+        self.probe_gateway(interface, now)
+        members = self._members.on(interface)
+        here = members.keys() & self._ring.alive - {but}
+        ineligible = self._ring.ineligible_at(interface)
+        # An ineligible member's link may be dead, so it is probed in addition to an eligible one, not instead.
+        groups = [sorted(names) for names in (here - ineligible, here & ineligible) if names]
+        self._rotation[interface] += 1
+        first = self._rotation[interface]
+        turns = zip(range(first, first + count), cycle(groups), strict=False)
+        for name in dict.fromkeys(group[turn % len(group)] for turn, group in turns):
+            self._probe_member(interface, members[name], nonce)
+
+    def ask_one(self, interface: int, nonce: bytes, now: float) -> None:
+        """Probe one neighbour, rotating through the members and the gateway.
+
+        A gateway that missed its last probe is probed too, so that its return is noticed.
+
+        With many members, the gateway's turn comes rarely, so a short partition from it can go unnoticed.
+        """
+        witnesses = self._members.alive_on(interface)
+        gateway = self._gateways.get(interface)
+        self._rotation[interface] += 1
+        turn = self._rotation[interface] % (len(witnesses) + (gateway is not None) or 1)
+        if turn >= len(witnesses):
+            self.probe_gateway(interface, now)
+            return
+        self._probe_member(interface, witnesses[turn], nonce)
+        if gateway is not None and (to := gateway.ask_again(now)) is not None:
+            self._sender.probe_host(interface, gateway.address, to)
+
+    def probe_gateway(self, interface: int, now: float) -> None:
+        """Probe the gateway, by unicast if its MAC is known.
+
+        Every reply to a broadcast would enter this node's neighbour table, where the last one wins.
+        """
+        gateway = self._gateways.get(interface)
+        if gateway is None:
+            return
+        to = gateway.ask(now)
+        if to is not None:
+            self._sender.probe_host(interface, gateway.address, to)
+
+    def _probe_member(self, interface: int, witness: SegmentMember, nonce: bytes) -> None:
+        """Probe a member by unicast, so that no ARP cache replies. Its kernel may reply, which also proves the link."""
+        probed = self._probed.setdefault(interface, deque(maxlen=_RECENT_WITNESSES))
+        probed.append((witness.mac, witness.address))
+        self._sender.question(interface, witness.address, nonce, to=witness.mac)
