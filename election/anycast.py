@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from election.candidates import Rule, refusal, rule_of
+from election.candidates import Rule, address_refusal, node_refusal, rule_of
 from election.election import CORDON, ENDING, Election
 from election.model import Address, Reason, ServiceView
 from election.order import Order
@@ -33,18 +33,9 @@ def announces(election: Election, service: ServiceView, address: Address) -> Cal
 
 
 def _answer(election: Election, service: ServiceView, address: Address, rule: Rule, node: str) -> Answer:
-    view = election.node(node)
-    if view is None:
-        return Answer(Reason.NODE_UNKNOWN)
-    if view.network_unavailable:
-        return Answer(Reason.NODE_NETWORK_UNAVAILABLE)
-    if view.excluded and election.order is Order.CURRENT:
-        return Answer(Reason.NODE_EXCLUDED)
-    homes = election.homes.get(address)
-    if homes and node not in homes:
-        return Answer(Reason.ADDRESS_OF_ANOTHER_NODE)
-    if rule.nodes is not None and node not in rule.nodes:
-        return Answer(refusal([service], node, Order.CURRENT))
+    reason = node_refusal(election.node(node), election.order, anycast=True)
+    if reason := reason or address_refusal(node, election.homes.get(address), rule, [service], Order.CURRENT):
+        return Answer(reason)
 
     def makeshift(name: str) -> int:
         return election.makeshift(name) + (ENDING if name in rule.ending else 0)

@@ -1,12 +1,25 @@
-"""Candidate rules: on which nodes an address may be announced, judged by its Services alone."""
+"""Which nodes may announce an address, by what Nodes and Services say. Layer 2 and BGP both decide by these rules."""
 
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
-from election.model import EndpointView, Reason, ServiceView
+from election.model import EndpointView, NodeView, Reason, ServiceView
 from election.order import Order
+
+
+def node_refusal(node: NodeView | None, order: Order, *, anycast: bool) -> Reason | None:
+    """Why a node may announce no address at all; None if it may. `node` is None where no Node has that name."""
+    if order is Order.V09 and not anycast:
+        return None  # MetalLB v0.9 elects without reading Nodes, and all members of a ring must elect alike.
+    if node is None:
+        return Reason.NODE_UNKNOWN
+    if node.network_unavailable:
+        return Reason.NODE_NETWORK_UNAVAILABLE
+    if node.excluded and order is Order.CURRENT:
+        return Reason.NODE_EXCLUDED
+    return None
 
 
 def usable(endpoint: EndpointView, order: Order) -> bool:
@@ -65,8 +78,14 @@ def rule_of(services: Sequence[ServiceView], order: Order, *, serving_alike: boo
     return Rule(text, frozenset(nodes), weights, frozenset() if serving_alike else frozenset(nodes - ready))
 
 
-def refusal(services: Iterable[ServiceView], node: str, order: Order) -> Reason:
-    """Why none of `services` admits `node`: the reason that comes closest to admission."""
+def address_refusal(
+    node: str, homes: Collection[str] | None, rule: Rule, services: Iterable[ServiceView], order: Order
+) -> Reason | None:
+    """Why a node may not announce one address: the reason closest to admission. `homes` are the Nodes whose own it is."""
+    if homes and node not in homes:
+        return Reason.ADDRESS_OF_ANOTHER_NODE
+    if rule.nodes is None or node in rule.nodes:
+        return None
     found = {_refusal(service, node, order) for service in services}
     for reason in (Reason.NO_READY_ENDPOINT, Reason.NO_LOCAL_ENDPOINTS, Reason.NO_ENDPOINTS):
         if reason in found:

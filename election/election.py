@@ -8,7 +8,7 @@ from collections.abc import Set as AbstractSet
 from types import MappingProxyType
 from typing import Final, TypeAlias
 
-from election.candidates import Rule, refusal, rule_of
+from election.candidates import Rule, address_refusal, node_refusal, rule_of
 from election.lost import LostSegments
 from election.model import Address, Network, NodeView, Ranking, Reason, ServiceView
 from election.order import Order, digest, digests
@@ -271,10 +271,10 @@ class Election:
     def _refused_alike(self, address: Address, entry: _Entry, nodes: set[str]) -> Iterator[set[str]]:
         """Nodes that are no candidates, in groups with the same `_refusal`. Most differ in nothing that it looks at."""
         services = [self._services[key] for key in entry.keys]
-        scopes = [each.scope for each in services if each.scope is not None]
+        scopes = [service.scope for service in services if service.scope is not None]
         single = (nodes - self._eligible).union(
             self._homes.get(address, ()),
-            (endpoint.node or "" for each in services for endpoint in each.endpoints),
+            (endpoint.node or "" for service in services for endpoint in service.endpoints),
             *(scope.reasons for scope in scopes),
         )
         yield from ({node} for node in single & nodes)
@@ -285,14 +285,9 @@ class Election:
 
     def _refusal(self, address: Address, entry: _Entry, node: str) -> Reason:
         """Why a node is no candidate for an address."""
-        if (reason := self._ineligible(node)) is not None:
-            return reason
-        homes = self._homes.get(address)
-        if homes and node not in homes:
-            return Reason.ADDRESS_OF_ANOTHER_NODE
-        if entry.rule.nodes is None or node in entry.rule.nodes:
-            return Reason.SEGMENT_LOST
-        return refusal([self._services[key] for key in entry.keys], node, self._order)
+        services, homes = map(self._services.__getitem__, entry.keys), self._homes.get(address)
+        reason = self._ineligible(node) or address_refusal(node, homes, entry.rule, services, self._order)
+        return reason or Reason.SEGMENT_LOST
 
     def _known(self) -> set[str]:
         """Every node there is: Kubernetes nodes, live members, and under V09 without a ring also the
@@ -306,19 +301,13 @@ class Election:
         return known
 
     def _ineligible(self, node: str) -> Reason | None:
-        """The reason that rules a node out for every address, None for an eligible node."""
-        view = self._nodes.get(node)
-        current = self._order is Order.CURRENT
-        alive = (view is not None or not current) if self._members is None else node in self._members
+        """Why a node is elected for no address, by the ring or by its Node; None for an eligible node."""
+        view, members = self._nodes.get(node), self._members
+        alive = (view is not None or self._order is Order.V09) if members is None else node in members
         if not alive:
             return Reason.SPEAKER_NOT_ALIVE
-        if current:
-            if view is None:
-                return Reason.NODE_UNKNOWN
-            if view.network_unavailable:
-                return Reason.NODE_NETWORK_UNAVAILABLE
-            if view.excluded:
-                return Reason.NODE_EXCLUDED
+        if reason := node_refusal(view, self._order, anycast=False):
+            return reason
         if self._by_segment or all(prefix.version != 4 for prefix in self._lost.of(node)):
             return None
         return Reason.SEGMENT_LOST
@@ -327,7 +316,7 @@ class Election:
         lost = self._lost.nodes(address)
         if rule.nodes is None:
             return self._eligible - lost
-        return {node for node in rule.nodes if node not in lost and self._ineligible(node) is None}
+        return {node for node in rule.nodes - lost if node in self._eligible or not self._ineligible(node)}
 
     def _by_preference(self, rule: Rule, nodes: Sequence[str]) -> Sequence[str]:
         """Candidates that are in the order of their digests, best first."""
