@@ -6,9 +6,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from election.candidates import Rule, address_refusal, node_refusal, rule_of
-from election.election import CORDON, ENDING, Election
-from election.model import Address, Reason, ServiceView
+from election.candidates import Rule, address_refusal, rule_of
+from election.election import CORDON, Election
+from election.model import Address, Reason, ServiceView, node_refusal
 from election.order import Order
 
 
@@ -36,9 +36,7 @@ def _answer(election: Election, service: ServiceView, address: Address, rule: Ru
     reason = node_refusal(election.node(node), election.order, anycast=True)
     if reason := reason or address_refusal(node, election.homes.get(address), rule, [service], Order.CURRENT):
         return Answer(reason)
-
-    def makeshift(name: str) -> int:
-        return election.makeshift(name) + (ENDING if name in rule.ending else 0)
+    makeshift = partial(election.makeshift, ending=rule.ending)
 
     def without_cordon(name: str) -> int:
         return makeshift(name) & ~CORDON

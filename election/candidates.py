@@ -1,25 +1,12 @@
-"""Which nodes may announce an address, by what Nodes and Services say. Layer 2 and BGP both decide by these rules."""
+"""Candidate rules: on which nodes one address may be announced, on layer 2 and by BGP alike."""
 
 from __future__ import annotations
 
 import dataclasses
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
-from election.model import EndpointView, NodeView, Reason, ServiceView
+from election.model import EndpointView, Reason, ServiceView
 from election.order import Order
-
-
-def node_refusal(node: NodeView | None, order: Order, *, anycast: bool) -> Reason | None:
-    """Why a node may announce no address at all; None if it may. `node` is None where no Node has that name."""
-    if order is Order.V09 and not anycast:
-        return None  # MetalLB v0.9 elects without reading Nodes, and all members of a ring must elect alike.
-    if node is None:
-        return Reason.NODE_UNKNOWN
-    if node.network_unavailable:
-        return Reason.NODE_NETWORK_UNAVAILABLE
-    if node.excluded and order is Order.CURRENT:
-        return Reason.NODE_EXCLUDED
-    return None
 
 
 def usable(endpoint: EndpointView, order: Order) -> bool:

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from types import MappingProxyType
 from typing import Final, TypeAlias
 
-from election.candidates import Rule, address_refusal, node_refusal, rule_of
+from election.candidates import Rule, address_refusal, rule_of
 from election.lost import LostSegments
-from election.model import Address, Network, NodeView, Ranking, Reason, ServiceView
+from election.model import Address, Network, NodeView, Ranking, Reason, ServiceView, node_refusal
 from election.order import Order, digest, digests
 
 Rank: TypeAlias = tuple[int, int, bytes]
@@ -240,11 +240,12 @@ class Election:
         """Whether the node is in maintenance only because it is cordoned."""
         return node in self._spared and self._nodes[node].cordoned
 
-    def makeshift(self, node: str) -> int:
-        """CORDON or MAINTENANCE for a node in maintenance, and else 0."""
-        if node not in self._spared:
-            return 0
-        return CORDON if self._nodes[node].cordoned else MAINTENANCE
+    def makeshift(self, node: str, ending: Container[str] = ()) -> int:
+        """CORDON or MAINTENANCE for a node in maintenance, plus ENDING if it is among `ending`; else 0."""
+        rank = ENDING if node in ending else 0
+        if node in self._spared:
+            rank += CORDON if self._nodes[node].cordoned else MAINTENANCE
+        return rank
 
     def ranking(self, address: Address) -> Ranking:
         """All candidates of `address`, best first, and a reason for every other known node.
@@ -329,10 +330,7 @@ class Election:
 
     def _preference(self, rule: Rule, node: str) -> tuple[int, int]:
         """The part of a `Rank` that counts before the digest."""
-        makeshift = self.makeshift(node)
-        if node in rule.ending:
-            makeshift += ENDING
-        return makeshift, -rule.weights.get(node, 0)
+        return self.makeshift(node, rule.ending), -rule.weights.get(node, 0)
 
     def _rule(self, address: Address, keys: list[str]) -> Rule:
         """The rule of an address used by these Services, here and now."""

@@ -1,4 +1,4 @@
-"""What the election is told, as plain immutable values."""
+"""The election's inputs and results as immutable values, and the reasons for which a node does not announce."""
 
 from __future__ import annotations
 
@@ -6,7 +6,9 @@ import dataclasses
 import enum
 from collections.abc import Mapping
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
-from typing import TypeAlias
+from typing import Self, TypeAlias
+
+from election.order import Order
 
 Address: TypeAlias = IPv4Address | IPv6Address
 Network: TypeAlias = IPv4Network | IPv6Network
@@ -65,36 +67,64 @@ class NodeView:
 
 
 class Reason(enum.StrEnum):
-    """Why a node does not announce an address; MetalLB's words where it has them."""
+    """Why a node does not announce an address: a code, which is MetalLB's where it has one, and the sentence of `explain`."""
 
-    NOT_OWNER = "notOwner"
-    """A candidate, but another one ranks higher."""
-    SPEAKER_NOT_ALIVE = "speakerNotAlive"
-    """No live speaker of the ring runs there."""
-    NODE_UNKNOWN = "nodeUnknown"
-    """A member of the ring that is no Kubernetes node, such as a foreign agent (Order.CURRENT only)."""
-    NODE_NETWORK_UNAVAILABLE = "nodeNetworkUnavailable"
-    """The node's condition NetworkUnavailable is True (Order.CURRENT only)."""
-    NODE_EXCLUDED = "nodeLabeledExcludeBalancers"
-    """The node carries the exclude label (Order.CURRENT only)."""
-    NODE_IN_MAINTENANCE = "nodeInMaintenance"
-    """The node is in maintenance, and another one can announce the address."""
-    SEGMENT_LOST = "segmentLost"
-    """The node says that it has lost the segment to which the address belongs."""
-    ADDRESS_OF_ANOTHER_NODE = "addressOfAnotherNode"
-    """The address is another Node's own."""
-    NO_READY_ENDPOINT = "noReadyEndpoint"
-    """Endpoints exist where the rule looks for them (on the node, or anywhere), but none is usable."""
-    NO_LOCAL_ENDPOINTS = "noLocalEndpoints"
-    """The rule wants an endpoint on the node itself, and there is none."""
-    NO_ENDPOINTS = "noEndpoints"
-    """The Service has no endpoints at all."""
-    NO_MATCHING_ADVERTISEMENT = "noMatchingAdvertisement"
-    """No advertisement of the pool selects both the Service and the node."""
-    SHARED_WITH_SELECTOR = "sharedIPWithServiceSelector"
-    """Only from speakers of an earlier release: they announce no shared address that an L2Advertisement selects by labels."""
-    CONFLICTING_ADVERTISEMENTS = "conflictingAdvertisements"
-    """Two BGPAdvertisements select both the Service and the node, with different local preferences."""
+    sentence: str
+
+    def __new__(cls, code: str, sentence: str) -> Self:
+        """A member without a sentence fails the import."""
+        member = str.__new__(cls, code)
+        member._value_, member.sentence = code, sentence
+        return member
+
+    NOT_OWNER = "notOwner", "another node ranks before it"
+    SPEAKER_NOT_ALIVE = (
+        "speakerNotAlive",
+        "no live speaker there, or it may not own addresses now (its page /readyz says why)",
+    )
+    NODE_UNKNOWN = "nodeUnknown", "a member of the ring, but no Kubernetes node"
+    NODE_NETWORK_UNAVAILABLE = "nodeNetworkUnavailable", "the node's network is not available"
+    NODE_EXCLUDED = (
+        "nodeLabeledExcludeBalancers",
+        "excluded by its label exclude-from-external-load-balancers (see --ignore-exclude-lb)",
+    )
+    NODE_IN_MAINTENANCE = (
+        "nodeInMaintenance",
+        "in maintenance (its label vipring.io/maintenance, or a cordon), or shutting down: announces only what no other node can",
+    )
+    SEGMENT_LOST = (
+        "segmentLost",
+        "no working link there to the segment of the address (its page /readyz says which)",
+    )
+    ADDRESS_OF_ANOTHER_NODE = "addressOfAnotherNode", "the address is another Node's own"
+    NO_READY_ENDPOINT = "noReadyEndpoint", "no ready endpoint there"
+    NO_LOCAL_ENDPOINTS = "noLocalEndpoints", "externalTrafficPolicy Local, and no endpoint there"
+    NO_ENDPOINTS = "noEndpoints", "the Service has no endpoints"
+    NO_MATCHING_ADVERTISEMENT = (
+        "noMatchingAdvertisement",
+        "no advertisement of the pool selects both this node and the Service",
+    )
+    SHARED_WITH_SELECTOR = (  # Only speakers of an earlier release report it.
+        "sharedIPWithServiceSelector",
+        "the Service has allow-shared-ip, and an L2Advertisement with serviceSelectors selects it",
+    )
+    CONFLICTING_ADVERTISEMENTS = (
+        "conflictingAdvertisements",
+        "two BGPAdvertisements with different localPref or asPathPrepend select both this node and the Service",
+    )
+
+
+def node_refusal(node: NodeView | None, order: Order, *, anycast: bool) -> Reason | None:
+    """Why a node may announce no address, on layer 2 or by BGP (`anycast`); None if it may. An unknown Node is None."""
+    if order is Order.V09 and not anycast:
+        return None  # MetalLB v0.9 elects without reading Nodes, and all members of a ring must elect alike.
+    if node is None:
+        return Reason.NODE_UNKNOWN
+    if node.network_unavailable:
+        return Reason.NODE_NETWORK_UNAVAILABLE
+    if node.excluded and order is Order.CURRENT:
+        return Reason.NODE_EXCLUDED
+    return None
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

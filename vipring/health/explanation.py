@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator
 from datetime import UTC, datetime
 from typing import Final
 
+from election.model import Reason
 from speaker.status import ClaimStatus, RouteStatus, SpeakerStatus, VipStatus
 from vipring.health.announcements import (
     INTERFACE_MISSING,
@@ -18,22 +19,7 @@ from vipring.times import moment
 
 _METALLB: Final = "MetalLB's speaker, which cannot be asked"
 _UNKNOWN: Final = "unknown: its speaker was not asked, or did not answer"
-_REASONS = {
-    "notOwner": "another node ranks before it",
-    "noReadyEndpoint": "no ready endpoint there",
-    "noLocalEndpoints": "externalTrafficPolicy Local, and no endpoint there",
-    "noEndpoints": "the Service has no endpoints",
-    "nodeUnknown": "a member of the ring, but no Kubernetes node",
-    "speakerNotAlive": "no live speaker there, or it may not own addresses now (its page /readyz says why)",
-    "segmentLost": "no working link there to the segment of the address (its page /readyz says which)",
-    "nodeNetworkUnavailable": "the node's network is not available",
-    "nodeInMaintenance": "in maintenance (its label vipring.io/maintenance, or a cordon), or shutting down: announces only what no other node can",
-    "noMatchingAdvertisement": "no advertisement of the pool selects both this node and the Service",
-    "sharedIPWithServiceSelector": "the Service has allow-shared-ip, and an L2Advertisement with serviceSelectors selects it",
-    "conflictingAdvertisements": "two BGPAdvertisements with different localPref or asPathPrepend select both this node and the Service",
-    "addressOfAnotherNode": "the address is another Node's own",
-    "nodeLabeledExcludeBalancers": "excluded by its label exclude-from-external-load-balancers (see --ignore-exclude-lb)",
-}
+_SENTENCES: Final = {reason.value: reason.sentence for reason in Reason}
 
 
 def owner_lines(vip: VipStatus, status: SpeakerStatus, known: Announcement) -> Iterator[str]:
@@ -52,7 +38,7 @@ def owner_lines(vip: VipStatus, status: SpeakerStatus, known: Announcement) -> I
 def ranking(vip: VipStatus) -> Iterator[tuple[str, str, str]]:
     """Each node's rank, name and reason. An excluded node has the rank "-"."""
     for rank, node in enumerate(vip.ranking, start=1):
-        yield str(rank), node, "owner: ranks first" if node == vip.owner else _REASONS["notOwner"]
+        yield str(rank), node, "owner: ranks first" if node == vip.owner else Reason.NOT_OWNER.sentence
     for node, reason in vip.excluded.items():
         yield "-", node, why(reason)
 
@@ -66,9 +52,8 @@ def without_route(route: RouteStatus, known: Routing | None, foreign: Collection
 
 
 def why(reason: str) -> str:
-    """A reason for excluding a node, with its meaning."""
-    words = _REASONS.get(reason)
-    return f"{reason}: {words}" if words else reason
+    """A reason for excluding a node, with its meaning. A later speaker may report one that is unknown here."""
+    return f"{reason}: {_SENTENCES[reason]}" if reason in _SENTENCES else reason
 
 
 def _announcement(known: Announcement) -> str:
