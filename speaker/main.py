@@ -310,7 +310,7 @@ class Speaker:
         await self._watches.looked.wait()
         decider = self.state.decider
         if decider.config is None or not overwritten(
-            decider.services.values(), lambda address: decider.pool_of(address) is not None
+            decider.services.values(), lambda address: decider.pool_of(address) is not None, decider.lb_class
         ):
             return
         try:

@@ -13,7 +13,6 @@ from cluster.address import Address, by_number
 from cluster.config.model import Config
 from cluster.config.reading import MISSING, ConfigGate, Refusal, without_room
 from cluster.errorlog import ApiTroubles
-from cluster.objects import Service
 from gossip.counters import Counters as RingCounters
 from gossip.member import MemberState, MemberView
 from gossip.meta import Meta
@@ -33,7 +32,7 @@ from speaker.decide.diagnosis import Diagnosis, is_unserved
 from speaker.decide.protocols import ANYCAST
 from speaker.decide.spreading import planned_shares
 from speaker.decide.unannounced import Unannounced
-from speaker.decide.views import service_view
+from speaker.decide.views import addresses_of
 from speaker.journal.journal import Journal
 from speaker.options import DEFAULT_RING_PORT
 from speaker.readiness import first_reason, sentence
@@ -178,8 +177,8 @@ class SpeakerState:
         """
         if self.decider.config is not None:
             return self.partial_config
-        refused = self.gate.refusal is not None
-        return refused or (self.looked() and any(map(_has_address, self.decider.services.values())))
+        ours = filter(self.decider.is_ours, self.decider.services.values())
+        return self.gate.refusal is not None or (self.looked() and any(map(addresses_of, ours)))
 
     def may_own(self) -> bool:
         """Whether this node may own addresses: it has a configuration, and does not wait for kube-proxy.
@@ -453,7 +452,3 @@ def unwatched_service(state: SpeakerState, params: Mapping[str, str]) -> str | N
 
 def _view_and_service(params: Mapping[str, str]) -> tuple[str, str | None]:
     return (params["view"], None) if params.get("view") in (BRIEF, TABLE) else ("", params.get("service"))
-
-
-def _has_address(service: Service) -> bool:
-    return service_view(service, ()) is not None

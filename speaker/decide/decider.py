@@ -27,7 +27,7 @@ from speaker.decide.nexthops import RelayedRoutes
 from speaker.decide.protocols import ANNOUNCED, ANYCAST, LAYER2
 from speaker.decide.queries import DecisionState, Lost
 from speaker.decide.relayreports import RelayReports
-from speaker.decide.views import node_view, seen_by_class, service_view
+from speaker.decide.views import node_view, service_view
 from speaker.decide.warmup import EndpointWarmup
 
 SERVICES_A_BATCH: Final = 100
@@ -72,8 +72,7 @@ class Decider(DecisionState):
         lb_class: str = "",
         default_local_pref: int = 0,
     ) -> None:
-        super().__init__(node=node, order=order, protocols=protocols)
-        self._lb_class = lb_class
+        super().__init__(node=node, order=order, protocols=protocols, lb_class=lb_class)
         self._default_local_pref = default_local_pref
         self._rules = _Rules(order)
         self._recalled: dict[str, tuple[Address, ...]] = {}
@@ -109,7 +108,7 @@ class Decider(DecisionState):
         self._dirty[key] = "serviceChanged" if known is not None else "serviceAdded"
         if known is not None and known.metadata.uid != service.metadata.uid:
             self._reborn.add(key)
-        self.services[key] = seen_by_class(service, self._lb_class)
+        self.services[key] = service
 
     def remove_service(self, key: str) -> None:
         """A Service was deleted."""
@@ -466,7 +465,8 @@ class Decider(DecisionState):
             self._users,
             self.services,
         )
-        view = service_view(service, self._endpoints_of(key).for_election(), addresses, self.pool_of)
+        slices = self._endpoints_of(key).for_election()
+        view = service_view(service, slices, addresses, self.pool_of, lb_class=self.lb_class)
         if view is None:
             return None
         announced = tuple(address for address in view.addresses if self._announced_by(address, view.key))

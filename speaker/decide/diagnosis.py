@@ -18,7 +18,7 @@ from speaker.decide.advertisements import matching
 from speaker.decide.changes import Offer
 from speaker.decide.queries import DecisionState
 from speaker.decide.spreading import spread_notes
-from speaker.decide.views import MAINTENANCE_LABEL, service_view
+from speaker.decide.views import MAINTENANCE_LABEL, addresses_of
 
 NAMED: Final = 3
 """Addresses or nodes that a sentence names; of the others only the number is."""
@@ -59,7 +59,7 @@ def diagnose(decider: DecisionState, key: str) -> Diagnosis:
         ready_endpoints=counts.ready,
         endpoints=counts.total,
         notes=tuple(_notes(decider, key, service, found, pools)),
-        missing_family=_missing_family(service, found),
+        missing_family=_missing_family(decider, service, found),
     )
 
 
@@ -105,8 +105,10 @@ def why_nobody(problem: str | None, endpoints: int) -> str:
 def pooled_addresses(decider: DecisionState, key: str) -> list[Address]:
     """The addresses that a Service of ours has from the pools."""
     service = decider.services.get(key)
-    view = service_view(service, (), decider.kept(key) or None) if service is not None else None
-    return [each for each in view.addresses if decider.pool_of(each) is not None] if view is not None else []
+    if service is None or not decider.is_ours(service):
+        return []
+    addresses = decider.kept(key) or addresses_of(service)
+    return [address for address in addresses if decider.pool_of(address) is not None]
 
 
 def address_problem(decider: DecisionState, key: str, address: Address) -> str | None:
@@ -124,7 +126,7 @@ def address_problem(decider: DecisionState, key: str, address: Address) -> str |
 def is_unserved(decider: DecisionState, key: str) -> bool:
     """Whether a Service of ours lacks an address, an announcement of one, or an endpoint behind a shared address."""
     service = decider.services.get(key)
-    if service is None or service.spec.type != "LoadBalancer" or service.spec.load_balancer_class is not None:
+    if service is None or not decider.is_ours(service):
         return False
     addresses = decider.announced_for(key)
     shown_ips = sum(bool(entry.ip) for entry in ingress(service))
@@ -168,7 +170,7 @@ def _problem(decider: DecisionState, key: str, found: list[str]) -> str | None:
         return "serviceNotFound"
     if service.spec.type != "LoadBalancer":
         return "notLoadBalancer"
-    if service.spec.load_balancer_class is not None:
+    if not decider.is_ours(service):
         return "otherLoadBalancerClass"
     if decider.config is None:
         return "noConfig"
@@ -186,8 +188,8 @@ def _problem(decider: DecisionState, key: str, found: list[str]) -> str | None:
     return problems[0] if all(problems) else None
 
 
-def _missing_family(service: Service | None, found: list[str]) -> str | None:
-    if service is None or service.spec.type != "LoadBalancer" or service.spec.load_balancer_class is not None:
+def _missing_family(decider: DecisionState, service: Service | None, found: list[str]) -> str | None:
+    if service is None or not decider.is_ours(service):
         return None
     missing = missing_version(service, version_in(found[0])) if len(found) == 1 else None
     return None if missing is None else f"IPv{missing}"
@@ -200,7 +202,7 @@ def _notes(
     for name in dict.fromkeys(pools):
         if name in over_nodes:
             yield over_nodes[name]
-    if service is not None and service.spec.type == "LoadBalancer" and service.spec.load_balancer_class:
+    if service is not None and _names_other_class(decider, service):
         if pools:
             yield _left_behind(service, found)
         return
@@ -236,6 +238,12 @@ def _notes(
                 f"{owner} goes on announcing {address} in spite of its label {MAINTENANCE_LABEL}: a speaker in the ring does "
                 "not know the label (MetalLB's, or an earlier vipring)"
             )
+
+
+def _names_other_class(decider: DecisionState, service: Service) -> bool:
+    """Whether a LoadBalancer has a loadBalancerClass that this speaker does not serve."""
+    spec = service.spec
+    return spec.type == "LoadBalancer" and bool(spec.load_balancer_class) and not decider.is_ours(service)
 
 
 def _pods_not_selected(decider: DecisionState, key: str) -> Iterable[str]:

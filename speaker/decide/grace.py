@@ -113,8 +113,9 @@ class Grace:
 
     def _users(self) -> Iterator[tuple[Address, Service]]:
         for key, service in self._decider.services.items():
-            if service.spec.type == "LoadBalancer" and service.spec.load_balancer_class is None:
-                yield from ((each, service) for each in (*addresses_of(service), *self._decider.kept(key)))
+            if self._decider.is_ours(service):
+                addresses = (*addresses_of(service), *self._decider.kept(key))
+                yield from ((address, service) for address in addresses)
 
     def _former_pool(self, address: Address, service: Service, written: Config) -> Pool | None:
         """The pool that an address had before this speaker started; None for what another controller wrote.

@@ -8,6 +8,7 @@ from cluster.address import Address
 from cluster.annotations import RESERVED, reserved_addresses
 from cluster.objects import Service
 from cluster.sharing import sharing_key
+from cluster.slim import is_announceable
 from speaker.decide.views import addresses_of
 
 
@@ -70,11 +71,10 @@ class LastAddresses:
         )
 
 
-def overwritten(services: Iterable[Service], in_pool: Callable[[Address], bool]) -> bool:
+def overwritten(services: Iterable[Service], in_pool: Callable[[Address], bool], lb_class: str = "") -> bool:
     """Whether another controller seems to write the status of one of these, and only an Event may tell its address."""
     return any(
-        service.spec.type == "LoadBalancer"
-        and service.spec.load_balancer_class is None
+        is_announceable(service, lb_class)
         and RESERVED not in service.metadata.annotations
         and bool(shown := addresses_of(service))
         and not any(map(in_pool, shown))

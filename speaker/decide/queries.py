@@ -13,6 +13,7 @@ from cluster.config.model import Config, Peer, Pool
 from cluster.config.orphans import orphans
 from cluster.limits import Limit
 from cluster.objects import Endpoint, EndpointCounts, EndpointSlice, Node, Service
+from cluster.slim import is_announceable
 from election.anycast import announces
 from election.election import Election
 from election.model import NodeView, Ranking, Reason, ServiceView
@@ -39,8 +40,9 @@ _NO_ENDPOINTS: Final = ServiceEndpoints()
 class DecisionState:
     """The base class of `Decider`: its state and its queries. The subclass has everything that changes the state."""
 
-    def __init__(self, *, node: str, order: Order, protocols: Collection[str]) -> None:
+    def __init__(self, *, node: str, order: Order, protocols: Collection[str], lb_class: str = "") -> None:
         self.node = node
+        self.lb_class: Final = lb_class
         self.config: Config | None = None
         self.configured_by: ObjectReference | None = None
         """Where the configuration comes from, for Events on it."""
@@ -125,6 +127,10 @@ class DecisionState:
         """Whether this node is in maintenance or excluded. It still forwards, but leaves its addresses to other nodes."""
         view = self.election.node(self.node)
         return self.in_maintenance() or (view is not None and view.excluded)
+
+    def is_ours(self, service: Service) -> bool:
+        """Whether a Service is a LoadBalancer of the class that this speaker serves."""
+        return is_announceable(service, self.lb_class)
 
     def users(self, address: Address) -> tuple[str, ...]:
         """The services that use an address, in lexical order."""

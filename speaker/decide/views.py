@@ -7,29 +7,17 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from ipaddress import ip_address
 
-from msgspec.structs import replace
-
 from cluster.annotations import EXCLUDE_LABEL as EXCLUDE_LABEL  # noqa: PLC0414 - released under this name
 from cluster.annotations import MAINTENANCE_LABEL as MAINTENANCE_LABEL  # noqa: PLC0414 - released under this name
 from cluster.annotations import SPREAD, flag
 from cluster.config.model import Pool
 from cluster.errors import ConfigError
 from cluster.objects import EndpointSlice, Node, Service
-from cluster.slim import EndpointKind, kind_of
+from cluster.slim import EndpointKind, is_announceable, kind_of
 from election.model import Address, EndpointView, NodeView, ServiceView
 
 SHUTTING_DOWN = "node is shutting down"
 """What a kubelet says in its condition Ready then."""
-
-
-def seen_by_class(service: Service, lb_class: str) -> Service:
-    """The Service as a speaker with `--lb-class` reads it: its own Services have no class, and all others have one."""
-    if not lb_class:
-        return service
-    given = service.spec.load_balancer_class or ""
-    return replace(
-        service, spec=replace(service.spec, load_balancer_class=None if given == lb_class else given)
-    )
 
 
 def service_view(
@@ -37,26 +25,28 @@ def service_view(
     slices: Iterable[EndpointSlice],
     addresses: tuple[Address, ...] | None = None,
     pool_of: Callable[[Address], Pool | None] = lambda _: None,
+    *,
+    lb_class: str = "",
 ) -> ServiceView | None:
-    """What the election needs of a Service; None unless it is a LoadBalancer with a valid address.
+    """What the election needs of a Service; None unless it is a LoadBalancer of `lb_class` with a valid address.
 
     `addresses` are those that it has, None for those that its status shows. `pool_of` finds their pools, which may ask
     for spreading.
 
     `slices` are the EndpointSlices of this Service. Endpoints that do not differ for the election
-    are folded into one, so that two equal views mean that nothing has to be decided again. A Service with
-    a loadBalancerClass belongs to another implementation and has no view. Folded slices lack the counts for spreading.
+    are folded into one, so that two equal views mean that nothing has to be decided again.
+    Folded slices lack the counts for spreading.
     """
-    spec = service.spec
-    if spec.type != "LoadBalancer" or spec.load_balancer_class is not None:
+    if not is_announceable(service, lb_class):
         return None
+    spec = service.spec
     if addresses is None:
         addresses = addresses_of(service)
     if not addresses:
         return None
     local = spec.external_traffic_policy == "Local"
     slices = tuple(slices)
-    spread = wants_spreading(service, map(pool_of, addresses)) and not any(each.folded for each in slices)
+    spread = wants_spreading(service, map(pool_of, addresses)) and not any(piece.folded for piece in slices)
     if spread and local:
         seen = _counted(slices)
     else:
