@@ -430,10 +430,13 @@ class Speaker:
 
     def _update_eligibility(self) -> None:
         if self._ring is not None:
-            links = [each.links() for each in self.state.announcers if isinstance(each, LinkMonitor)]
+            monitors = (
+                announcer for announcer in self.state.announcers if isinstance(announcer, LinkMonitor)
+            )
+            reports = [monitor.links() for monitor in monitors]
             self._ring.set_able(
-                all(each.usable for each in links) and self.state.may_own(),
-                {prefix for each in links for prefix in each.lost},
+                all(report.usable for report in reports) and self.state.may_own(),
+                {prefix for report in reports for prefix in report.lost},
             )
 
     # The main loop
@@ -478,6 +481,7 @@ class Speaker:
                 if time.monotonic() >= renewal:
                     break
             self._ring_events.update_mode()
+            self.state.update_fallback()
             if self._may_own != self.state.may_own():
                 self._may_own = not self._may_own
                 self._update_eligibility()

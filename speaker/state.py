@@ -180,19 +180,20 @@ class SpeakerState:
         ours = filter(self.decider.is_ours, self.decider.services.values())
         return self.gate.refusal is not None or (self.looked() and any(map(addresses_of, ours)))
 
-    def may_own(self) -> bool:
-        """Whether this node may own addresses: it has a configuration, and does not wait for kube-proxy.
+    def update_fallback(self) -> None:
+        """Activate a partial configuration once no other node can own anything, as after a power cut of the whole cluster.
 
-        A partial configuration may elect other owners than the last good one. It is therefore only a fallback for
-        when no other node can own anything, as after a power cut of the whole cluster.
+        It is only a fallback, because it may elect other owners than the last good configuration. It then stays active.
         """
         if (
             self.partial_config
             and self.joined
-            and not self.decider.pending
-            and not self.decider.others_may_own()
+            and not (self.decider.pending or self.decider.others_may_own())
         ):
             self.fallback_active = True
+
+    def may_own(self) -> bool:
+        """Whether this node may own addresses: it has a configuration or the fallback, and does not wait for kube-proxy."""
         return (self.fallback_active or not self.lacks_config()) and not is_blocked(self.announcers)
 
     def why_not_ready(self) -> str | None:

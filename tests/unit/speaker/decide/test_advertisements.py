@@ -212,6 +212,9 @@ def test_a_speaker_that_starts_beside_a_faulty_object_is_not_ready_and_owns_only
     for members, owns in ((["n2"], False), ([], True), (["n1", "n2"], True), (["n1"], True)):
         decider.set_members(members, "joined")
         decider.take(1.0)
+        active = speaker.fallback_active
+        assert (speaker.may_own(), speaker.fallback_active) == (active, active), "asking changes nothing"
+        speaker.update_fallback()
         assert (speaker.may_own(), speaker.lacks_config()) == (owns, True)
     assert decider.table == {VIP}
     feed.take_reading(sources(pool(), l2()).reading())
