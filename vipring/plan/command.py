@@ -246,7 +246,7 @@ def convert(
     try:
         trees, notes = converted(config_of(chosen.config_map), chosen.namespace)
     except ConfigError as error:
-        fail(chosen.located(str(error)))
+        fail(chosen.refused(str(error)))
     if as_json:
         print_json({"apiVersion": "v1", "kind": "List", "items": trees})
     else:

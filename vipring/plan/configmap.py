@@ -8,12 +8,13 @@ from dataclasses import dataclass
 from typing import Final
 
 from cluster.address import Address
-from cluster.config.configmap import DATA_KEY
+from cluster.config.configmap import DATA_KEY, parse_config
 from cluster.config.model import Config, Source
 from cluster.config.orphans import refusal_for
 from cluster.config.reading import no_pool
 from cluster.config.resources.kinds import POOL
 from cluster.config.schema import FIELDS
+from cluster.errors import ConfigError
 from cluster.families import versions_of
 from cluster.objects import ConfigMap
 from cluster.text import few, shown
@@ -34,14 +35,22 @@ class Chosen:
     errors: tuple[str, ...] = ()
     remarks: tuple[str, ...] = ()
 
-    def located(self, error: str) -> str:
-        """The error of its text with file and object. The line is that in the file where the text is a block, else that in the text."""
+    def located(self, line: str) -> str:
+        """A line about the ConfigMap, with its file and name."""
         if self.config_map is None or self.place is None:
-            return error
-        before = self.place.line
-        if before is not None and error.startswith("could not parse config: line "):
-            error = re.sub(r"\bline ([0-9]+)", lambda found: f"line {int(found[1]) + before}", error)
-        return f"{shown(self.place.file)}: ConfigMap {shown(self.config_map.metadata.key)}: {error}"
+            return line
+        return f"{shown(self.place.file)}: ConfigMap {shown(self.config_map.metadata.key)}: {line}"
+
+    def refused(self, error: str) -> str:
+        """As `located`, for the reason of its refusal. Where the text is a block, line numbers are those of the file."""
+        if self.config_map is not None and self.place is not None and self.place.line is not None:
+            # After as many empty lines as the file has before the text, the parser counts the lines of the file.
+            text = (self.config_map.data or {}).get(DATA_KEY, "").removeprefix("\N{BYTE ORDER MARK}")
+            try:
+                parse_config("\n" * self.place.line + text)
+            except ConfigError as in_file:
+                error = str(in_file)
+        return self.located(error)
 
 
 def chosen_config(objects: Objects, name: str, namespace: str | None = None) -> Chosen:

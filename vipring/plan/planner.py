@@ -302,7 +302,7 @@ def _configuration_says(
         errors += () if objects.errors else chosen.errors
         remarks += chosen.remarks
         if core.config_error is not None:
-            errors.append(chosen.located(core.config_error))
+            errors.append(chosen.refused(core.config_error))
     if core.config is None:
         return errors, [*remarks, *without_config(objects, both.reading.source)], refused
     if core.refusal is not None and core.refusal.bgp_only:

@@ -185,6 +185,10 @@ def test_a_configuration_under_the_name_of_the_helm_chart_gets_the_way_out():
             "x.yaml: ConfigMap metallb-system/config: could not parse config: line 7: is not YAML: did not find "
             "expected key while parsing a block mapping that begins in line 5",
         ),
+        (
+            "address-pools: []\naddress-pools: []",
+            "x.yaml: ConfigMap metallb-system/config: could not parse config: line 6: address-pools: duplicate key",
+        ),
         ("address-pools: [{}]", "x.yaml: ConfigMap metallb-system/config: parsing address pool #1: "),
     ],
 )
