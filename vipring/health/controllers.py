@@ -9,7 +9,7 @@ from cluster.text import few, shown
 from controller.status import ControllerStatus
 from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Controller, Difference, Snapshot
-from vipring.health.speakers import WAITING_S, Condition, down_nodes, is_ending, unanswered
+from vipring.health.speakers import WAITING_S, Condition, State, down_nodes, is_ending, unanswered
 from vipring.health.words import WAIT, counted, grouped, named, of_services, pod_commands
 from vipring.kube import codes
 
@@ -55,7 +55,7 @@ def check_controllers(snapshot: Snapshot) -> Iterator[Finding]:
     known = controller_conditions(snapshot)
     pods = {each.pod.name: each.pod for each in snapshot.controllers}
 
-    def having(*states: str) -> list[str]:
+    def having(*states: State) -> list[str]:
         return [name for name, each in known.items() if each.state in states]
 
     if silent := having("silent"):

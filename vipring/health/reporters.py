@@ -12,6 +12,7 @@ from vipring.health.snapshot import Reporter, Snapshot
 from vipring.health.speakers import (
     WAITING_S,
     Condition,
+    State,
     down_nodes,
     is_ending,
     unanswered,
@@ -110,7 +111,7 @@ def check_reporters(snapshot: Snapshot) -> Iterator[Finding]:
     known = reporter_conditions(snapshot)
     pods = {each.pod.name: each.pod for each in snapshot.reporters}
 
-    def having(*states: str) -> list[str]:
+    def having(*states: State) -> list[str]:
         return [name for name, each in known.items() if each.state in states]
 
     # A replica that is not needed may wait for ever, if each must have a node of its own.

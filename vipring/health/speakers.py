@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple, TypeAlias
 
 from announcer.relay.messages import Reason
 from cluster.text import few
@@ -49,10 +49,26 @@ _UNLABEL: Final = "kubectl label node {} vipring.io/maintenance-"
 _CREATING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 
 
-class Condition(NamedTuple):
-    """The `state` and `reason` of a `SpeakerRow`."""
+State: TypeAlias = Literal[
+    "ready",
+    "notReady",
+    "starting",
+    "silent",
+    "down",
+    "absent",
+    "maintenance",
+    "metallb",
+    "leader",
+    "standby",
+    "blocked",
+]
+"""Only a speaker is maintenance or metallb, only a controller leader or standby, and only a reporter blocked."""
 
-    state: str
+
+class Condition(NamedTuple):
+    """The `state` and `reason` of a speaker's, controller's or reporter's row."""
+
+    state: State
     reason: str = ""
 
 
@@ -180,7 +196,7 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
         del known[changed.node]
         yield changed
 
-    def nodes(state: str) -> list[str]:
+    def nodes(state: State) -> list[str]:
         return [node for node, each in known.items() if each.state == state]
 
     def look(among: list[str]) -> str:
