@@ -16,7 +16,8 @@ from cluster.families import Version
 from cluster.text import NAMED
 from cluster.uses import UsedAddress, Via
 from controller.errors import AllocationError, IncompatiblePoolsError, PendingCode
-from controller.pools import Pools, PoolState, Port, Taken, Terms, Use
+from controller.externaluses import ExternalUses
+from controller.pools import Assignment, Pools, PoolState, Port, Taken, Terms
 from controller.reasons import (
     has_family,
     held_while_deleted,
@@ -33,7 +34,6 @@ from controller.reasons import (
 )
 from controller.usage import FamilyUsage as FamilyUsage  # noqa: PLC0414 - released under this name
 from controller.usage import PoolUsage, usage_of
-from controller.uses import UsedAddresses
 
 _REFUSALS = 64
 """Reasons why nothing is left that are remembered at most."""
@@ -51,22 +51,29 @@ class Allocator:
 
     def __init__(self) -> None:
         self._pools = Pools(())
-        self._uses: dict[Address, Use] = {}
+        self._assignments: dict[Address, Assignment] = {}
         self._held: dict[str, tuple[Address, ...]] = {}
-        self._shared: dict[tuple[str, str], dict[Address, Use]] = {}
+        self._shared: dict[tuple[str, str], dict[Address, Assignment]] = {}
         self._shared_ports: Counter[tuple[tuple[str, str], Port]] = Counter()
         """On how many addresses with these keys a port is in use."""
         self._shown: dict[Address, dict[str, Terms]] = {}
         self._shows: dict[str, frozenset[Address]] = {}
         self._deleted: dict[str, tuple[str, ...]] = {}
-        self.used = UsedAddresses()
+        self.external_uses = ExternalUses()
         self.releases = 0
         self.source: Source = "configmap"
         self.reservations = Reservations()
 
+    @property
+    def used(self) -> ExternalUses:
+        """The released name of `external_uses`."""
+        return self.external_uses
+
     def conflict(self, config: Config) -> Refusal | None:
         """Why `set_pools` would refuse the pools of this configuration."""
-        return refusal_for(config, {address: use.users for address, use in self._uses.items()})
+        return refusal_for(
+            config, {address: assignment.holders for address, assignment in self._assignments.items()}
+        )
 
     def set_pools(self, pools: Sequence[Pool], source: Source = "configmap") -> None:
         """Replace the pools; every address in use goes to the pool that holds it.
@@ -77,18 +84,20 @@ class Allocator:
         config = Config(tuple(pools), source=source)
         if refusal := self.conflict(config):
             raise IncompatiblePoolsError(refusal.error)
-        for address in orphans(config, self._uses):
-            for service in list(self._uses[address].users):
+        for address in orphans(config, self._assignments):
+            for service in list(self._assignments[address].holders):
                 self._drop(service, address)
         fresh = Pools(pools)
-        homes = {address: state for address in self._uses if (state := fresh.find(address)) is not None}
+        homes = {
+            address: state for address in self._assignments if (state := fresh.find(address)) is not None
+        }
         self._pools, self.source = fresh, source
         self.reservations.set_pools(pools)
         for address, state in homes.items():
-            self._uses[address].state = state
+            self._assignments[address].state = state
             state.addresses[address.version] += 1
-        for address in self.used.by_address:
-            self._note_use(address)
+        for address in self.external_uses.by_address:
+            self._index_external_use(address)
         for held in self._held.values():
             for state in self._states_of(held):
                 state.services += 1
@@ -120,21 +129,21 @@ class Allocator:
     def use(self, service: str, used: Sequence[UsedAddress], terms: Terms) -> None:
         """A service with these terms uses these addresses, and no other, whether it holds them or not."""
         # What leaves the status of another class is open to those that have it in spec.externalIPs.
-        self.releases += any(each.via is Via.OTHER_CLASS for each in self.used.of(service))
-        ended = self.used.set(service, used, terms)
-        for address in chain(ended, (each.address for each in used)):
-            self._note_use(address)
+        self.releases += any(use.via is Via.OTHER_CLASS for use in self.external_uses.of(service))
+        ended = self.external_uses.set(service, used, terms)
+        for address in chain(ended, (use.address for use in used)):
+            self._index_external_use(address)
         for address in ended:
             self._give_back(address)
             self.releases += 1
 
-    def _note_use(self, address: Address) -> None:
+    def _index_external_use(self, address: Address) -> None:
         if (state := self._pools.find(address)) is None:
             return
-        if self.used.users(address):
-            state.used[address.version][address] = None
+        if self.external_uses.users(address):
+            state.external_uses[address.version][address] = None
         else:
-            state.used[address.version].pop(address, None)
+            state.external_uses[address.version].pop(address, None)
 
     def set_finalizers(self, service: str, finalizers: tuple[str, ...]) -> bool:
         """A service is being deleted and waits for these, if there are any. Returns whether that is news."""
@@ -145,8 +154,8 @@ class Allocator:
 
     def holders(self, address: Address) -> Mapping[str, Terms]:
         """The services that hold an address."""
-        use = self._uses.get(address)
-        return {} if use is None else use.users
+        assignment = self._assignments.get(address)
+        return {} if assignment is None else assignment.holders
 
     def covers(self, address: Address) -> bool:
         """Whether some pool may hand out the address."""
@@ -158,34 +167,34 @@ class Allocator:
         That is so if it is in no pool, others on it do not share it, or the status of another shows it and that of this
         service does not.
         """
-        use = self._uses.get(address)
-        if use is not None and use.users.get(service) == terms:
+        assignment = self._assignments.get(address)
+        if assignment is not None and assignment.holders.get(service) == terms:
             return
         if self._pools.find(address) is None:
             raise AllocationError(
                 f"{listed([address], self.source)} is not allowed in config", code=PendingCode.NOT_IN_POOL
             )
-        if use is not None:
-            self._check_terms(use, service, address, terms)
+        if assignment is not None:
+            self._check_terms(assignment, service, address, terms)
         other = None if address in self._shows.get(service, ()) else self._bar(service, address, terms)
         if other is not None:
             raise self._refusal(address, [other], shown_by(address, other))
 
-    def _check_terms(self, use: Use, service: str, address: Address, terms: Terms) -> None:
+    def _check_terms(self, assignment: Assignment, service: str, address: Address, terms: Terms) -> None:
         """Raise AllocationError unless `service` may be on a held address on these terms."""
         # All users of an address have the same keys.
-        theirs = next((each for user, each in use.users.items() if user != service), None)
+        theirs = next((held for holder, held in assignment.holders.items() if holder != service), None)
         if theirs is not None and not terms.may_share(theirs):
-            others = sorted(user for user in use.users if user != service)
+            others = sorted(holder for holder in assignment.holders if holder != service)
             raise self._refusal(
                 address, others, in_use(service, others, terms.keys, theirs.keys, self.source)
             )
-        if (taken := use.clash(service, terms)) is not None:
+        if (taken := assignment.clash(service, terms)) is not None:
             raise self._refusal(address, [taken[1]], port_in_use(taken[0], address, taken[1]))
 
     def _refusal(self, address: Address, others: Sequence[str], why: str) -> AllocationError:
         """If only services that are being deleted stand in the way, their finalizers are the cause."""
-        if all(each in self._deleted for each in others):
+        if all(other in self._deleted for other in others):
             why = held_while_deleted(address, others[0], self._deleted[others[0]])
         return AllocationError(why)
 
@@ -201,7 +210,7 @@ class Allocator:
         for address in addresses:
             self.check(service, address, terms)
         for address in self._held.get(service, ()):
-            if address not in addresses or self._uses[address].users[service] != terms:
+            if address not in addresses or self._assignments[address].holders[service] != terms:
                 self._drop(service, address)
         for address in addresses:
             if address not in self._held.get(service, ()):
@@ -241,7 +250,7 @@ class Allocator:
             groups = [sorted(names, key=lambda name: homes.get(name, 0)) for names in groups]
             groups.sort(key=lambda names: homes.get(names[0], 0) if names else 0)
         # These may have an address for the service though none is free.
-        despite = {*homes, *(use.state.pool.name for _, use in self._sharable(terms))}
+        despite = {*homes, *(assignment.state.pool.name for _, assignment in self._sharable(terms))}
         of_family = {address.version: address for address in given}
         for names, versions in product(groups, choices):
             hopeful: Iterable[str] = names
@@ -264,7 +273,7 @@ class Allocator:
         Raises AllocationError if there is none.
         """
         held = self._held[service]
-        state = self._uses[held[0]].state
+        state = self._assignments[held[0]].state
         address = self._first(service, state, version, terms)
         if address is None:
             raise AllocationError(
@@ -298,18 +307,18 @@ class Allocator:
         gone = [
             (state.pool.name, version)
             for state in (states if len(versions) > 1 else ())
-            if all(has_family(state.pool, each) for each in versions)
+            if all(has_family(state.pool, wanted) for wanted in versions)
             for version in versions
             if self._first(service, state, version, terms) is None
         ]
         request = names, tuple(versions), asked, tuple(gone)
         if request not in self._pools.refusals:
-            pools = [each.pool for each in self._pools.states.values()]
+            pools = [state.pool for state in self._pools.states.values()]
             why = nothing_left(pools, versions, asked, gone, self.source)
             if asked is None:
                 tried = set(names)
                 why += kept_for_others(
-                    [each.name for each in pools if each.auto_assign and each.name not in tried]
+                    [pool.name for pool in pools if pool.auto_assign and pool.name not in tried]
                 )
             if len(self._pools.refusals) >= _REFUSALS:
                 self._pools.refusals.clear()
@@ -321,36 +330,40 @@ class Allocator:
     def _hints(self, states: Sequence[PoolState], versions: Sequence[Version], terms: Terms) -> str:
         """What takes addresses of these pools that one would expect to be free."""
         used = (
-            used_by(address, *next(iter(self.used.users(address).items())))
-            for state, version in product(states if self.used.by_address else (), versions)
-            for address in state.used[version]
-            if address not in self._uses
+            used_by(address, *next(iter(self.external_uses.users(address).items())))
+            for state, version in product(states if self.external_uses.by_address else (), versions)
+            for address in state.external_uses[version]
+            if address not in self._assignments
         )
         deleted = (
             held_while_deleted(address, holder, finalizers)
             for holder, finalizers in self._deleted.items()
             for address in self.addresses_of(holder)
             if address.version in versions
-            and self._uses[address].state in states
-            and all(each in self._deleted for each in self._uses[address].users)
+            and self._assignments[address].state in states
+            and all(other in self._deleted for other in self._assignments[address].holders)
         )
-        named = "".join(f"; {each}" for each in (*islice(used, NAMED), *islice(deleted, 1)))
+        named = "".join(f"; {hint}" for hint in (*islice(used, NAMED), *islice(deleted, 1)))
         return named + "".join(self._clash(states, version, terms) for version in versions)
 
     def _clash(self, states: Sequence[PoolState], version: Version, terms: Terms) -> str:
         """Why a service with a sharing key does not share an address of these pools."""
         for address in self._shared.get(terms.keys, ()) if terms.sharing_key else ():
-            use = self._uses[address]
-            if use.state in states and address.version == version and (taken := use.clash("", terms)):
+            assignment = self._assignments[address]
+            if (
+                assignment.state in states
+                and address.version == version
+                and (taken := assignment.clash("", terms))
+            ):
                 return f"; {port_in_use(taken[0], address, taken[1])}, which has the same sharing key"
         if not terms.sharing_key:
             return ""
         # Other selectors or policies under the same key are the likeliest mistake, then another key, then none.
-        keys = sorted(self._shared, key=lambda each: each[0] != terms.sharing_key)
-        for address in chain(*(self._shared[each] for each in keys if each != terms.keys), self._uses):
-            use = self._uses[address]
-            other, theirs = next(iter(use.users.items()))
-            if use.state in states and address.version == version and theirs.keys != terms.keys:
+        keys = sorted(self._shared, key=lambda pair: pair[0] != terms.sharing_key)
+        for address in chain(*(self._shared[pair] for pair in keys if pair != terms.keys), self._assignments):
+            assignment = self._assignments[address]
+            other, theirs = next(iter(assignment.holders.items()))
+            if assignment.state in states and address.version == version and theirs.keys != terms.keys:
                 return f"; {not_shared(address, other, terms.keys, theirs.keys, self.source)}"
         return ""
 
@@ -369,43 +382,43 @@ class Allocator:
         """Book an address that `check` has allowed."""
         state = self._pools.find(address)
         assert state is not None
-        use = self._uses.get(address)
-        if use is None:
-            use = self._uses[address] = Use(state)
+        assignment = self._assignments.get(address)
+        if assignment is None:
+            assignment = self._assignments[address] = Assignment(state)
             state.addresses[address.version] += 1
-        use.users[service] = terms
+        assignment.holders[service] = terms
         if terms.port_bits:
-            use.large += (service,)
-        use.ports.update(dict.fromkeys(terms.ports, service))
+            assignment.large += (service,)
+        assignment.ports.update(dict.fromkeys(terms.ports, service))
         held = self._held.get(service, ())
         if state not in self._states_of(held):
             state.services += 1
         self._held[service] = (*held, address)
         if terms.sharing_key:
-            self._shared.setdefault(terms.keys, {})[address] = use
+            self._shared.setdefault(terms.keys, {})[address] = assignment
             self._shared_ports.update((terms.keys, port) for port in terms.ports)
             # Others with its key were kept off the address while it only used it.
-            self.releases += service in self.used.users(address)
+            self.releases += service in self.external_uses.users(address)
 
     def _drop(self, service: str, address: Address) -> None:
         """Take one address away from a service."""
-        use = self._uses[address]
-        terms = use.users.pop(service)
-        use.large = tuple(each for each in use.large if each != service)
+        assignment = self._assignments[address]
+        terms = assignment.holders.pop(service)
+        assignment.large = tuple(holder for holder in assignment.large if holder != service)
         for port in terms.ports:
-            del use.ports[port]
+            del assignment.ports[port]
             if terms.sharing_key:
                 self._shared_ports[terms.keys, port] -= 1
                 if not self._shared_ports[terms.keys, port]:
                     del self._shared_ports[terms.keys, port]
-        held = tuple(each for each in self._held.pop(service) if each != address)
+        held = tuple(other for other in self._held.pop(service) if other != address)
         if held:
             self._held[service] = held
-        if use.state not in self._states_of(held):
-            use.state.services -= 1
-        if not use.users:
-            del self._uses[address]
-            use.state.addresses[address.version] -= 1
+        if assignment.state not in self._states_of(held):
+            assignment.state.services -= 1
+        if not assignment.holders:
+            del self._assignments[address]
+            assignment.state.addresses[address.version] -= 1
             self._give_back(address)
             if terms.sharing_key:
                 sharers = self._shared[terms.keys]
@@ -416,7 +429,7 @@ class Allocator:
 
     def _states_of(self, held: Iterable[Address]) -> set[PoolState]:
         """The pools of addresses in use."""
-        return {self._uses[address].state for address in held}
+        return {self._assignments[address].state for address in held}
 
     def address_of(self, service: str) -> Address | None:
         """The address that a service holds; of two the first."""
@@ -429,7 +442,7 @@ class Allocator:
     def pool_of(self, service: str) -> str | None:
         """Name of the pool that a service's address belongs to; of two the first's."""
         address = self.address_of(service)
-        return None if address is None else self._uses[address].state.pool.name
+        return None if address is None else self._assignments[address].state.pool.name
 
     def pool_at(self, address: Address) -> str | None:
         """Name of the pool that may hand out the address."""
@@ -440,8 +453,8 @@ class Allocator:
         """Size and use of every pool, in the order of the configuration. Every address that is not free is in use."""
         unheld = Counter(
             (state.pool.name, address.version)
-            for address in self._shown.keys() | self.used.by_address.keys()
-            if address not in self._uses and (state := self._pools.find(address)) is not None
+            for address in self._shown.keys() | self.external_uses.by_address.keys()
+            if address not in self._assignments and (state := self._pools.find(address)) is not None
         )
         return [usage_of(state, unheld) for state in self._pools.states.values()]
 
@@ -456,27 +469,34 @@ class Allocator:
         if best is None:
             self._pools.full[version].add(state.pool.name)
         limit = None if best is None else space.position(best)
-        for address, use in self._sharable(terms):
-            if use.state is not state or address.version != version:
+        for address, assignment in self._sharable(terms):
+            if assignment.state is not state or address.version != version:
                 continue
             position = space.position(address)
             if position is None or (limit is not None and position > limit):
                 continue
-            if self._bar("", address, terms) is None and self.used.users(address).keys() <= use.users.keys():
+            if (
+                self._bar("", address, terms) is None
+                and self.external_uses.users(address).keys() <= assignment.holders.keys()
+            ):
                 best, limit = address, position
         return best
 
-    def _sharable(self, terms: Terms) -> list[tuple[Address, Use]]:
+    def _sharable(self, terms: Terms) -> list[tuple[Address, Assignment]]:
         """The addresses with the keys of these terms on which none of their ports is in use."""
         shared = self._shared.get(terms.keys, {})
         if any(self._shared_ports[terms.keys, port] == len(shared) for port in terms.ports):
             return []
-        return [each for each in shared.items() if each[1].clash("", terms) is None]
+        return [entry for entry in shared.items() if entry[1].clash("", terms) is None]
 
     def _preferred(self, service: str, terms: Terms) -> list[Address]:
         """The addresses in the status of a service, and then in its spec.externalIPs, that it can have and does not hold."""
         found, held = [], self._held.get(service, ())
-        own = (each for each in self.used.own(service) if terms.sharing_key or each not in self._uses)
+        own = (
+            address
+            for address in self.external_uses.own(service)
+            if terms.sharing_key or address not in self._assignments
+        )
         for address in chain(sorted(self._shows.get(service, ()), key=by_number), own):
             with contextlib.suppress(AllocationError):
                 self.check(service, address, terms)
@@ -494,7 +514,7 @@ class Allocator:
 
     @property
     def _taken(self) -> Taken:
-        return Taken(self._uses, self._shown, self.used.by_address)
+        return Taken(self._assignments, self._shown, self.external_uses.by_address)
 
     def _give_back(self, address: Address) -> None:
         """Let the pool know of an address that nobody holds, shows or uses any more."""

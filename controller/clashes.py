@@ -9,10 +9,10 @@ from cluster.address import Address
 from cluster.objects import Service
 from cluster.uses import UsedAddress, Via
 from controller.allocator import Allocator
+from controller.externaluses import EXAMINED
 from controller.outcome import EventFact
 from controller.pools import Terms
 from controller.reasons import used_by
-from controller.uses import EXAMINED
 
 
 def seniority(service: Service) -> tuple[bool, str]:
@@ -32,25 +32,29 @@ def predates(service: Service, other: Service) -> bool:
 
 def users_of_held(key: str, allocator: Allocator) -> list[str]:
     """The Services whose `clash_warning` depends on what this one holds."""
-    return [user for address in allocator.addresses_of(key) for user in allocator.used.examined(address)]
+    return [
+        user for address in allocator.addresses_of(key) for user in allocator.external_uses.examined(address)
+    ]
 
 
 def set_uses(key: str, used: Sequence[UsedAddress], terms: Terms, allocator: Allocator) -> list[str]:
     """Tell the allocator what a Service uses. Returns the Services whose `clash_warning` may change by that."""
-    if allocator.used.has(key, used, terms):
+    if allocator.external_uses.has(key, used, terms):
         return []
     before = [*_examined_at(key, allocator)]
     allocator.use(key, used, terms)
     now = [*_examined_at(key, allocator)]
     # Where it has left, another user moves up among those that are examined.
-    successors = (allocator.used.examined(address)[EXAMINED - 1 :] for address in {*before}.difference(now))
+    successors = (
+        allocator.external_uses.examined(address)[EXAMINED - 1 :] for address in {*before}.difference(now)
+    )
     return [*chain(*map(allocator.holders, dict.fromkeys(before + now)), *successors)]
 
 
 def clash_warning(key: str, allocator: Allocator) -> tuple[EventFact, ...]:
     """An Event if the Service holds an address that another uses, or uses one that another holds. It names the first such pair."""
     for address, holder, user in _pairs(key, allocator):
-        via, terms = allocator.used.users(address)[user], allocator.used.terms[user]
+        via, terms = allocator.external_uses.users(address)[user], allocator.external_uses.terms[user]
         # kube-proxy tells Services on one address apart by their ports, but two load balancers both announce it.
         if via is Via.OTHER_CLASS or allocator.holders(address)[holder].common_port(terms):
             text = (
@@ -65,7 +69,9 @@ def _pairs(key: str, allocator: Allocator) -> Iterator[tuple[Address, str, str]]
     """Address, holder and user, where the Service is one of the two."""
     for address in allocator.addresses_of(key):
         holders = allocator.holders(address)
-        yield from ((address, key, user) for user in allocator.used.examined(address) if user not in holders)
+        yield from (
+            (address, key, user) for user in allocator.external_uses.examined(address) if user not in holders
+        )
     for address in _examined_at(key, allocator):
         if key not in (holders := allocator.holders(address)):
             yield from ((address, holder, key) for holder in holders)
@@ -73,4 +79,8 @@ def _pairs(key: str, allocator: Allocator) -> Iterator[tuple[Address, str, str]]
 
 def _examined_at(key: str, allocator: Allocator) -> Iterator[Address]:
     """The addresses of which the Service is among the first users."""
-    return (each.address for each in allocator.used.of(key) if key in allocator.used.examined(each.address))
+    return (
+        use.address
+        for use in allocator.external_uses.of(key)
+        if key in allocator.external_uses.examined(use.address)
+    )

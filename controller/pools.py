@@ -36,7 +36,7 @@ class Terms:
             return port_in_both(self.port_bits, other.port_bits)
         few, bits = (other.ports, self.port_bits) if self.port_bits else (self.ports, other.port_bits)
         return min(
-            (each for each in few if has_port(bits, each)) if bits else few & other.ports, default=None
+            (port for port in few if has_port(bits, port)) if bits else few & other.ports, default=None
         )
 
     def may_share(self, other: Terms) -> bool:
@@ -52,14 +52,14 @@ class Terms:
 class PoolState:
     """One pool of the configuration in force."""
 
-    __slots__ = ("addresses", "pool", "services", "spaces", "used")
+    __slots__ = ("addresses", "external_uses", "pool", "services", "spaces")
 
     def __init__(self, pool: Pool) -> None:
         self.pool = pool
         self.addresses: dict[int, int] = {4: 0, 6: 0}
         """How many are in use, by family."""
         self.services = 0
-        self.used: dict[int, dict[Address, None]] = {4: {}, 6: {}}
+        self.external_uses: dict[int, dict[Address, None]] = {4: {}, 6: {}}
         """By family, the addresses that some Service uses (`cluster.uses`)."""
         self.spaces = {
             version: Space(
@@ -70,14 +70,14 @@ class PoolState:
         }
 
 
-class Use:
+class Assignment:
     """One address in use: its pool, its services with their terms, and who has which port. `large` are those with `port_bits`."""
 
-    __slots__ = ("large", "ports", "state", "users")
+    __slots__ = ("holders", "large", "ports", "state")
 
     def __init__(self, state: PoolState) -> None:
         self.state = state
-        self.users: dict[str, Terms] = {}
+        self.holders: dict[str, Terms] = {}
         self.ports: dict[Port, str] = {}
         self.large: tuple[str, ...] = ()
 
@@ -86,24 +86,26 @@ class Use:
         taken = (port for port in terms.ports if self.ports.get(port, service) != service)
         if (port := min(taken, default=None)) is not None:
             return port, self.ports[port]
-        for user in self.users if terms.port_bits else self.large:
-            if user != service and (port := terms.common_port(self.users[user])) is not None:
-                return port, user
+        for holder in self.holders if terms.port_bits else self.large:
+            if holder != service and (port := terms.common_port(self.holders[holder])) is not None:
+                return port, holder
         return None
 
 
 class Taken:
     """The addresses that are not free: held, shown in some status, or used by a Service that does not hold them."""
 
-    __slots__ = ("_shown", "_used", "_uses")
+    __slots__ = ("_external", "_held", "_shown")
 
-    def __init__(self, uses: Container[Address], shown: Container[Address], used: Container[Address]) -> None:
-        self._uses = uses
+    def __init__(
+        self, held: Container[Address], shown: Container[Address], external: Container[Address]
+    ) -> None:
+        self._held = held
         self._shown = shown
-        self._used = used
+        self._external = external
 
     def __contains__(self, address: object) -> bool:
-        return address in self._uses or address in self._shown or address in self._used
+        return address in self._held or address in self._shown or address in self._external
 
 
 class Pools:

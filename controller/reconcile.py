@@ -75,7 +75,7 @@ class Reconciler:
         self.config_seen = False
         self.services_synced = False
         self._gate = ConfigGate()
-        self._uses: UseReader | None = None
+        self._use_reader: UseReader | None = None
         self._services: dict[str, Service] = {}
         self._writes = Writes()
         self._listed: set[str] = set()
@@ -241,8 +241,8 @@ class Reconciler:
         self._listed.discard(key)
         now = self.allocator.addresses_of(key)
         for address in (*held, *now) if held != now else ():
-            self._queue.update(dict.fromkeys(self.allocator.used.examined(address)))
-        if self.allocator.used.by_address and (warning := clash_warning(key, self.allocator)):
+            self._queue.update(dict.fromkeys(self.allocator.external_uses.examined(address)))
+        if self.allocator.external_uses.by_address and (warning := clash_warning(key, self.allocator)):
             outcome = dataclasses.replace(outcome, events=outcome.events + warning)
         told, events = self._notices.news(service, outcome, stale_pools(self.refusal, self.config_name))
         if outcome.address is None:
@@ -415,7 +415,7 @@ class Reconciler:
     def _load(self, config: Config, *, mended: bool) -> LogFact:
         self.allocator.set_pools(config.pools, config.source)
         self.config = config
-        self._uses = UseReader(config, self.allocator.reservations, self._lb_class)
+        self._use_reader = UseReader(config, self.allocator.reservations, self._lb_class)
         self._queue_all()
         event = EventFact("Normal", "configLoaded", "the configuration is in force") if mended else None
         return LogFact("configLoaded", {"pools": ",".join(pool.name for pool in config.pools)}, event=event)
@@ -479,17 +479,17 @@ class Reconciler:
 
     def _note_uses(self, service: Service) -> None:
         """Keep automatic allocation off the addresses that a service uses. Those that it holds count too, as it may lose them."""
-        if self._uses is None:
+        if self._use_reader is None:
             return
         key, used = (
             service.metadata.key,
-            self._uses.used_by(service, labels_expected=self._expects_namespaces),
+            self._use_reader.used_by(service, labels_expected=self._expects_namespaces),
         )
-        if used or self.allocator.used.of(key):
+        if used or self.allocator.external_uses.of(key):
             self._queue.update(dict.fromkeys(set_uses(key, used, terms_of(service), self.allocator)))
 
     def _queue_neighbours(self, key: str) -> None:
-        if self.allocator.used.by_address:
+        if self.allocator.external_uses.by_address:
             self._queue.update(dict.fromkeys(users_of_held(key, self.allocator)))
 
 

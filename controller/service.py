@@ -90,11 +90,13 @@ def settled(service: Service, current: tuple[Address, ...], allocator: Allocator
 
 def left_alone(service: Service, allocator: Allocator, lb_class: str = "") -> Outcome:
     """What there is to say of a service of another load balancer: it shows an address that others could have had."""
-    ours = [each for each in status_addresses(service) if each is not None and allocator.covers(each)]
+    ours = [
+        address for address in status_addresses(service) if address is not None and allocator.covers(address)
+    ]
     if not ours:
         return Outcome(None)
     key = service.metadata.key
-    reserved = [each for each in ours if key in allocator.used.users(each)]
+    reserved = [address for address in ours if key in allocator.external_uses.users(address)]
     names = ", ".join(f'"{address}"' for address in reserved or ours)
     state = (
         "is given to others only on request, but"

@@ -71,7 +71,7 @@ class SharingWorld(World):
             for ip in shown(each)
             if self.allows(ip) or not each.spec.load_balancer_class
         }
-        known = (*allocator._shown.items(), *allocator.used.by_address.items())
+        known = (*allocator._shown.items(), *allocator.external_uses.by_address.items())
         assert {(key, ip) for ip, keys in known for key in keys} == showing
         for key in self.core.pending:
             found = converge(self.objects[key], (), allocator).address

@@ -13,6 +13,7 @@ from vipring.health import (
     controllers,
     datapath,
     deadendpoints,
+    duplicates,
     environment,
     handovers,
     installation,
@@ -29,7 +30,6 @@ from vipring.health import (
     sessions,
     speakers,
     spreading,
-    uses,
 )
 from vipring.health.catalog import CATALOG, SEVERITIES, Finding
 from vipring.health.snapshot import Snapshot
@@ -51,10 +51,10 @@ CHECKS: Final[tuple[Check, ...]] = (
     mistakes.check_subnets,
     mistakes.check_subnet_ends,
     mistakes.check_node_addresses,
-    uses.check_duplicates,
-    uses.check_clashes,
-    uses.check_external_ips,
-    uses.check_other_classes,
+    duplicates.check_duplicates,
+    duplicates.check_clashes,
+    duplicates.check_external_ips,
+    duplicates.check_other_classes,
     mistakes.check_unused,
     mistakes.check_taints,
     speakers.check_speakers,

@@ -236,7 +236,7 @@ def test_many_services_do_not_scan_what_is_used() -> None:
             return super().__contains__(key)
 
     made = allocator(pool("p", "198.18.0.0/19"))
-    made._uses = Counted()
+    made._assignments = Counted()
     names = [f"s{index}" for index in range(5000)]
     take(made, *names)
     rng = random.Random(1)

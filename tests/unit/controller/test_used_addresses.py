@@ -13,8 +13,8 @@ from cluster.config.reservations import Reservations
 from cluster.limits import MAX_EXTERNAL_IPS, Limit
 from cluster.slim import read_announceable, slim_service
 from cluster.uses import UseReader, Via
+from controller.externaluses import EXAMINED
 from controller.reconcile import Reconciler
-from controller.uses import EXAMINED
 from tests.unit.controller.builders import dual, kept, patched, pool, resources, service, team
 from tests.unit.controller.server import Server
 

@@ -14,7 +14,7 @@ EXAMINED: Final = 16
 """Users of one address that are compared with its holders. Any number of Services may list an address."""
 
 
-class UsedAddresses:
+class ExternalUses:
     """The addresses that automatic allocation skips for other Services. A change costs as much as the Service has addresses."""
 
     def __init__(self) -> None:
@@ -35,20 +35,20 @@ class UsedAddresses:
         self.terms.pop(service, None)
         if used:
             self._of[service], self.terms[service] = tuple(used), terms
-        kept = {each.address for each in used}
-        ended = [each.address for each in before if each.address not in kept]
+        kept = {use.address for use in used}
+        ended = [use.address for use in before if use.address not in kept]
         for address in ended:
             del self.by_address[address][service]
             if not self.by_address[address]:
                 del self.by_address[address]
-        for each in used:
-            self.by_address.setdefault(each.address, {})[service] = each.via
+        for use in used:
+            self.by_address.setdefault(use.address, {})[service] = use.via
         self._count(before, -1)
         self._count(used, 1)
         return ended
 
     def _count(self, used: Sequence[UsedAddress], change: int) -> None:
-        for address in (each.address for each in used if each.via is Via.OTHER_CLASS):
+        for address in (use.address for use in used if use.via is Via.OTHER_CLASS):
             if count := self._of_other_class.pop(address, 0) + change:
                 self._of_other_class[address] = count
 
@@ -66,4 +66,4 @@ class UsedAddresses:
 
     def own(self, service: str) -> list[Address]:
         """What a Service has in spec.externalIPs, and no other load balancer has in a status."""
-        return [each.address for each in self.of(service) if each.address not in self._of_other_class]
+        return [use.address for use in self.of(service) if use.address not in self._of_other_class]
