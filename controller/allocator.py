@@ -1,4 +1,4 @@
-"""Which service has which address: MetalLB's allocation rules (internal/allocator), without any IO."""
+"""Which Service has which address, by MetalLB's allocation rules (internal/allocator). Pure."""
 
 from __future__ import annotations
 
@@ -36,29 +36,36 @@ from controller.usage import FamilyUsage as FamilyUsage  # noqa: PLC0414 - relea
 from controller.usage import PoolUsage, usage_of
 
 _REFUSALS = 64
-"""Reasons why nothing is left that are remembered at most."""
+"""The size of the cache of messages about exhausted pools."""
 
 
 class Allocator:
-    """Addresses in use by service key (`namespace/name`); a service holds at most one of each family.
+    """Assigns addresses to Services, which are named by their keys (`namespace/name`).
 
-    An address that the status of a service shows is given to nobody else, whether the service holds it or not (`show`).
-    One that a service uses without holding it is given to others only on request (`use`).
-    `releases` grows whenever something becomes available to others: an address, a port of a shared address, or
-    a shared address under other keys. A service that got nothing before may get something after.
-    `source` is how the pools in force were written: some rules and words differ between MetalLB's generations.
+    An address is taken in one of three ways. A Service *holds* it if the allocator has assigned it, and holds at most
+    one of each family (`hold`). A Service *shows* it if it is in its status, and then no other Service gets it
+    (`show`). A Service *uses* it externally, in spec.externalIPs or through another load balancer, and then others get
+    it only on request (`use`).
+
+    `releases` counts the changes that may help a pending Service: an address or a port became free, or sharing keys
+    changed. `source` is the format of the active configuration, because some rules and messages differ between the two.
     """
 
     def __init__(self) -> None:
         self._pools = Pools(())
         self._assignments: dict[Address, Assignment] = {}
+        """The held addresses."""
         self._held: dict[str, tuple[Address, ...]] = {}
+        """The addresses that each Service holds."""
         self._shared: dict[tuple[str, str], dict[Address, Assignment]] = {}
+        """The held addresses that may be shared, by `Terms.keys`."""
         self._shared_ports: Counter[tuple[tuple[str, str], Port]] = Counter()
-        """On how many addresses with these keys a port is in use."""
+        """For each port, the number of addresses with these keys on which it is taken."""
         self._shown: dict[Address, dict[str, Terms]] = {}
+        """The Services that show each address. `_shows` is the same by Service."""
         self._shows: dict[str, frozenset[Address]] = {}
         self._deleted: dict[str, tuple[str, ...]] = {}
+        """The finalizers of each Service that is being deleted."""
         self.external_uses = ExternalUses()
         self.releases = 0
         self.source: Source = "configmap"
@@ -76,10 +83,10 @@ class Allocator:
         )
 
     def set_pools(self, pools: Sequence[Pool], source: Source = "configmap") -> None:
-        """Replace the pools; every address in use goes to the pool that holds it.
+        """Replace the pools. Each held address moves to the new pool that contains it.
 
-        Where there is none for some address, or avoid-buggy-ips bars it, resources take the address from its services.
-        Pools of a ConfigMap raise IncompatiblePoolsError.
+        A held address may be in no new pool, or be barred by avoid-buggy-ips. With resources, its Services then lose
+        it. With a ConfigMap, this raises IncompatiblePoolsError.
         """
         config = Config(tuple(pools), source=source)
         if refusal := self.conflict(config):
@@ -103,9 +110,9 @@ class Allocator:
                 state.services += 1
 
     def show(self, service: str, addresses: Iterable[Address], terms: Terms) -> None:
-        """The server may show these addresses, and no other, in the status of a service, which has these terms.
+        """Set all addresses that the API server may have in a Service's status.
 
-        Pools do not matter: addresses outside are remembered for pools to come.
+        Addresses outside the pools are kept too, because a later pool may contain them.
         """
         before, now = self._shows.get(service, frozenset()), frozenset(addresses)
         for address in before - now:
@@ -127,8 +134,8 @@ class Allocator:
             self._shows.pop(service, None)
 
     def use(self, service: str, used: Sequence[UsedAddress], terms: Terms) -> None:
-        """A service with these terms uses these addresses, and no other, whether it holds them or not."""
-        # What leaves the status of another class is open to those that have it in spec.externalIPs.
+        """Set all addresses that a Service uses externally. It may also hold some of them."""
+        # If another load balancer gives an address up, a Service that has it in spec.externalIPs may now get it.
         self.releases += any(use.via is Via.OTHER_CLASS for use in self.external_uses.of(service))
         ended = self.external_uses.set(service, used, terms)
         for address in chain(ended, (use.address for use in used)):
@@ -146,7 +153,7 @@ class Allocator:
             state.external_uses[address.version].pop(address, None)
 
     def set_finalizers(self, service: str, finalizers: tuple[str, ...]) -> bool:
-        """A service is being deleted and waits for these, if there are any. Returns whether that is news."""
+        """Set the finalizers that delay a Service's deletion; empty if there are none. Returns whether they changed."""
         before = self._deleted.pop(service, ()) if not finalizers else self._deleted.get(service, ())
         if finalizers:
             self._deleted[service] = finalizers
@@ -162,10 +169,9 @@ class Allocator:
         return self._pools.find(address) is not None
 
     def check(self, service: str, address: Address, terms: Terms) -> None:
-        """Raise AllocationError if a service cannot have this very address on these terms.
+        """Raise AllocationError if a Service cannot have this address on these terms.
 
-        That is so if it is in no pool, others on it do not share it, or the status of another shows it and that of this
-        service does not.
+        The address may be in no pool, its holders may not share it, or only another Service's status may show it.
         """
         assignment = self._assignments.get(address)
         if assignment is not None and assignment.holders.get(service) == terms:
@@ -182,7 +188,7 @@ class Allocator:
 
     def _check_terms(self, assignment: Assignment, service: str, address: Address, terms: Terms) -> None:
         """Raise AllocationError unless `service` may be on a held address on these terms."""
-        # All users of an address have the same keys.
+        # All holders of an address have the same keys, so one comparison is enough.
         theirs = next((held for holder, held in assignment.holders.items() if holder != service), None)
         if theirs is not None and not terms.may_share(theirs):
             others = sorted(holder for holder in assignment.holders if holder != service)
@@ -199,13 +205,13 @@ class Allocator:
         return AllocationError(why)
 
     def assign(self, service: str, address: Address, terms: Terms) -> None:
-        """Give this very address, and no other, to a service: `hold` with one address."""
+        """The same as `hold`, for one address."""
         self.hold(service, (address,), terms)
 
     def hold(self, service: str, addresses: Sequence[Address], terms: Terms) -> None:
-        """Give these very addresses, one of a family, to a service, in place of what it holds; again is harmless.
+        """Replace a Service's addresses with these, at most one of each family. The call is idempotent.
 
-        Raises AllocationError, with nothing changed, if it cannot have one of them.
+        Raises AllocationError and changes nothing if the Service cannot have one of them.
         """
         for address in addresses:
             self.check(service, address, terms)
@@ -219,7 +225,7 @@ class Allocator:
             self._held[service] = tuple(addresses)
 
     def allocate(self, service: str, version: Version, terms: Terms, pool: str | None = None) -> Address:
-        """Give a service the first address of a family that it can have, and return it: `choose` with one choice."""
+        """The same as `choose`, for one address of one family. The controller itself calls `choose`."""
         return self.choose(service, [(version,)], terms, pool)[0]
 
     def choose(
@@ -231,25 +237,27 @@ class Allocator:
         given: Sequence[Address] = (),
         rounds: Sequence[Sequence[str]] = (),
     ) -> tuple[Address, ...]:
-        """Give a service the first addresses that it can have, and return them.
+        """Release a Service's addresses, assign it the first ones that it can have, and return them.
 
-        Each choice names the families of the addresses, which come from one pool; the first that any pool can meet counts.
-        Of the family of an address in `given`, which `check` has allowed, there is no other choice.
-        Looks in `pool`, or in all pools with auto-assign in the order of the configuration. What the service holds
-        is given up first; an address that its status shows nevertheless is preferred, and then one in its spec.externalIPs.
-        Raises AllocationError if the pool is unknown or nothing is left.
+        Each of `choices` is a set of IP versions whose addresses must come from one pool. The first choice that any
+        pool can meet wins. `given` are requested addresses that have passed `check`; no other address of their families
+        is tried.
 
-        `rounds` name the pools to look in instead. Any choice from one round is better than the best from the next.
+        The search covers `pool`, or else all pools with auto-assign in the order of the configuration. `rounds`
+        replaces that with groups of pool names, and every choice is tried in one group before the next. An address in
+        the Service's status is preferred, and then one in its spec.externalIPs.
+
+        Raises AllocationError if the pool is unknown or no address is left.
         """
         self.release(service)
         groups = list(rounds) or [[state.pool.name for state in self._pools.open_to(pool)]]
-        # The pool of an address in its status sorts first, then that of an external IP.
+        # Try first the pool of an address in the Service's status, then that of an address in its spec.externalIPs.
         preferred, shown = reversed(self._preferred(service, terms)), self._shows.get(service, ())
         homes = {self.pool_at(address): -2 if address in shown else -1 for address in preferred}
         if homes:
             groups = [sorted(names, key=lambda name: homes.get(name, 0)) for names in groups]
             groups.sort(key=lambda names: homes.get(names[0], 0) if names else 0)
-        # These may have an address for the service though none is free.
+        # Search these pools even if they are full: they have a preferred address, or one to share.
         despite = {*homes, *(assignment.state.pool.name for _, assignment in self._sharable(terms))}
         of_family = {address.version: address for address in given}
         for names, versions in product(groups, choices):
@@ -268,7 +276,7 @@ class Allocator:
         raise self._nothing_left(service, tuple(chain(*groups)), choices[0], terms, pool)
 
     def add(self, service: str, version: Version, terms: Terms) -> Address:
-        """Give a service an address of another family beside the one that it holds, from the same pool, and return it.
+        """Assign a Service a second address, of the other family and from the same pool, and return it.
 
         Raises AllocationError if there is none.
         """
@@ -328,7 +336,7 @@ class Allocator:
         return AllocationError(why + self._hints(states, versions, terms), code=code)
 
     def _hints(self, states: Sequence[PoolState], versions: Sequence[Version], terms: Terms) -> str:
-        """What takes addresses of these pools that one would expect to be free."""
+        """Text for the error that names addresses which look free, and says what takes them."""
         used = (
             used_by(address, *next(iter(self.external_uses.users(address).items())))
             for state, version in product(states if self.external_uses.by_address else (), versions)
@@ -358,7 +366,7 @@ class Allocator:
                 return f"; {port_in_use(taken[0], address, taken[1])}, which has the same sharing key"
         if not terms.sharing_key:
             return ""
-        # Other selectors or policies under the same key are the likeliest mistake, then another key, then none.
+        # Name the likeliest mistake: the same sharing key with another selector or policy, then another key, then no key.
         keys = sorted(self._shared, key=lambda pair: pair[0] != terms.sharing_key)
         for address in chain(*(self._shared[pair] for pair in keys if pair != terms.keys), self._assignments):
             assignment = self._assignments[address]
@@ -379,7 +387,7 @@ class Allocator:
         self._drop(service, address)
 
     def _take(self, service: str, address: Address, terms: Terms) -> None:
-        """Book an address that `check` has allowed."""
+        """Record the assignment of an address that `check` has allowed."""
         state = self._pools.find(address)
         assert state is not None
         assignment = self._assignments.get(address)
@@ -397,7 +405,7 @@ class Allocator:
         if terms.sharing_key:
             self._shared.setdefault(terms.keys, {})[address] = assignment
             self._shared_ports.update((terms.keys, port) for port in terms.ports)
-            # Others with its key were kept off the address while it only used it.
+            # An external use kept other Services from sharing the address. Now that its user holds it, they may.
             self.releases += service in self.external_uses.users(address)
 
     def _drop(self, service: str, address: Address) -> None:
@@ -428,11 +436,11 @@ class Allocator:
         self.releases += 1
 
     def _states_of(self, held: Iterable[Address]) -> set[PoolState]:
-        """The pools of addresses in use."""
+        """The pools of these held addresses."""
         return {self._assignments[address].state for address in held}
 
     def address_of(self, service: str) -> Address | None:
-        """The address that a service holds; of two the first."""
+        """The first address that a Service holds."""
         return next(iter(self._held.get(service, ())), None)
 
     def addresses_of(self, service: str) -> tuple[Address, ...]:
@@ -440,7 +448,7 @@ class Allocator:
         return self._held.get(service, ())
 
     def pool_of(self, service: str) -> str | None:
-        """Name of the pool that a service's address belongs to; of two the first's."""
+        """The name of the pool of a Service's first address."""
         address = self.address_of(service)
         return None if address is None else self._assignments[address].state.pool.name
 
@@ -450,7 +458,7 @@ class Allocator:
         return None if state is None else state.pool.name
 
     def usage(self) -> list[PoolUsage]:
-        """Size and use of every pool, in the order of the configuration. Every address that is not free is in use."""
+        """The size and usage of each pool, in the order of the configuration. Shown and externally used addresses count."""
         unheld = Counter(
             (state.pool.name, address.version)
             for address in self._shown.keys() | self.external_uses.by_address.keys()
@@ -459,8 +467,10 @@ class Allocator:
         return [usage_of(state, unheld) for state in self._pools.states.values()]
 
     def _first(self, service: str, state: PoolState, version: Version, terms: Terms) -> Address | None:
-        """The first address of a pool that a service can have on these terms: one that it prefers, else one that is free,
-        or shared and before the first free."""
+        """The best address of a pool for a Service.
+
+        That is one of `_preferred`, or else the first in the pool's order that is free or can be shared.
+        """
         for address in self._preferred(service, terms):
             if address.version == version and self._pools.find(address) is state:
                 return address
@@ -483,14 +493,14 @@ class Allocator:
         return best
 
     def _sharable(self, terms: Terms) -> list[tuple[Address, Assignment]]:
-        """The addresses with the keys of these terms on which none of their ports is in use."""
+        """The shared addresses that have the same keys as these terms, and none of their ports."""
         shared = self._shared.get(terms.keys, {})
         if any(self._shared_ports[terms.keys, port] == len(shared) for port in terms.ports):
             return []
         return [entry for entry in shared.items() if entry[1].clash("", terms) is None]
 
     def _preferred(self, service: str, terms: Terms) -> list[Address]:
-        """The addresses in the status of a service, and then in its spec.externalIPs, that it can have and does not hold."""
+        """The addresses of a Service's status, then of its spec.externalIPs, that it may have but does not hold."""
         found, held = [], self._held.get(service, ())
         own = (
             address
@@ -504,7 +514,7 @@ class Allocator:
         return [address for address in found if address not in held]
 
     def _bar(self, service: str, address: Address, terms: Terms) -> str | None:
-        """Who shows the address without holding it, and does not share it on these terms."""
+        """Another Service that blocks the address: it shows it without holding it, and cannot share it on these terms."""
         for other, theirs in self._shown.get(address, {}).items():
             if other == service or address in self._held.get(other, ()):
                 continue
@@ -517,7 +527,7 @@ class Allocator:
         return Taken(self._assignments, self._shown, self.external_uses.by_address)
 
     def _give_back(self, address: Address) -> None:
-        """Let the pool know of an address that nobody holds, shows or uses any more."""
+        """Return an address to its pool, unless a Service still holds, shows or uses it."""
         if address in self._taken:
             return
         if (state := self._pools.find(address)) is not None:

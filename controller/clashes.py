@@ -1,4 +1,4 @@
-"""Two Services on one address: who keeps it, and what they are told. Pure."""
+"""Two Services on one address: which one keeps it, and the warning that both get. Pure."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ from controller.reasons import used_by
 
 
 def seniority(service: Service) -> tuple[bool, str]:
-    """Sorts the oldest Service first, and last what is still in a file."""
+    """A sort key for the oldest Service first. A Service from a file has no creation time, and sorts last."""
     created = service.metadata.creation_timestamp
     return not created, created or ""
 
 
 def predates(service: Service, other: Service) -> bool:
-    """Whether a Service was last written before the other. False where the versions are no numbers.
+    """Whether a Service was last written before the other. False if the resource versions are not numbers.
 
-    One that predates its own earlier version comes from a restore of etcd. This is only a hint: a restore may go unnoticed here.
+    A Service that predates its own known version comes from a restore of etcd. Not every restore shows in this way.
     """
     ours, theirs = service.metadata.resource_version, other.metadata.resource_version
     return ours.isdecimal() and theirs.isdecimal() and int(ours) < int(theirs)
@@ -38,13 +38,13 @@ def users_of_held(key: str, allocator: Allocator) -> list[str]:
 
 
 def set_uses(key: str, used: Sequence[UsedAddress], terms: Terms, allocator: Allocator) -> list[str]:
-    """Tell the allocator what a Service uses. Returns the Services whose `clash_warning` may change by that."""
+    """Pass a Service's external uses to the allocator. Returns the Services whose `clash_warning` may have changed."""
     if allocator.external_uses.has(key, used, terms):
         return []
     before = [*_examined_at(key, allocator)]
     allocator.use(key, used, terms)
     now = [*_examined_at(key, allocator)]
-    # Where it has left, another user moves up among those that are examined.
+    # On each address that the Service no longer uses, the next user becomes one of the first EXAMINED.
     successors = (
         allocator.external_uses.examined(address)[EXAMINED - 1 :] for address in {*before}.difference(now)
     )
@@ -78,7 +78,7 @@ def _pairs(key: str, allocator: Allocator) -> Iterator[tuple[Address, str, str]]
 
 
 def _examined_at(key: str, allocator: Allocator) -> Iterator[Address]:
-    """The addresses of which the Service is among the first users."""
+    """The addresses for which the Service is among the first EXAMINED users."""
     return (
         use.address
         for use in allocator.external_uses.of(key)

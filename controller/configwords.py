@@ -1,4 +1,4 @@
-"""What Services and Events are told of a configuration that is refused or missing."""
+"""The messages and Events about a configuration that is refused or missing. Pure."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def no_config(refusal: Refusal | None, config_name: str, no_pool: str = "") -> s
 
 
 def stale_pools(refusal: Refusal | None, config_name: str) -> str:
-    """What is added to a service's error where the pools in force are not those that are written."""
+    """The end of a Service's error while the latest pools are refused and earlier ones are active; else empty."""
     if refusal is None or refusal.bgp_only:
         return ""
     if refusal.source == "resources":
@@ -27,7 +27,7 @@ def stale_pools(refusal: Refusal | None, config_name: str) -> str:
 
 
 def stale_event(refusal: Refusal, *, loaded: bool) -> EventFact:
-    """The Event on the configuration. `loaded`: one is in force."""
+    """The Event about a refused configuration. `loaded`: an earlier one is active."""
     if refusal.bgp_only:
         rest = "allocation, layer 2 and the valid BGP objects are not affected"
     elif loaded and refusal.source == "resources":
@@ -40,5 +40,5 @@ def stale_event(refusal: Refusal, *, loaded: bool) -> EventFact:
 
 
 def unused_event(unused: str) -> EventFact:
-    """The Event on the source that is not in force."""
+    """The Event about a source of configuration that is ignored."""
     return EventFact("Warning", "configUnused", unused)

@@ -1,6 +1,6 @@
-"""Write conflicts with another controller, such as k3s's ServiceLB where it was not disabled.
+"""Write conflicts with another controller, such as k3s's ServiceLB. Pure; times are monotonic seconds.
 
-Says how rarely an undone write is repeated, and when to tell of it. Pure; time is monotonic seconds.
+It limits how often an overwritten status is written again, and how often the conflict is reported.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ OVER_S: Final = 600.0
 """After this long without a foreign status, the next one is a new conflict.
 It must exceed AGAIN_S, or a lasting conflict would count as new at every write."""
 REMIND_S: Final = 1800.0
-"""The API server forgets an Event after an hour by default, and the contest goes on: its count grows before."""
+"""The interval at which a lasting conflict's Event is repeated. The API server deletes an Event after an hour by default."""
 FREE_WIPES: Final = 5
-"""So often a status that somebody empties is filled again at once: people do so to have another address assigned.
+"""How many times an emptied status is written again without delay.
 
-The same goes for an annotation, which `kubectl replace` removes.
+Users empty a status to get another address, and `kubectl replace` removes annotations. Neither is a conflict.
 """
 NAMED: Final = 5
 
@@ -35,7 +35,7 @@ NAMED: Final = 5
 @dataclass(slots=True)
 class _Contest:
     free: int
-    """Writes that are left before they are a minute apart."""
+    """The remaining writes without delay. Later ones are AGAIN_S apart."""
     due: float
     seen: float
     others: frozenset[str] = frozenset()
@@ -43,9 +43,9 @@ class _Contest:
 
 
 class WriteConflicts:
-    """The services where somebody undoes our writes, by key.
+    """The Services on which another controller undoes our writes, by key.
 
-    The annotations have a pause of their own, so that a contest over them never delays an address.
+    Annotations have a separate rate limit, so that a conflict over them never delays an address.
     """
 
     def __init__(self) -> None:
@@ -60,10 +60,11 @@ class WriteConflicts:
         now: float,
         annotations: Sequence[str] = (),
     ) -> tuple[float, LogFact | None, EventFact | None]:
-        """A status shows `others` in place of `addresses`, or nothing: when to write it again, and what to tell, if anything.
+        """Record that a status shows `others`, which may be empty, in place of `addresses`.
 
-        With `annotations`, the status is right and these were changed instead.
-        New is a contest that begins, and one with addresses that were not there before.
+        With `annotations`, the status is right and these annotations were changed instead. Returns when to write again,
+        and the log line and the Event if they are due. A conflict is logged when it begins, and when it shows a new
+        address.
         """
         known = self._annotations if annotations else self._statuses
         contest = known.get(key)
@@ -93,7 +94,7 @@ class WriteConflicts:
         )
 
     def present(self, now: float) -> dict[str, list[str]]:
-        """What others wrote into statuses of late, by service; an empty list where they empty the status."""
+        """What other controllers have recently written into each Service's status. The list is empty if they only empty it."""
         return {
             key: sorted(contest.others)
             for key, contest in sorted(self._statuses.items())

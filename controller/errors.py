@@ -19,7 +19,7 @@ class ControllerError(Exception):
 
 
 class AllocationError(ControllerError):
-    """An address cannot be given to a service; the text is MetalLB's (internal/allocator). No state was touched."""
+    """An address cannot be assigned to a Service. The text is MetalLB's (internal/allocator)."""
 
     def __init__(self, *args: object, code: PendingCode = PendingCode.OTHER) -> None:
         super().__init__(*args)
@@ -27,8 +27,8 @@ class AllocationError(ControllerError):
 
 
 class RequestError(AllocationError):
-    """The address that a service asks for is no address, or asked for twice. One that it has stays."""
+    """A Service's request for an address is malformed or ambiguous. It keeps the address that it has."""
 
 
 class IncompatiblePoolsError(ControllerError):
-    """New pools do not hold an address that a service has. The pools in force stay; no state was touched."""
+    """The new pools lack an address that a Service holds. The active pools stay, and no state has changed."""

@@ -1,4 +1,4 @@
-"""Which Services use which pool addresses without holding them (`cluster.uses`), by address and by Service."""
+"""An index of the pool addresses that Services have in spec.externalIPs, or from another load balancer. Pure."""
 
 from __future__ import annotations
 
@@ -11,26 +11,26 @@ from cluster.uses import UsedAddress, Via
 from controller.pools import Terms
 
 EXAMINED: Final = 16
-"""Users of one address that are compared with its holders. Any number of Services may list an address."""
+"""How many users of one address are checked for a clash with its holders. It bounds the cost of a popular address."""
 
 
 class ExternalUses:
-    """The addresses that automatic allocation skips for other Services. A change costs as much as the Service has addresses."""
+    """Automatic allocation gives these addresses to no other Service. An update costs one step for each address of the Service."""
 
     def __init__(self) -> None:
         self.by_address: dict[Address, dict[str, Via]] = {}
         self.terms: dict[str, Terms] = {}
-        """Of each Service that uses an address."""
+        """The terms of each Service that uses an address."""
         self._of: dict[str, tuple[UsedAddress, ...]] = {}
         self._of_other_class: dict[Address, int] = {}
-        """How many statuses of another class show an address."""
+        """For each address, the number of Services of another class whose status shows it."""
 
     def has(self, service: str, used: Sequence[UsedAddress], terms: Terms) -> bool:
         """Whether `set` would change nothing."""
         return self.of(service) == tuple(used) and (not used or self.terms[service] == terms)
 
     def set(self, service: str, used: Sequence[UsedAddress], terms: Terms) -> list[Address]:
-        """A Service with these terms uses these addresses, and no other. Returns those that it has ceased to use."""
+        """Replace the addresses that a Service uses. Returns those that it no longer uses."""
         before = self._of.pop(service, ())
         self.terms.pop(service, None)
         if used:
@@ -53,7 +53,7 @@ class ExternalUses:
                 self._of_other_class[address] = count
 
     def users(self, address: Address) -> Mapping[str, Via]:
-        """The Services that use an address, in the order in which they began."""
+        """The Services that use an address, the earliest first."""
         return self.by_address.get(address, {})
 
     def examined(self, address: Address) -> list[str]:
@@ -61,9 +61,9 @@ class ExternalUses:
         return [*islice(self.users(address), EXAMINED)]
 
     def of(self, service: str) -> tuple[UsedAddress, ...]:
-        """What a Service uses."""
+        """The addresses that a Service uses."""
         return self._of.get(service, ())
 
     def own(self, service: str) -> list[Address]:
-        """What a Service has in spec.externalIPs, and no other load balancer has in a status."""
+        """The addresses in a Service's spec.externalIPs that no other load balancer has assigned."""
         return [use.address for use in self.of(service) if use.address not in self._of_other_class]

@@ -1,6 +1,6 @@
-"""The grace period of a Service whose pool is gone: another object may bring it back (docs/decisions/039-grace-period.md).
+"""The grace period of a Service whose pool is deleted, in case a new pool replaces it (docs/decisions/039-grace-period.md).
 
-Pure; time is monotonic seconds.
+Pure; times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from controller.outcome import EventFact, LogFact, Outcome
 
 
 class Grace:
-    """The Services that keep their addresses for now. `waiting` has the reason of each, by key. With `period_s` 0 none does."""
+    """The Services in their grace period. `waiting` has each one's reason, by key. A `period_s` of 0 turns it off."""
 
     def __init__(self, period_s: float) -> None:
         self.waiting: dict[str, str] = {}
@@ -23,7 +23,7 @@ class Grace:
         self._over: set[str] = set()
 
     def outcome(self, service: Service, current: Sequence[Address], why: str) -> Outcome | None:
-        """The unchanged addresses of a service that waits; None if it does not. `why` is empty where it has no reason to."""
+        """The outcome that keeps a Service's addresses during its grace period; None outside it. An empty `why` ends the period."""
         key = service.metadata.key
         if not why or not self._period_s or key in self._over:
             self.forget(key)
@@ -41,7 +41,7 @@ class Grace:
         )
 
     def due(self, now: float, *, paused: bool) -> list[str]:
-        """The services whose period has ended. A period begins with the first call for it, and anew after `paused`."""
+        """The Services whose period has ended. A period starts at the first call that sees it, and again after `paused`."""
         if paused:
             self._until.clear()
             return []
@@ -50,7 +50,7 @@ class Grace:
         return ended
 
     def forget(self, key: str) -> None:
-        """The service waits no more."""
+        """End a Service's grace period."""
         self.waiting.pop(key, None)
         self._until.pop(key, None)
         self._over.discard(key)

@@ -20,12 +20,12 @@ from controller.leaderelection import LeaderElection
 log = structlog.get_logger()
 
 AGAIN_S: Final = 5.0
-"""Between two repairs of what somebody else deleted or changed, such as the controller of another class."""
+"""The interval at which the ConfigMap is repaired, if a user or another class's controller has deleted or changed it."""
 _APPLY: Final = "application/apply-patch+yaml"
 
 
 class LastValidWriter:
-    """Writes while this controller leads. It asks nothing of the API server before it has valid objects, live or stored."""
+    """Writes while this controller leads. It sends no request before it has valid objects, live or stored."""
 
     def __init__(self, client: ApiClient, namespace: str, lease: LeaderElection, rng: random.Random) -> None:
         self._client = client
@@ -38,11 +38,11 @@ class LastValidWriter:
         self._backoff = Backoff(rng)
         self._wanted = self._written = self._error = ""
         self._live = False
-        """The wanted objects are the live ones."""
+        """Whether the objects to store are those that the cluster has now."""
         self._news = anyio.Event()
 
     def want(self, valid: LastValid | None) -> None:
-        """These objects are in force. None: the live ones are invalid or not in force, so the last ones stay."""
+        """Store these active objects. None means that the cluster's objects are invalid or inactive, so the stored ones stay."""
         self._live = valid is not None
         if valid is None:
             return
@@ -56,7 +56,7 @@ class LastValidWriter:
             self._news.set()
 
     def keep(self, copy: LastValid) -> None:
-        """This stored copy is in force. It is written only if somebody deletes it."""
+        """This stored copy is the active configuration. It is written again only if somebody deletes it."""
         self._wanted = self._written = encoded(copy)
         self._news.set()
 
@@ -74,16 +74,16 @@ class LastValidWriter:
         raise AssertionError("the loop ends by cancellation alone")
 
     def _due(self) -> bool:
-        """While the live objects are invalid, another class's controller may know later valid ones, so its text stays."""
+        """Whether to write. While the cluster's objects are invalid, another controller's copy stays, because it may be newer."""
         if self._wanted != self._written:
             return True
         present = text_in(self._present.store.get(self._key))
         return self._present.synced and present != self._wanted and (self._live or not present)
 
     async def _write(self) -> float:
-        """Seconds until the next look. Server-side apply names the object, so a Role can limit even `create` to that name."""
+        """Write, and return the seconds until the next check. Server-side apply lets a Role limit even `create` to this name."""
         text = self._wanted
-        # Without labels and owners, no tool that prunes takes the object for its own.
+        # It has no labels and no owners, so that GitOps tools do not prune it.
         body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": NAME}, "data": {KEY: text}}
         try:
             with self._lease.guard():

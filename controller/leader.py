@@ -2,8 +2,8 @@
 
     API server -> Reflectors -> Reconciler -> decision loop -> logs, events, queue of keys -> writers -> API server
 
-Everything runs in one thread and nothing of the reconciler is awaited, so there are no locks. What a writer writes is
-asked of the reconciler at the last moment: a key in the queue is a hint, never a value.
+Everything runs in one thread and no method of the reconciler awaits, so there are no locks. The queue holds only keys.
+A writer asks the reconciler for the status just before it sends it.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ WRITERS: Final = 4
 """Statuses written at the same time.
 Fewer slow the assignment of many addresses, and more load the API server."""
 STEPS_A_TURN: Final = 10
-"""Services looked at between two turns of the other tasks. A single write needs dozens of turns."""
+"""How many Services are reconciled before the other tasks may run. One write needs dozens of such turns."""
 PAGE: Final = 1000
 """Services listed with one request. No address is given before the last page."""
 FINISH_S: Final = 1.0
@@ -60,7 +60,7 @@ RECALL_S: Final = 10.0
 """How long the first decision waits for Events of an earlier process.
 While they cannot be read, a higher value delays every new address."""
 REMIND_S: Final = 3000.0
-"""Between two Events about what is still wrong: the API server forgets one after an hour by default."""
+"""The interval at which lasting warnings are posted again. The API server deletes an Event after an hour by default."""
 TIMER_S: Final = 0.1
 """The interval at which grace periods are checked, while there are any. They can end this much too late."""
 OVERDUE_S: Final = 4.0
@@ -75,11 +75,11 @@ With a lower value, a controller that only lacks CPU time counts as stuck too.""
 
 _CONFIG_WARNINGS = {"configStale", "configUnused", "noConfig"}
 _SERVER_WIDE = {401, 429, 503, 504}
-"""HTTP statuses that say something of the server, not of the object."""
+"""The HTTP statuses that concern the whole API server, and not one object."""
 
 
 class Leader:
-    """One spell of work. It begins with no knowledge, and lists everything: another controller may have written until now."""
+    """One term as the leader. It starts without state and lists everything, because another controller may have written."""
 
     def __init__(
         self,
@@ -105,16 +105,16 @@ class Leader:
         self._namespace = ""
         self._needs_namespaces = anyio.Event()
         self._named: dict[str, str] = {}
-        """What warnings about the configuration say of its source."""
+        """The log fields that name the configuration's source."""
         self._last_step = time.monotonic()
         self._finishing = False
         self._under_way = 0
         self._changes = 0
-        """Of Services, so far."""
+        """The number of watch events for Services so far."""
         self._services: Reflector[Service] | None = None
 
     def healthy(self) -> str | None:
-        """None while the decision loop turns."""
+        """None while the decision loop makes progress; else the reason."""
         idle_s = time.monotonic() - self._last_step
         return (
             f"no step for {idle_s:.0f} s"
@@ -152,7 +152,7 @@ class Leader:
                 tasks.start_soon(self._write, writer)
 
     async def finish(self) -> bool:
-        """Begin no more writes, and wait for those under way. Whether all of them have ended."""
+        """Start no more writes, and wait for those in flight. Returns whether all of them have ended."""
         self._finishing = True
         with anyio.move_on_after(FINISH_S):
             while self._under_way:  # noqa: ASYNC110  (once, at the end of the process)
@@ -162,7 +162,7 @@ class Leader:
     def _may_write(self) -> bool:
         return not self._finishing and self._lease.may_write()
 
-    # What Kubernetes says
+    # Watches
 
     async def _watch_services(self, client: ApiClient, config: ConfigWatch) -> Never:
         reflector = self._services = Reflector(
@@ -210,9 +210,9 @@ class Leader:
         await reflector.run(changed)
 
     async def _recall(self, client: ApiClient) -> None:
-        """Begin to decide once the services are listed, and what was contested before the start is known.
+        """Once the Services are listed, read the Events about earlier write conflicts, and then let the decisions begin.
 
-        Events may be out of reach where services are not: the server can keep them in an etcd of their own.
+        The wait is bounded, because the API server may keep Events in a separate etcd that is down.
         """
         await self._listed.wait()
         backoff = Backoff(self._rng)
@@ -275,13 +275,13 @@ class Leader:
             self._needs_namespaces.set()
         self._news.set()
 
-    # What is done about it
+    # Decisions and writes
 
     async def _decide(self, events: EventRecorder) -> Never:
-        """Take every step there is, then wait for news."""
+        """Reconcile all queued Services, then wait for a change."""
         while True:
             await self._rest_of_list()
-            # A decision is told in Events and the log at once, so it needs the Lease as a write does.
+            # A decision is posted as an Event and logged at once, so it needs the Lease just as a write does.
             await self._may_act()
             self.core.handle_timer(time.monotonic())
             for _ in range(STEPS_A_TURN):
@@ -295,7 +295,7 @@ class Leader:
                 self._perform(step, events)
 
     async def _may_act(self) -> None:
-        """Wait for the Lease, and after an outage for the Services: a decision on the old ones would overwrite restored addresses."""
+        """Wait for the Lease and, after an outage, for fresh Services. Stale ones would overwrite restored addresses."""
         await self._lease.until(self._may_write)
         while self._services is not None and self._services.in_doubt:
             self._last_step = time.monotonic()
@@ -304,9 +304,9 @@ class Leader:
             await self._lease.until(self._may_write)
 
     async def _rest_of_list(self) -> None:
-        """Give the other tasks turns until one brings no change of a Service.
+        """Let the other tasks run until they deliver no further change of a Service.
 
-        A new list is handed over in parts, and a later part may show the address that would be given now.
+        A new list arrives in parts, and a later part may show the address that would be assigned now.
         """
         seen, deadline = -1, time.monotonic() + LIST_S
         while seen != self._changes and time.monotonic() < deadline:
@@ -340,7 +340,7 @@ class Leader:
         elif step.write:
             self.writes.add(key)
         if step.write:
-            # Before all else: who waits for the address should not wait for an Event.
+            # Wake the writers first, so that the status does not wait behind the Events.
             self._write_news.set()
         self._tell(facts)
         ref = reference("Service", step.service.metadata)
@@ -400,9 +400,9 @@ class Leader:
             self._write_news = anyio.Event()
 
     def _write_failed(self, key: str, error: ClusterError) -> None:
-        """Try again later; a server that does not answer, or is overloaded, is left alone for a while.
+        """Retry the write later. If the API server is unreachable or overloaded, all writes pause.
 
-        Any other failure, a 500 too, may come from this one service (an admission webhook answers so).
+        Any other failure may concern only this Service. That includes a 500, which an admission webhook can cause.
         """
         everything = isinstance(error, UnreachableError) or error.status in _SERVER_WIDE
         delay_s = self.writes.failed(key, time.monotonic(), everything=everything, retry_after_s=error.wait_s)

@@ -25,7 +25,7 @@ log = structlog.get_logger()
 
 NAME: Final = "vipring-controller"
 ANSWER_S: Final = 4.5
-"""How long a request may take. After a renewal that hangs there is just time for another."""
+"""The timeout of one request. It leaves time for one more renewal after one that hangs."""
 GIVE_UP_S: Final = 1.0
 
 
@@ -39,7 +39,7 @@ class _Lease(Object, frozen=True):
 
 
 def lease_name(lb_class: str) -> str:
-    """The name of the Lease. Controllers of different classes all work, and a class may have characters that a name must not."""
+    """The name of the Lease. Each class has its own. The class is hashed, because it may have characters that a name must not."""
     return f"{NAME}-{zlib.crc32(lb_class.encode()):08x}" if lb_class else NAME
 
 
@@ -56,11 +56,11 @@ class LeaderElection:
         self._news = anyio.Event()
 
     def may_write(self) -> bool:
-        """Whether this process is at work now, by its own clock."""
+        """Whether this process is the leader now, by its own clock."""
         return time.monotonic() < self.candidate.write_until
 
     async def until(self, condition: Callable[[], bool]) -> None:
-        """Wait for a condition that an answer about the Lease makes true."""
+        """Wait for a condition, which is checked after each request for the Lease."""
         while not condition():
             await self._news.wait()
 
@@ -71,7 +71,7 @@ class LeaderElection:
 
     @contextmanager
     def guard(self) -> Iterator[anyio.CancelScope]:
-        """A scope that is cancelled when the Lease runs out: a request may wait long for its turn or its connection."""
+        """A scope for a write, cancelled when the Lease expires. A request can wait long for a connection."""
         with anyio.CancelScope(deadline=self._deadline()) as scope:
             self._writes.add(scope)
             try:
@@ -96,11 +96,11 @@ class LeaderElection:
             self._news = anyio.Event()
 
     async def give_up(self, client: ApiClient) -> None:
-        """Let another controller begin at once. `run` and all writes must have ended. If this fails, the Lease runs out."""
+        """Release the Lease, so that another controller leads at once. Call it after `run` and all writes have ended."""
         if self.candidate.unguarded:
             return
         with anyio.move_on_after(GIVE_UP_S), suppress(ClusterError):
-            # A claim may have been on its way.
+            # Read it again, because a cancelled renewal may have changed its version.
             record = await self._read(client)
             if record.holder == self.candidate.identity:
                 await self._write(client, "", record.version)
@@ -149,7 +149,7 @@ class LeaderElection:
         return record
 
     async def _read_of_class(self, client: ApiClient) -> Record | None:
-        """The Lease of this controller's class, which counts from now on; None if the Role does not allow it."""
+        """Read the Lease of this controller's class, and use it from now on. None if the Role forbids it."""
         try:
             record = await self._get(client, self._of_class)
         except ApiError as error:

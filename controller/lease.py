@@ -1,6 +1,6 @@
-"""Which of several controllers is at work: a Kubernetes Lease (docs/decisions/033-two-controllers.md). Pure.
+"""Leader election by a Kubernetes Lease (docs/decisions/033-two-controllers.md). Pure.
 
-Time is monotonic seconds. No controller reads another's clock: it only sees whether the Lease changes.
+Times are monotonic seconds. No controller reads another's clock: it only sees whether the Lease changes.
 """
 
 from __future__ import annotations
@@ -13,21 +13,21 @@ from cluster.backoff import MAX_RETRY_AFTER_S
 from cluster.errors import ClusterError
 
 LEASE_S: Final = 10
-"""A Lease that was watched for so long without a change may be taken."""
+"""Another controller may take the Lease after it has seen no change for this long."""
 WRITE_S: Final = 7.0
-"""The holder may write for so long after it sent a renewal that succeeded. The rest of LEASE_S is for writes on their way."""
+"""How long the holder may write after it sent a successful renewal. The rest of LEASE_S is for writes in flight."""
 RENEW_S: Final = 2.0
-"""Between two renewals, and between two attempts while requests keep failing."""
+"""The interval between renewals, and the longest backoff after failed requests."""
 LOOK_S: Final = 1.0
-"""Between two looks of a controller that stands by."""
+"""The interval at which a standby controller reads the Lease."""
 RETRY_S: Final = 0.25
 BARRED_S: Final = 30.0
-"""Between two looks of a controller that has no right to the Lease."""
+"""The same interval for a controller whose Role forbids the Lease."""
 
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """What the Lease says. `holder` is empty where it was given up, and `version` where there is no Lease."""
+    """The content of the Lease. `holder` is empty if it was released, and `version` is empty if it does not exist."""
 
     holder: str = ""
     version: str = ""
@@ -49,11 +49,13 @@ class Claim:
 
 
 class Candidate:
-    """One process that wants the Lease. It has one request under way at most.
+    """One process in the election. It has at most one request in flight.
 
-    `name` is its pod, and `nonce` tells it from an earlier process there. Unless the Lease is `required`, a process that has no
-    right to it works without. `term` counts the spells of work, and is None between them. Within one term no other controller has
-    written, so what the process knows stays true. It may write before `write_until`.
+    `name` is its Pod, and `nonce` distinguishes it from an earlier process in that Pod. Unless the Lease is `required`,
+    a process without permission for it works without it.
+
+    `term` numbers its periods as the leader, and is None between them. No other controller writes during a term, so the
+    leader's state stays valid. It may write until `write_until`.
     """
 
     def __init__(self, name: str, nonce: str, *, required: bool) -> None:
@@ -87,7 +89,7 @@ class Candidate:
         return self.record.holder not in ("", self.identity)
 
     def next_deadline(self) -> float | None:
-        """When the next request is due; None while one is under way."""
+        """When the next request is due; None while one is in flight."""
         return self._due
 
     def handle_timer(self, now: float) -> None:

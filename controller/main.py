@@ -1,4 +1,4 @@
-"""The controller process: it stands by until it has the Lease, and works (`leader.py`) until another has it."""
+"""The controller process: it stands by until it holds the Lease, and leads (`leader.py`) until another process holds it."""
 
 from __future__ import annotations
 
@@ -71,11 +71,11 @@ class Controller:
         )
 
     def _standing_by(self) -> bool:
-        """Such a controller is ready. A rolling update would otherwise never end its predecessors."""
+        """Whether it waits for another controller. It then counts as ready, or a rolling update would never end the old Pod."""
         return self._lease.candidate.standing_by or bool(self._blocked)
 
     def ready(self) -> str | None:
-        """None once services and configuration were read from the API, or another controller is at work; else what is missing."""
+        """None once Services and configuration are read, or while another controller leads; else what is missing."""
         core, errors = self._term.core, self._troubles.errors
         if self._standing_by():
             return None
@@ -89,7 +89,7 @@ class Controller:
         return f"the ConfigMap is not read yet: {errors.get('configmaps', why)}"
 
     def healthy(self) -> str | None:
-        """None while the decision loop turns."""
+        """None while the decision loop makes progress; else the reason."""
         return self._term.healthy()
 
     async def status(self, _params: Mapping[str, str]) -> bytes:
@@ -118,14 +118,14 @@ class Controller:
             await anyio.lowlevel.checkpoint()
         return done
 
-    # Life
+    # Start and stop
 
     def stop(self) -> None:
         """End `run`. Nothing is lost: what was not written is found again at the next start."""
         self._stop.set()
 
     async def run(self) -> None:
-        """Run until `stop`. Raises ClusterError for credentials that cannot be used, and nothing for a server away."""
+        """Run until `stop`. Raises ClusterError for unusable credentials. An unreachable API server is retried."""
         # The Lease has a client of its own, so that a renewal never waits for its turn behind writes.
         async with (
             self._client() as client,
@@ -149,7 +149,7 @@ class Controller:
         events.give_up()
 
     async def _elect(self, client: ApiClient) -> None:
-        """Ask for the Lease, once no Pod is left that may work without it."""
+        """Join the leader election, once no older Pod is left that may work without the Lease."""
         namespace = self._options.namespace or client.namespace
         while True:
             try:
@@ -181,7 +181,7 @@ class Controller:
         raise UnreachableError(f"GET {client.shown}{path}: no answer within {ANSWER_S:g} s")
 
     async def _work(self, client: ApiClient, events: EventRecorder) -> None:
-        """One term after the other."""
+        """Run a new `Leader` for each term in which this process holds the Lease."""
         while not self._stop.is_set():
             await self._lease.until(self._lease.may_write)
             async with anyio.create_task_group() as tasks:

@@ -17,7 +17,7 @@ from controller.usage import FamilyUsage, PoolUsage
 
 @dataclass(slots=True)
 class Counts:
-    """What the shell counts: services and configurations looked at, status writes done and failed."""
+    """The shell's counters: processed changes, failed updates and written statuses."""
 
     updates: int = 0
     update_errors: int = 0
@@ -26,7 +26,7 @@ class Counts:
 
 @dataclass(frozen=True, slots=True)
 class Duty:
-    """What the process does now. `core` is empty while it stands by, and `holder` is the pod that has the Lease."""
+    """The process's role: `at_work` as the leader, or `standing_by` with an empty `core`. `holder` is the Pod with the Lease."""
 
     core: Reconciler
     at_work: bool = True
@@ -60,7 +60,7 @@ class ControllerCollector(Collector):
             value=int(duty.at_work),
         )
         yield from self._counted()
-        # Zeros of a controller that stands by would set off alerts on a configuration that is not loaded.
+        # A standby controller loads no configuration, so its zeros would fire alerts.
         if not duty.standing_by:
             yield from self._decided(duty.core)
 
@@ -141,7 +141,7 @@ class ControllerCollector(Collector):
 
 
 def _by_family(usages: Sequence[PoolUsage]) -> Iterator[Metric]:
-    """What MetalLB has beside its resources: both families of every pool, with 0 for one that it lacks."""
+    """The metrics of MetalLB 0.13 and later for each family. A family that a pool lacks has the value 0."""
     for family in ("IPv4", "IPv6"):
         name = f"metallb_allocator_{family.lower()}_addresses"
         total = GaugeMetricFamily(

@@ -1,4 +1,4 @@
-"""What is wrong with which Service, and what of it has been told already. Pure."""
+"""The present problems of each Service, so that an Event is posted only when they change. Pure."""
 
 from __future__ import annotations
 
@@ -12,23 +12,23 @@ from controller.outcome import EventFact, Outcome, Pending
 
 
 class Notices:
-    """`pending` names the services without an address by key, and `lacking` those without one of each family, with the reason."""
+    """`pending` has the Services without an address, and `lacking` the dual-stack ones with only one, by key with the reason."""
 
     def __init__(self, allocator: Allocator) -> None:
         self._allocator = allocator
         self.pending: dict[str, Pending] = {}
         self.lacking: dict[str, str] = {}
         self._said: dict[str, frozenset[EventFact]] = {}
-        """What the last look at a service found wrong, but for a failure."""
+        """The lasting Events of each Service's last reconciliation. Failed allocations are in `pending` instead."""
         self._hopeful: dict[str, None] = {}
         """The services in `lacking` whose pool has the other family."""
 
     def waiting(self) -> dict[str, None]:
-        """The services that a release may help."""
+        """The Services that may get an address after a release."""
         return dict.fromkeys(self.pending) | self._hopeful
 
     def news(self, service: Service, outcome: Outcome, stale: str) -> tuple[bool, tuple[EventFact, ...]]:
-        """Whether there is something new to tell, and the events that tell it. `stale` is appended to the reason of a failure."""
+        """Whether to log the outcome, and those of its Events that are new. `stale` is appended to an allocation's error."""
         key = service.metadata.key
         lasting = frozenset(event for event in outcome.events if event.lasting)
         said = self._said.pop(key, frozenset())
@@ -48,7 +48,7 @@ class Notices:
         )
 
     def without_config(self, service: Service, why: str) -> tuple[EventFact, ...]:
-        """A service waits for a configuration. Returns the event that says so, unless it was told before."""
+        """Mark a Service as pending for lack of a configuration. Returns the Event, unless it was posted before."""
         return () if self._repeats(Pending(service, why)) else (_failed(service.metadata.key, why),)
 
     def forget(self, key: str) -> None:
@@ -58,7 +58,7 @@ class Notices:
 
     @property
     def warnings(self) -> dict[str, list[str]]:
-        """What is wrong with services that do not wait for an address, by key."""
+        """The warnings about Services that are not pending, by key."""
         return {
             key: warnings
             for key, said in sorted(self._said.items())

@@ -1,4 +1,4 @@
-"""What comes of one look at a service: its addresses, and what there is to tell in Events and log lines."""
+"""The result of reconciling one Service: its addresses, Events and log lines. Pure."""
 
 from __future__ import annotations
 
@@ -23,15 +23,15 @@ class EventFact:
 
     @property
     def lasting(self) -> bool:
-        """Whether it tells what every look at the service finds again, until it is mended."""
+        """Whether it reports a state that every reconciliation finds again, until somebody corrects it."""
         return self.type == "Warning" or self.reason in ("AdditionalAssignFailed", "WaitingForPool")
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class LogFact:
-    """A log line: `name` is the event, or with `operation` the text of a failed operation `op`.
+    """A log line. `name` is the log event; with `op`, it is the message about that failed operation.
 
-    Of a line about the configuration, `event` is what to post on the ConfigMap, or on the first pool.
+    A line about the configuration may have an `event` to post on the ConfigMap, or on the first pool.
     """
 
     name: str
@@ -42,12 +42,11 @@ class LogFact:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Outcome:
-    """What a service should look like. `address` None means that status.loadBalancer is empty.
+    """The desired state of a Service. If `address` is None, status.loadBalancer is empty.
 
-    `second` is the address of the other family, where a dual-stack service has both, and `lacks` says why it has only one.
-    `pool` is the pool of the address. `error` says why a service that wants an address has none, `obstacle` why it
-    must not have one, `lost` why it could not keep one that is in its status. `reserved` is the annotation RESERVED to write with the
-    status: empty to remove it, None where there is nothing to do.
+    `pool` is the pool of the address. `second` is a dual-stack Service's other address, and `lacks` says why that is
+    missing. `error` says why a Service is pending, `obstacle` why it must have no address, and `lost` why it could not
+    keep one. `reserved` is the new value of the annotation RESERVED: empty removes it, and None leaves it as it is.
     """
 
     address: Address | None
@@ -75,10 +74,10 @@ class Outcome:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Step:
-    """What came of one service: facts to log, events to post, and whether its status has to be written.
+    """One reconciled Service: the lines to log, the Events to post, and whether to write its status.
 
-    `others` is what another controller put into the status in place of the address that was there, if one did so.
-    `undone` names the annotations of this write that another controller has changed since the last one.
+    `others` is what another controller wrote into the status in place of our address; None if none did. `undone` names
+    our annotations that another controller has changed since the last write.
     """
 
     service: Service
@@ -92,14 +91,14 @@ class Step:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Pending:
-    """A service that wants an address and has none: the object this was found for, and the error."""
+    """A Service that wants an address and has none: the version of it that was reconciled, and the error."""
 
     service: Service
     error: str
     code: PendingCode = PendingCode.OTHER
 
     def repeats(self, other: Pending | None) -> bool:
-        """Whether `other` says the same of the same request; a status written in between does not count."""
+        """Whether `other` is the same error for the same request. A change of the status alone makes no difference."""
         return (
             other is not None
             and self.error == other.error
@@ -115,7 +114,7 @@ def ingress_of(addresses: Iterable[Address]) -> list[LoadBalancerIngress]:
 
 
 class Findings:
-    """What there is to tell of one service, as it is found."""
+    """Collects the Events and log lines about one Service during `converge`."""
 
     def __init__(self, key: str, source: Source) -> None:
         self._source = source
@@ -129,7 +128,7 @@ class Findings:
         self.invalid = False
 
     def invalid_request(self, error: str) -> None:
-        """Nobody can tell which address is asked for: those that are there stay."""
+        """The request for an address is invalid. The Service keeps its present addresses."""
         if not self.invalid:
             self.invalid = True
             text = f"invalid requested loadbalancer IPs: {error}"
@@ -140,7 +139,7 @@ class Findings:
         self._events.append(EventFact("Warning", "not enough clusterips", error))
 
     def lost(self, address: Address, reason: str, why: str) -> None:
-        """An address that is there cannot stay."""
+        """The Service cannot keep one of its addresses."""
         self._lost.append(why)
         self._facts.append(cleared(self._key, str(address), reason, why))
         if reason in {"notAllowedByConfig", "inUseByAnother"}:
@@ -159,7 +158,7 @@ class Findings:
         self._events.append(EventFact("Warning", "AllocationFailed", text))
 
     def assigned(self, addresses: Sequence[Address], pool: str | None, *, additional: bool = False) -> None:
-        """The service has got these addresses; `additional` to one that it had."""
+        """The Service was assigned these addresses. With `additional`, it had one already."""
         for address in addresses:
             self._facts.append(
                 LogFact("ipAllocated", {"service": self._key, "ip": str(address), "pool": pool or ""})
@@ -172,7 +171,7 @@ class Findings:
         self._events.append(EventFact("Normal", "IPAllocated", text))
 
     def one_only(self, kept: Address, error: str, *, needs_both: bool) -> None:
-        """The service is to have an address of each family, and there is none beside the one that it keeps."""
+        """A dual-stack Service keeps one address, and gets none of the other family."""
         self._lacks = error
         if needs_both:
             text = f'Failed to allocate IP for "{self._key}": {error}; it keeps "{kept}"'
@@ -182,7 +181,7 @@ class Findings:
             self._events.append(EventFact("Normal", "AdditionalAssignFailed", text))
 
     def outcome(self, addresses: Sequence[Address], pool: str | None) -> Outcome:
-        """All of it."""
+        """The outcome with these addresses, and everything that was collected."""
         first, second = (*addresses, None, None)[:2]
         return Outcome(
             first,
@@ -198,6 +197,6 @@ class Findings:
 
 
 def cleared(key: str, ip: str, reason: str, why: str = "") -> LogFact:
-    """A service loses what its status shows."""
+    """The log line for a Service that loses the address in its status."""
     fields = {"service": key, "ip": ip, "reason": reason}
     return LogFact("clearAssignment", fields | {"error": why} if why else fields)

@@ -1,4 +1,4 @@
-"""The pools in force, and who has which of their addresses on which terms."""
+"""The allocator's data: the active pools, their assigned addresses, and the terms of sharing. Pure."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ _NO_PORTS: frozenset[Port] = frozenset()
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Terms:
-    """On which terms a service holds an address.
+    """What decides whether a Service can share an address.
 
-    Services share an address if they have the same non-empty `sharing_key` and the same `backend_key`, and no port
-    in common. Of a service with very many ports, `ports` has only some, and `port_bits` all.
+    Services can share one if they have the same non-empty `sharing_key`, the same `backend_key`, and no port in common.
+    For a Service with very many ports, `ports` has only some of them, and the bitmap `port_bits` has all.
     """
 
     ports: frozenset[Port] = _NO_PORTS
@@ -40,27 +40,27 @@ class Terms:
         )
 
     def may_share(self, other: Terms) -> bool:
-        """Whether the keys allow two services on one address; ports are not looked at."""
+        """Whether the keys allow two Services on one address. It ignores ports."""
         return bool(self.sharing_key) and self.keys == other.keys
 
     @property
     def keys(self) -> tuple[str, str]:
-        """What services on one address have in common."""
+        """The two keys, which are equal for all Services on one address."""
         return self.sharing_key, self.backend_key
 
 
 class PoolState:
-    """One pool of the configuration in force."""
+    """One pool of the active configuration, with its usage."""
 
     __slots__ = ("addresses", "external_uses", "pool", "services", "spaces")
 
     def __init__(self, pool: Pool) -> None:
         self.pool = pool
         self.addresses: dict[int, int] = {4: 0, 6: 0}
-        """How many are in use, by family."""
+        """The number of held addresses, by IP version."""
         self.services = 0
         self.external_uses: dict[int, dict[Address, None]] = {4: {}, 6: {}}
-        """By family, the addresses that some Service uses (`cluster.uses`)."""
+        """The addresses that Services use externally, by IP version."""
         self.spaces = {
             version: Space(
                 (network for network in pool.networks if network.version == version),
@@ -71,7 +71,7 @@ class PoolState:
 
 
 class Assignment:
-    """One address in use: its pool, its services with their terms, and who has which port. `large` are those with `port_bits`."""
+    """One held address: its pool, its holders with their terms, and each port's holder. `large` are the holders with `port_bits`."""
 
     __slots__ = ("holders", "large", "ports", "state")
 
@@ -82,7 +82,7 @@ class Assignment:
         self.large: tuple[str, ...] = ()
 
     def clash(self, service: str, terms: Terms) -> tuple[Port, str] | None:
-        """A port of these terms that another service has here, and that service."""
+        """A port of these terms that another holder has already, and that holder."""
         taken = (port for port in terms.ports if self.ports.get(port, service) != service)
         if (port := min(taken, default=None)) is not None:
             return port, self.ports[port]
@@ -93,7 +93,7 @@ class Assignment:
 
 
 class Taken:
-    """The addresses that are not free: held, shown in some status, or used by a Service that does not hold them."""
+    """The addresses that are not free: held, shown in a status, or used externally."""
 
     __slots__ = ("_external", "_held", "_shown")
 
@@ -109,20 +109,20 @@ class Taken:
 
 
 class Pools:
-    """The pools in force, by name and by address. Networks never overlap: the configuration parser sees to it."""
+    """The active pools, by name and by address. The configuration's parser ensures that their networks do not overlap."""
 
     def __init__(self, pools: Sequence[Pool]) -> None:
         self.states = {pool.name: PoolState(pool) for pool in pools}
         self.full: dict[int, set[str]] = {4: set(), 6: set()}
-        """By family, the pools that had no free address at the last search and have got none back since."""
+        """The pools that the last search found full, by IP version. A returned address removes its pool."""
         self.refusals: dict[object, tuple[str, PendingCode]] = {}
-        """Why nothing is left, by request. Each takes a look at all pools."""
+        """A cache of the error for each request that found no address, because computing it reads all pools."""
         self._homes = Lookup(
             (network, state) for state in self.states.values() for network in state.pool.networks
         )
 
     def open_to(self, asked: str | None) -> list[PoolState]:
-        """The pools that a service may get addresses of: the one that it asks for, or all with auto-assign."""
+        """The pools to search: the requested one, or else all with auto-assign."""
         if asked is None:
             return [state for state in self.states.values() if state.pool.auto_assign]
         if asked not in self.states:

@@ -1,4 +1,4 @@
-"""The Pods whose end a new controller waits for, because they know no Lease (docs/decisions/060-controller-updates.md). Pure."""
+"""The older controller Pods that use no Lease, and must end first (docs/decisions/060-controller-updates.md). Pure."""
 
 from __future__ import annotations
 
@@ -41,9 +41,9 @@ class OwnedPod(Object, frozen=True):
 
 
 def predecessors(pods: Sequence[OwnedPod], name: str) -> list[str]:
-    """The Pods that may work without the Lease, of other revisions of the Deployment that has the Pod `name`.
+    """The Pods that may work without the Lease, among the other revisions of the Deployment that has the Pod `name`.
 
-    A Pod that is being deleted counts: on a node that is cut off, it runs on.
+    A terminating Pod counts, because it keeps running on a node that is cut off.
     """
     own = next((pod.replica_set for pod in pods if pod.metadata.name == name), "")
     return sorted(

@@ -1,4 +1,4 @@
-"""Why a service does not get an address, in words: MetalLB's texts, and behind them what to do about it."""
+"""The messages on why a Service gets no address: MetalLB's text, followed by the cause or the remedy. Pure."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from cluster.text import few, shown
 from cluster.uses import Via
 
 MOST: Final = 10
-"""Services that are named in one text."""
+"""The most Services or pools that one message names."""
 _DOMAIN: Final = {"configmap": "metallb.universe.tf", "resources": "metallb.io"}
 _AUTO_ASSIGN: Final = {"configmap": "auto-assign", "resources": "autoAssign"}
 
 
 def listed(addresses: Sequence[object], source: Source) -> str:
-    """Addresses as MetalLB's messages have them: a list in brackets, but a single one without them up to v0.12."""
+    """Addresses in MetalLB's format: a list in brackets. With a ConfigMap, as in v0.12, a single address has no brackets."""
     names = " ".join(f'"{address}"' for address in addresses)
     return f"[{names}]" if len(addresses) > 1 or source == "resources" else names
 
@@ -25,7 +25,7 @@ def listed(addresses: Sequence[object], source: Source) -> str:
 def in_use(
     service: str, others: Sequence[str], keys: tuple[str, str], theirs: tuple[str, str], source: Source
 ) -> str:
-    """`others` are on the address and do not share it; `keys` are the sharing and the backend key of either side."""
+    """`others` hold the address and do not share it. `keys` and `theirs` are each side's sharing key and backend key."""
     names = ",".join(others[:MOST]) + (f" and {len(others) - MOST} more" if len(others) > MOST else "")
     why = _unshared(others[0], keys, theirs, f"{_DOMAIN[source]}/allow-shared-ip")
     return f'can\'t change sharing key for "{service}", address also in use by {names}: {why}'
@@ -40,7 +40,7 @@ def not_shared(
 
 
 def _unshared(other: str, keys: tuple[str, str], theirs: tuple[str, str], annotation: str) -> str:
-    """It never shows the other's key: whoever knows that can join the address."""
+    """Why two Services cannot share. It never shows the other's sharing key, which would let the reader join that address."""
     (key, backend), (their_key, their_backend) = keys, theirs
     if not key and not their_key:
         return f"neither has the annotation {annotation}"
@@ -93,9 +93,9 @@ def nothing_left(
     gone: Sequence[tuple[str, int]],
     source: Source,
 ) -> str:
-    """No pool has an address of each of these families for the service; `asked` is the pool that it asks for.
+    """No pool has an address of each of these families for the Service. `asked` is the pool that it requests.
 
-    `gone` are the pools in which all of one family are used, where that is to be told.
+    `gone` are the pools to name as exhausted, each with the IP version.
     """
     why = why_none_fits(pools, versions, asked, source) or _used_up(versions, asked, gone)
     name = asked if source == "resources" else f'"{asked}"'
@@ -131,12 +131,12 @@ def _used_up(versions: Sequence[int], asked: str | None, gone: Sequence[tuple[st
 
 
 def kept_for_others(pools: Sequence[str]) -> str:
-    """What is added where these pools were not looked at."""
+    """The end of a message, naming the pools that were skipped because they are reserved."""
     return f"; serviceAllocation keeps {few(pools)} for other Services" if pools else ""
 
 
 def nothing_beside(pool: Pool, version: int, source: Source) -> str:
-    """The pool of a service's address has none of the other family for it."""
+    """The pool of a Service's address has no address of the other family left."""
     gone = [(pool.name, version)] if has_family(pool, version) else []
     return nothing_left([pool], [version], pool.name, gone, source)
 

@@ -1,8 +1,8 @@
-"""The controller's decisions: from what Kubernetes says to statuses, events and log lines, without any IO.
+"""The controller's decisions: it turns Kubernetes objects into statuses, Events and log lines. Pure.
 
-Services and configuration come in as they are seen, outcomes are asked for one at a time. Nothing is decided before
-the first full list of services and a configuration are there; then services that have an address in their status
-come first, so that a restart keeps every address.
+The shell passes in each change, and calls `step` to reconcile one Service at a time. Nothing is decided before the
+first full list of Services and a configuration have arrived. Services with an address in their status then come first,
+so that a restart keeps every address.
 """
 
 from __future__ import annotations
@@ -44,20 +44,22 @@ from controller.writeplan import plan_write
 __all__ = ["Reconciler", "Step"]
 
 _MANY = 100
-"""Among more services than this, those that need nothing are looked at last, so that no new one waits for them."""
+"""With more Services than this, those that need no change are reconciled last, so that they delay no new one."""
 
 
 class Reconciler:
-    """All services, the configuration in force and the allocator, and the queue of services to look at.
+    """Holds all Services, the active configuration, the allocator, and the queue of Services to reconcile. One task owns it.
 
-    One task owns it. `pending` names the services without an address by key, and `lacking` those that have one and are to have
-    one of each family, with the reason. A service is looked at when it changed, when the configuration changed, or when it
-    waits for an address and something was released.
+    A Service is queued when it or the configuration changes. A pending Service is also queued when an address is
+    released. `pending` has the Services without an address, and `lacking` the dual-stack Services with only one, each
+    with the reason.
 
-    While a status shows only addresses outside all pools, another controller writes it: the service keeps the last one from
-    a pool. `config_name` is what messages call the ConfigMap, and `no_pool` what they say instead to users of resources.
+    A status that shows only addresses outside all pools was written by another controller. Such a Service keeps its
+    last pool address. Messages call the ConfigMap `config_name`; `no_pool` replaces them where the cluster uses
+    resources.
 
-    A service whose IPAddressPool is gone keeps its address for `grace_s`; with that, `handle_timer` has to be called now and then.
+    A Service whose IPAddressPool is deleted keeps its address for `grace_s` seconds. That needs regular calls of
+    `handle_timer`.
     """
 
     def __init__(self, lb_class: str = "", grace_s: float = 0.0) -> None:
@@ -79,13 +81,13 @@ class Reconciler:
         self._services: dict[str, Service] = {}
         self._writes = Writes()
         self._listed: set[str] = set()
-        """Services that a later list brought with a status, new or in an earlier version, until they are looked at."""
+        """Services with a status that appeared, or went back to an earlier version, after the start. Reconciling removes them."""
         self._recalled: dict[str, tuple[Address, ...]] = {}
         self._queue: dict[str, None] = {}
 
     @property
     def ready(self) -> bool:
-        """Whether services are looked at at all."""
+        """Whether the Services are listed and a configuration is active."""
         return self.services_synced and self.config is not None
 
     @property
@@ -100,11 +102,11 @@ class Reconciler:
 
     @property
     def busy(self) -> bool:
-        """Whether `step` has something to do. Without a configuration that is to say what waits for it."""
+        """Whether `step` has work. Without a configuration, that work is to report why Services are pending."""
         return self.services_synced and self.config_seen and bool(self._queue)
 
     def set_service(self, service: Service) -> list[LogFact]:
-        """A service appeared or changed. Another uid under the same key is another service."""
+        """A Service was added or changed. A new uid under a known key replaces the earlier Service."""
         key = service.metadata.key
         known = self._services.get(key)
         facts = []
@@ -164,17 +166,17 @@ class Reconciler:
             self._queue.update(self._notices.waiting())
 
     def remove_namespace(self, name: str) -> None:
-        """A Namespace is gone. Its services went before it."""
+        """A Namespace was deleted. Kubernetes has deleted its Services before."""
         self.allocator.reservations.forget(name)
 
     def expect_namespaces(self, expected: bool) -> None:
-        """Whether every Namespace will be handed in. If so, a service waits for its own, or it could get the wrong pool for good."""
+        """Set whether Namespaces are watched. If so, a Service waits for its Namespace, whose labels may select its pool."""
         before, self._expects_namespaces = self._expects_namespaces, expected
         if before != expected:
             self._queue_all()
 
     def set_unused(self, unused: str) -> list[LogFact]:
-        """There is a second source of configuration, of which this sentence tells; empty if there is none."""
+        """Set the warning about a second source of configuration that is ignored; empty if there is none."""
         before, self.unused = self.unused, unused
         return (
             []
@@ -183,7 +185,7 @@ class Reconciler:
         )
 
     def recall(self, addresses: Mapping[str, tuple[Address, ...]]) -> None:
-        """What services had before another controller wrote their statuses, by uid; before `set_synced`."""
+        """Restore, by uid, the addresses that another controller has overwritten. Call it before `set_synced`."""
         self._recalled = dict(addresses)
 
     def set_synced(self) -> list[LogFact]:
@@ -202,12 +204,12 @@ class Reconciler:
         return self._take(found, post=True)
 
     def handle_timer(self, now: float) -> None:
-        """Queue the services whose grace period is over. None is while the pools are refused: they may hold the address."""
+        """Queue the Services whose grace period has ended. No period ends while the pools are refused: they may have the address."""
         paused = self.refusal is not None and not self.refusal.bgp_only
         self._queue.update(dict.fromkeys(self.grace.due(now, paused=paused)))
 
     def step(self) -> Step | None:
-        """Look at the next service in the queue; None if there is nothing to do."""
+        """Reconcile the next Service in the queue; None if there is nothing to do."""
         while self.busy:
             key = next(iter(self._queue))
             del self._queue[key]
@@ -246,7 +248,7 @@ class Reconciler:
             outcome = dataclasses.replace(outcome, events=outcome.events + warning)
         told, events = self._notices.news(service, outcome, stale_pools(self.refusal, self.config_name))
         if outcome.address is None:
-            # What is given up here, nobody else takes away.
+            # This controller empties the status itself, so that must not count as a write conflict.
             self._writes.stood.pop(key, None)
         step = Step(service, outcome, (), (), write=False)
         if ours:
@@ -256,9 +258,9 @@ class Reconciler:
         return Step(service, step.outcome, events + step.events, facts, step.write, step.others, step.undone)
 
     def _reclaim(self, service: Service, current: tuple[Address, ...]) -> None:
-        """Take the addresses in a service's status from those that hold them, where the service had them first.
+        """Take the addresses in a Service's status away from their holders, if this Service had them first.
 
-        After a restore of etcd, the API may show an address that was given to another service since.
+        After a restore of etcd, a status may show an address that was assigned to another Service since the backup.
         """
         key = service.metadata.key
         held = self.allocator.addresses_of(key)
@@ -279,7 +281,7 @@ class Reconciler:
                     self._queue[other] = None
 
     def _comes_first(self, service: Service, holder: Service, address: Address) -> bool:
-        """Whether a service whose status shows an address had it before its holder, or else is the older one."""
+        """Whether a Service that shows an address wins against its holder: it had the address earlier, or is older."""
         if service.metadata.key not in self._listed:
             return address not in self._current(holder)
         if address not in status_addresses(holder):
@@ -299,14 +301,14 @@ class Reconciler:
         )
 
     def _wait(self, service: Service) -> Step:
-        """There is no configuration: a service that waits for an address is told so."""
+        """The step for a pending Service while there is no configuration: an Event says so."""
         events = self._notices.without_config(
             service, no_config(self.refusal, self.config_name, self.no_pool)
         )
         return Step(service, Outcome(None, obstacle="noConfig"), events, (), write=False)
 
     def wanted(self, key: str) -> tuple[Service, list[LoadBalancerIngress]] | None:
-        """The service and the ingress list that its status should be given; None if nothing has to be written."""
+        """The Service and the ingress list to write into its status; None if no write is needed."""
         write, service = self._writes.open.get(key), self._services.get(key)
         if (
             write is None
@@ -329,9 +331,9 @@ class Reconciler:
         annotations: Mapping[str, str | None] | None = None,
         stored: Service | None = None,
     ) -> list[LogFact]:
-        """The server has this status now for `service`: addresses that it showed before are free for others.
+        """The API server has accepted this status for `service`, which frees the addresses of its earlier status.
 
-        `stored` is its answer. Says nothing of another Service that took the same name meanwhile.
+        `stored` is the server's answer. The call does nothing if another Service has taken the name meanwhile.
         """
         key = service.metadata.key
         write = self._writes.open.get(key)
@@ -351,7 +353,7 @@ class Reconciler:
             self._queue[key] = None
             return []
         if stored is not None and not stored.metadata.has_annotations(annotations or {}):
-            # If nothing else was written, no watch brings another look.
+            # The server dropped the annotations. If the write changed nothing else, no watch event would queue the Service.
             self._queue[key] = None
         write.written_for, write.stored, write.doubted = service, stored, False
         write.sent = frozenset(write.outcome.addresses)
@@ -379,13 +381,13 @@ class Reconciler:
 
     @property
     def warnings(self) -> dict[str, list[str]]:
-        """What is wrong with services that do not wait for an address, by key."""
+        """The warnings about Services that are not pending, by key."""
         return self._notices.warnings
 
     def reminders(self) -> Iterator[tuple[Service | None, EventFact]]:
-        """The warnings that still hold, with their service, or None for the configuration.
+        """The warnings to post again, each with its Service, or with None for the configuration.
 
-        The API server forgets an Event after an hour by default, and what it says may be wrong for days.
+        The API server deletes an Event after an hour by default, but its cause may last for days.
         """
         if self.refusal is not None:
             yield None, stale_event(self.refusal, loaded=self.config is not None)
@@ -421,7 +423,7 @@ class Reconciler:
         return LogFact("configLoaded", {"pools": ",".join(pool.name for pool in config.pools)}, event=event)
 
     def _queue_all(self) -> None:
-        """Queue every service, those with an address first. These addresses are taken before any is given, oldest Service first."""
+        """Queue every Service, those with an address first. Their addresses are held at once, the oldest Service's first."""
         if not self.ready:
             self._queue = dict.fromkeys(self._services)
             return
@@ -442,16 +444,16 @@ class Reconciler:
             self._recalled.pop(service.metadata.uid, None)
 
     def _after_release(self, before: int) -> list[LogFact]:
-        """If something was released since: pending services get another look, and so does a refused configuration."""
+        """If `Allocator.releases` has grown since `before`, queue the pending Services and retry a refused configuration."""
         if self.allocator.releases == before:
             return []
         self._queue.update(self._notices.waiting())
         return self._take(self._gate.waiting, post=False) if self._gate.waiting is not None else []
 
     def _current(self, service: Service) -> tuple[Address, ...]:
-        """The addresses a service has: as wanted while the watch does not show that yet, else as in its status.
+        """A Service's addresses: those of a write that the watch has not shown yet, or else those in its status.
 
-        Where another controller wrote the status, they are those that the service holds.
+        If another controller has overwritten the status, they are the addresses that the Service holds.
         """
         key = service.metadata.key
         write = self._writes.open.get(key)
@@ -461,7 +463,7 @@ class Reconciler:
         return held if held and self._overwritten(service) else current_addresses(service)
 
     def _reserved(self, service: Service) -> tuple[Address, ...]:
-        """What a service had before another controller wrote its status. Earlier versions stored that in an Event alone."""
+        """A Service's addresses before another controller overwrote its status. Earlier releases stored them only in an Event."""
         return reserved_addresses(service) or self._recalled.get(service.metadata.uid, ())
 
     def _overwritten(self, service: Service) -> bool:
@@ -470,7 +472,7 @@ class Reconciler:
         return bool(shown) and not any(each is not None and self.allocator.covers(each) for each in shown)
 
     def _note_status(self, key: str) -> None:
-        """Give nobody else an address that the service's status may show: as the watch has it, or by a write."""
+        """Tell the allocator which addresses a Service's status may show, according to the watch and to open writes."""
         service, write = self._services[key], self._writes.open.get(key)
         addresses = write.sent if write is not None else frozenset()
         if service.is_of_class(self._lb_class) and (write is None or write.written_for is not service):
@@ -478,7 +480,7 @@ class Reconciler:
         self.allocator.show(key, addresses, terms_of(service))
 
     def _note_uses(self, service: Service) -> None:
-        """Keep automatic allocation off the addresses that a service uses. Those that it holds count too, as it may lose them."""
+        """Tell the allocator a Service's external uses. They include addresses that it holds, because it may lose those."""
         if self._use_reader is None:
             return
         key, used = (

@@ -1,4 +1,4 @@
-"""Which addresses a service asks for: of which families, and by annotation or field which ones, as MetalLB v0.12 reads them."""
+"""Which addresses and families a Service requests, as MetalLB v0.12 reads its annotations and fields. Pure."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from controller.errors import AllocationError, RequestError
 
 
 def choices_of(service: Service) -> tuple[tuple[Version, ...], ...]:
-    """The families of the addresses that a new service is to get from one pool, what it prefers first."""
+    """The sets of IP versions that a new Service accepts from one pool, the preferred one first."""
     versions = versions_of(service)
     if len(versions) < 2:
         return (versions,)
@@ -20,9 +20,9 @@ def choices_of(service: Service) -> tuple[tuple[Version, ...], ...]:
 
 
 def requested_addresses(service: Service) -> tuple[Address, ...]:
-    """The addresses that a service asks for, one of a family; none if it leaves the choice.
+    """The addresses that a Service requests, at most one of each family; empty if it accepts any.
 
-    Raises RequestError for a request that makes no sense, and AllocationError for one of a family that the service has not.
+    Raises RequestError for an invalid request, and AllocationError for an address of a family that the Service lacks.
     """
     key, text = first_annotation(service, ADDRESS_ANNOTATIONS)
     field = service.spec.load_balancer_ip

@@ -23,14 +23,14 @@ from controller.usage import FamilyUsage, PoolUsage
 
 LOOK_S: Final = 0.25
 COUNT_S: Final = 2.0
-"""Between two counts of the pools' addresses. Every speaker is sent each new status of a pool."""
+"""The interval at which the pools' usage is written. Each new status of a pool is sent to every speaker."""
 _MOST: Final = 2**63 - 1
 
 
 def statuses(
     resources: Resources, verdict: Verdict, unused: str, usage: Mapping[str, PoolUsage]
 ) -> Iterator[tuple[Kind, Resource, Checked]]:
-    """The status that each resource is to have. `unused` says why they are not in force, if that is so."""
+    """The desired status of each resource. `unused` says why the resources are not the active configuration, or is empty."""
     errors, remarks = _by_object(verdict.errors), _by_object(verdict.remarks)
     refused = (
         ""
@@ -53,7 +53,7 @@ def statuses(
                 message,
                 observed_generation=resource.metadata.generation,
             )
-            # Of a pool that the allocator does not have, nobody has counted the addresses.
+            # Only the allocator's pools have usage figures.
             counted = usage.get(name) if kind is POOL and not unused else None
             yield kind, resource, Checked((valid,)) if counted is None else _pool_status(valid, counted)
 
@@ -77,9 +77,9 @@ def _pool_status(valid: Condition, usage: PoolUsage) -> PoolStatus:
 
 
 class ResourceStatusWriter:
-    """Writes what differs, while `may_write` holds. In a cluster without resources it asks nothing of the API server.
+    """Writes each status that has changed, while `may_write` holds. It sends no request in a cluster without resources.
 
-    `refusal` gives the reason why the controller has not taken the source in force, if that is so.
+    `refusal` returns why the controller has refused the active source of configuration, or None.
     """
 
     def __init__(
@@ -105,7 +105,7 @@ class ResourceStatusWriter:
             client, STATE, namespace=watch.namespace, labels=labels, rng=rng, may_write=may_write
         )
         self._written: dict[str, Checked] = {}
-        """By uid. MetalLB's own CRDs drop conditions, so the object alone does not tell what was written."""
+        """The last written status, by uid. MetalLB's own CRDs drop conditions, so the stored object does not show it."""
 
     async def run(self) -> Never:
         """Run until cancelled."""
@@ -152,7 +152,7 @@ class ResourceStatusWriter:
                     f"{kind.path(metadata.namespace)}/{metadata.name}/status", patch, msgspec.Raw
                 )
             except ApiError as error:
-                # Before Kubernetes 1.30 a stored object that breaks a rule of its CRD takes no status. The Event tells then.
+                # Before Kubernetes 1.30, an object that breaks a rule of its CRD accepts no status. The Event still reports it.
                 if error.status not in (404, 422):
                     raise
             self._failures.over()

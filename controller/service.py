@@ -1,4 +1,4 @@
-"""One service brought to its address: MetalLB's steps (controller/service.go), on plain values."""
+"""Decides the addresses of one Service, by MetalLB's steps (controller/service.go). Pure."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from controller.reasons import listed
 from controller.request import choices_of, requested_addresses
 
 _remembered = lru_cache(maxsize=2**15)(parsed)
-"""`parsed` for clusterIPs and statuses, which are read again at every look. Parsing was a quarter of a start."""
+"""A cache of `parsed` for clusterIPs and statuses. Without it, parsing takes a quarter of the start-up time."""
 
 
 def forget_parsed() -> None:
@@ -42,9 +42,9 @@ def status_addresses(service: Service) -> list[Address | None]:
 
 
 def current_addresses(service: Service) -> tuple[Address, ...]:
-    """The addresses in the status, in its order: one, or one of each family.
+    """The addresses in the status, in its order: one, or one of each family. Host names are ignored.
 
-    None if it has several of one family, or a malformed one: nobody knows what such a status means. Hostnames do not count.
+    Empty if the status has a malformed address or several of one family, because such a status has no defined meaning.
     """
     found = [_remembered(entry.ip) for entry in service.status.load_balancer.ingress if entry.ip]
     addresses = tuple(address for address in found if address is not None)
@@ -52,7 +52,7 @@ def current_addresses(service: Service) -> tuple[Address, ...]:
 
 
 def terms_of(service: Service) -> Terms:
-    """On which terms the service shares its address."""
+    """The ports and keys that decide whether the Service can share an address."""
     spec = service.spec
     return Terms(
         ports=frozenset((port.protocol, port.port) for port in spec.ports),
@@ -63,7 +63,7 @@ def terms_of(service: Service) -> Terms:
 
 
 def reassert(service: Service, current: Iterable[Address], allocator: Allocator) -> None:
-    """Take the addresses that a service has in the allocator, if it may have one and may keep these for now."""
+    """Let a Service hold those of its current addresses that the allocator allows, before any new address is assigned."""
     if obstacle_of(service):
         return
     key, terms, held = service.metadata.key, terms_of(service), []
@@ -89,7 +89,7 @@ def settled(service: Service, current: tuple[Address, ...], allocator: Allocator
 
 
 def left_alone(service: Service, allocator: Allocator, lb_class: str = "") -> Outcome:
-    """What there is to say of a service of another load balancer: it shows an address that others could have had."""
+    """The outcome for another load balancer's Service: a warning if its status shows an address of our pools."""
     ours = [
         address for address in status_addresses(service) if address is not None and allocator.covers(address)
     ]
@@ -116,11 +116,10 @@ def left_alone(service: Service, allocator: Allocator, lb_class: str = "") -> Ou
 
 
 def converge(service: Service, current: Sequence[Address], allocator: Allocator) -> Outcome:
-    """Give the service the addresses it should have, given those it has.
+    """Assign a Service the addresses that it should have. It changes only the allocator.
 
-    `current` are the addresses in its status, or those that are about to be written there. An address that fits stays, whatever
-    becomes of the other. Only the allocator is changed. Every address in some status must have been taken by `reassert` before
-    the first call, or it could be given to another.
+    `current` are the addresses in its status, or those about to be written there. Each that is still allowed stays.
+    Call `reassert` for all Services first, or an address in some status could be assigned to another Service.
     """
     key = service.metadata.key
     obstacle = obstacle_of(service)
@@ -165,7 +164,7 @@ def _in_order(service: Service, addresses: Iterable[Address]) -> list[Address]:
 
 
 def unclear_status(service: Service, outcome: Outcome) -> tuple[LogFact, ...]:
-    """What a status loses of which `current_addresses` makes nothing, in favour of `outcome`."""
+    """The log line for replacing a status that `current_addresses` cannot interpret."""
     lost = displaced(service, outcome.ingress)
     if not lost or outcome.obstacle:
         return ()
@@ -180,9 +179,9 @@ def annotations_for(outcome: Outcome, allocator: Allocator) -> dict[str, str | N
 
 
 def with_reservation(service: Service, outcome: Outcome, *, contested: bool) -> Outcome:
-    """Store the addresses of a service whose status another controller overwrites, for processes that start.
+    """Add the annotation RESERVED if another controller overwrites the status, so that a new process finds the addresses.
 
-    The annotation stays as long as the addresses do, since the other controller may write again at any time.
+    The annotation stays as long as the addresses do, because the other controller may write again at any time.
     """
     present = service.metadata.annotations.get(RESERVED)
     if present is None and not contested:
@@ -192,9 +191,9 @@ def with_reservation(service: Service, outcome: Outcome, *, contested: bool) -> 
 
 
 def awaited_pool(service: Service, current: Sequence[Address], allocator: Allocator) -> str:
-    """Why the service would lose an address that a pool still to come may let it keep; empty if that is not so.
+    """Why the Service would lose an address that a new pool could let it keep; empty if it needs no grace period.
 
-    A service that asks for another address, or for another pool that exists, has no reason to wait.
+    A Service that asks for another address, or for another existing pool, has no reason to wait.
     """
     asked = first_annotation(service, POOL_ANNOTATIONS)[1] if allocator.source == "resources" else ""
     astray = {each: where for each in current if (where := _misplaced(service, each, asked, allocator))}
@@ -209,7 +208,7 @@ def awaited_pool(service: Service, current: Sequence[Address], allocator: Alloca
 
 
 def _misplaced(service: Service, address: Address, asked: str, allocator: Allocator) -> str:
-    """Where an address is, if the pools do not let the service keep it; else empty. `asked` is the pool that it asks for."""
+    """Why the pools do not let the Service keep an address; empty if they do. `asked` is the pool that it requests."""
     if not allocator.covers(address):
         return "in no pool"
     home = allocator.pool_at(address)
@@ -220,7 +219,7 @@ def _misplaced(service: Service, address: Address, asked: str, allocator: Alloca
 
 
 def change_warnings(service: Service, allocator: Allocator) -> Iterator[EventFact]:
-    """What a service is told only when it is written, where resources are in force."""
+    """The warnings that are posted only with a write of the status, and only if resources are the configuration."""
     if allocator.source != "resources":
         return
     ips = [shown(entry.ip) for entry in service.status.load_balancer.ingress if entry.ip]
@@ -277,9 +276,9 @@ def _pool_to_follow(service: Service, kept: Address, terms: Terms, allocator: Al
 
 
 def _unfit(service: Service, current: Address, terms: Terms, allocator: Allocator) -> tuple[str, str] | None:
-    """Why the service cannot keep an address, in a word and in a sentence; None if it can.
+    """Why the Service cannot keep an address, as a code and a sentence; None if it can.
 
-    Raises RequestError where it could, but nobody can tell which address is asked for.
+    Raises RequestError if the address is allowed, but the Service's request for an address is invalid.
     """
     if current.version not in versions_of(service):
         return "familyMismatch", f"the Service has no IPv{current.version} clusterIP"
@@ -315,7 +314,7 @@ def _asked_pool(service: Service, requested: Sequence[Address], allocator: Alloc
 
 
 def _allocate(service: Service, terms: Terms, allocator: Allocator) -> tuple[Address, ...]:
-    """Find addresses. Requested ones are the only choice."""
+    """Assign addresses to a Service that has none. If it requests an address, it gets no other of that family."""
     key = service.metadata.key
     if needs_both(service) and len(versions_of(service)) < 2:
         raise AllocationError(_not_enough(service))

@@ -1,4 +1,4 @@
-"""The addresses of one pool in the order in which they are handed out, and the first free of them."""
+"""The order in which a pool's addresses are allocated, and the search for the first free one. Pure."""
 
 from __future__ import annotations
 
@@ -12,15 +12,14 @@ from cluster.config.lookup import Lookup
 from cluster.config.model import is_buggy
 
 SATURATED = 2**63 - 1
-"""What MetalLB shows for every greater number of addresses."""
+"""The largest capacity that MetalLB reports."""
 
 
 class Space:
-    """Addresses of one family, networks as listed and each from its first to its last address.
+    """A pool's addresses of one family: its networks in the listed order, each from its first address to its last.
 
-    Finding the first free address does not walk over used ones again and again: everything before a
-    cursor is used, barred, or noted in a heap when it is given back. `avoid_buggy` bars IPv4 addresses
-    that end in 0 or 255.
+    A cursor makes the search cheap. Every address before the cursor is taken, barred, or in a heap of returned
+    addresses. `avoid_buggy` bars the IPv4 addresses that end in 0 or 255.
     """
 
     def __init__(self, networks: Iterable[Network], *, avoid_buggy: bool) -> None:
@@ -35,18 +34,18 @@ class Space:
             (network, start - int(network.network_address))
             for network, start in zip(self._networks, self._starts, strict=True)
         )
-        """How far the value of an address is from its place in the order."""
+        """For each network, an address's position minus its numerical value."""
         self._cursor = 0
         self._returned: list[int] = []
         self._noted: set[int] = set()
 
     def position(self, address: Address) -> int | None:
-        """Place of an address in the order; None if it is not in here."""
+        """The position of an address in the order; None if it is outside this space."""
         shift = self._shifts.find(address)
         return None if shift is None or (self._avoid_buggy and is_buggy(address)) else int(address) + shift
 
     def first_free(self, used: Container[Address]) -> Address | None:
-        """The first address that is not in `used`; None when all are."""
+        """The first address that is not in `used`; None if there is none."""
         while self._returned:
             address = self._at(self._returned[0])
             if address not in used and not _is_routers(address):
@@ -73,13 +72,15 @@ class Space:
 
 
 def _is_routers(address: Address) -> bool:
-    """Whether every router of a network of 64 bits has the address too, and so every node (RFC 4291 2.6.1): it is for those only who ask
-    for it."""
+    """Whether it is the Subnet-Router anycast address of a /64 (RFC 4291 2.6.1).
+
+    Every node that forwards has that address too, so it is assigned only on request.
+    """
     return address.version == 6 and not int(address) & (1 << 64) - 1
 
 
 def capacity(networks: Iterable[Network], *, avoid_buggy: bool) -> int:
-    """How many addresses can be handed out, as MetalLB counts: 2^63-1 from 62 host bits in one network on."""
+    """The number of addresses that can be assigned. As in MetalLB, a network with 62 or more host bits gives SATURATED."""
     total = 0
     for network in networks:
         host_bits = network.max_prefixlen - network.prefixlen

@@ -1,4 +1,4 @@
-"""What a controller tells about itself at /status, as JSON."""
+"""The JSON document that a controller serves at /status."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ SHOWN_HOST_BITS: Final = 16
 
 
 class ConfigStatus(msgspec.Struct, frozen=True):
-    """Whether a configuration is in force, and why the one that is written is not.
+    """Whether a configuration is active, and why the latest one was refused.
 
-    `source` is configmap or resources, and `unused` a sentence on the other one. With `bgp_only` the error is that of a
-    BGP object, and allocation goes on. `ignored` has a line for each bad value of an annotation in the configuration.
-    `host_bits` has one for each pool's CIDR with host bits, up to SHOWN_HOST_BITS.
+    `source` is configmap or resources, and `unused` is a warning about the other source. With `bgp_only`, the error
+    concerns a BGP object and allocation continues. `ignored` has a line for each invalid annotation in the
+    configuration. `host_bits` has a line for each pool's CIDR with host bits, up to SHOWN_HOST_BITS.
     """
 
     loaded: bool
@@ -34,7 +34,7 @@ class ConfigStatus(msgspec.Struct, frozen=True):
 
 
 class PoolStatus(msgspec.Struct, frozen=True):
-    """One pool: addresses it can hand out, addresses in use, services that hold one; the first two also for each family."""
+    """One pool's capacity, addresses in use, and Services that hold one. `families` has the first two for each family."""
 
     name: str
     capacity: int
@@ -44,14 +44,15 @@ class PoolStatus(msgspec.Struct, frozen=True):
 
 
 class ControllerStatus(msgspec.Struct, frozen=True):
-    """The document.
+    """The whole document.
 
-    `pending` names each service that wants an address and has none, with the reason, and `lacking` each that has one and is to
-    have one of each family. `contested` names those whose status
-    another controller writes, with what it puts there. `events` counts the Kubernetes Events of this process.
-    `warnings` is what else is wrong, by service. `holder` is the pod that has the Lease. A controller that stands by
-    is not `at_work`, and knows no pools or services. `waiting` names the services in their grace period, with the reason.
-    `blocked` says why it does not ask for the Lease yet, with the remedy.
+    These fields are by Service: `pending` says why it has no address, and `lacking` why a dual-stack Service has only
+    one. `waiting` says why it is in its grace period. `contested` has what another controller writes into its status,
+    and `warnings` all other problems.
+
+    `events` counts this process's Kubernetes Events. `holder` is the Pod with the Lease. A standby controller is not
+    `at_work`, and knows no pools or Services. `blocked` says why it has not joined the leader election yet, with the
+    remedy.
     """
 
     version: str

@@ -20,9 +20,9 @@ class FamilyUsage:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class PoolUsage:
-    """Size and use of one pool: addresses it can hand out, addresses in use, services that hold one.
+    """One pool's capacity, its addresses in use, and the number of Services that hold one.
 
-    `families` are those that it has, IPv4 and IPv6: of a pool with both, one may be used up.
+    `families` has the first two figures for each family of the pool, because one family may be exhausted alone.
     """
 
     pool: str

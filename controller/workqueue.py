@@ -18,7 +18,7 @@ _CAP_S = 30.0
 
 
 class WorkQueue:
-    """First in, first out; a key is handed out once at a time, and again if it was added meanwhile."""
+    """A FIFO queue. Only one worker has a key at a time. A key that is added meanwhile is handed out again afterwards."""
 
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
@@ -45,7 +45,7 @@ class WorkQueue:
         self._ready[key] = None
 
     def add_later(self, key: str, due: float) -> None:
-        """Put a key in the queue that is due at a time; if it is due earlier already, that stays so."""
+        """Queue a key for the time `due`. A key that is queued for an earlier time keeps that time."""
         if key not in self._ready and key not in self._again and due < self._due.get(key, math.inf):
             self._due[key] = due
             heapq.heappush(self._delayed, (due, key))
@@ -102,10 +102,7 @@ class WorkQueue:
         self._paused_until = min(self._paused_until, self._not_before)
 
     def next_deadline(self) -> float | None:
-        """When `take` is next worth a call without an `add` in between; None if nothing waits for time.
-
-        A time in the past means at once.
-        """
+        """When `take` can next return a key; None if the queue is empty. A time in the past means at once."""
         if self._ready:
             return self._paused_until
         while self._delayed and self._due.get(self._delayed[0][1]) != self._delayed[0][0]:

@@ -1,4 +1,4 @@
-"""Writes to Services on their way: from the decision to the API server, and back by the watch. And which of them were undone."""
+"""Tracks each status write from the decision until the watch shows it, and detects writes that were undone. Pure."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ from cluster.status import displaced, shows
 from controller.outcome import Outcome, ingress_of
 
 _DOUBTS_APART: Final = 20
-"""Calls of `overdue` between two repetitions of one write."""
+"""The number of calls of `overdue` between two repetitions of one write."""
 
 _Content: TypeAlias = tuple[tuple[Address, ...], str | None]
-"""Addresses and pool. All that is written to a Service follows from them."""
+"""The addresses and the pool, which determine everything that is written to a Service."""
 
 
 @dataclass(slots=True)
 class Write:
-    """A status that has to be written, or that the server has and the watch has yet to show.
+    """A status that is still to be written, or that the API server has accepted and the watch has not shown yet.
 
-    `sent` are the addresses that writes may have brought to the server. `echoes` are all statuses sent since the watch was last
-    up to date. `written_for` is the object for which it was written last, and `stored` what the server answered.
-    `doubts` counts the calls of `Writes.overdue` that found it written, and while it is `doubted` it is sent again.
+    `sent` are the addresses that the server may have stored. `echoes` are all statuses sent since the watch was last up
+    to date. `written_for` is the version of the Service on which the last write was based, and `stored` is the server's
+    answer. `doubts` counts the calls of `Writes.overdue` since then. A `doubted` write is sent again.
     """
 
     outcome: Outcome
@@ -37,12 +37,12 @@ class Write:
     """The server accepted the request, but stored another status."""
 
     def send(self) -> None:
-        """A request leaves with this status."""
+        """Record that a request with this status is being sent."""
         self.sent |= frozenset(self.outcome.addresses)
         self.echoes |= {self.outcome.addresses}
 
     def is_shown(self, service: Service) -> bool:
-        """Whether the watch has caught up. After several statuses the same addresses do not prove it: they may be the old ones."""
+        """Whether the watch shows this write. After several writes, equal addresses may still be those of an older version."""
         if self.written_for is None or not shows(service, self.outcome.ingress):
             return False
         return len(self.echoes) < 2 or self.stored in (None, service)
@@ -53,22 +53,22 @@ class Write:
 
 
 class Writes:
-    """The open writes by key, and what is remembered of finished ones."""
+    """The open writes by key, and the results of the finished ones."""
 
     def __init__(self) -> None:
         self.open: dict[str, Write] = {}
         self.stood: dict[str, tuple[Address, ...]] = {}
         """The last addresses of a service that the watch has shown in its status."""
         self.last: dict[str, _Content] = {}
-        """What the last finished write said, until another decision replaces it."""
+        """The content of the last finished write, until another decision replaces it."""
 
     def begin(self, key: str, outcome: Outcome) -> None:
-        """This has to be written."""
+        """Open a write for this outcome. It replaces an open one, and keeps the record of what was sent."""
         known = self.open.get(key)
         self.open[key] = Write(outcome, known.sent, known.echoes) if known else Write(outcome)
 
     def repeats(self, key: str, outcome: Outcome) -> bool:
-        """Whether the last write said the same, so that only somebody's undoing can make another necessary. Call it at every look."""
+        """Whether the last write had the same content, so that a further one means it was undone. Call it at each reconciliation."""
         if self.last.get(key) != (outcome.addresses, outcome.pool):
             self.last.pop(key, None)
         return key in self.last
@@ -88,7 +88,7 @@ class Writes:
         self.last[key] = write.outcome.addresses, write.outcome.pool
 
     def overdue(self) -> list[str]:
-        """Make writes wanted again that the watch has not shown since the last call. A restore may have dropped them unseen."""
+        """Mark the writes to send again, because the watch has not shown them in time. A restore of etcd may have lost them."""
         found = []
         for key, write in self.open.items():
             if write.written_for is not None:
@@ -111,6 +111,6 @@ class Writes:
         return displaced(service, outcome.ingress)
 
     def forget(self, key: str) -> None:
-        """Nothing that was written to this service counts any more."""
+        """Forget all writes to a Service."""
         for known in (self.open, self.stood, self.last):
             known.pop(key, None)

@@ -1,4 +1,4 @@
-"""Whether a decision has to be written to its Service, and whether that repeats a write that somebody has undone. Pure."""
+"""Decides whether an outcome must be written to its Service, and whether another controller has undone it before. Pure."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from controller.write import Write, Writes
 
 
 def plan_write(service: Service, outcome: Outcome, writes: Writes, allocator: Allocator) -> Step:
-    """The step for an outcome, with what another controller has undone of it. A write that is needed is opened in `writes`."""
+    """The step for an outcome, which names what another controller has overwritten. It opens a needed write in `writes`."""
     key = service.metadata.key
     known = writes.open.get(key)
     shown = shows(service, outcome.ingress) and not (known and known.stripped)
@@ -36,7 +36,7 @@ def plan_write(service: Service, outcome: Outcome, writes: Writes, allocator: Al
 
 
 def _must_write(service: Service, outcome: Outcome, known: Write | None, allocator: Allocator) -> bool:
-    """Whether the server may show another status than `outcome`: as the watch has it, or by a write on its way."""
+    """Whether the API server may have another status than `outcome`, according to the watch or to a write in flight."""
     annotations = annotations_for(outcome, allocator)
     if known is None:
         return not (shows(service, outcome.ingress) and service.metadata.has_annotations(annotations))
