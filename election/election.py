@@ -128,6 +128,7 @@ class Election:
     def remove_node(self, name: str) -> set[Address]:
         """Forget a Kubernetes node; under CURRENT a live speaker of that name is no candidate any more."""
         old = self._nodes.pop(name, None)
+        self._spared.discard(name)
         self._settle_homes(name, old.addresses if old else frozenset(), frozenset())
         self._refresh({name})
         if old is not None and old.maintenance:

@@ -277,6 +277,18 @@ def test_an_address_that_several_nodes_have_is_announced_by_one_of_them() -> Non
     assert set(made.ranking(VIP).nodes) == {"a", "b"}
 
 
+@pytest.mark.parametrize("order", Order)
+def test_a_node_in_maintenance_is_deleted_while_a_service_has_its_address(order: Order) -> None:
+    made = election(order, service(("a", READY), ("b", READY)))
+    made.set_node(NodeView("a", maintenance=True, addresses=frozenset({VIP})))
+    assert made.owner(VIP) == "a"
+    made.remove_node("a")
+    fresh = election(order, service(("a", READY), ("b", READY)))
+    fresh.remove_node("a")
+    assert made.ranking(VIP) == fresh.ranking(VIP)
+    assert made.owner(VIP) == fresh.owner(VIP)
+
+
 OTHER = ip_address("198.18.2.1")
 SEGMENT = ip_network("198.18.1.0/24")
 
