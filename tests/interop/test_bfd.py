@@ -9,7 +9,7 @@ import pytest
 
 from tests.interop.bfd_routers import Bfdd, Bird
 from tests.interop.network import network
-from tests.lab.bfd_speaker import Speaker, wait_for
+from tests.lab.support.bfd_speaker import Speaker, wait_for
 
 pytestmark = pytest.mark.interop
 

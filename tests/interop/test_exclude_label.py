@@ -12,8 +12,8 @@ from chaos.scenarios.acts.pods import renew_speaker, speakers_rolled
 from chaos.stage import Stage, until
 from speaker.decide.views import EXCLUDE_LABEL
 from tests.interop.metallb_images import MANIFEST, images
-from tests.lab.bgp_cluster import nginx
-from tests.lab.box import SETTINGS, SOON_S, service
+from tests.lab.support.bgp_cluster import nginx
+from tests.lab.support.services import SETTINGS, SOON_S, service
 
 pytestmark = [pytest.mark.interop, pytest.mark.timeout(300)]
 

@@ -6,7 +6,7 @@ import re
 
 from tests.lab.differential.__main__ import compare
 from tests.lab.differential.situations import situation_of
-from tests.lab.relay_cases import Cases
+from tests.lab.support.relay.relay_cases import Cases
 
 CASES = Cases()
 SEEDS = range(1, 26)

@@ -18,7 +18,7 @@ from types import ModuleType
 from chaos.lab.kubernetes.programs import program
 from chaos.lab.pods.images import compile_packages
 from tests.kernels.packages import run, tool, unpacked
-from tests.lab.relay_hosts import TEE
+from tests.lab.support.relay.relay_hosts import TEE
 
 ROOT = Path(__file__).parents[2]
 

@@ -19,7 +19,7 @@ from chaos.scenarios.maintenance import label
 from chaos.stage import STATUS_PORT, Stage
 from speaker.status import SpeakerStatus
 from tests.kernels.speaker_cases import answers, until
-from tests.lab.relay_cases import Cases
+from tests.lab.support.relay.relay_cases import Cases
 
 CASES = Cases()
 PROGRAMS = ("kube-proxy",)

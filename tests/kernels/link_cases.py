@@ -5,8 +5,8 @@ import socket
 from collections.abc import Callable
 
 from tests.kernels.forking import run_module
-from tests.lab.relay_cases import BOTH, Cases, avoided, connections, proofs
-from tests.lab.relay_hosts import (
+from tests.lab.support.relay.relay_cases import BOTH, Cases, avoided, connections, proofs
+from tests.lab.support.relay.relay_hosts import (
     PREFIX,
     QUIET_S,
     ROUTER,
@@ -74,7 +74,12 @@ class Segment(Network):
                 node.eth0 = socket.if_nametoindex(LINK)
                 for version in VERSIONS:
                     ours, theirs = socket.socketpair()
-                    run_module("tests.lab.responder_speaker", str(version), link=theirs, descriptors=(0, 1))
+                    run_module(
+                        "tests.lab.support.responder.responder_speaker",
+                        str(version),
+                        link=theirs,
+                        descriptors=(0, 1),
+                    )
                     self._responders[node, version] = ours.makefile("w"), ours.makefile("r")
         self.router.ip("neighbour flush dev br0", *(f"route replace {vip} dev br0" for vip in VIP.values()))
         self.group()

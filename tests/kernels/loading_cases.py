@@ -12,8 +12,8 @@ from announcer.relay.messages import Available, SpreadAddress, Unavailable
 from announcer.relay.netlink import Netfilter
 from announcer.relay.rules import TABLE
 from announcer.relay.table import Table
-from tests.lab.relay_cases import Cases
-from tests.lab.relay_hosts import IP, TEE, VERSIONS, VIP, packed
+from tests.lab.support.relay.relay_cases import Cases
+from tests.lab.support.relay.relay_hosts import IP, TEE, VERSIONS, VIP, packed
 
 CASES = Cases()
 case = CASES.add

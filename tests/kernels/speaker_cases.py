@@ -13,8 +13,8 @@ from chaos.lab.waiting import wait
 from chaos.scenarios.maintenance import label
 from chaos.stage import Stage
 from cluster.errors import ClusterError
-from tests.lab.relay_cases import Cases
-from tests.lab.relay_hosts import TEE
+from tests.lab.support.relay.relay_cases import Cases
+from tests.lab.support.relay.relay_hosts import TEE
 
 CASES = Cases()
 CONNECTIONS = 100

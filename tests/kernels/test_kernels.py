@@ -9,9 +9,9 @@ import pytest
 from tests.kernels import differential_cases, ipvs_cases, link_cases, loading_cases, speaker_cases
 from tests.kernels.guest import WITHOUT_DUP, Guest, booted
 from tests.kernels.packages import SUITES
-from tests.lab import (
+from tests.lab.support import echo_cases
+from tests.lab.support.relay import (
     bucket_cases,
-    echo_cases,
     relay_cases,
     relay_host_cases,
     relay_process_cases,

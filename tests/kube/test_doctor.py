@@ -7,7 +7,7 @@ import shlex
 import pytest
 from typer.testing import CliRunner
 
-from tests.lab.doctor_faults import metallb_webhook
+from tests.lab.support.doctor_faults import metallb_webhook
 from vipring.cli import app
 
 pytestmark = pytest.mark.slow(seconds=15)

@@ -12,7 +12,7 @@ from chaos.lab.kubernetes.proxy import KUBE_PROXY
 from chaos.lab.network.awkward import run
 from chaos.relay.site import CLUSTER, LOCAL, PORT_BLOCK, Variant, running_site
 from chaos.stage import until
-from tests.lab.statuscommand import faults
+from tests.lab.support.statuscommand import faults
 
 RECOVERY_S = 6.0
 RESTARTS = 10

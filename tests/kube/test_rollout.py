@@ -9,8 +9,8 @@ from chaos.lab.plan import NODE_ASN, ROUTED_POOL, ROUTER_ASN
 from chaos.lab.settings import LabSettings
 from chaos.scenarios.acts.pods import SPEAKERS, renew_speaker, speakers_rolled
 from chaos.stage import Stage, until
-from tests.lab.bgp_cluster import ROUTER, announced_by
-from tests.lab.box import events, resource, shell
+from tests.lab.support.bgp_cluster import ROUTER, announced_by
+from tests.lab.support.services import events, resource, shell
 
 SOON_S = 90
 CLOSE = """nft add table inet closed; nft 'add chain inet closed input {{ type filter hook input priority 0; }}'

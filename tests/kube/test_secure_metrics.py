@@ -15,8 +15,8 @@ from chaos.lab.network.switch import SWITCH
 from chaos.lab.settings import LabSettings
 from tests.chart.helm import CHART, NAMESPACE, Helm, objects
 from tests.contract.kubectl import Kubectl
-from tests.lab.box import resource, wait
-from tests.lab.prometheus_api import LISTEN, PATIENCE_S, ask, until
+from tests.lab.support.prometheus_api import LISTEN, PATIENCE_S, ask, until
+from tests.lab.support.services import resource, wait
 from tests.monitoring.files import program
 from tests.unit.pages import ROOT
 

@@ -16,7 +16,7 @@ from chaos.lab.lab import Lab
 from chaos.lab.settings import LabSettings
 from chaos.scenarios.acts.pods import speakers_rolled
 from chaos.stage import Stage, until
-from tests.lab.box import events, shell
+from tests.lab.support.services import events, shell
 
 SOON_S = 90
 NET_ADMIN, NET_RAW = 1 << 12, 1 << 13

@@ -7,9 +7,9 @@ from collections.abc import AsyncIterator
 import pytest
 
 from chaos.lab.lab import Lab
-from tests.lab.box import SETTINGS
+from tests.lab.support.services import SETTINGS
 
-pytest.register_assert_rewrite("tests.lab.scenario_runs")
+pytest.register_assert_rewrite("tests.lab.support.scenario_runs")
 
 
 @pytest.fixture(scope="module")

@@ -21,7 +21,7 @@ import anyio.to_thread
 import pytest
 
 from chaos.lab.apiserver.faults import Faults
-from tests.lab.stage import Process, Stage, members, network
+from tests.lab.support.processes import Process, Stage, members, network
 from tests.namespaces import ISOLATED
 
 REQUESTS, PER_S = 5000, 500

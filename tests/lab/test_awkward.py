@@ -17,7 +17,7 @@ from chaos.lab.network import awkward
 from chaos.lab.plan import STRANGER
 from chaos.lab.settings import LabSettings
 from cluster.objects import Node
-from tests.lab.box import SOON_S
+from tests.lab.support.services import SOON_S
 
 pytestmark = [pytest.mark.timeout(60), pytest.mark.slow(seconds=20)]
 ABSENT = {4: "198.18.99.99", 6: "2001:2:0:1::99:99"}

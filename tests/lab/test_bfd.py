@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.interop.network import network
-from tests.lab.bfd_speaker import Speaker, wait_for
+from tests.lab.support.bfd_speaker import Speaker, wait_for
 
 LEFT, RIGHT = "198.18.0.1", "198.18.0.2"
 

@@ -15,8 +15,8 @@ from chaos.lab.plan import NODE_ASN, ROUTED_POOL, ROUTER_ASN
 from chaos.lab.routers.bird import Bird
 from chaos.lab.routers.config import RouterConfig
 from speaker.bgp.colocated import SEEN
-from tests.lab.bgp_cluster import ROUTER, address, announced_by, bgp_cluster, configure, fetch, nginx
-from tests.lab.box import SOON_S, service
+from tests.lab.support.bgp_cluster import ROUTER, address, announced_by, bgp_cluster, configure, fetch, nginx
+from tests.lab.support.services import SOON_S, service
 
 pytestmark = pytest.mark.timeout(120)
 PEER = {"peer-address": ROUTER, "peer-asn": ROUTER_ASN, "my-asn": NODE_ASN}

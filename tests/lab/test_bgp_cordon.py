@@ -6,8 +6,8 @@ from chaos import install
 from chaos.lab.network import awkward
 from chaos.scenarios.acts.pods import speakers_rolled
 from chaos.stage import Stage
-from tests.lab.bgp_cluster import address, announced_by, bgp_cluster, fetch, nginx
-from tests.lab.box import SOON_S, service
+from tests.lab.support.bgp_cluster import address, announced_by, bgp_cluster, fetch, nginx
+from tests.lab.support.services import SOON_S, service
 
 REJECT_BGP = "table inet cut { chain out { type filter hook output priority 0; tcp dport 179 reject with tcp reset; }; }"
 

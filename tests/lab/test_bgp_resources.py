@@ -13,8 +13,8 @@ from chaos.lab.lab import Lab
 from chaos.lab.plan import NODE_ASN, ROUTED_POOL, ROUTER_ASN
 from chaos.lab.tools import run_tool
 from chaos.stage import Stage
-from tests.lab.bgp_cluster import ROUTER, nginx
-from tests.lab.box import SETTINGS, SOON_S, resource, service, wait
+from tests.lab.support.bgp_cluster import ROUTER, nginx
+from tests.lab.support.services import SETTINGS, SOON_S, resource, service, wait
 
 pytestmark = pytest.mark.timeout(180)
 LARGE = "large:4200000000:1:2"

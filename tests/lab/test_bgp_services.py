@@ -14,8 +14,8 @@ from chaos.lab.lab import Lab
 from chaos.lab.objects.services import Service
 from chaos.lab.plan import FAR_CLIENT, ROUTED_POOL, ROUTED_POOL6
 from chaos.stage import Stage
-from tests.lab.bgp_cluster import address, announced_by, bgp_cluster, fetch, nginx
-from tests.lab.box import PODS, SOON_S, service, shell, shell_pod
+from tests.lab.support.bgp_cluster import address, announced_by, bgp_cluster, fetch, nginx
+from tests.lab.support.services import PODS, SOON_S, service, shell, shell_pod
 
 pytestmark = pytest.mark.timeout(120)
 BIG_BYTES = 8_000_000

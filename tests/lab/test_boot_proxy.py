@@ -10,7 +10,7 @@ from chaos.lab.network.awkward import run
 from chaos.lab.node.uptime import FRESH_BOOTS
 from chaos.stage import Stage, until
 from speaker.boot.serviceproxy import VARIABLE
-from tests.lab.box import SETTINGS
+from tests.lab.support.services import SETTINGS
 
 LOCAL, CLUSTER_IP = "198.18.1.1", "198.18.2.1"
 REFUSED = f"ip daddr {CLUSTER_IP} tcp dport 443 counter reject with tcp reset"

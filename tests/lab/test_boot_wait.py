@@ -8,7 +8,7 @@ from chaos.lab.lab import Lab
 from chaos.lab.network.awkward import run
 from chaos.lab.node.uptime import FRESH_BOOTS
 from chaos.stage import Stage, until
-from tests.lab.box import SETTINGS
+from tests.lab.support.services import SETTINGS
 
 WEB, LOCAL = "198.18.1.1", "198.18.1.2"
 NOBODY = "198.18.0.250"

@@ -6,7 +6,7 @@ from chaos import install
 from chaos.lab.lab import Lab
 from chaos.stage import Stage
 from cluster.objects import Pod
-from tests.lab.box import SETTINGS, SOON_S
+from tests.lab.support.services import SETTINGS, SOON_S
 
 LEASE = f"/apis/coordination.k8s.io/v1/namespaces/{install.NAMESPACE}/leases/vipring-controller"
 

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from chaos.demo import DemoFacts
-from tests.lab.leftovers import nothing_is_left_of
+from tests.lab.support.leftovers import nothing_is_left_of
 from tests.namespaces import in_user_namespace
 
 

@@ -16,8 +16,8 @@ from chaos import install
 from chaos.lab.apiserver.audit import WRITES
 from chaos.lab.tools import run_tool
 from chaos.stage import Stage
-from tests.lab import host_faults  # noqa: F401 - adds to FAULTS
-from tests.lab.doctor_faults import (
+from tests.lab.support import host_faults  # noqa: F401 - adds to FAULTS
+from tests.lab.support.doctor_faults import (
     CONTROLLERS,
     FAULTS,
     FRR,
@@ -30,7 +30,7 @@ from tests.lab.doctor_faults import (
     patched,
     service_lb,
 )
-from tests.lab.doctor_lab import BGP_PASSWORD, RING_KEY, doctor, empty_lab, install_vipring
+from tests.lab.support.doctor_lab import BGP_PASSWORD, RING_KEY, doctor, empty_lab, install_vipring
 from vipring.cli import app
 from vipring.doctor.run import Wanted, examine
 from vipring.health.catalog import CATALOG, Subject

@@ -12,12 +12,12 @@ import pytest
 from chaos import install
 from chaos.stage import Stage, until
 from speaker.drill import ANNOTATION
-from tests.lab.drilling import SERVICE, drill, drilled_lab, measured
+from tests.lab.support.drill_lab import SERVICE, drill, drilled_lab, measured
 
 pytestmark = pytest.mark.alone
 
 AGREES_MS = 100.0
-"""Both clients share the cores with everything else here. `python -m tests.lab.drilling 10` measures how well they agree."""
+"""Both clients share the cores with everything else here. `python -m tests.lab.support.drill_lab 10` measures how well they agree."""
 
 
 async def as_it_was(stage: Stage) -> None:

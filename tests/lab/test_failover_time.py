@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from tests.lab.scenario_runs import finish, start
+from tests.lab.support.scenario_runs import finish, start
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(300)]
 

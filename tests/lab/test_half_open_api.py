@@ -19,7 +19,12 @@ def test_vanished_api_server_is_noticed() -> None:
     for tool, package in TOOLS.items():
         if shutil.which(tool) is None:
             pytest.fail(f"{tool} is missing: apt-get install {package}")
-    command = [*namespaces.in_user_namespace("--net"), sys.executable, "-m", "tests.lab.half_open_api"]
+    command = [
+        *namespaces.in_user_namespace("--net"),
+        sys.executable,
+        "-m",
+        "tests.lab.support.half_open_api",
+    ]
     done = subprocess.run(command, capture_output=True, text=True, timeout=50, check=False)
     assert done.returncode == 0, done.stderr
     outcome = json.loads(done.stdout)

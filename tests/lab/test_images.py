@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from chaos.lab.lab import Lab
-from tests.lab.box import SETTINGS, log, shell_pod
+from tests.lab.support.services import SETTINGS, log, shell_pod
 from tests.unit.chaos.lab.archives import archived
 
 pytestmark = pytest.mark.slow(seconds=5)

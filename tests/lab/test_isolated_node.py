@@ -8,8 +8,8 @@ from chaos.lab.lab import Lab
 from chaos.lab.network.awkward import run
 from chaos.lab.network.switch import SWITCH
 from chaos.stage import Stage, until
-from tests.lab.box import SETTINGS
-from tests.lab.statuscommand import faults
+from tests.lab.support.services import SETTINGS
+from tests.lab.support.statuscommand import faults
 
 CUT = """table bridge isolation { chain cut {
     type filter hook forward priority -200

@@ -11,7 +11,7 @@ import pytest
 from chaos.lab.lab import Lab
 from chaos.lab.objects.nodes import Node
 from chaos.lab.objects.pods import Pod
-from tests.lab.box import (
+from tests.lab.support.services import (
     delete,
     log,
     pod,

@@ -15,7 +15,7 @@ import pytest
 
 from chaos.lab.errors import LabError
 from chaos.lab.lab import Lab
-from tests.lab.box import SOON_S, command
+from tests.lab.support.services import SOON_S, command
 from tests.namespaces import in_user_namespace
 
 pytestmark = [pytest.mark.timeout(120), pytest.mark.slow(seconds=45)]

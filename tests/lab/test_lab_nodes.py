@@ -10,7 +10,7 @@ import pytest
 
 from chaos.lab.lab import Lab
 from chaos.lab.objects.nodes import Node
-from tests.lab.box import (
+from tests.lab.support.services import (
     SOON_S,
     command,
     delete,

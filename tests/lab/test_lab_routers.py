@@ -18,7 +18,7 @@ from chaos.lab.routers.bird import Bird
 from chaos.lab.routers.config import Bfd, BgpNeighbour, RouterConfig
 from chaos.lab.routers.gobgp import GoBgp
 from chaos.lab.routers.router import Router
-from tests.lab.box import SETTINGS, SOON_S, ready_on, service, visitors, wait
+from tests.lab.support.services import SETTINGS, SOON_S, ready_on, service, visitors, wait
 
 pytestmark = [pytest.mark.timeout(120), pytest.mark.slow(seconds=25)]
 WEB, ECHO = str(ROUTED_POOL[7]), str(ROUTED_POOL[8])

@@ -19,7 +19,7 @@ from chaos.lab.objects.workloads import DaemonSet
 from chaos.lab.plan import CLIENT, PodNetwork
 from cluster.errors import ApiError
 from cluster.objects import Node
-from tests.lab.box import (
+from tests.lab.support.services import (
     PODS,
     SETTINGS,
     SOON_S,

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.leftovers import nothing_is_left_of
+from tests.lab.support.leftovers import nothing_is_left_of
 
 REPOSITORY = Path(__file__).parents[2]
 SAYS_ITS_NETWORK = "readlink /proc/self/ns/net"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.leftovers import nothing_is_left_of
+from tests.lab.support.leftovers import nothing_is_left_of
 
 pytestmark = pytest.mark.slow(seconds=35)
 

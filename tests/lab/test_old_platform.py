@@ -12,7 +12,7 @@ import pytest
 @pytest.mark.parametrize("how", ["ENOSYS", "EPERM", "missing"])
 def test_a_child_is_reaped_and_a_container_runs(how: str) -> None:
     done = subprocess.run(
-        [sys.executable, "-m", "tests.lab.old_platform", how],
+        [sys.executable, "-m", "tests.lab.support.old_platform", how],
         capture_output=True,
         text=True,
         timeout=50,

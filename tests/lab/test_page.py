@@ -21,9 +21,9 @@ from chaos.lab import page as served
 from chaos.lab.apiserver.faults import Faults
 from chaos.lab.apiserver.server import ADMIN
 from chaos.stage import Stage, until
-from tests.lab import doctor_lab
-from tests.lab.browser import MARKUP, WIDE, chromium, expect, screenshots, tab, violations
-from tests.lab.doctor_lab import WEB, tcp_service
+from tests.lab.support import doctor_lab
+from tests.lab.support.browser import MARKUP, WIDE, chromium, expect, screenshots, tab, violations
+from tests.lab.support.doctor_lab import WEB, tcp_service
 from vipring.ui.board import HOLD_S, IDLE_S
 from vipring.ui.pollers import OVERVIEW_S, TIMELINE_S
 

@@ -8,7 +8,7 @@ import httpx2
 import pytest
 
 from tests import clusters
-from tests.lab.page_process import overview, running
+from tests.lab.support.page_process import overview, running
 from vipring.health import bundle
 
 

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from chaos.lab import page as served
 from tests import clusters
-from tests.lab.browser import MARKUP, NARROW, chromium, expect, screenshots, tab, too_wide, violations
+from tests.lab.support.browser import MARKUP, NARROW, chromium, expect, screenshots, tab, too_wide, violations
 from vipring.health import bundle
 from vipring.health.overview import overview
 from vipring.history.model import (

@@ -5,8 +5,8 @@ import pytest
 from chaos import install
 from chaos.lab.lab import Lab
 from chaos.stage import Stage, until
-from tests.lab import pinged_hosts
-from tests.lab.responder_runs import play
+from tests.lab.support.responder import pinged_hosts
+from tests.lab.support.responder.responder_runs import play
 
 ALL = {"received": 3, "duplicates": 0, "status": 0}
 FAMILIES = ["", "6"]

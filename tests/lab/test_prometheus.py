@@ -15,9 +15,9 @@ from chaos.lab.plan import NODE_ASN, ROUTED_POOL, ROUTER_ASN, STRANGER
 from chaos.lab.routers.config import Bfd
 from chaos.stage import Stage
 from cluster.objects import Pod
-from tests.lab.bgp_cluster import ROUTER
-from tests.lab.box import SETTINGS, resource, wait
-from tests.lab.prometheus_api import LISTEN, PATIENCE_S, ask, query, until
+from tests.lab.support.bgp_cluster import ROUTER
+from tests.lab.support.prometheus_api import LISTEN, PATIENCE_S, ask, query, until
+from tests.lab.support.services import SETTINGS, resource, wait
 from tests.monitoring.files import ALERTS, BOARD, PANELS, RULES, program
 
 pytestmark = pytest.mark.timeout(300)

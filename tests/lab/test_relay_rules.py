@@ -1,4 +1,4 @@
-"""The relay's process and its rules on the real kernel, for IPv4 and IPv6. The cases are in *_cases.py."""
+"""The relay's process and its rules on the real kernel, for IPv4 and IPv6. The cases are in support/relay."""
 
 import os
 import subprocess
@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab import (
+from tests.lab.support import echo_cases
+from tests.lab.support.relay import (
     bucket_cases,
-    echo_cases,
     relay_cases,
     relay_host_cases,
     relay_process_cases,

@@ -14,7 +14,7 @@ from chaos.lab.network.awkward import run
 from chaos.lab.settings import LabSettings
 from chaos.stage import Stage, until
 from election.order import digest
-from tests.lab.doctor_lab import doctor, tcp_service
+from tests.lab.support.doctor_lab import doctor, tcp_service
 from vipring.health.addresses import MOVE_S
 from vipring.health.collect import collector
 from vipring.health.findings import findings

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 from scapy.layers.l2 import ARP, Ether
 
-from tests.lab.responder_hosts import CLIENT_IP, CLIENT_MAC, HOST_MAC, VIP
-from tests.lab.responder_runs import play
+from tests.lab.support.responder.responder_hosts import CLIENT_IP, CLIENT_MAC, HOST_MAC, VIP
+from tests.lab.support.responder.responder_runs import play
 
 
 @pytest.fixture(scope="module")

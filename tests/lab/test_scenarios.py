@@ -13,7 +13,7 @@ import pytest
 from bench.plan import plan_of
 from chaos.results import Result, Run
 from chaos.scenarios import SCENARIOS
-from tests.lab.scenario_runs import finish, in_background, start
+from tests.lab.support.scenario_runs import finish, in_background, start
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(300)]
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.lab import snooping_hosts
-from tests.lab.responder_runs import play
+from tests.lab.support.responder import snooping_hosts
+from tests.lab.support.responder.responder_runs import play
 
 
 @pytest.mark.parametrize("version", ["1", "2"])

@@ -14,7 +14,7 @@ from pathlib import Path
 import anyio
 import pytest
 
-from tests.lab.stage import CONFIG, Process, Stage, members, network, vip
+from tests.lab.support.processes import CONFIG, Process, Stage, members, network, vip
 from tests.namespaces import ISOLATED
 
 RSS_SPEAKER_MB = 62.0

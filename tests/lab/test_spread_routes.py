@@ -16,8 +16,8 @@ from chaos.lab.plan import FAR_CLIENT
 from chaos.routed import Routing, Way
 from chaos.stage import Stage
 from election.order import digest
-from tests.lab.bgp_cluster import address, announced_by, fetch, nginx
-from tests.lab.box import SETTINGS, SOON_S, service, wait
+from tests.lab.support.bgp_cluster import address, announced_by, fetch, nginx
+from tests.lab.support.services import SETTINGS, SOON_S, service, wait
 
 pytestmark = pytest.mark.timeout(180)
 BLOCK = "table ip block { chain out { type filter hook output priority 0; ct state untracked drop; }; }"

@@ -10,7 +10,7 @@ import pytest
 from typer.testing import CliRunner
 
 from chaos import released
-from tests.lab.page_process import overview, running
+from tests.lab.support.page_process import overview, running
 from vipring.cli import app
 from vipring.health import bundle
 

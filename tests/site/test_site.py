@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from markdown_it import MarkdownIt
 
-from tests.lab.browser import NARROW, chromium, expect, screenshots, tab
+from tests.lab.support.browser import NARROW, chromium, expect, screenshots, tab
 from tests.unit.pages import PAGES, ROOT, anchors, name
 from tools import build_docs
 from tools.build_image import BuildError

@@ -5,7 +5,7 @@ import struct
 from contextlib import suppress
 
 from tests.lab.differential.situations import Outcome
-from tests.lab.relay_hosts import CLIENTS, VIP, address, packed
+from tests.lab.support.relay.relay_hosts import CLIENTS, VIP, address, packed
 
 PATIENCE_S = 10.0
 """A flow hangs if it has no answer after this time."""

@@ -9,7 +9,7 @@ from speaker.decide.views import MAINTENANCE_LABEL
 from tests.lab.differential.flows import Clients, Tcp, Udp
 from tests.lab.differential.site import Site
 from tests.lab.differential.situations import FORWARD_CHAIN, LONG_CUT, Fate, Outcome, Situation
-from tests.lab.relay_hosts import PREFIX, VIP, Node
+from tests.lab.support.relay.relay_hosts import PREFIX, VIP, Node
 from tests.resources import bgp, config, l2, peer, pool
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.relay.simulated import ALIVE, DEAD, Cluster, node_object

@@ -1,4 +1,4 @@
-"""The kernels' side of a play: the network of tests/lab/relay_hosts.py, a stand-in for kube-proxy, and firewalls."""
+"""The kernels' side of a play: the network of tests/lab/support/relay/relay_hosts.py, a stand-in for kube-proxy, and firewalls."""
 
 import os
 import re
@@ -13,7 +13,17 @@ from announcer.relay.netlink import Netfilter, Request
 from announcer.relay.probesocket import ProbeSocket
 from tests.lab.differential.flows import EPOCHS
 from tests.lab.differential.situations import MAX_NODES, Situation
-from tests.lab.relay_hosts import IP, PODS, ROUTER, SEGMENT, VERSIONS, VIP, Network, Node, address
+from tests.lab.support.relay.relay_hosts import (
+    IP,
+    PODS,
+    ROUTER,
+    SEGMENT,
+    VERSIONS,
+    VIP,
+    Network,
+    Node,
+    address,
+)
 
 _FLUSH_CONNTRACK = 0x102
 _TCP_REPAIR = 19

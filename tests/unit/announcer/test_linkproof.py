@@ -254,9 +254,7 @@ def test_an_answer_to_a_broadcast_proves_nothing_before_it_is_given_again_at_its
     assert bench.neighbours.witnesses.answered_since(2, 0.0) is alive
 
 
-def test_of_those_that_answer_for_the_gateway_by_broadcast_the_one_that_answers_when_it_is_asked_is_it() -> (
-    None
-):
+def test_of_two_hosts_that_answer_a_broadcast_the_gateway_also_answers_by_unicast() -> None:
     bench = Bench(gateway=True)
     bench.answering = set()
     bench.run(0.5)

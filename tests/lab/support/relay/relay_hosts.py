@@ -182,7 +182,11 @@ class Node(Host):
 
     def start(self) -> None:
         with self.entered():
-            started = start.spawn("tests.lab.relay_without_dup") if self._hides_dup else launch.launch()
+            started = (
+                start.spawn("tests.lab.support.relay.relay_without_dup")
+                if self._hides_dup
+                else launch.launch()
+            )
             self.child = handle.attach(*started)
 
     def saved_ruleset(self) -> str:

@@ -15,8 +15,8 @@ from chaos.lab.network.awkward import run
 from chaos.lab.plan import NODE_ASN, ROUTED_POOL, ROUTER_ASN
 from chaos.lab.routers.config import Bfd
 from chaos.stage import Stage
-from tests.lab.bgp_cluster import ROUTER
-from tests.lab.box import SETTINGS, resource
+from tests.lab.support.bgp_cluster import ROUTER
+from tests.lab.support.services import SETTINGS, resource
 
 RING_KEY = secrets.token_hex(16)
 BGP_PASSWORD = secrets.token_hex(8)

@@ -1,6 +1,6 @@
 """Cases of tests/lab/test_relay_rules.py about what else a host has: other programs' rules, and earlier releases' tables.
 
-Each needs namespaces of its own: `python -m tests.lab.relay_host_cases NAME`.
+Each needs namespaces of its own: `python -m tests.lab.support.relay.relay_host_cases NAME`.
 """
 
 import os
@@ -14,14 +14,14 @@ from announcer.relay import nftables, rules, table
 from announcer.relay.messages import Available, Reason, Restored
 from announcer.relay.netlink import CREATE, Netfilter, Request, name
 from chaos import released
-from tests.lab.relay_cases import BOTH, Cases, avoided, connections, proofs, survive
-from tests.lab.relay_hosts import IP, PATIENCE_S, VERSIONS, VIP, Network, Node, readable
-from tests.lab.spread_cases import CLUSTER, Spreading, all_work, nodes_of
+from tests.lab.support.relay.relay_cases import BOTH, Cases, avoided, connections, proofs, survive
+from tests.lab.support.relay.relay_hosts import IP, PATIENCE_S, VERSIONS, VIP, Network, Node, readable
+from tests.lab.support.relay.spread_cases import CLUSTER, Spreading, all_work, nodes_of
 from tests.namespaces import as_root
 
 CASES = Cases()
 case = CASES.add
-RELEASED = Path(__file__).parents[1] / "released" / "relay-47aa9022"
+RELEASED = Path(__file__).parents[3] / "released" / "relay-47aa9022"
 
 
 def released_rules(node: Node, *, spreading: bool) -> None:

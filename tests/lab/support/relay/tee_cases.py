@@ -1,4 +1,4 @@
-"""The relay with TEE instead of `dup`. Each case needs namespaces of its own: `python -m tests.lab.tee_cases NAME`.
+"""The relay with TEE instead of `dup`. Each case needs namespaces of its own: `python -m tests.lab.support.relay.tee_cases NAME`.
 
 `VIPRING_TEST_TEE=all` runs the other modules' cases with TEE too. The upgrades fail then: their old tables need `dup`.
 """
@@ -9,10 +9,10 @@ from collections.abc import Callable
 from ipaddress import ip_address
 
 from announcer.relay.messages import NextHop, Origin, Restored
-from tests.lab import relay_cases, search_cases, second_network_cases, spread_cases
-from tests.lab.relay_cases import BOTH, Cases, connections, proofs, survive
-from tests.lab.relay_hosts import IP, TEE, VERSIONS, Network, Node, address, packed
-from tests.lab.spread_cases import CLUSTER, Spreading
+from tests.lab.support.relay import relay_cases, search_cases, second_network_cases, spread_cases
+from tests.lab.support.relay.relay_cases import BOTH, Cases, connections, proofs, survive
+from tests.lab.support.relay.relay_hosts import IP, TEE, VERSIONS, Network, Node, address, packed
+from tests.lab.support.relay.spread_cases import CLUSTER, Spreading
 
 CASES = Cases()
 MIXED: list[str] = []

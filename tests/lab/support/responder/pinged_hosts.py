@@ -14,7 +14,17 @@ import time
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.lab.responder_hosts import CLIENT_IP, HOST_IP, OTHER, VIP, Client, Speaker, request, run, wait
+from tests.lab.support.responder.responder_hosts import (
+    CLIENT_IP,
+    HOST_IP,
+    OTHER,
+    VIP,
+    Client,
+    Speaker,
+    request,
+    run,
+    wait,
+)
 from tests.namespaces import Namespace
 
 

@@ -10,7 +10,7 @@ import sys
 import time
 from ipaddress import IPv6Address
 
-from tests.lab.responder_hosts import Client, Speaker, run, wait
+from tests.lab.support.responder.responder_hosts import Client, Speaker, run, wait
 
 ADDRESSES = [str(IPv6Address("2001:2::1:0") + number) for number in range(200)]
 KEPT_S = 2.5

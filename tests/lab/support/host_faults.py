@@ -7,8 +7,8 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from announcer.relay.probes import FOREIGN
 from chaos import install
 from chaos.lab.network.awkward import run
-from tests.lab.doctor_faults import altered_speaker, dropping, fault, patched
-from tests.lab.doctor_lab import WEB
+from tests.lab.support.doctor_faults import altered_speaker, dropping, fault, patched
+from tests.lab.support.doctor_lab import WEB
 
 LAN = f"/apis/metallb.io/v1beta1/namespaces/{install.NAMESPACE}/l2advertisements/lan"
 

@@ -1,4 +1,4 @@
-"""The cases of tests/lab/test_relay_rules.py. Each needs namespaces of its own: `python -m tests.lab.relay_cases NAME`."""
+"""The cases of tests/lab/test_relay_rules.py. Each needs namespaces of its own: `python -m tests.lab.support.relay.relay_cases NAME`."""
 
 import itertools
 import os
@@ -23,7 +23,7 @@ from announcer.relay.messages import (
 from announcer.relay.probes import EndpointAddress, Kind, Probe
 from announcer.relay.probesocket import MAX_OPEN_SYNS, ProbeSocket
 from announcer.relay.segments import local_segments
-from tests.lab.relay_hosts import (
+from tests.lab.support.relay.relay_hosts import (
     CLIENTS,
     PATIENCE_S,
     QUIET_S,

@@ -1,4 +1,4 @@
-"""The ring's ICMP socket on the real kernel. Each case needs namespaces of its own: `python -m tests.lab.echo_cases NAME`."""
+"""The ring's ICMP socket on the real kernel. Each case needs namespaces of its own: `python -m tests.lab.support.echo_cases NAME`."""
 
 import socket
 from ipaddress import ip_address
@@ -6,8 +6,8 @@ from ipaddress import ip_address
 from announcer.echo import EchoSocket
 from announcer.relay.probes import Kind, Probe
 from announcer.relay.probesocket import ProbeSocket
-from tests.lab.relay_cases import Cases
-from tests.lab.relay_hosts import PATIENCE_S, QUIET_S, VERSIONS, Network, packed, readable
+from tests.lab.support.relay.relay_cases import Cases
+from tests.lab.support.relay.relay_hosts import PATIENCE_S, QUIET_S, VERSIONS, Network, packed, readable
 
 CASES = Cases()
 case = CASES.add

@@ -1,4 +1,4 @@
-"""Cases of tests/lab/test_relay_rules.py. Each needs namespaces of its own: `python -m tests.lab.spread_cases NAME`.
+"""Cases of tests/lab/test_relay_rules.py. Each needs namespaces of its own: `python -m tests.lab.support.relay.spread_cases NAME`.
 
 The speaker's SpreadPlanner fills each node's real tables. Each node's stand-in for kube-proxy picks the node's own Pod.
 """
@@ -15,7 +15,7 @@ from election.relay import next_hop
 from election.spread import Pods, Spread, SpreadRule
 from speaker.relay.spreading import SpreadPlanner
 from speaker.relay.topology import Link
-from tests.lab.relay_cases import (
+from tests.lab.support.relay.relay_cases import (
     Cases,
     avoided,
     bare_ack,
@@ -24,7 +24,7 @@ from tests.lab.relay_cases import (
     queries_are_answered,
     single_datagrams,
 )
-from tests.lab.relay_hosts import (
+from tests.lab.support.relay.relay_hosts import (
     CLIENTS,
     IP,
     PATIENCE_S,

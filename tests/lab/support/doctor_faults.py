@@ -12,9 +12,9 @@ from chaos.lab.network.awkward import run
 from chaos.lab.plan import ROUTED_POOL, STRANGER
 from chaos.stage import Stage, until
 from cluster.errors import UnreachableError
-from tests.lab.bgp_cluster import ROUTER
-from tests.lab.box import resource
-from tests.lab.doctor_lab import PEER, POOLS, WEB, tcp_service
+from tests.lab.support.bgp_cluster import ROUTER
+from tests.lab.support.doctor_lab import PEER, POOLS, WEB, tcp_service
+from tests.lab.support.services import resource
 from vipring.kube.objects import ref_of
 
 SPEAKERS = f"/apis/apps/v1/namespaces/{install.NAMESPACE}/daemonsets/speaker"

@@ -26,7 +26,7 @@ class Speaker:
         self._output = directory / f"speaker-{time.monotonic_ns()}"
         with self._output.open("w") as output:
             self.process = subprocess.Popen(
-                [*enter, sys.executable, "-m", "tests.lab.bfd_speaker"],
+                [*enter, sys.executable, "-m", "tests.lab.support.bfd_speaker"],
                 stdin=subprocess.PIPE,
                 stdout=output,
                 text=True,

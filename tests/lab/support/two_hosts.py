@@ -5,7 +5,7 @@ what the records say: the probe is answered, then b takes the address too (two o
 (one owner), then b loses it (none), then b takes it again and the probe is answered again. Prints where
 the records are and when the last step began, as JSON.
 
-    python -m tests.lab.two_hosts DIRECTORY 4|6
+    python -m tests.lab.support.two_hosts DIRECTORY 4|6
 """
 
 import contextlib
@@ -19,7 +19,7 @@ from pathlib import Path
 
 from tests.namespaces import Namespace
 
-INSTRUMENTS = Path(__file__).parents[2] / "chaos/instruments"
+INSTRUMENTS = Path(__file__).parents[3] / "chaos/instruments"
 VIPS = {4: "198.18.1.0", 6: "2001:2:0:1::1:0"}
 CLIENTS = {4: "198.18.0.2", 6: "2001:2:0:1::2"}
 PREFIX = {4: 16, 6: 64}

@@ -3,7 +3,7 @@
 import json
 
 from chaos.lab.network.switch import SWITCH
-from tests.lab.box import wait
+from tests.lab.support.services import wait
 
 PATIENCE_S = 90
 LISTEN = "127.0.0.1:9090"

@@ -129,7 +129,7 @@ class Speaker:
 
     def __init__(self, stack: contextlib.ExitStack, *prefix: str, version: int = 4) -> None:
         script = Path(__file__).with_name("responder_speaker.py")
-        environment = os.environ | {"PYTHONPATH": str(script.parents[2])}
+        environment = os.environ | {"PYTHONPATH": str(script.parents[4])}
         self.process = subprocess.Popen(
             [*prefix, sys.executable, str(script), str(version)],
             stdin=subprocess.PIPE,

@@ -13,7 +13,7 @@ from chaos import install
 from chaos.lab.lab import Lab
 from chaos.lab.plan import FAR_CLIENT, NODE_ASN, ROUTED_POOL, ROUTED_POOL6, ROUTER_ASN, ROUTERS
 from chaos.stage import Stage
-from tests.lab.box import SETTINGS, SOON_S, wait
+from tests.lab.support.services import SETTINGS, SOON_S, wait
 
 STREAM = "/usr/lib/nginx/modules/ngx_stream_module.so"
 ROUTER = str(ROUTERS["frr"].address)

@@ -8,7 +8,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-from tests.lab import responder_hosts
+from tests.lab.support.responder import responder_hosts
 from tests.namespaces import ISOLATED
 
 
@@ -19,7 +19,7 @@ def play(scenario: str, hosts: ModuleType = responder_hosts) -> Any:
         text=True,
         timeout=50,
         check=False,
-        env=os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])},
+        env=os.environ | {"PYTHONPATH": str(Path(__file__).parents[4])},
     )
     assert done.returncode == 0, (
         f"{scenario}: {done.stdout}{done.stderr}\nneeds: apt-get install iproute2 iputils-ping nftables util-linux"

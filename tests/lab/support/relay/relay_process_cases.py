@@ -1,6 +1,6 @@
 """Cases of tests/lab/test_relay_rules.py about the relay's process, and how it keeps its tables.
 
-Each needs namespaces of its own: `python -m tests.lab.relay_process_cases NAME`.
+Each needs namespaces of its own: `python -m tests.lab.support.relay.relay_process_cases NAME`.
 """
 
 import asyncio
@@ -26,8 +26,8 @@ from announcer.relay.messages import (
     Unavailable,
 )
 from announcer.relay.segments import SEGMENTS
-from tests.lab.relay_cases import BOTH, NEITHER, Cases, connections, dropped, proofs, survive
-from tests.lab.relay_hosts import (
+from tests.lab.support.relay.relay_cases import BOTH, NEITHER, Cases, connections, dropped, proofs, survive
+from tests.lab.support.relay.relay_hosts import (
     IP,
     VERSIONS,
     Network,

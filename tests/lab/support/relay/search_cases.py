@@ -1,6 +1,6 @@
 """Cases of tests/lab/test_relay_rules.py about packets whose connection no node has, and about silent nodes.
 
-Each needs namespaces of its own: `python -m tests.lab.search_cases NAME`.
+Each needs namespaces of its own: `python -m tests.lab.support.relay.search_cases NAME`.
 """
 
 import socket
@@ -21,7 +21,7 @@ from announcer.relay.messages import (
 )
 from announcer.relay.netlink import Netfilter, Request
 from election.relay import next_hop
-from tests.lab.relay_cases import (
+from tests.lab.support.relay.relay_cases import (
     BOTH,
     NEITHER,
     Cases,
@@ -32,7 +32,7 @@ from tests.lab.relay_cases import (
     dropped,
     proofs,
 )
-from tests.lab.relay_hosts import (
+from tests.lab.support.relay.relay_hosts import (
     IP,
     QUIET_S,
     SERVICES,
@@ -45,7 +45,7 @@ from tests.lab.relay_hosts import (
     readable,
     wait,
 )
-from tests.lab.spread_cases import Spreading, all_work, local, nodes_of
+from tests.lab.support.relay.spread_cases import Spreading, all_work, local, nodes_of
 
 CASES = Cases()
 case = CASES.add

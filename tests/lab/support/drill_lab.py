@@ -1,6 +1,6 @@
 """A lab in which `vipring drill` is run from the client, and the lab's own record of the same gap.
 
-python -m tests.lab.drilling 10      # so many drills in one lab, and how far each was off
+python -m tests.lab.support.drill_lab 10      # so many drills in one lab, and how far each was off
 """
 
 from __future__ import annotations

@@ -1,14 +1,14 @@
 """Clients on a second network, whose packets are relayed over the nodes' own segment.
 
-Each case needs namespaces of its own: `python -m tests.lab.second_network_cases NAME`.
+Each case needs namespaces of its own: `python -m tests.lab.support.relay.second_network_cases NAME`.
 """
 
 import socket
 
 from announcer.relay.messages import Applied, NextHop, Remove, Segment
 from announcer.relay.probes import Kind
-from tests.lab.relay_cases import BOTH, NEITHER, Cases, avoided, proofs
-from tests.lab.relay_hosts import (
+from tests.lab.support.relay.relay_cases import BOTH, NEITHER, Cases, avoided, proofs
+from tests.lab.support.relay.relay_hosts import (
     CLIENTS,
     PREFIX,
     SERVICES,

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from chaos.instruments import neighbour_figures, observer_figures, probe_figures, recorder_figures
-from tests.lab import two_hosts
+from tests.lab.support import two_hosts
 from tests.namespaces import ISOLATED
 
 pytestmark = pytest.mark.slow(seconds=10)

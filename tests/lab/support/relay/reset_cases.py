@@ -1,6 +1,6 @@
 """Cases of tests/lab/test_relay_rules.py about resets of idle connections.
 
-Each needs namespaces of its own: `python -m tests.lab.reset_cases NAME`.
+Each needs namespaces of its own: `python -m tests.lab.support.relay.reset_cases NAME`.
 """
 
 import socket
@@ -15,8 +15,8 @@ from announcer.relay.messages import (
     ResetConnections,
     StopResets,
 )
-from tests.lab.relay_cases import Cases, connections
-from tests.lab.relay_hosts import (
+from tests.lab.support.relay.relay_cases import Cases, connections
+from tests.lab.support.relay.relay_hosts import (
     IP,
     PATIENCE_S,
     PODS,

@@ -19,7 +19,7 @@ from announcer.child.handle import reap
 from announcer.layer2.process.filters import assembled
 from announcer.layer2.process.handle import describe_exit
 from chaos.lab.lab import Lab
-from tests.lab.box import SETTINGS, log, shell_pod, until
+from tests.lab.support.services import SETTINGS, log, shell_pod, until
 
 _PIDFD_OPEN, _MOUNT_SETATTR = 434, 442
 _MEMFD_CREATE = {"x86_64": 319, "aarch64": 279}

@@ -1,4 +1,4 @@
-"""Cases of tests/lab/test_relay_rules.py for the packed maps of spreading: `python -m tests.lab.bucket_cases NAME`."""
+"""Cases of tests/lab/test_relay_rules.py for the packed maps of spreading: `python -m tests.lab.support.relay.bucket_cases NAME`."""
 
 import os
 import random
@@ -15,14 +15,24 @@ from announcer.relay.buckets import BucketMaps
 from announcer.relay.messages import BUCKETS, HOP_BITS, MAX_MAPS, BucketMap, SpreadAddress
 from announcer.relay.netlink import Netfilter
 from speaker.relay.spreading import SpreadPlanner
-from tests.lab.relay_cases import Cases
-from tests.lab.relay_hosts import IP, QUIET_S, VERSIONS, VIP, Network, Node, packed, readable, wait
-from tests.lab.spread_cases import Spreading, all_work, local, name, nodes_of
+from tests.lab.support.relay.relay_cases import Cases
+from tests.lab.support.relay.relay_hosts import (
+    IP,
+    QUIET_S,
+    VERSIONS,
+    VIP,
+    Network,
+    Node,
+    packed,
+    readable,
+    wait,
+)
+from tests.lab.support.relay.spread_cases import Spreading, all_work, local, name, nodes_of
 from tests.property.relay_histories import SEED
 
 CASES = Cases()
 case = CASES.add
-RELEASED = Path(__file__).parents[1] / "released" / "relay-6c15b58c"
+RELEASED = Path(__file__).parents[3] / "released" / "relay-6c15b58c"
 TABLE = f"ip {rules.TABLE}"
 
 

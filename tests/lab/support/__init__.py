@@ -1,0 +1,1 @@
+"""What the lab's tests share, and the programs that they start in namespaces."""

@@ -1,0 +1,1 @@
+"""The hosts between which the real responder runs."""
