@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 from typing import NamedTuple
 
@@ -29,20 +29,22 @@ def announces(election: Election, service: ServiceView, address: Address) -> Cal
     A node in maintenance, and one whose endpoints are ending, announces only where nobody better can. A node without a
     peer cannot. A cordon withdraws no route, because the other nodes' sessions may be down: it makes the route a backup.
     """
-    return partial(_answer, election, service, address, rule_of([service], Order.CURRENT))
+    return partial(_answer, election, service, election.homes.get(address), rule_of([service], Order.CURRENT))
 
 
-def _answer(election: Election, service: ServiceView, address: Address, rule: Rule, node: str) -> Answer:
+def _answer(
+    election: Election, service: ServiceView, homes: Collection[str] | None, rule: Rule, node: str
+) -> Answer:
     reason = node_refusal(election.node(node), election.order, anycast=True)
-    if reason := reason or address_refusal(node, election.homes.get(address), rule, [service], Order.CURRENT):
+    if reason := reason or address_refusal(node, homes, rule, [service], Order.CURRENT):
         return Answer(reason)
+    if not election.makeshift(node, rule.ending):
+        return Answer(None)
     makeshift = partial(election.makeshift, ending=rule.ending)
 
     def without_cordon(name: str) -> int:
         return makeshift(name) & ~CORDON
 
-    if not makeshift(node):
-        return Answer(None)
     others = election.eligible if rule.nodes is None else election.eligible & rule.nodes
     if node in service.routed:
         others = others & service.routed

@@ -116,7 +116,7 @@ class Reason(enum.StrEnum):
 
 def node_refusal(node: NodeView | None, order: Order, *, anycast: bool) -> Reason | None:
     """Why a node may announce no address, on layer 2 or by BGP (`anycast`); None if it may. An unknown Node is None."""
-    if order is Order.V09 and not anycast:
+    if not anycast and order is Order.V09:
         return None  # MetalLB v0.9 elects without reading Nodes, and all members of a ring must elect alike.
     if node is None:
         return Reason.NODE_UNKNOWN
