@@ -22,6 +22,18 @@ from cluster.files import Stamp, read_bytes, stamp
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----(.*?)-----END CERTIFICATE-----", re.DOTALL)
 
 
+def client_context(*, verify: bool = True) -> ssl.SSLContext:
+    """A client's context that trusts no CA yet. Unlike `ssl.create_default_context`, it verifies alike on every Python."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    # Private CAs often lack extensions that RFC 5280 asks for. Go and curl accept them.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    if not verify:
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+    return context
+
+
 class ClientTls:
     """The TLS contexts of one client, made anew when a file that they came from holds something else.
 
@@ -73,10 +85,7 @@ class ClientTls:
 
     def blind(self) -> ssl.SSLContext:
         """A context that verifies nothing and shows nothing, to look at a server's certificate."""
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname = False
-        context.verify_mode = ssl.CERT_NONE
-        return context
+        return client_context(verify=False)
 
     def _look(self) -> bool:
         """Read the files that have changed; whether anything is different now."""
@@ -100,14 +109,8 @@ class ClientTls:
 
     def _bare(self) -> ssl.SSLContext:
         """A context that trusts nobody yet, with the client's certificate."""
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context = client_context(verify=self._verify)
         context.hostname_checks_common_name = False
-        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-        # Cluster CAs often lack extensions that RFC 5280 asks for; Python 3.13 would refuse them, Go does not.
-        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-        if not self._verify:
-            context.check_hostname = False
-            context.verify_mode = ssl.CERT_NONE
         if self._cert.given:
             self._show_certificate(context)
         return context

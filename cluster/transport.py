@@ -12,7 +12,7 @@ from typing_extensions import override
 
 from cluster.credentials import Access
 from cluster.errors import CredentialsError
-from cluster.tls import ClientTls
+from cluster.tls import ClientTls, client_context
 
 KEPT_IDLE: Final = 4
 """The idle connections that stay open, unless a client asks for more."""
@@ -38,7 +38,7 @@ class Transport(httpx2.AsyncBaseTransport):
         self._now = now
         self._kept_idle = kept_idle
         # Without a context httpx2 would load every CA of the system, for plain http too.
-        self._tls = access.tls or ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self._tls = access.tls or client_context()
         self._pools = {context: self._pool(context) for context in self._contexts()}
         self._retired: list[httpx2.AsyncHTTPTransport] = []
 

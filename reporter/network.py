@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import errno
 import socket
-import ssl
 import struct
 from collections.abc import Callable
 from contextlib import suppress
@@ -16,6 +15,7 @@ import anyio
 import httpx2
 import msgspec
 
+from cluster.tls import client_context
 from reporter.detector import FAST_S
 from reporter.probes import Answer, Probe
 from reporter.speakers import ASK_TIMEOUT_S, POLL_TIMEOUT_S, Ask, Opinion
@@ -118,8 +118,7 @@ def speaker_client() -> httpx2.AsyncClient:
     """A client for `fetch`. Speakers serve plain HTTP, and close a connection after 10 idle seconds."""
     limits = httpx2.Limits(max_connections=None, max_keepalive_connections=20, keepalive_expiry=8)
     # Without a context httpx2 would load every CA of the system.
-    unused = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    return httpx2.AsyncClient(limits=limits, timeout=None, trust_env=False, verify=unused)
+    return httpx2.AsyncClient(limits=limits, timeout=None, trust_env=False, verify=client_context())
 
 
 async def fetch(client: httpx2.AsyncClient, ask: Ask, port: int) -> Opinion | str:

@@ -11,6 +11,7 @@ from typing import Final
 from urllib.parse import quote, urljoin, urlsplit
 
 from cluster.text import quoted, shown
+from cluster.tls import client_context
 from vipring.drill.errors import DrillError
 
 PORTS: Final = {"http": 80, "https": 443}
@@ -86,13 +87,14 @@ def _host(text: str) -> str:
 def _context(cacert: Path | None, *, insecure: bool) -> ssl.SSLContext:
     if cacert and insecure:
         raise DrillError("--cacert and --insecure exclude each other")
+    context = client_context(verify=not insecure)
     try:
-        context = ssl.create_default_context(cafile=cacert)
+        if cacert:
+            context.load_verify_locations(cacert)
+        else:
+            context.load_default_certs()
     except OSError as error:
         why = "it holds no certificate in PEM format" if isinstance(error, ssl.SSLError) else error.strerror
         raise DrillError(f"--cacert: cannot read {shown(str(cacert))}: {why}") from None
-    if insecure:
-        context.check_hostname = False
-        context.verify_mode = ssl.CERT_NONE
     context.set_alpn_protocols(["http/1.1"])
     return context

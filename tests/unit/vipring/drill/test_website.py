@@ -154,6 +154,14 @@ def test_https_names_the_host_and_verifies_it(tmp_path, host, trust, expected):
 
 
 @pytest.mark.system
+def test_cacert_may_be_an_intermediate_ca_on_every_python(tmp_path):
+    intermediate = issue("intermediate", issue("root"))
+    (tmp_path / "ca").write_bytes(intermediate.pem)
+    with serving(head(200), issue("shop", intermediate, ca=False).server_context()) as (port, _):
+        assert outcome(website("https://127.0.0.1", cacert=tmp_path / "ca"), port) == Response(200)
+
+
+@pytest.mark.system
 def test_https_to_a_port_without_tls_fails():
     with serving(head(400)) as (port, _):
         assert outcome(website("https://shop.test"), port) == "TLS"
