@@ -11,6 +11,7 @@ from contextlib import suppress
 from typing import Final
 
 from announcer.errors import AnnouncerError
+from announcer.memoryfile import memory_file
 from announcer.netlink import aligned, attribute, attributes
 from announcer.relay import refusals
 from announcer.relay.elements import JUMPS, Change
@@ -81,9 +82,7 @@ def _call_library(script: str) -> int:
     context = ctypes.c_void_p(library.nft_ctx_new(0))
     library.nft_ctx_buffer_output(context)
     # With a buffer instead of a file, an error would quote the script's first line, and not the refused one.
-    with open(os.memfd_create("rules"), "wb") as file:
-        file.write(script.encode())
-        file.flush()
+    with memory_file("rules", script.encode()) as file:
         return int(library.nft_run_cmd_from_filename(context, b"/proc/self/fd/%d" % file.fileno()) != 0)
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import ssl
 from datetime import UTC, datetime, timedelta
@@ -11,6 +10,7 @@ from typing import Final
 
 import structlog
 
+from announcer.memoryfile import memory_file
 from vipring.daemon.flagvalues import FlagError
 from vipring.daemon.secureflags import SecureOptions
 
@@ -121,8 +121,7 @@ class Certificates:
     def _self_signed(self) -> ssl.SSLContext:
         context = new_context(self._options)
         # Python loads keys only from files, and the container's root is read-only.
-        with os.fdopen(os.memfd_create("certificate"), "wb", buffering=0) as file:
-            file.write(self_signed())
+        with memory_file("certificate", self_signed()) as file:
             context.load_cert_chain(f"/proc/self/fd/{file.fileno()}")
         return context
 
