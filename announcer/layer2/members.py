@@ -62,9 +62,10 @@ class MemberFrames:
         own addresses tests whether the member is alive, so it is answered only if `lives` is true.
         """
         target = self._neighbours.sender.wire.target_ip(frame)
-        at_home = self._neighbours.selection.is_home(view.index, target)
+        # Most probes are for other members' addresses, whose interfaces are not cached.
+        claimed_here = target in self._claims and self._neighbours.selection.is_home(view.index, target)
         if isinstance(reply, bytes):
-            go = at_home and self._claims.asked(target, trailer, now)
+            go = claimed_here and self._claims.asked(target, trailer, now)
             return self._sign_answer(reply, trailer, flags=FLAG_GO if go else 0)
         if reply is not DropReason.NOT_ANNOUNCED:
             return reply
@@ -73,7 +74,7 @@ class MemberFrames:
             # The hellos of an interface without an address have the sender address zero, so members probe for that.
             own = {self._neighbours.sender.nowhere}
         if target not in own:
-            if at_home:
+            if claimed_here:
                 self._claims.asked(target, trailer, now)
             return reply
         if not lives:

@@ -69,6 +69,8 @@ class ClaimBook:
         self._machine = ClaimMachine(neighbours, turns, entropy, now=now)
         self._claims = self._machine.claims
         self._reannouncements = Reannouncements(self._claims, neighbours.selection, neighbours.members)
+        self._sole_homes: set[int] = set()
+        self._sole_homes_of = self._revisions()
 
     # Commands
 
@@ -82,8 +84,7 @@ class ClaimBook:
         """
         claim = self._claims.get(address)
         if claim is None:
-            claim = self._claims[address] = Claim(known=known)
-            self._machine.start_fresh(address, claim, now, Reason.WANTED)
+            self._machine.begin(address, now, known=known)
             return
         claim.successor = b""
         if claim.state is State.HANDING_OVER:
@@ -156,8 +157,15 @@ class ClaimBook:
 
     def sole_homes(self) -> set[int]:
         """The interfaces that are the only interface of some address."""
-        homes = {self._neighbours.selection.home(address) for address in self._claims}
-        return {home[0] for home in homes if len(home) == 1}
+        # The responder asks every second, so an idle one must not look at every address.
+        if self._sole_homes_of != self._revisions():
+            self._sole_homes_of = self._revisions()
+            homes = {self._neighbours.selection.home(address) for address in self._claims}
+            self._sole_homes = {home[0] for home in homes if len(home) == 1}
+        return set(self._sole_homes)
+
+    def _revisions(self) -> tuple[int, int]:
+        return self._machine.revision, self._neighbours.selection.homes_revision
 
     def clear(self) -> None:
         """Forget every claim. The caller has already stopped answering."""

@@ -42,6 +42,8 @@ class ClaimMachine:
         self, neighbours: Neighbours, turns: Priorities, entropy: Callable[[int], bytes], *, now: float
     ) -> None:
         self.claims: dict[bytes, Claim] = {}
+        self.revision = 0
+        """It grows whenever an address enters or leaves `claims`."""
         self.holders = Holders(neighbours.selection, neighbours.members, neighbours.sender, entropy)
         self.steps = StepQueue(self.claims, turns, now=now)
         self.outputs: list[ClaimOutput] = []
@@ -54,6 +56,7 @@ class ClaimMachine:
     def clear(self) -> None:
         """Forget every claim, without any output."""
         self.claims.clear()
+        self.revision += 1
         self.holders.clear()
         self.steps.clear()
         self._unanswered.clear()
@@ -144,10 +147,17 @@ class ClaimMachine:
         self.set_state(address, claim, State.HELD, reason, holder=name)
         self.holders.hold(name, address, now)
 
+    def begin(self, address: bytes, now: float, *, known: bool) -> None:
+        """Create the claim of an address, and probe for it."""
+        claim = self.claims[address] = Claim(known=known)
+        self.revision += 1
+        self.start_fresh(address, claim, now, Reason.WANTED)
+
     def end(self, address: bytes, claim: Claim, reason: Reason) -> None:
         """Stop answering for the address, and delete its claim."""
         self.set_state(address, claim, State.IDLE, reason)
         del self.claims[address]
+        self.revision += 1
 
     # Timers
 

@@ -19,6 +19,8 @@ class InterfaceSelection:
         self.interfaces: dict[int, InterfaceView] = {}
         self.confined: dict[bytes, frozenset[str]] = {}
         """The addresses that are restricted to certain interfaces, with the names of those."""
+        self.homes_revision = 0
+        """It grows whenever `home` may give another result for some address."""
         self._prefixes: dict[str, tuple[Network, ...]] = {}
         self._homes: dict[bytes, tuple[int, ...]] = {}
         self._same_homes: dict[tuple[int, ...], tuple[int, ...]] = {}
@@ -31,7 +33,7 @@ class InterfaceSelection:
             name = before[index].name
             if name in self._prefixes:
                 self._prefixes[name] = self._prefixes.pop(name)
-        self._homes.clear()
+        self._forget_homes()
         self._same_homes.clear()
         for index, view in interfaces.items():
             if before.get(index) != view:
@@ -51,6 +53,11 @@ class InterfaceSelection:
     def forget_home(self, address: bytes) -> None:
         """Drop the cached interfaces of an address."""
         self._homes.pop(address, None)
+        self.homes_revision += 1
+
+    def _forget_homes(self) -> None:
+        self._homes.clear()
+        self.homes_revision += 1
 
     def allows(self, interface: int, address: bytes) -> bool:
         """Whether an address may be announced on an interface in use."""
@@ -92,7 +99,7 @@ class InterfaceSelection:
         moved = [name for name in successors if name in self._prefixes]
         for name in moved:
             self._prefixes.setdefault(successors[name], self._prefixes.pop(name))
-        self._homes.clear()
+        self._forget_homes()
         return bool(moved)
 
     def _remember(self, view: InterfaceView, *, returned: bool) -> None:
@@ -123,7 +130,7 @@ class InterfaceSelection:
         for name in forgotten:
             del self._prefixes[name]
         if forgotten:
-            self._homes.clear()
+            self._forget_homes()
         return bool(forgotten)
 
     def is_in(self, interface: int, prefixes: Iterable[Network]) -> bool:

@@ -501,6 +501,33 @@ def test_another_lost_link_is_none_of_its_business() -> None:
     assert bench.book.sole_homes() == {2}
 
 
+def test_the_watched_interfaces_follow_claims_restrictions_and_links() -> None:
+    bench = Bench()
+    eth1 = InterfaceView(3, "eth1", ETH0.mac, (IPv4Interface("198.19.0.1/24"),))
+    bench.neighbours.set_interfaces({2: ETH0, 3: eth1}, bench.now)
+    steps = [
+        (bench.want, {2}),
+        (lambda: bench.neighbours.selection.confine(VIP, frozenset({"eth1"})), {3}),
+        (lambda: bench.neighbours.selection.confine(VIP, frozenset()), {2}),
+        (lambda: bench.book.drop(VIP), set()),
+        (bench.want, {2}),
+        (lambda: bench.neighbours.set_interfaces({3: eth1}, bench.now), set()),
+        (lambda: bench.neighbours.selection.forget_prefixes(but={"eth1"}), {3}),
+        (bench.book.clear, set()),
+    ]
+    for change, watched in steps:
+        change()
+        assert bench.book.sole_homes() == watched
+
+
+def test_an_idle_responder_does_not_look_at_every_address(monkeypatch: pytest.MonkeyPatch) -> None:
+    bench = Bench()
+    bench.want()
+    assert bench.book.sole_homes() == {2}
+    monkeypatch.setattr(bench.neighbours.selection, "home", lambda _: pytest.fail("an address was looked at"))
+    assert bench.book.sole_homes() == {2}
+
+
 def test_one_dark_link_of_several_does_not_keep_an_address_from_being_taken() -> None:
     bench = Bench()
     bench.neighbours.set_interfaces({2: ETH0, 3: ETH0._replace(index=3, name="eth1")}, bench.now)
