@@ -389,16 +389,17 @@ class ResponderCore:
             ):
                 reply = DropReason.NOT_ANNOUNCED
             if (
-                isinstance(reply, DropReason)
+                not isinstance(reply, bytes)
                 or frame[self._mark] == self._marked
                 or (self._has_echoes and frame[_SENDER_IP] >= MULTICAST)
             ):
                 reply = self._slow_path(interface, frame, reply, now)
-        if isinstance(reply, DropReason):
-            if view is None or not self._hear_query(interface, frame, now):
-                self._counts.drop(reply, now)
-            return None
-        return reply
+        # A test for DropReason would be slower: it goes through the metaclass of enums.
+        if isinstance(reply, bytes):
+            return reply
+        if view is None or not self._hear_query(interface, frame, now):
+            self._counts.drop(reply, now)
+        return None
 
     def _hear_query(self, interface: int, frame: bytes, now: float) -> bool:
         """Handle the frame if it is an MLD query.

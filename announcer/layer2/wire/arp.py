@@ -42,6 +42,10 @@ _ARP_FOR_IPV4 = struct.pack("!HHHBB", 0x0806, 1, 0x0800, 6, 4)
 _READ = struct.Struct("!6s6s8xH6s4s6s4s")
 _WRITE = struct.Struct(f"!6s6s8sH6s4s6s4s{MINIMUM_FRAME - _READ.size}x")
 _TARGET_IP = slice(38, 42)
+_PACKET_END = _READ.size
+_REQUEST = REQUEST.to_bytes(2)
+_REPLY_HEADER = _ARP_FOR_IPV4 + REPLY.to_bytes(2)
+_PADDING = bytes(MINIMUM_FRAME - _PACKET_END)
 mark = slice(_READ.size, _READ.size + 2)
 marked = b"vr"
 
@@ -91,11 +95,12 @@ def answer(frame: bytes, mac: bytes, announced: Container[bytes]) -> bytes | Dro
     sender MAC of the ARP packet. What was cut to FOREIGN_BYTES is never answered. MetalLB internal/layer2/arp.go; the
     group-address check is RFC 1812 3.3.2.
     """
-    if frame[12:20] != _ARP_FOR_IPV4 or len(frame) < _READ.size:
+    # Slices are faster than `struct`, whose code has left the CPU caches between two requests (decision 009).
+    if frame[12:20] != _ARP_FOR_IPV4 or len(frame) < _PACKET_END:
         return _foreign(frame, mac) if len(frame) == FOREIGN_BYTES else _unreadable(frame)
-    destination, source, operation, asker, asker_ip, _, target = _READ.unpack_from(frame)
-    if operation != REQUEST:
+    if frame[20:22] != _REQUEST:
         return DropReason.NOT_REQUEST
+    destination, source, asker, target = frame[:6], frame[6:12], frame[22:28], frame[_TARGET_IP]
     if destination not in (BROADCAST, mac):
         return DropReason.ETHERNET_DESTINATION
     if target not in announced:
@@ -104,4 +109,5 @@ def answer(frame: bytes, mac: bytes, announced: Container[bytes]) -> bytes | Dro
         return DropReason.OWN_FRAME
     if asker[0] & 1:
         return DropReason.MALFORMED
-    return _WRITE.pack(asker, mac, _ARP_FOR_IPV4, REPLY, mac, target, asker, asker_ip)
+    # The request's sender MAC and IP become the reply's target.
+    return asker + mac + _REPLY_HEADER + mac + target + frame[22:32] + _PADDING
