@@ -46,6 +46,8 @@ from vipring.daemon.entry import tune_garbage_collector
 
 CLUSTERS: Final = ((4, 4), (50, 3), (200, 3))
 """Nodes, and replicas of each Service."""
+MOST_PODS: Final = 500
+"""On one node. The kubelet's default is 110. A cluster gets fewer addresses where their Pods would not fit."""
 FIRST_NODE: Final = IPv4Address("198.18.255.1")
 _FIRST_POD: Final = IPv4Address("198.19.0.0")
 
@@ -197,8 +199,9 @@ def main() -> None:
     imitate_kube_proxy()
     rows = []
     for nodes, replicas in CLUSTERS:
-        print(f"verdicts: {addresses} addresses, {nodes} nodes", flush=True)
-        rows.append(measure(int(addresses), nodes, replicas, int(runs)))
+        fitting = min(int(addresses), nodes * MOST_PODS // replicas)
+        print(f"verdicts: {fitting} addresses, {nodes} nodes", flush=True)
+        rows.append(measure(fitting, nodes, replicas, int(runs)))
     Path(file).write_bytes(msgspec.json.encode(rows))
 
 

@@ -115,6 +115,7 @@ def relay_table(text: bytes) -> list[str]:
     times = [
         [
             str(one.nodes),
+            str(one.addresses),
             str(one.replicas),
             extremes(one.death_ms, "{:.0f}"),
             extremes(one.return_ms, "{:.0f}"),
@@ -131,10 +132,12 @@ def relay_table(text: bytes) -> list[str]:
         "",
         *table(["pairs of runs", "mean loss with the relay", "standard deviation"], losses),
         "",
-        *table(["nodes", "replicas", "a node dies, ms", "it returns, ms", "first rules, ms"], times),
+        *table(
+            ["nodes", "addresses", "replicas", "a node dies, ms", "it returns, ms", "first rules, ms"], times
+        ),
         "",
         f"{origin(text)}, {len(facts.on.gbit_s)} runs of traffic, "
-        f"{facts.rest_s:g} s at rest, {len(facts.verdicts[0].death_ms)} verdicts on {facts.verdicts[0].addresses} addresses.",
+        f"{facts.rest_s:g} s at rest, {len(facts.verdicts[0].death_ms)} verdicts.",
         *exceeded(facts.limits()),
     ]
 
