@@ -94,6 +94,12 @@ def test_the_image_is_built_from_all_that_the_wheel_holds() -> None:
     assert {f"!{name}" for name in (*wheel["only-include"], *wheel["force-include"])} <= context
 
 
+def test_every_package_of_the_wheel_is_marked_as_typed() -> None:
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())
+    packages = project["tool"]["hatch"]["build"]["targets"]["wheel"]["only-include"]
+    assert [name for name in packages if not (ROOT / name / "py.typed").is_file()] == []
+
+
 RESULTS = sorted((ROOT / "bench" / "results").glob("*.json"))
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
 
