@@ -10,7 +10,7 @@ VENV   := .venv
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.stamp
 
-.PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag demo lab check check-tests test needs-main needs-all test-extended test-all test-interop kube-programs kube-tools test-kube test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover fuzz lint lock
+.PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag demo lab check check-tests test needs-main needs-all test-extended test-newest test-all test-interop kube-programs kube-tools test-kube test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover fuzz lint lock
 
 help:  ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 19
@@ -117,8 +117,16 @@ needs-all: setup
 test-extended: setup kube-tools  ## what test leaves out: chart, site, browser, routers, the other scenarios and heavy tests (15 minutes; needs Go or micromamba; SLOW=sample adds slow tests)
 	$(call stages,$(STAGES),--suite=extended)
 
+# pipx takes whichever Python a user has. Pythons differ most in TLS, and in what their builds leave out.
+NEWEST ?= 3.15
+NEWEST_TESTS = tests/unit/vipring/test_cli.py tests/unit/vipring/drill/test_website.py tests/unit/vipring/daemon/test_https.py \
+  tests/unit/cluster/test_transport.py tests/unit/announcer/test_memoryfile.py
+
+test-newest: $(STAMP)  ## the wheel, the command line and TLS on the newest Python, which it installs (40 s; NEWEST=3.13 takes another)
+	tools/test-newest.sh $(NEWEST) $(NEWEST_TESTS) $(ARGS)
+
 # Each stage is a part of its own, because a target stops after the first stage that fails.
-PARTS ?= $(foreach stage,$(STAGES),"test STAGES=$(stage) SLOW=all") test-claims \
+PARTS ?= $(foreach stage,$(STAGES),"test STAGES=$(stage) SLOW=all") test-newest test-claims \
   $(foreach stage,$(LAB_STAGES),"test-interop STAGES=$(stage) SLOW=all VIPRING_WHOLE_BGP=1" "test-kube STAGES=$(stage) SLOW=all") \
   test-kernels test-differential $(foreach bench,relay spread nodes website,"test-$(bench) ARGS=--trial")
 

@@ -126,7 +126,9 @@ def test_ci_runs_each_stage_once_and_its_jobs_are_all_of_it(ci, tmp_path):
     assert sorted(calls) == sorted(apart + preparations)
 
 
-@pytest.mark.parametrize("target", ["check", "test-claims", "docs", "test-interop", "test-nodes"])
+@pytest.mark.parametrize(
+    "target", ["check", "test-claims", "docs", "test-newest", "test-interop", "test-nodes"]
+)
 def test_ci_fails_with_any_stage_and_then_vouches_for_no_image(ci, tmp_path, target):
     (tmp_path / "tested.sha256").write_text("of an earlier run")
     done, _ = ci(fail=target)
