@@ -7,7 +7,7 @@ from typing import Final
 
 import yaml
 
-from cluster.yamlbounds import BoundError
+from cluster.yamlbounds import MAX_DEPTH, BoundError
 
 _NO_TEXT: Final = re.compile(r"[^\t\n\r -~\x85\xa0-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 """What YAML 1.1 takes for no character of a text (section 5.1)."""
@@ -29,7 +29,10 @@ def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int |
     line, problem = mark.line + 1, error.problem or ""
     if isinstance(error, BoundError):
         return line, problem
-    if "unhashable" in problem:
+    if "nesting depth" in problem:
+        # Newer parsers in C have a higher bound of their own, and reach it first while they read ahead.
+        problem = f"nested deeper than {MAX_DEPTH} levels"
+    elif "unhashable" in problem:
         problem = f"{PLAIN_KEY} (a template that was not filled in?)"
     elif isinstance(error, yaml.constructor.ConstructorError) or "tag" in problem:
         problem = NEEDS_QUOTES["!"]

@@ -156,7 +156,8 @@ class _Lenient(io.RawIOBase):
 
     @override
     def flush(self) -> None:
-        with contextlib.suppress(OSError):
+        # Finalizing this object flushes it too. The file may be closed by then, which is a ValueError.
+        with contextlib.suppress(OSError, ValueError):
             self._out.flush()
 
 

@@ -1,7 +1,6 @@
 """A cluster on paper: actions change its objects, and its DaemonSets and Deployments make Pods at once."""
 
 from copy import deepcopy
-from itertools import count
 
 from chaos.lab.apiserver.patch import merge_patch
 from tests.unit.vipring.migrate.installations import thing
@@ -23,7 +22,7 @@ class Paper:
             [*installation.crds(), *installation.objects(), *installation.configuration(NODES)]
         )
         self.objects |= stored(thing("Node", "", node, status=READY) for node in NODES)
-        self._numbers = count()
+        self._numbers = iter(range(1_000_000))  # itertools.count cannot be copied since Python 3.14
         self._make_pods()
 
     @property
