@@ -120,7 +120,7 @@ test-extended: setup kube-tools  ## what test leaves out: chart, site, browser, 
 # pipx takes whichever Python a user has. Pythons differ most in TLS, and in what their builds leave out.
 NEWEST ?= 3.15
 NEWEST_TESTS = tests/unit/vipring/test_cli.py tests/unit/vipring/drill/test_website.py tests/unit/vipring/daemon/test_https.py \
-  tests/unit/cluster/test_transport.py tests/unit/announcer/test_memoryfile.py
+  tests/unit/cluster/api/test_transport.py tests/unit/announcer/test_memoryfile.py
 
 test-newest: $(STAMP)  ## the wheel, the command line and TLS on the newest Python, which it installs (40 s; NEWEST=3.13 takes another)
 	tools/test-newest.sh $(NEWEST) $(NEWEST_TESTS) $(ARGS)

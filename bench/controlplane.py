@@ -30,10 +30,10 @@ from chaos.lab.errors import LabError
 from chaos.lab.kubernetes.plane import ControlPlane
 from chaos.lab.kubernetes.programs import Source, program
 from chaos.results import Figure, figure, to_json
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
+from cluster.api.reflector import Reflector
+from cluster.api.watch import Change, Upserted
 from cluster.objects import Service
-from cluster.reflector import Reflector
-from cluster.watch import Change, Upserted
 
 REPEAT: Final = 40
 BURST: Final = 5000

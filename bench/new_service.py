@@ -22,7 +22,7 @@ from bench.limits import Limit, failures
 from bench.yard import Yard, enter, until
 from chaos.instruments.recorder import passed, tap
 from chaos.results import Figure, figure, to_json
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 
 NODES: Final = 3
 SERVICES: Final = 10

@@ -28,7 +28,7 @@ from bench.speaker_rest import Kubelet, Reading, Usage, usage
 from bench.yard import API, Yard, enter, until
 from chaos.lab.kubernetes.plane import ControlPlane
 from chaos.results import to_json
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 
 SPEAKERS: Final = 3
 OWN: Final = 20

@@ -30,7 +30,7 @@ from bench.yard import Host, Yard, enter, ip, until
 from chaos.lab import kernel
 from chaos.results import to_json
 from cluster import markedpods
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from speaker.relay.neighbours import GRACE_S
 
 ENTRIES: Final = 100_000

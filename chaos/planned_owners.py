@@ -14,7 +14,7 @@ from chaos import install
 from chaos.errors import ChaosError
 from chaos.family import Family
 from chaos.lab.tools import run_tool
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 
 
 class _Owner(msgspec.Struct, frozen=True):

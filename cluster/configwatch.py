@@ -11,15 +11,15 @@ import anyio
 import structlog
 from anyio.abc import TaskGroup
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
+from cluster.api.reflector import Reflector
+from cluster.api.watch import Change, ObjectSkipped, Recovered, Synced, Trouble, Upserted
+from cluster.api.wire import KubeObject
 from cluster.config.reading import Refusal
 from cluster.config.resources import lastvalid
 from cluster.config.resources.kinds import BASIC_AUTH, CONFIGURING, POOL, Kind, Resource, Secret
 from cluster.config.sources import Reading, Sources
 from cluster.objects import ConfigMap, Node, Service
-from cluster.reflector import Reflector
-from cluster.watch import Change, ObjectSkipped, Recovered, Synced, Trouble, Upserted
-from cluster.wire import KubeObject
 
 T = TypeVar("T", bound=KubeObject)
 

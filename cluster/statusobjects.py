@@ -12,14 +12,14 @@ import anyio
 import msgspec
 import structlog
 
-from cluster.backoff import Backoff
-from cluster.client import ApiClient
+from cluster.api.backoff import Backoff
+from cluster.api.client import ApiClient
+from cluster.api.errorlog import ErrorLogFilter
+from cluster.api.reflector import Reflector
+from cluster.api.watch import Change, Deleted, Synced
 from cluster.config.resources.kinds import Kind, Resource
-from cluster.errorlog import ErrorLogFilter
 from cluster.errors import ApiError, ClusterError
 from cluster.objects import ObjectMeta
-from cluster.reflector import Reflector
-from cluster.watch import Change, Deleted, Synced
 
 log = structlog.get_logger()
 

@@ -12,9 +12,9 @@ from cluster.config.model import Config, Pool, Source
 from cluster.config.orphans import orphans, refusal_for
 from cluster.config.reading import Refusal
 from cluster.config.reservations import Reservations
-from cluster.families import Version
+from cluster.services.families import Version
+from cluster.services.uses import UsedAddress, Via
 from cluster.text import NAMED
-from cluster.uses import UsedAddress, Via
 from controller.errors import AllocationError, IncompatiblePoolsError, PendingCode
 from controller.externaluses import ExternalUses
 from controller.pools import Assignment, Pools, PoolState, Port, Taken, Terms

@@ -7,7 +7,7 @@ from itertools import chain
 
 from cluster.address import Address
 from cluster.objects import Service
-from cluster.uses import UsedAddress, Via
+from cluster.services.uses import UsedAddress, Via
 from controller.allocator import Allocator
 from controller.externaluses import EXAMINED
 from controller.outcome import EventFact

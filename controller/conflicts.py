@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import Final
 
-from cluster.recall import REASON
+from cluster.services.recall import REASON
 from cluster.text import shown
 from controller.outcome import EventFact, LogFact
 
@@ -114,7 +114,7 @@ def _forget_old(known: dict[str, _Contest], now: float) -> None:
 
 
 def _text(addresses: Sequence[str], others: str, annotations: Sequence[str]) -> str:
-    """The Event's message. `cluster.recall` reads the addresses from the one with "in place of"."""
+    """The Event's message. `cluster.services.recall` reads the addresses from the one with "in place of"."""
     if annotations:
         return (
             f"another controller removes or changes the annotation {' and '.join(annotations)} of this Service again and again, "

@@ -7,7 +7,7 @@ from itertools import islice
 from typing import Final
 
 from cluster.address import Address
-from cluster.uses import UsedAddress, Via
+from cluster.services.uses import UsedAddress, Via
 from controller.pools import Terms
 
 EXAMINED: Final = 16

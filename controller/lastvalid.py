@@ -9,12 +9,12 @@ import anyio
 import msgspec
 import structlog
 
-from cluster.backoff import Backoff
-from cluster.client import ApiClient
+from cluster.api.backoff import Backoff
+from cluster.api.client import ApiClient
+from cluster.api.reflector import Reflector
 from cluster.config.resources.lastvalid import KEY, MAX_BYTES, NAME, NOTHING, LastValid, encoded, text_in
 from cluster.errors import ClusterError
 from cluster.objects import ConfigMap
-from cluster.reflector import Reflector
 from controller.leaderelection import LeaderElection
 
 log = structlog.get_logger()

@@ -18,21 +18,21 @@ import anyio
 import anyio.lowlevel
 import structlog
 
-from cluster.backoff import Backoff
-from cluster.client import ApiClient
+from cluster.api.backoff import Backoff
+from cluster.api.client import ApiClient
+from cluster.api.events import EventRecorder, reference
+from cluster.api.reflector import Reflector
+from cluster.api.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
 from cluster.config.orphans import GRACE_S
 from cluster.config.reading import no_pool
 from cluster.config.sources import Reading
 from cluster.configwatch import ConfigWatch
 from cluster.errors import ApiError, ClusterError, UnreachableError
-from cluster.events import EventRecorder, reference
 from cluster.objects import Namespace, ObjectMeta, Service
-from cluster.recall import REASON as FOREIGN_STATUS
-from cluster.recall import contested_addresses
-from cluster.reflector import Reflector
-from cluster.slim import read_namespace, read_service, slim_service
-from cluster.status import StatusWriter
-from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
+from cluster.services.recall import REASON as FOREIGN_STATUS
+from cluster.services.recall import contested_addresses
+from cluster.services.slim import read_namespace, read_service, slim_service
+from cluster.services.status import StatusWriter
 from controller.clashes import predates
 from controller.conflicts import WriteConflicts
 from controller.lastvalid import LastValidWriter

@@ -14,10 +14,10 @@ from typing import Final, Never
 import anyio
 import structlog
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
+from cluster.api.watch import Recovered, Trouble
 from cluster.errors import ApiError, ClusterError, UnreachableError
 from cluster.objects import Object, ObjectMeta
-from cluster.watch import Recovered, Trouble
 from controller.lease import LEASE_S, Candidate, Claim, Read, Record
 from controller.options import ControllerOptions
 

@@ -9,7 +9,7 @@ import math
 from dataclasses import dataclass
 from typing import Final
 
-from cluster.backoff import MAX_RETRY_AFTER_S
+from cluster.api.backoff import MAX_RETRY_AFTER_S
 from cluster.errors import ClusterError
 
 LEASE_S: Final = 10

@@ -16,13 +16,13 @@ import msgspec
 import structlog
 from prometheus_client import CollectorRegistry
 
-from cluster.backoff import MAX_RETRY_AFTER_S
-from cluster.client import ApiClient, process_access
-from cluster.errorlog import ApiTroubles
+from cluster.api.backoff import MAX_RETRY_AFTER_S
+from cluster.api.client import ApiClient, process_access
+from cluster.api.errorlog import ApiTroubles
+from cluster.api.events import EventRecorder
+from cluster.api.watch import ObjectSkipped, Recovered, Trouble
 from cluster.errors import ApiError, ClusterError, UnreachableError
-from cluster.events import EventRecorder
-from cluster.inventory import VIEW, Inventory, inventory_in_turns
-from cluster.watch import ObjectSkipped, Recovered, Trouble
+from cluster.services.inventory import VIEW, Inventory, inventory_in_turns
 from controller.leader import Leader
 from controller.leaderelection import ANSWER_S, LeaderElection
 from controller.lease import LOOK_S

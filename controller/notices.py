@@ -5,8 +5,8 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Iterator
 
-from cluster.families import other_version
 from cluster.objects import Service
+from cluster.services.families import other_version
 from controller.allocator import Allocator
 from controller.outcome import EventFact, Outcome, Pending
 

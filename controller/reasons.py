@@ -7,8 +7,8 @@ from typing import Final
 
 from cluster.address import Address
 from cluster.config.model import Pool, Source
+from cluster.services.uses import Via
 from cluster.text import few, shown
-from cluster.uses import Via
 
 MOST: Final = 10
 """The most Services or pools that one message names."""

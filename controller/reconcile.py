@@ -15,8 +15,8 @@ from cluster.annotations import FROM_POOL, reserved_addresses
 from cluster.config.model import Config
 from cluster.config.reading import ConfigGate, Refusal, read_config
 from cluster.objects import ConfigMap, LoadBalancerIngress, Namespace, Service
-from cluster.status import shows
-from cluster.uses import UseReader
+from cluster.services.status import shows
+from cluster.services.uses import UseReader
 from controller.allocator import Allocator
 from controller.clashes import clash_warning, predates, seniority, set_uses, users_of_held
 from controller.configwords import no_config, stale_event, stale_pools, unused_event

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from cluster.address import Address, by_number, parsed
 from cluster.annotations import ADDRESS_ANNOTATIONS, first_annotation
-from cluster.families import Version, needs_both, versions_of
 from cluster.objects import Service
+from cluster.services.families import Version, needs_both, versions_of
 from cluster.text import shown
 from controller.errors import AllocationError, RequestError
 

@@ -10,14 +10,14 @@ from typing import Final, Never
 import anyio
 import msgspec
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
+from cluster.api.events import EventRecorder, reference
 from cluster.config.reading import applicable
 from cluster.config.resources.kinds import POOL, STATE, Kind, Resource
 from cluster.config.resources.statuses import Checked, Condition, PoolStatus, state_of
 from cluster.config.resources.whole import Finding, Resources, Verdict
 from cluster.configwatch import ConfigWatch
 from cluster.errors import ApiError, ClusterError
-from cluster.events import EventRecorder, reference
 from cluster.statusobjects import Failures, Report, StatusObjects, status_patch
 from controller.usage import FamilyUsage, PoolUsage
 

@@ -9,11 +9,11 @@ from functools import lru_cache
 
 from cluster.address import Address, parsed
 from cluster.annotations import ADDRESS_ANNOTATIONS, FROM_POOL, POOL_ANNOTATIONS, RESERVED, first_annotation
-from cluster.families import missing_version, needs_both, version_in, versions_of
 from cluster.objects import Service
-from cluster.sharing import backend_key, sharing_key
-from cluster.slim import DEPRECATED_PREFIX
-from cluster.status import displaced
+from cluster.services.families import missing_version, needs_both, version_in, versions_of
+from cluster.services.sharing import backend_key, sharing_key
+from cluster.services.slim import DEPRECATED_PREFIX
+from cluster.services.status import displaced
 from cluster.text import shown
 from controller.allocator import Allocator
 from controller.errors import AllocationError, RequestError

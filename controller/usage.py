@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Mapping
 
-from cluster.families import Version
+from cluster.services.families import Version
 from controller.pools import PoolState
 from controller.space import SATURATED, capacity
 

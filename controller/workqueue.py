@@ -10,7 +10,7 @@ import heapq
 import math
 import random
 
-from cluster.backoff import Backoff
+from cluster.api.backoff import Backoff
 
 _FIRST_S = 0.05
 _CAP_S = 30.0

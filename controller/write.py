@@ -7,7 +7,7 @@ from typing import Final, TypeAlias
 
 from cluster.address import Address
 from cluster.objects import Service
-from cluster.status import displaced, shows
+from cluster.services.status import displaced, shows
 from controller.outcome import Outcome, ingress_of
 
 _DOUBTS_APART: Final = 20

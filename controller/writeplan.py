@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.objects import Service
-from cluster.status import displaced, shows
+from cluster.services.status import displaced, shows
 from controller.allocator import Allocator
 from controller.outcome import EventFact, Outcome, Step
 from controller.service import annotations_for, change_warnings, with_reservation

@@ -17,15 +17,15 @@ import structlog
 from anyio.abc import TaskGroup
 
 from cluster import markedpods
-from cluster.backoff import Backoff
-from cluster.client import ApiClient, process_access
-from cluster.connections import Connections
-from cluster.errorlog import ApiTroubles
+from cluster.api.backoff import Backoff
+from cluster.api.client import ApiClient, process_access
+from cluster.api.connections import Connections
+from cluster.api.errorlog import ApiTroubles
+from cluster.api.events import EventRecorder
+from cluster.api.reflector import Reflector
+from cluster.api.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
 from cluster.errors import ClusterError
-from cluster.events import EventRecorder
-from cluster.reflector import Reflector
 from cluster.times import timestamp
-from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
 from reporter import network, news, wire
 from reporter.core import URGENT, ReporterCore
 from reporter.delivery import Delivery

@@ -15,7 +15,7 @@ import anyio
 import httpx2
 import msgspec
 
-from cluster.tls import client_context
+from cluster.api.tls import client_context
 from reporter.detector import FAST_S
 from reporter.probes import Answer, Probe
 from reporter.speakers import ASK_TIMEOUT_S, POLL_TIMEOUT_S, Ask, Opinion

@@ -6,7 +6,7 @@ from typing import assert_never
 
 import structlog
 
-from cluster.events import EventRecorder, ObjectReference
+from cluster.api.events import EventRecorder, ObjectReference
 from reporter.core import Ended, Marked, News, ObstacleGone, Refused, Reported, Unmarked
 from reporter.marks import DEAD, RETURNED
 from reporter.status import ObstacleStatus

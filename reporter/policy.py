@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.errors import ApiError
 from cluster.objects import SERVICE_NAME
 from reporter import wire

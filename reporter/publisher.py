@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from http import HTTPStatus
 from typing import Final
 
-from cluster.backoff import MAX_RETRY_AFTER_S
+from cluster.api.backoff import MAX_RETRY_AFTER_S
 from cluster.markedpods import NAME
 from reporter import addresses, writes
 from reporter.addresses import Entry

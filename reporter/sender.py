@@ -8,8 +8,8 @@ from http import HTTPStatus
 import anyio
 import msgspec
 
-from cluster.client import ApiClient
-from cluster.connections import Connections
+from cluster.api.client import ApiClient
+from cluster.api.connections import Connections
 from cluster.errors import ClusterError
 from reporter.delivery import Delivery
 from reporter.throttle import NO_ANSWER

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from http import HTTPStatus
 from typing import Final, NamedTuple
 
-from cluster.backoff import MAX_RETRY_AFTER_S
+from cluster.api.backoff import MAX_RETRY_AFTER_S
 from reporter.writes import Write
 
 BURST: Final = 500

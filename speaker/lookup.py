@@ -9,12 +9,12 @@ from typing import Final
 
 import anyio
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.config.model import Config
 from cluster.errors import ClusterError
 from cluster.objects import EndpointSlice, Service
-from cluster.ownslices import PartialList, read_counts
-from cluster.slim import is_announceable, read_service
+from cluster.services.ownslices import PartialList, read_counts
+from cluster.services.slim import is_announceable, read_service
 from election.order import Order
 from speaker.decide.decider import Decider
 from speaker.decide.diagnosis import Diagnosis

@@ -30,10 +30,10 @@ from announcer.child.handle import Child
 from announcer.echo import EchoSocket
 from announcer.layer2.process.handle import Responder
 from announcer.relay.messages import Command, Event
-from cluster.client import ApiClient, process_access
+from cluster.api.client import ApiClient, process_access
+from cluster.api.events import EventRecorder
 from cluster.errors import ApiError, ClusterError
-from cluster.events import EventRecorder
-from cluster.recall import contested_addresses
+from cluster.services.recall import contested_addresses
 from cluster.times import timestamp
 from election.order import Order
 from gossip.member import MemberView

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from cluster.events import EventRecorder, ObjectReference, reference
+from cluster.api.events import EventRecorder, ObjectReference, reference
 from cluster.objects import Service
 from speaker.debounce import Debouncer
 from speaker.decide.changes import ServiceAddress

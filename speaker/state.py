@@ -10,9 +10,9 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.address import Address, by_number
+from cluster.api.errorlog import ApiTroubles
 from cluster.config.model import Config
 from cluster.config.reading import MISSING, ConfigGate, Refusal, without_room
-from cluster.errorlog import ApiTroubles
 from gossip.counters import Counters as RingCounters
 from gossip.member import MemberState, MemberView
 from gossip.meta import Meta

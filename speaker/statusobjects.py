@@ -11,7 +11,7 @@ import anyio
 import anyio.lowlevel
 
 from cluster.address import Address
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import BGP_STATUS, L2_STATUS, STATE
 from cluster.config.resources.statuses import BgpStatus, Interface, L2Status, state_of
 from cluster.objects import ObjectMeta

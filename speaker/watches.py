@@ -13,20 +13,20 @@ import structlog
 
 from cluster import markedpods
 from cluster.address import by_number
-from cluster.backoff import Backoff
-from cluster.client import ApiClient
+from cluster.api.backoff import Backoff
+from cluster.api.client import ApiClient
+from cluster.api.connections import Connections
+from cluster.api.reflector import Reflector
+from cluster.api.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
+from cluster.api.wire import KubeObject
 from cluster.config.model import Config
 from cluster.config.reading import MISSING, no_pool
 from cluster.config.sources import Reading
 from cluster.configwatch import ConfigWatch
-from cluster.connections import Connections
 from cluster.objects import SERVICE_NAME, ConfigMap, EndpointSlice, Node, Pod, Service
-from cluster.reflector import Reflector
-from cluster.slicewatch import SliceWatch
-from cluster.slim import LOAD_BALANCERS, read_announceable, read_node
+from cluster.services.slicewatch import SliceWatch
+from cluster.services.slim import LOAD_BALANCERS, read_announceable, read_node
 from cluster.text import few
-from cluster.watch import Change, Deleted, ObjectSkipped, Recovered, Synced, Trouble, Upserted
-from cluster.wire import KubeObject
 from speaker.announcer import ConnectionResetter, ProcessOwner
 from speaker.decide.grace import Grace
 from speaker.drill import Drill, end

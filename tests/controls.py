@@ -66,7 +66,7 @@ CONTROLS = {
     ),
     "metallb": Control(
         "vipring keeps MetalLB's configuration.",
-        "unit/cluster/test_resources.py::test_every_field_of_pools_and_advertisements",
+        "unit/cluster/config/test_resources.py::test_every_field_of_pools_and_advertisements",
         ("cluster/config/resources/pools.py", "=spec.avoid_buggy_ips", "=False"),
         (r"assert \(False, False, 5\) == \(False, True, 5\)",),
     ),

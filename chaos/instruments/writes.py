@@ -11,7 +11,7 @@ import anyio
 import msgspec
 
 from chaos.install import NAMESPACE
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 
 _VERBS = frozenset({"create", "update", "patch", "delete", "deletecollection"})
 _LEASES = "leases.coordination.k8s.io"

@@ -11,7 +11,7 @@ import yaml
 
 from chaos.lab.errors import LabError
 from chaos.lab.waiting import wait
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.errors import ApiError, ClusterError
 from cluster.yamlfiles import FileLoader
 

@@ -53,7 +53,7 @@ from chaos.lab.rundir import run_dir, sweep
 from chaos.lab.settings import EngineSettings, LabSettings
 from chaos.lab.tools import exited, has_ipv6, run_tool, tool_environment
 from chaos.lab.waiting import wait
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.errors import ClusterError
 from cluster.objects import Node
 

@@ -15,7 +15,7 @@ from anyio.streams.buffered import BufferedByteReceiveStream
 
 from chaos.lab.errors import LabError
 from chaos.lab.lab import Lab
-from cluster.kubeconfig import kubeconfig_paths
+from cluster.api.kubeconfig import kubeconfig_paths
 
 _SOCKET: Final = "power"
 _MAX_LINE: Final = 4096

@@ -14,7 +14,7 @@ from anyio.abc import TaskStatus
 
 from chaos.errors import ChaosError
 from chaos.website.objects import Object
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.errors import UnreachableError
 
 MARK: Final = "NodeDeclaredDead"

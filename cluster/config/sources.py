@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from typing import Final
 
 from cluster.address import Address
-from cluster.aggregation import ObjectReference, reference
 from cluster.annotations import (
     ADDRESS_ANNOTATIONS,
     FROM_POOL,
@@ -19,6 +18,7 @@ from cluster.annotations import (
     first_annotation,
     reserved_addresses,
 )
+from cluster.api.aggregation import ObjectReference, reference
 from cluster.config.model import Advertisement, Config, Pool, Source
 from cluster.config.orphans import orphans
 from cluster.config.prefixes import parse_address

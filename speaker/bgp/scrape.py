@@ -12,7 +12,7 @@ import httpx2
 import msgspec
 
 from announcer.bgp.session import State
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import BGP_STATUS
 from cluster.config.resources.statuses import BgpStatus
 from cluster.errors import ClusterError

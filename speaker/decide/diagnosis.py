@@ -9,9 +9,9 @@ from typing import Final
 
 from cluster.address import Address, by_number
 from cluster.config.orphans import GRACE_S
-from cluster.families import missing_version, version_in
 from cluster.limits import past
 from cluster.objects import LoadBalancerIngress, Service
+from cluster.services.families import missing_version, version_in
 from cluster.text import shown
 from election.model import Reason
 from speaker.decide.advertisements import matching

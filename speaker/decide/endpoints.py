@@ -7,7 +7,7 @@ from collections.abc import Collection, Container
 
 from cluster.limits import MAX_ENDPOINTS
 from cluster.objects import EndpointCounts, EndpointSlice
-from cluster.slim import EndpointKind, endpoint_of, folded, kind_of
+from cluster.services.slim import EndpointKind, endpoint_of, folded, kind_of
 
 
 class _Tally:

@@ -7,8 +7,8 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from cluster.address import Address
 from cluster.annotations import RESERVED, reserved_addresses
 from cluster.objects import Service
-from cluster.sharing import sharing_key
-from cluster.slim import is_announceable
+from cluster.services.sharing import sharing_key
+from cluster.services.slim import is_announceable
 from speaker.decide.views import addresses_of
 
 

@@ -8,12 +8,12 @@ from collections.abc import Set as AbstractSet
 from typing import Final, TypeAlias
 
 from cluster.address import Address, Network, by_number
-from cluster.aggregation import ObjectReference
+from cluster.api.aggregation import ObjectReference
 from cluster.config.model import Config, Peer, Pool
 from cluster.config.orphans import orphans
 from cluster.limits import Limit
 from cluster.objects import Endpoint, EndpointCounts, EndpointSlice, Node, Service
-from cluster.slim import is_announceable
+from cluster.services.slim import is_announceable
 from election.anycast import announces
 from election.election import Election
 from election.model import NodeView, Ranking, Reason, ServiceView

@@ -13,7 +13,7 @@ from cluster.annotations import SPREAD, flag
 from cluster.config.model import Pool
 from cluster.errors import ConfigError
 from cluster.objects import EndpointSlice, Node, Service
-from cluster.slim import EndpointKind, is_announceable, kind_of
+from cluster.services.slim import EndpointKind, is_announceable, kind_of
 from election.model import Address, EndpointView, NodeView, ServiceView
 
 SHUTTING_DOWN = "node is shutting down"

@@ -26,7 +26,7 @@ from announcer.relay.messages import (
 from announcer.relay.segments import LocalSegment
 from announcer.relay.ttl import SMALL_GROUP
 from cluster.address import Address
-from cluster.datagrams import single_datagram_ports
+from cluster.services.datagrams import single_datagram_ports
 from election.model import ServiceView
 from election.relay import LARGE, GroupRule, Shortlist
 from election.spread import Spread

@@ -2,7 +2,7 @@
 
 import re
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 
 
 def noted_namespaces(monkeypatch) -> set[str]:

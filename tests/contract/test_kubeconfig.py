@@ -12,9 +12,9 @@ import anyio
 import pytest
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
+from cluster.api.kubeconfig import kubeconfig_access, kubeconfig_paths
 from cluster.errors import ClusterError
-from cluster.kubeconfig import kubeconfig_access, kubeconfig_paths
 from tests.authorities import Pair, issue
 from tests.unit.cluster.scripted import Answer, Request, ScriptedServer
 

@@ -15,8 +15,8 @@ import pytest
 from cryptography import x509
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from cluster.client import ApiClient
-from cluster.credentials import in_cluster_access
+from cluster.api.client import ApiClient
+from cluster.api.credentials import in_cluster_access
 from cluster.errors import ClusterError
 from tests.authorities import Pair, issue
 from tests.unit.cluster.scripted import Answer, Request, ScriptedServer

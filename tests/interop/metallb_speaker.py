@@ -21,10 +21,10 @@ import sys
 from functools import partial
 from pathlib import Path
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
+from cluster.api.reflector import Reflector
+from cluster.api.watch import Deleted, Upserted
 from cluster.objects import Node, Object, ObjectMeta, Pod, Service
-from cluster.reflector import Reflector
-from cluster.watch import Deleted, Upserted
 from tests.interop.metallb_bgp import Session
 
 ARP = 0x0806

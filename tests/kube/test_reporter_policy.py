@@ -9,8 +9,8 @@ import msgspec
 import pytest
 
 from chaos.lab.kubernetes.plane import ControlPlane
-from cluster.client import ApiClient
-from cluster.events import EventRecorder
+from cluster.api.client import ApiClient
+from cluster.api.events import EventRecorder
 from reporter import news, wire, writes
 from reporter.addresses import MAX_BYTES
 from reporter.core import Reported, Unmarked

@@ -9,7 +9,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from cluster.address import Address
 from cluster.config.model import Pool
-from cluster.families import Version
+from cluster.services.families import Version
 from controller.allocator import Allocator, Terms
 from controller.errors import AllocationError, ControllerError
 

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from msgspec import structs
 
 from cluster.objects import Service
-from cluster.sharing import SHARING_ANNOTATIONS
+from cluster.services.sharing import SHARING_ANNOTATIONS
 from election.order import Order
 from speaker.decide.decider import Decider
 from tests.unit.speaker.builders import CONFIG, node, piece, service

@@ -14,8 +14,8 @@ import pytest
 from cluster.annotations import FROM_POOL, RESERVED, SPREAD
 from cluster.limits import MAX_ENDPOINTS
 from cluster.objects import MANAGED_BY, SERVICE_NAME, LoadBalancerIngress
-from cluster.ownslices import OwnSlices
-from cluster.slim import is_announceable, read_service
+from cluster.services.ownslices import OwnSlices
+from cluster.services.slim import is_announceable, read_service
 from controller.reconcile import Reconciler
 from election.order import Order
 from speaker.decide.decider import Decider

@@ -61,6 +61,7 @@ def test_an_unknown_module_is_still_not_found():
     "statement",
     [
         "from announcer.layer2.told import Told",
+        "from cluster import client; from cluster.client import ApiClient",
         "from cluster.troubles import Troubles",
         "from controller.leasing import NAME",
         "from election import everywhere",

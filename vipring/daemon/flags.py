@@ -435,7 +435,7 @@ def _http_port(source: Source) -> int:
 
 def _own_namespace(source: Source) -> str:
     """Empty outside of a pod, unless it is given."""
-    from cluster.credentials import SERVICE_ACCOUNT_DIR
+    from cluster.api.credentials import SERVICE_ACCOUNT_DIR
 
     given, _ = source.text("namespace", "METALLB_NAMESPACE")
     with suppress(OSError):

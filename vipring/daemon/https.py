@@ -28,8 +28,8 @@ from starlette.routing import Route
 from typing_extensions import override
 from uvicorn.server import ServerState
 
-from cluster.client import ApiClient, process_access
-from cluster.errorlog import ErrorLogFilter
+from cluster.api.client import ApiClient, process_access
+from cluster.api.errorlog import ErrorLogFilter
 from vipring.daemon.abandoned import CancelAbandoned
 from vipring.daemon.authorizer import Verdict
 from vipring.daemon.certificates import Certificates

@@ -13,8 +13,8 @@ import anyio.abc
 import msgspec
 import structlog
 
-from cluster.client import ApiClient
-from cluster.errorlog import ErrorLogFilter
+from cluster.api.client import ApiClient
+from cluster.api.errorlog import ErrorLogFilter
 from cluster.errors import ClusterError
 from vipring.daemon.authorizer import Authorizer, Review, Verdict
 from vipring.serve import METRICS

@@ -20,7 +20,7 @@ from vipring.kube.objects import Ref, Tree, at
 from vipring.kube.pods import RunningPod
 
 if TYPE_CHECKING:
-    from cluster.client import ApiClient
+    from cluster.api.client import ApiClient
 
 LOG_LINES: Final = 200_000
 """The lines of all logs together. The Pods share them equally."""

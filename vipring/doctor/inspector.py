@@ -26,7 +26,7 @@ from vipring.kube.objects import CRD, WEBHOOKS, Ref, Tree, of_kubernetes
 from vipring.kube.pods import RunningPod
 
 if TYPE_CHECKING:
-    from cluster.client import ApiClient
+    from cluster.api.client import ApiClient
 
 Reads = dict[str, Callable[[], Awaitable[None]]]
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.errors import ApiError, ClusterError
 from cluster.objects import Service
 from speaker.drill import ANNOTATION

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote, urljoin, urlsplit
 
+from cluster.api.tls import client_context
 from cluster.text import quoted, shown
-from cluster.tls import client_context
 from vipring.drill.errors import DrillError
 
 PORTS: Final = {"http": 80, "https": 443}

@@ -19,7 +19,7 @@ from anyio.abc import TaskGroup
 from msgspec.structs import replace
 
 from cluster.errors import ClusterError
-from cluster.inventory import VIEW, Inventory
+from cluster.services.inventory import VIEW, Inventory
 from cluster.times import timestamp
 from controller.status import ControllerStatus
 from reporter.status import ReporterStatus
@@ -60,7 +60,7 @@ from vipring.kube.objects import Ref
 from vipring.kube.scheduling import PlacedNode
 
 if TYPE_CHECKING:
-    from cluster.client import ApiClient
+    from cluster.api.client import ApiClient
 
 LATER_S: Final = 0.25
 """How long a snapshot after the first one waits for answers. Those that come later go into the next one."""
@@ -491,7 +491,7 @@ def failed(why: str) -> Snapshot:
 
 def one_speaker(where: Where) -> Snapshot:
     """What the speaker at `where.url` knows, for when the API server is out of reach. Raises nothing."""
-    from cluster.client import without_password
+    from cluster.api.client import without_password
 
     known = Snapshot(source=without_password(where.url or ""), namespace=where.namespace, by_url=True)
     try:

@@ -12,7 +12,7 @@ from typing import Final
 
 import anyio
 
-from cluster.inventory import Inventory, entry
+from cluster.services.inventory import Inventory, entry
 from vipring.health.snapshot import Comparison, Difference, ServiceFacts
 
 PAUSES_S: Final = (0.2, 1.0, 1.0, 1.0, 1.0)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from cluster.inventory import Use
-from cluster.sharing import backend_key
+from cluster.services.inventory import Use
+from cluster.services.sharing import backend_key
+from cluster.services.uses import Via
 from cluster.text import few, shown
-from cluster.uses import Via
 from controller.pools import Terms
 from speaker.decide.diagnosis import parse
 from vipring.health.catalog import Finding, finding

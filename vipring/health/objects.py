@@ -9,11 +9,11 @@ import hashlib
 from collections.abc import Collection, Iterable, Sequence
 
 from cluster.annotations import POOL_ANNOTATIONS, SPREAD, bad_flags, first_annotation
-from cluster.datagrams import bad_datagram_ports, single_datagram_ports
-from cluster.inventory import gateway_of
 from cluster.limits import MAX_EXTERNAL_IPS
-from cluster.nearmisses import near_misses
-from cluster.sharing import sharing_key
+from cluster.services.datagrams import bad_datagram_ports, single_datagram_ports
+from cluster.services.inventory import gateway_of
+from cluster.services.nearmisses import near_misses
+from cluster.services.sharing import sharing_key
 from speaker.ring.compatibility import speaker_of
 from vipring.health.snapshot import (
     DaemonSetFacts,

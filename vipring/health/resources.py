@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING
 
 from cluster.config.resources.kinds import BGP_ADVERTISEMENT, L2_ADVERTISEMENT, PEER, POOL, Resource
 from cluster.errors import ApiError
-from cluster.nearmisses import near_misses
+from cluster.services.nearmisses import near_misses
 from vipring.health.snapshot import ResourceFacts
 from vipring.kube.client import visible
 from vipring.kube.objects import Ref
 from vipring.kube.pods import RunningPod, speakers
 
 if TYPE_CHECKING:
-    from cluster.client import ApiClient
+    from cluster.api.client import ApiClient
 
 
 async def read_resources(client: ApiClient, speaker: RunningPod) -> tuple[ResourceFacts, ...]:

@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from cluster.inventory import Entry, Use
+from cluster.services.inventory import Entry, Use
 from controller.status import ControllerStatus
 from reporter.status import ReporterStatus
 from speaker.status import SpeakerStatus

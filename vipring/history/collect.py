@@ -20,7 +20,7 @@ from vipring.kube.pods import by_node as pods_by_node
 from vipring.serve import JOURNAL
 
 if TYPE_CHECKING:
-    from cluster.client import ApiClient
+    from cluster.api.client import ApiClient
 
 WITNESSES: Final = 5
 """All speakers witness the same, so only the longest-running ones are asked for that."""

@@ -10,8 +10,8 @@ from typing import Annotated, Final, NamedTuple
 import typer
 import yaml
 
-from cluster.client import ApiClient
-from cluster.kubeconfig import kubeconfig_paths
+from cluster.api.client import ApiClient
+from cluster.api.kubeconfig import kubeconfig_paths
 from cluster.text import quoted
 from cluster.yamlfiles import FileDumper
 from speaker.ring.compatibility import speaker_of

@@ -14,10 +14,10 @@ from urllib.parse import urlencode
 import anyio
 import msgspec
 
+from cluster.api.wire import decode_status
 from cluster.errors import ApiError, ClusterError
 from cluster.objects import Service
-from cluster.slim import LOAD_BALANCERS
-from cluster.wire import decode_status
+from cluster.services.slim import LOAD_BALANCERS
 from speaker.status import SpeakerStatus
 from vipring.kube.fanout import AT_ONCE, Fanout, Silence, side_by_side
 from vipring.kube.objects import Ref
@@ -26,7 +26,7 @@ from vipring.manifests import NAMESPACE
 from vipring.serve import NOT_SHOWN, STATUS
 
 if TYPE_CHECKING:
-    from cluster.client import ApiClient
+    from cluster.api.client import ApiClient
 
 
 T = TypeVar("T")
@@ -68,7 +68,7 @@ class Where:
 
     def client(self) -> ApiClient:
         """A client for the cluster. Raises CredentialsError."""
-        from cluster.client import ApiClient
+        from cluster.api.client import ApiClient
 
         if self.service_account and not self.flags:
             return ApiClient.from_env()
@@ -155,7 +155,7 @@ def _params(service: str | None, view: str) -> dict[str, str]:
 def _from_url(where: Where, url: str, service: str | None, view: str = "") -> SpeakerStatus:
     import httpx2
 
-    from cluster.client import without_password
+    from cluster.api.client import without_password
 
     base = url if "://" in url else f"http://{url}"
     base = base.rstrip("/")

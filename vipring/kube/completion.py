@@ -9,9 +9,9 @@ from typing import Any, Final
 
 import anyio
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
+from cluster.api.kubeconfig import context_names, kubeconfig_paths
 from cluster.errors import ClusterError
-from cluster.kubeconfig import context_names, kubeconfig_paths
 from vipring.kube.client import SourceError, Where
 from vipring.kube.objects import Ref, Tree, at
 from vipring.manifests import NAMESPACE

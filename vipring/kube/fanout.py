@@ -13,7 +13,7 @@ import anyio
 from cluster.errors import ClusterError
 
 if TYPE_CHECKING:
-    from cluster.client import ApiClient
+    from cluster.api.client import ApiClient
 
 T = TypeVar("T")
 K = TypeVar("K")

@@ -12,7 +12,7 @@ from vipring.kube.pods import speakers
 from vipring.manifests import NAMESPACE
 
 if TYPE_CHECKING:
-    from cluster.client import ApiClient
+    from cluster.api.client import ApiClient
 
 _SERVICE_KINDS: Final = ("svc", "service", "services")
 

@@ -16,9 +16,9 @@ from typing import Final
 import msgspec
 import yaml
 
+from cluster.api.files import read_bytes
+from cluster.api.kubeconfig import kubeconfig_access, kubeconfig_paths
 from cluster.errors import CredentialsError
-from cluster.files import read_bytes
-from cluster.kubeconfig import kubeconfig_access, kubeconfig_paths
 from cluster.text import shown
 from cluster.yamlfiles import first_document
 from vipring.kube.client import Where

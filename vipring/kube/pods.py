@@ -12,7 +12,7 @@ from vipring.kube.objects import Ref
 from vipring.kube.scheduling import Affinity
 
 if TYPE_CHECKING:
-    from cluster.client import ApiClient
+    from cluster.api.client import ApiClient
 
 SPEAKER_LABELS: Final = "app=metallb,component=speaker"
 CONTROLLER_LABELS: Final = "app=metallb,component=controller"

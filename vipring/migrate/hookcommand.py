@@ -37,7 +37,7 @@ def helm_hook(
     """
     import anyio
 
-    from cluster.client import ApiClient
+    from cluster.api.client import ApiClient
     from cluster.errors import ClusterError
     from vipring.migrate.hook import Chart
     from vipring.migrate.shell import Cluster

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 
 import anyio
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.errors import ApiError, ClusterError
 from cluster.objects import Service
-from cluster.slim import slim_service
+from cluster.services.slim import slim_service
 from speaker.decide.protocols import BGP, LAYER2
 from vipring.kube.client import ASK_S, listed, load_balancers
 from vipring.kube.fanout import AT_ONCE, side_by_side

@@ -10,7 +10,7 @@ from typing import Final, TypeVar
 import anyio
 import msgspec
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import CONFIGURING, PEER
 from cluster.errors import ApiError, UnreachableError
 from cluster.text import few, shown

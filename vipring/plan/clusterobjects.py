@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import BASIC_AUTH, CONFIGURING, PEER, POOL, Resource
 from cluster.config.resources.peers import secret_named
 from vipring.kube.client import if_there, visible

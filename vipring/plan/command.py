@@ -15,7 +15,7 @@ import msgspec
 import typer
 import yaml
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.config.configmap import config_of
 from cluster.errors import ConfigError
 from cluster.yamlfiles import FileDumper

@@ -15,8 +15,8 @@ from cluster.config.reading import no_pool
 from cluster.config.resources.kinds import POOL
 from cluster.config.schema import FIELDS
 from cluster.errors import ConfigError
-from cluster.families import versions_of
 from cluster.objects import ConfigMap
+from cluster.services.families import versions_of
 from cluster.text import few, shown
 from controller.service import current_addresses, is_ours, status_addresses
 from vipring.manifests import NAMESPACE as NAMESPACE  # noqa: PLC0414 - other modules take it from here

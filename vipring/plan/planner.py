@@ -17,7 +17,7 @@ from cluster.config.model import Config, Peer
 from cluster.config.orphans import GRACE_S
 from cluster.config.reading import MISSING, Refusal, no_pool
 from cluster.objects import LoadBalancerStatus, Node, ObjectMeta, Service, ServiceStatus
-from cluster.slim import slim_service, slim_slice
+from cluster.services.slim import slim_service, slim_slice
 from cluster.text import few, shown
 from controller.allocator import FamilyUsage
 from controller.outcome import Outcome

@@ -15,8 +15,8 @@ from cluster.config.resources.fields import LabelSelector
 from cluster.config.resources.kinds import POOL
 from cluster.config.resources.whole import Finding
 from cluster.config.sources import Reading, Sources
-from cluster.nearmisses import near_misses
 from cluster.objects import Namespace, ObjectMeta
+from cluster.services.nearmisses import near_misses
 from cluster.text import shown
 from vipring.plan.configmap import Chosen
 from vipring.plan.objectfiles import Objects

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.errors import ClusterError
 from cluster.objects import Service
-from cluster.slim import read_service
+from cluster.services.slim import read_service
 from vipring.history.collect import Collector
 from vipring.history.incidents import show
 from vipring.history.journals import Journals

@@ -16,7 +16,7 @@ from vipring.kube.fanout import Fanout, Silence, side_by_side
 from vipring.ui.details import NODE, Details, of_address, of_node
 
 if TYPE_CHECKING:
-    from cluster.client import ApiClient
+    from cluster.api.client import ApiClient
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,7 +21,7 @@ from vipring.ui.documents import HISTORY_S, aimed, existing, history
 from vipring.ui.inspector import Inspector
 
 if TYPE_CHECKING:
-    from cluster.client import ApiClient
+    from cluster.api.client import ApiClient
 
 OVERVIEW_S: Final = 0.25
 TIMELINE_S: Final = 1.0

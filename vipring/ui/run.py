@@ -13,9 +13,9 @@ import anyio
 import typer
 import yaml
 
+from cluster.api.files import read_bytes
+from cluster.api.kubeconfig import kubeconfig_paths
 from cluster.errors import ClusterError
-from cluster.files import read_bytes
-from cluster.kubeconfig import kubeconfig_paths
 from cluster.yamlfiles import first_document
 from vipring.health import bundle
 from vipring.health.overview import overview

@@ -25,13 +25,13 @@ from chaos.lab.objects.pods import Pod, PodTemplate
 from chaos.lab.objects.services import EndpointSlice, Service
 from chaos.lab.objects.workloads import DaemonSet, Deployment
 from chaos.lab.settings import LabSettings
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
+from cluster.api.events import EventRecorder, reference
+from cluster.api.reflector import Reflector
+from cluster.api.watch import Change, Deleted, Upserted
+from cluster.api.wire import KubeObject
 from cluster.errors import ApiError, ClusterError
-from cluster.events import EventRecorder, reference
 from cluster.objects import ObjectMeta
-from cluster.reflector import Reflector
-from cluster.watch import Change, Deleted, Upserted
-from cluster.wire import KubeObject
 
 K = TypeVar("K", bound=KubeObject)
 

@@ -24,7 +24,7 @@ from chaos.lab.errors import DeadlineError, LabError
 from chaos.lab.kubeconfig import kubeconfig_text, write_private
 from chaos.lab.kubernetes.audit import POLICY, AuditLog
 from chaos.lab.kubernetes.programs import program
-from cluster.credentials import client_tls
+from cluster.api.credentials import client_tls
 
 HOUSEKEEPING: Final = ("serviceaccount", "root-ca-cert-publisher", "namespace", "garbagecollector", "job")
 """The control loops that a cluster without nodes needs."""

@@ -35,13 +35,13 @@ from chaos.lab.pods.pod import Host, PodWorker
 from chaos.lab.pods.podnet import AddressBook
 from chaos.lab.settings import AgentSettings
 from chaos.lab.tools import set_sysctl
-from cluster.client import ApiClient
-from cluster.credentials import Access, StaticToken, client_tls
+from cluster.api.client import ApiClient
+from cluster.api.credentials import Access, StaticToken, client_tls
+from cluster.api.events import EventRecorder
+from cluster.api.reflector import Reflector
+from cluster.api.watch import Change, Deleted, Upserted
+from cluster.api.wire import KubeObject
 from cluster.errors import ApiError, ClusterError
-from cluster.events import EventRecorder
-from cluster.reflector import Reflector
-from cluster.watch import Change, Deleted, Upserted
-from cluster.wire import KubeObject
 
 K = TypeVar("K", bound=KubeObject)
 

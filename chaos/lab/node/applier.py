@@ -13,8 +13,8 @@ from chaos.lab.node.dataplane import TABLE, rules, udp_targets
 from chaos.lab.objects.services import EndpointSlice, Service
 from chaos.lab.plan import NodePlan
 from chaos.lab.tools import nft
-from cluster.watch import Change, Deleted, Synced, Upserted
-from cluster.wire import KubeObject
+from cluster.api.watch import Change, Deleted, Synced, Upserted
+from cluster.api.wire import KubeObject
 
 K = TypeVar("K", bound=KubeObject)
 

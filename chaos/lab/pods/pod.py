@@ -41,9 +41,9 @@ from chaos.lab.pods.podstatus import ContainerRecord, pod_status, running, termi
 from chaos.lab.pods.rootfs import Mount, Tree
 from chaos.lab.pods.volumes import VolumeStore
 from chaos.lab.settings import LabSettings
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
+from cluster.api.events import EventRecorder, reference
 from cluster.errors import ApiError, ClusterError
-from cluster.events import EventRecorder, reference
 
 _RETRY_S = 1.0
 _LONGEST_RETRY_S = 10.0

@@ -8,7 +8,7 @@ import msgspec
 
 from chaos.lab.objects.pods import ConfigMap, Pod, Secret
 from chaos.lab.pods.podplan import File, NotYet, Sources, named_sources
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.errors import ApiError
 
 T = TypeVar("T")

@@ -10,11 +10,11 @@ import random
 
 import anyio
 
-from cluster.backoff import Backoff
-from cluster.client import ApiClient
-from cluster.credentials import Access
+from cluster.api.backoff import Backoff
+from cluster.api.client import ApiClient
+from cluster.api.credentials import Access
+from cluster.api.reflector import Reflector
 from cluster.objects import Service
-from cluster.reflector import Reflector
 from tests.unit.cluster.scripted import Answer, Request, ScriptedServer, until
 
 DROP = """

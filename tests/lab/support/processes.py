@@ -22,7 +22,7 @@ import anyio
 import httpx2
 
 from chaos.lab.apiserver.server import ApiServer, listening_socket
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from tests.namespaces import as_root
 
 NAMESPACE = "metallb-system"

@@ -18,8 +18,8 @@ from chaos.lab.apiserver.faults import Faults
 from chaos.lab.apiserver.server import ApiServer, listening_socket
 from chaos.lab.apply import Applier
 from chaos.lab.kubeconfig import write_private
-from cluster.client import ApiClient
-from cluster.transport import Transport
+from cluster.api.client import ApiClient
+from cluster.api.transport import Transport
 from controller.main import Controller
 from controller.options import ControllerOptions
 from tests.seed import chosen_seed

@@ -10,7 +10,7 @@ import pytest
 from chaos import install, planned_owners
 from chaos.errors import ChaosError
 from chaos.family import Family
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 
 pytestmark = pytest.mark.slow(seconds=7)
 

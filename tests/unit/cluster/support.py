@@ -6,8 +6,8 @@ import random
 
 import msgspec
 
+from cluster.api.wire import Page, decode_page
 from cluster.objects import Service
-from cluster.wire import Page, decode_page
 from tests.seed import chosen_seed
 
 

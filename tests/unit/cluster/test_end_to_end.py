@@ -13,17 +13,17 @@ import pytest
 
 from chaos.lab.apiserver.faults import Faults
 from chaos.lab.apiserver.server import ApiServer, listening_socket
-from cluster.backoff import Backoff
-from cluster.client import ApiClient
+from cluster.api.backoff import Backoff
+from cluster.api.client import ApiClient
+from cluster.api.credentials import in_cluster_access
+from cluster.api.events import EventRecorder, reference
+from cluster.api.kubeconfig import kubeconfig_access
+from cluster.api.reflector import Reflector
+from cluster.api.watch import Change, Deleted, Synced, Upserted
 from cluster.config.configmap import config_of
-from cluster.credentials import in_cluster_access
 from cluster.errors import ApiError
-from cluster.events import EventRecorder, reference
-from cluster.kubeconfig import kubeconfig_access
 from cluster.objects import ConfigMap, LoadBalancerIngress, Service
-from cluster.reflector import Reflector
-from cluster.status import write_ingress
-from cluster.watch import Change, Deleted, Synced, Upserted
+from cluster.services.status import write_ingress
 from tests.unit.cluster.scripted import until
 
 pytestmark = pytest.mark.system

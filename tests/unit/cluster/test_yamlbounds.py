@@ -8,9 +8,9 @@ import yaml
 
 from chaos.lab.apply import documents
 from chaos.lab.errors import LabError
+from cluster.api.kubeconfig import _load_kubeconfig
 from cluster.config.configmap import parse_config
 from cluster.errors import ConfigError, CredentialsError
-from cluster.kubeconfig import _load_kubeconfig
 from cluster.yamlbounds import MAX_ALIASED_CHARACTERS, MAX_ALIASED_VALUES, MAX_DEPTH, BoundError
 from cluster.yamlfiles import FileLoader, first_document
 from vipring.plan.objectfiles import load

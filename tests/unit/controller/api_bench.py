@@ -13,7 +13,7 @@ import msgspec
 
 from chaos.lab.apiserver.server import ApiServer
 from chaos.lab.apply import Applier
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import KINDS
 from cluster.objects import Service
 from controller.main import Controller

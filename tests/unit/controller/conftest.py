@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from chaos.lab.apiserver.server import ApiServer, listening_socket
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from tests.unit.controller.api_bench import SYSTEM, Bench
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from chaos import install
 from chaos.lab.apiserver.server import ApiServer, listening_socket
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from tests.unit.controller.api_bench import SYSTEM, Bench, apply
 
 FIRST, SECOND, RED = "198.18.1.0", "198.18.1.1", "198.18.2.0"

@@ -4,7 +4,7 @@ from itertools import count
 
 from msgspec.structs import replace
 
-from cluster.slim import slim_service
+from cluster.services.slim import slim_service
 from controller.reconcile import Reconciler
 from tests.unit.controller.builders import patched
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from cluster.recall import PastEvent, addresses_in
+from cluster.services.recall import PastEvent, addresses_in
 from controller.conflicts import AGAIN_S, FREE_WIPES, OVER_S, REMIND_S, WriteConflicts
 
 NODES = ("198.18.0.11", "198.18.0.12")

@@ -11,7 +11,7 @@ from prometheus_client import generate_latest
 
 from chaos.lab.apiserver.server import ApiServer, listening_socket
 from chaos.lab.apiserver.store import SERVICE_NETWORK, SERVICE_NETWORK6
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from tests.unit.controller.api_bench import SERVICES, SYSTEM, Bench, controller, status, until
 
 FOUR, BOTH = "198.18.1.0/30", "198.18.1.0/30', '2001:2::100/126"

@@ -10,8 +10,8 @@ import pytest
 from prometheus_client import generate_latest
 
 from cluster.errors import CredentialsError
-from cluster.inventory import VIEW, Inventory
 from cluster.objects import Service
+from cluster.services.inventory import VIEW, Inventory
 from controller.main import Controller
 from controller.options import ControllerOptions
 from tests.unit.controller.api_bench import SERVICES, Bench, Event, controller, status, until
@@ -183,7 +183,7 @@ async def test_the_api_server_may_be_away_at_the_start_and_in_the_middle(bench: 
 @pytest.mark.system
 async def test_a_write_that_fails_is_tried_again(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     from cluster.errors import ApiError
-    from cluster.status import StatusWriter
+    from cluster.services.status import StatusWriter
 
     refusals = [ApiError(403, "Forbidden", "no"), ApiError(503, "ServiceUnavailable", "busy"), None]
     real = StatusWriter.write

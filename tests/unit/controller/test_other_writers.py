@@ -6,7 +6,7 @@ import pytest
 
 from cluster.annotations import FROM_POOL, RESERVED
 from cluster.objects import LoadBalancerIngress
-from cluster.recall import PastEvent, addresses_in
+from cluster.services.recall import PastEvent, addresses_in
 from controller.conflicts import AGAIN_S, FREE_WIPES, WriteConflicts
 from controller.workqueue import WorkQueue
 from tests.unit.controller.builders import patched, pool, resources, service

@@ -7,7 +7,7 @@ import anyio
 import anyio.lowlevel
 import pytest
 
-from cluster.watch import Upserted
+from cluster.api.watch import Upserted
 from controller.leader import Leader
 from controller.metrics import Counts
 from controller.options import ControllerOptions

@@ -3,7 +3,7 @@
 import anyio
 import pytest
 
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.configwatch import ConfigWatch
 from tests.unit.controller.api_bench import SERVICES, controller, says, status, until
 
@@ -12,8 +12,8 @@ ADDRESS = "198.18.2.5"
 
 @pytest.mark.system
 async def test_restored_services_wait_for_the_restored_config_map(bench, monkeypatch):
-    monkeypatch.setattr("cluster.outages.OUTAGE_S", 0.0)
-    monkeypatch.setattr("cluster.backoff.SPREAD", 0.1)
+    monkeypatch.setattr("cluster.api.outages.OUTAGE_S", 0.0)
+    monkeypatch.setattr("cluster.api.backoff.SPREAD", 0.1)
     list_page, caught_up = ApiClient.list_page, ConfigWatch.caught_up
     restored, waiting = anyio.Event(), anyio.Event()
 
@@ -51,8 +51,8 @@ async def test_restored_services_wait_for_the_restored_config_map(bench, monkeyp
 @pytest.mark.system
 async def test_the_restored_pools_do_not_judge_the_services_from_before_the_restore(bench, monkeypatch):
     """Both Services are pending at the outage. The backup has the pool, and their addresses in the other order."""
-    monkeypatch.setattr("cluster.outages.OUTAGE_S", 0.0)
-    monkeypatch.setattr("cluster.backoff.SPREAD", 0.1)
+    monkeypatch.setattr("cluster.api.outages.OUTAGE_S", 0.0)
+    monkeypatch.setattr("cluster.api.backoff.SPREAD", 0.1)
     backup = {"a": ["198.18.2.1"], "b": ["198.18.2.0"]}
     list_page, restored = ApiClient.list_page, anyio.Event()
     await bench.config("198.18.1.0/32")

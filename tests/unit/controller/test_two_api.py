@@ -9,7 +9,7 @@ from prometheus_client import generate_latest
 from chaos import install, released
 from chaos.lab.apiserver.faults import Faults
 from cluster.objects import LoadBalancerIngress, Service
-from cluster.status import StatusWriter
+from cluster.services.status import StatusWriter
 from controller import lease
 from controller.leaderelection import lease_name
 from controller.service import FROM_POOL

@@ -9,7 +9,7 @@ from chaos.lab.apiserver.faults import Faults
 from cluster.annotations import FROM_POOL
 from cluster.errors import UnreachableError
 from cluster.objects import Service
-from cluster.status import StatusWriter
+from cluster.services.status import StatusWriter
 from controller.conflicts import FREE_WIPES
 from tests.resources import l2, pool
 from tests.unit.controller.api_bench import SERVICES, Event, apply, controller, create, says, until

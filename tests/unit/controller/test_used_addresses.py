@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from cluster.address import lenient_address
 from cluster.config.reservations import Reservations
 from cluster.limits import MAX_EXTERNAL_IPS, Limit
-from cluster.slim import read_announceable, slim_service
-from cluster.uses import UseReader, Via
+from cluster.services.slim import read_announceable, slim_service
+from cluster.services.uses import UseReader, Via
 from controller.externaluses import EXAMINED
 from controller.reconcile import Reconciler
 from tests.unit.controller.builders import dual, kept, patched, pool, resources, service, team
@@ -242,7 +242,7 @@ def test_many_users_of_an_address_cost_a_bounded_number_of_looks():
 
 def test_an_address_that_many_list_is_parsed_once_for_a_configuration(monkeypatch):
     server = Server(LAN, *map(listing_a, range(20)))
-    monkeypatch.setattr("cluster.uses.lenient_address", parse := Mock(wraps=lenient_address))
+    monkeypatch.setattr("cluster.services.uses.lenient_address", parse := Mock(wraps=lenient_address))
     server.core.take_config(LAN)
     assert parse.call_count == 1
 

@@ -7,9 +7,9 @@ from functools import partial
 import anyio
 import pytest
 
-from cluster.client import ApiClient
-from cluster.connections import Connections
-from cluster.credentials import Access
+from cluster.api.client import ApiClient
+from cluster.api.connections import Connections
+from cluster.api.credentials import Access
 from cluster.errors import ApiError
 from reporter import delivery, network
 from reporter.delivery import Delivery, Outlook

@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 from ipaddress import IPv4Address, IPv4Network
 
 from announcer.layer2.priority import LAST_TURN
-from cluster.events import ObjectReference
+from cluster.api.events import ObjectReference
 from speaker.announcements import Announcements
 from speaker.announcer import Advertiser, Announcer
 from speaker.status import WireStatus

@@ -10,8 +10,8 @@ import pytest
 
 from announcer.layer2.claims.states import Reason, State
 from announcer.layer2.messages import Announced, ClaimChanged, ForeignAnswer, LeaseExpired, Stalled
+from cluster.api.events import EventRecorder
 from cluster.config.reading import Refusal
-from cluster.events import EventRecorder
 from speaker.main import Speaker
 from speaker.ring.shell import RingKeeper
 from tests.unit.speaker.builders import VIP, node, service

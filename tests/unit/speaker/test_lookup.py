@@ -5,8 +5,8 @@ import pytest
 
 from chaos.lab.apiserver.faults import Faults
 from chaos.lab.apiserver.server import ApiServer, listening_socket
-from cluster.client import ApiClient
-from cluster.kubeconfig import kubeconfig_access
+from cluster.api.client import ApiClient
+from cluster.api.kubeconfig import kubeconfig_access
 from speaker import lookup
 from tests.unit.speaker.builders import CONFIG, VIP, piece
 

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import anyio
 import pytest
 
-from cluster.client import ApiClient
-from cluster.credentials import Access
+from cluster.api.client import ApiClient
+from cluster.api.credentials import Access
 from speaker.announcer import ConnectionResetter
 from speaker.options import SpeakerOptions
 from speaker.watches import KubernetesWatches

@@ -10,8 +10,8 @@ import pytest
 from msgspec import structs
 
 from cluster.address import Address
+from cluster.api.events import EventRecorder, reference
 from cluster.config.model import Config, Pool
-from cluster.events import EventRecorder, reference
 from cluster.objects import Node, NodeAddress, NodeStatus, ObjectMeta
 from election.order import Order
 from speaker.debounce import SETTLED_S

@@ -16,11 +16,11 @@ from msgspec import convert, structs
 from structlog.testing import capture_logs
 
 from announcer.layer2.process.handle import Responder
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 from cluster.config.reading import MISSING, Refusal
 from cluster.errors import UnreachableError
 from cluster.objects import Node, ObjectMeta
-from cluster.recall import PastEvent
+from cluster.services.recall import PastEvent
 from speaker.decide.views import EXCLUDE_LABEL
 from speaker.main import Speaker
 from speaker.options import RingOptions, SpeakerOptions

@@ -9,11 +9,11 @@ import pytest
 from structlog.testing import capture_logs
 
 from cluster.address import Address
+from cluster.api.watch import Deleted, ObjectSkipped, Trouble, Upserted
 from cluster.config.model import Config
 from cluster.config.reading import Refusal, read_config
 from cluster.config.sources import Reading
 from cluster.objects import ConfigMap, Node, NodeCondition, NodeStatus, ObjectMeta
-from cluster.watch import Deleted, ObjectSkipped, Trouble, Upserted
 from speaker.options import SpeakerOptions
 from speaker.watches import KubernetesWatches
 from tests import resources

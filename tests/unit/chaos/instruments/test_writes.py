@@ -6,7 +6,7 @@ from typing import cast
 import anyio
 
 from chaos.instruments import writes
-from cluster.client import ApiClient
+from cluster.api.client import ApiClient
 
 CONTROLLER, SPEAKER = (f"system:serviceaccount:metallb-system:{name}" for name in ("controller", "speaker"))
 

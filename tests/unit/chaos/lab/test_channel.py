@@ -12,7 +12,7 @@ pytestmark = pytest.mark.slow(seconds=1)
 LOGS = """
 from chaos.lab.channel import Reply, log_elsewhere, write
 log_elsewhere()
-from cluster.events import log
+from cluster.api.events import log
 log.warning("eventsLost", count=1)
 write(1, Reply(id=7))
 """

@@ -5,10 +5,10 @@ from ipaddress import IPv4Address
 import pytest
 from msgspec.structs import replace
 
-from cluster import slim
 from cluster.limits import MAX_ENDPOINTS, MAX_PORTS, Limit
 from cluster.objects import Endpoint, EndpointConditions, EndpointSlice, ObjectMeta, ServicePort
-from cluster.slim import folded, slim_service
+from cluster.services import slim
+from cluster.services.slim import folded, slim_service
 from election.order import Order
 from speaker.decide.decider import Decider
 from tests.unit.speaker.builders import CONFIG, VIP, node, piece, service
@@ -70,7 +70,7 @@ def test_under_policy_local_its_address_follows_its_pods():
 
 def test_a_change_reads_only_the_changed_slice(monkeypatch):
     decider, read = spread(), []
-    for module in ("cluster.slim", "speaker.decide.views"):
+    for module in ("cluster.services.slim", "speaker.decide.views"):
         monkeypatch.setattr(
             f"{module}.kind_of", lambda each, real=slim.kind_of: read.append(each) or real(each)
         )

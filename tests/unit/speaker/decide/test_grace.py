@@ -10,11 +10,11 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 
 from cluster.annotations import FROM_POOL, RESERVED
+from cluster.api.watch import Upserted
 from cluster.config.orphans import GRACE_S
 from cluster.config.resources.kinds import POOL
 from cluster.config.sources import Sources
 from cluster.objects import NodeAddress, NodeStatus
-from cluster.watch import Upserted
 from election.order import Order
 from speaker.decide.decider import Decider
 from speaker.decide.grace import INFERRED_S

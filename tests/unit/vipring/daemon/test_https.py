@@ -20,7 +20,7 @@ from anyio.streams.tls import TLSStream
 from prometheus_client import CollectorRegistry
 from structlog.testing import capture_logs
 
-from cluster.credentials import Access
+from cluster.api.credentials import Access
 from speaker.bgp.readiness import OtherSession
 from speaker.bgp.scrape import SessionScraper
 from speaker.status import PeerStatus

@@ -9,8 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config.model import Config, Pool, Reservation
-from cluster.inventory import MOST, Inventory, inventory_in_turns
-from cluster.slim import slim_service
+from cluster.services.inventory import MOST, Inventory, inventory_in_turns
+from cluster.services.slim import slim_service
 from tests.clusters import Cluster, snapshot
 from tests.unit.vipring.fakeapi import FakePod, fake_api
 from vipring.health import comparison

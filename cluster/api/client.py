@@ -1,0 +1,456 @@
+"""The HTTP client of the Kubernetes API: typed requests, paged lists, watch streams.
+
+A shell around httpx2. Answers are decoded by msgspec straight into Structs that hold only the fields in use.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import socket
+import ssl
+import time
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping
+from datetime import UTC, datetime
+from types import TracebackType
+from typing import Self, TypeVar
+
+import anyio
+import anyio.lowlevel
+import anyio.to_thread
+import httpx2
+import msgspec
+
+from cluster.api.credentials import Access, in_cluster_access
+from cluster.api.kubeconfig import kubeconfig_access, kubeconfig_paths
+from cluster.api.pace import Pace
+from cluster.api.transport import KEPT_IDLE, Transport, causes, refusal
+from cluster.api.wire import (
+    MAX_OBJECT_BYTES,
+    MAX_PAGES,
+    Page,
+    Read,
+    decode_in_turns,
+    decode_status,
+    decoded,
+    next_limit,
+    one_line,
+)
+from cluster.errors import ApiError, BadResponseError, ClusterError, TooLargeError, UnreachableError
+
+T = TypeVar("T")
+
+MERGE_PATCH = "application/merge-patch+json"
+
+_CONNECT_TIMEOUT_S = 5.0
+"""A higher value delays the next attempt when an API server is dead. A lower one fails on a lossy network."""
+_REQUEST_TIMEOUT_S = 30.0
+"""With a lower value, a busy API server may never finish a request in time."""
+# For a Pod's log or a speaker's status. A page of a list has MAX_OBJECT_BYTES at most.
+_MAX_BODY_BYTES = 64 * 2**20
+_MAX_ERROR_BYTES = 64 * 2**10
+# OpenSSL's X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED.
+_OUT_OF_VALIDITY = (9, 10)
+
+
+def _keepalive_options(dead_peer_s: int) -> list[tuple[int, int, int]]:
+    """Make the kernel notice a peer that vanished silently, on idle watches too."""
+    options = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1), (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)]
+    for name, value in (
+        ("TCP_KEEPIDLE", max(1, dead_peer_s // 2)),
+        ("TCP_KEEPINTVL", max(1, dead_peer_s // 6)),
+        ("TCP_KEEPCNT", 3),
+        ("TCP_USER_TIMEOUT", dead_peer_s * 1000),
+    ):
+        if hasattr(socket, name):
+            options.append((socket.IPPROTO_TCP, getattr(socket, name), value))
+    return options
+
+
+def without_password(url: str) -> str:
+    """A URL for messages."""
+    return re.sub(r"//[^/@]*@", "//", url)
+
+
+def process_access(kubeconfig: str | None, environ: Mapping[str, str]) -> Access:
+    """The access by this file, else $KUBECONFIG, a Pod's service account, or ~/.kube/config. Raises CredentialsError."""
+    if kubeconfig is None and not environ.get("KUBECONFIG") and environ.get("KUBERNETES_SERVICE_HOST"):
+        return in_cluster_access(environ)
+    return kubeconfig_access(kubeconfig_paths(kubeconfig, environ), None, environ)
+
+
+class ApiClient:
+    """A connection pool to one API server; use it as an async context manager.
+
+    Every request raises, and nothing else: ApiError when the server refused, UnreachableError, which names the
+    server, when no answer came, BadResponseError when the answer made no sense, CredentialsError when no token could be read.
+    After a 429 requests of this client wait for their turn (`pace.py`).
+    `namespace` is the process's own namespace, `server` the base URL, `shown` the same for messages, without a
+    password. A connection whose other end vanished
+    silently, as when its machine lost power, is given up after about `dead_peer_s` seconds.
+    """
+
+    def __init__(
+        self,
+        access: Access,
+        *,
+        user_agent: str = "vipring",
+        request_timeout_s: float = _REQUEST_TIMEOUT_S,
+        dead_peer_s: int = 30,
+        kept_idle: int = KEPT_IDLE,
+    ) -> None:
+        self.namespace = access.namespace
+        self.server = access.server.rstrip("/")
+        self.shown = without_password(self.server)
+        self._through = ""
+        if access.proxy:
+            self._through = f" (through the proxy {without_password(access.proxy)}, by {access.proxy_from})"
+        self._access = access
+        self._request_timeout_s = request_timeout_s
+        self._pace = Pace()
+        self._recovery: anyio.Event | None = None
+        self._http = httpx2.AsyncClient(
+            headers={"Accept": "application/json", "Accept-Encoding": "identity", "User-Agent": user_agent},
+            timeout=httpx2.Timeout(request_timeout_s, connect=_CONNECT_TIMEOUT_S),
+            transport=Transport(
+                access, _keepalive_options(dead_peer_s), lambda: datetime.now(UTC), kept_idle
+            ),
+            trust_env=False,
+        )
+
+    @classmethod
+    def in_cluster(cls) -> Self:
+        """A client for the service account of this pod. Raises CredentialsError outside a pod."""
+        return cls(in_cluster_access(os.environ))
+
+    @classmethod
+    def from_kubeconfig(
+        cls, path: str | None = None, context: str | None = None, *, kept_idle: int = KEPT_IDLE
+    ) -> Self:
+        """A client for a kubeconfig: `path`, else $KUBECONFIG, else ~/.kube/config. Raises CredentialsError."""
+        return cls(
+            kubeconfig_access(kubeconfig_paths(path, os.environ), context, os.environ), kept_idle=kept_idle
+        )
+
+    @classmethod
+    def from_env(cls) -> Self:
+        """$KUBECONFIG when set, the service account inside a pod, ~/.kube/config otherwise."""
+        return cls(process_access(None, os.environ))
+
+    def separate(self) -> Self:
+        """A client with the same login that shares no connection with this one."""
+        return type(self)(self._access, user_agent=self._http.headers["User-Agent"])
+
+    async def __aenter__(self) -> Self:
+        await self._http.__aenter__()
+        return self
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None = None,
+        error: BaseException | None = None,
+        traceback: TracebackType | None = None,
+    ) -> None:
+        await self._http.__aexit__(kind, error, traceback)
+
+    def recovered(self) -> None:
+        """A watch works again after a failure: end every `next_recovery`."""
+        if self._recovery is not None:
+            self._recovery.set()
+            self._recovery = None
+
+    async def next_recovery(self) -> None:
+        """Wait for the next call of `recovered`."""
+        self._recovery = self._recovery or anyio.Event()
+        await self._recovery.wait()
+
+    async def get(self, path: str, model: type[T], /, **params: str) -> T:
+        """One object, e.g. `get("/api/v1/nodes/n1", Node)`."""
+        return decoded(await self.raw("GET", path, **params), model, path)
+
+    async def list_page(
+        self,
+        path: str,
+        item: type[T],
+        /,
+        *,
+        label_selector: str = "",
+        field_selector: str = "",
+        limit: int = 250,
+        continue_token: str = "",
+        read: Read[T] | None = None,
+    ) -> Page[T]:
+        """One page of a list. It has fewer objects than `limit` if those would be too large. `read` replaces the decoding as `item`."""
+        named = {"continue": continue_token, "labelSelector": label_selector, "fieldSelector": field_selector}
+        params = {name: value for name, value in named.items() if value}
+        data = None
+        while data is None:
+            try:
+                data = await self._body("GET", path, {"limit": str(limit), **params}, MAX_OBJECT_BYTES)
+            except TooLargeError:
+                if limit <= 1:
+                    raise
+                limit = max(1, limit // 8)
+        turns = decode_in_turns(data, read or msgspec.json.Decoder(item).decode, path)
+        while (page := next(turns)) is None:
+            await anyio.lowlevel.checkpoint()
+        return page
+
+    async def list(
+        self,
+        path: str,
+        item: type[T],
+        /,
+        *,
+        label_selector: str = "",
+        field_selector: str = "",
+        limit: int = 250,
+        read: Read[T] | None = None,
+    ) -> tuple[list[T], str]:
+        """All objects, read page by page, and the resourceVersion of the list.
+
+        Objects that do not decode are left out. A continue token that expires midway starts the list over,
+        once.
+        """
+        for last_try in (False, True):
+            items: list[T] = []
+            token, size, asked = "", limit, 0
+            try:
+                while asked < MAX_PAGES * limit:
+                    asked += size
+                    page = await self.list_page(
+                        path,
+                        item,
+                        label_selector=label_selector,
+                        field_selector=field_selector,
+                        limit=size,
+                        continue_token=token,
+                        read=read,
+                    )
+                    items.extend(page.items)
+                    token, size = page.continue_token, next_limit(page, limit)
+                    if not token:
+                        return items, page.resource_version
+                raise BadResponseError(f"{path}: the list has more than {MAX_PAGES} pages")
+            except ApiError as error:
+                if last_try or not (error.expired and token):
+                    raise
+        raise AssertionError("the second try returns or raises")
+
+    async def create(self, path: str, body: object, model: type[T], /, **params: str) -> T:
+        """POST an object to its collection; the object as stored."""
+        return decoded(await self.raw("POST", path, msgspec.json.encode(body), **params), model, path)
+
+    async def replace(self, path: str, body: object, model: type[T], /, **params: str) -> T:
+        """PUT an object; with metadata.resourceVersion set, ApiError.conflict when it was written since.
+
+        A PUT drops what the body leaves out: never send back one of the reduced Structs of `objects`.
+        """
+        return decoded(await self.raw("PUT", path, msgspec.json.encode(body), **params), model, path)
+
+    async def patch(
+        self, path: str, body: object, model: type[T], /, content_type: str = MERGE_PATCH, **params: str
+    ) -> T:
+        """PATCH an object; a merge patch (RFC 7386) unless `content_type` says otherwise."""
+        data = msgspec.json.encode(body)
+        return decoded(await self.raw("PATCH", path, data, content_type, **params), model, path)
+
+    async def delete(self, path: str, /, **params: str) -> None:
+        """DELETE an object."""
+        await self.raw("DELETE", path, **params)
+
+    async def raw(
+        self,
+        method: str,
+        path: str,
+        body: bytes | None = None,
+        content_type: str = "application/json",
+        /,
+        **params: str,
+    ) -> bytes:
+        """The body of a successful answer, undecoded (pod logs, Tables, objects to send back whole)."""
+        return await self._body(method, path, params, _MAX_BODY_BYTES, body, content_type)
+
+    async def _body(
+        self,
+        method: str,
+        path: str,
+        params: Mapping[str, str],
+        most_bytes: int,
+        body: bytes | None = None,
+        content_type: str = "",
+    ) -> bytes:
+        await anyio.sleep(self._pace.turn(time.monotonic()))
+        try:
+            with anyio.fail_after(2 * self._request_timeout_s):
+                async with self._exchange(method, path, params, body, content_type) as response:
+                    return await _bounded_body(response, most_bytes, f"{method} {self.shown}{path}")
+        except TimeoutError:
+            raise UnreachableError(
+                f"{method} {self.shown}{path}: no complete answer within {2 * self._request_timeout_s:g} s"
+            ) from None
+
+    @contextlib.asynccontextmanager
+    async def watch(self, path: str, params: Mapping[str, str]) -> AsyncIterator[AsyncIterator[bytes]]:
+        """An open watch: chunks of its body as they arrive, cut anywhere.
+
+        The answer's head must come within the request time-out; how long to wait for the body is the caller's
+        business.
+        """
+        await anyio.sleep(self._pace.turn(time.monotonic()))
+        stack = contextlib.AsyncExitStack()
+        async with stack:
+            try:
+                with anyio.fail_after(self._request_timeout_s):
+                    response = await stack.enter_async_context(
+                        self._exchange("GET", path, {**params, "watch": "true"}, None, "", streaming=True)
+                    )
+            except TimeoutError:
+                raise UnreachableError(
+                    f"watch {self.shown}{path}: no answer within {self._request_timeout_s:g} s"
+                ) from None
+            async with contextlib.aclosing(_chunks(response, f"watch {self.shown}{path}")) as chunks:
+                yield chunks
+
+    @contextlib.asynccontextmanager
+    async def _exchange(
+        self,
+        method: str,
+        path: str,
+        params: Mapping[str, str],
+        body: bytes | None,
+        content_type: str,
+        *,
+        streaming: bool = False,
+    ) -> AsyncIterator[httpx2.Response]:
+        """One request with a good answer; on 401 once more if the credentials have another token by then."""
+        for last_try in (False, True):
+            sent_at = time.monotonic()
+            async with self._send(method, path, params, body, content_type, streaming) as response:
+                if response.is_success:
+                    self._pace.answered()
+                    yield response
+                    return
+                refused = response.status_code == 401
+                if last_try or not refused or not await self._renew_token():
+                    error = await _api_error(response)
+                    if error.status == 429:
+                        self._pace.refused(sent_at, time.monotonic(), error.wait_s)
+                    raise error
+
+    @contextlib.asynccontextmanager
+    async def _send(
+        self,
+        method: str,
+        path: str,
+        params: Mapping[str, str],
+        body: bytes | None,
+        content_type: str,
+        streaming: bool,
+    ) -> AsyncIterator[httpx2.Response]:
+        headers = list(self._access.headers)
+        if body is not None:
+            headers.append(("Content-Type", content_type))
+        if self._access.token is not None:
+            headers.append(("Authorization", f"Bearer {self._access.token.current()}"))
+        extensions = {"sni_hostname": self._access.server_name} if self._access.server_name else {}
+        try:
+            request = self._http.build_request(
+                method,
+                self.server + path,
+                params=dict(params) or None,
+                headers=headers,
+                content=body,
+                timeout=httpx2.Timeout(
+                    self._request_timeout_s,
+                    connect=_CONNECT_TIMEOUT_S,
+                    read=None if streaming else self._request_timeout_s,
+                ),
+                extensions=extensions,
+            )
+            response = await self._http.send(request, stream=True)
+        except (httpx2.HTTPError, httpx2.InvalidURL, OSError) as error:
+            if refusal(error) is not None:
+                self._access.renew_cas()
+            raise _unreachable(f"{method} {self.shown}{path}{self._through}", error) from error
+        try:
+            yield response
+        finally:
+            # A pool closes the socket here; being cancelled must not leave it open.
+            with anyio.CancelScope(shield=True), contextlib.suppress(httpx2.HTTPError, OSError):
+                await response.aclose()
+
+    async def _renew_token(self) -> bool:
+        if self._access.token is None:
+            return False
+        return await anyio.to_thread.run_sync(self._access.token.refresh)
+
+
+async def _chunks(response: httpx2.Response, what: str) -> AsyncGenerator[bytes, None]:
+    try:
+        async for chunk in response.aiter_raw():
+            yield chunk
+    except (httpx2.HTTPError, OSError) as error:
+        raise _unreachable(what, error) from error
+
+
+async def _bounded_body(response: httpx2.Response, limit: int, what: str) -> bytes:
+    body = bytearray()
+    async for chunk in _chunks(response, what):
+        body += chunk
+        if len(body) > limit:
+            # The traceback may outlive the next request.
+            body.clear()
+            raise TooLargeError(f"{what}: the answer is larger than {limit} bytes")
+    return bytes(body)
+
+
+async def _api_error(response: httpx2.Response) -> ApiError:
+    body = b""
+    with contextlib.suppress(ClusterError):
+        body = await _bounded_body(response, _MAX_ERROR_BYTES, "error")
+    reason, message = decode_status(body)
+    after = response.headers.get("Retry-After", "")
+    return ApiError(
+        response.status_code,
+        reason,
+        message or response.reason_phrase,
+        float(after) if after.isascii() and after.isdigit() and len(after) < 6 else None,
+    )
+
+
+def _unreachable(what: str, error: Exception) -> UnreachableError:
+    """Why no answer came, in words."""
+    return UnreachableError(f"{what}: {_reason(error)}")
+
+
+def _reason(error: Exception) -> str:
+    if (refused := refusal(error)) is not None:
+        clock = ", or the client's clock is wrong" if refused.verify_code in _OUT_OF_VALIDITY else ""
+        return f"the server's certificate is refused: {refused.verify_message}{clock}"
+    # httpx2 often says nothing itself; the operating system's reason is at the end of the chain.
+    system = (cause for cause in causes(error) if isinstance(cause, OSError) and cause.errno)
+    texts = [_system_reason(cause) for cause in system]
+    texts += [text for cause in causes(error) if (text := one_line(str(cause)))]
+    detail = f": {texts[0]}" if texts else ""
+    match error:
+        case httpx2.ConnectTimeout():
+            return f"no connection within {_CONNECT_TIMEOUT_S:g} s"
+        case httpx2.ReadTimeout():
+            return "no answer in time"
+        case httpx2.TimeoutException():
+            return "the request could not be sent in time"
+        case httpx2.ConnectError():
+            return f"cannot connect{detail}"
+        case httpx2.ProxyError():
+            return f"the proxy refuses{detail}"
+        case httpx2.ReadError() | httpx2.WriteError() | httpx2.CloseError() | httpx2.RemoteProtocolError():
+            return f"the connection broke off{detail}"
+        case _:
+            return f"{type(error).__name__}{detail}"
+
+
+def _system_reason(error: OSError) -> str:
+    number = error.errno or 0
+    return os.strerror(number) if number > 0 and not isinstance(error, ssl.SSLError) else str(error.strerror)

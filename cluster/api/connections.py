@@ -1,0 +1,69 @@
+"""Connections to an API server that lives, although one of several may have just died with its node.
+
+A connection to the dead one hangs, and so does every few new ones for some seconds. So several are opened in a race.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Final, Never, TypeAlias
+
+import anyio
+
+from cluster.api.client import ApiClient
+from cluster.errors import ApiError, ClusterError
+
+STAGGER_S: Final = 0.1, 5.0
+"""The first and the longest pause before a further connection joins the race."""
+_GROWTH: Final = 1.3
+_Work: TypeAlias = Callable[[ApiClient], Awaitable[object]]
+
+
+class Connections:
+    """`new_client` makes a client without connections. `on_error` hears of each failed attempt, and of "" after a success."""
+
+    def __init__(self, new_client: Callable[[], ApiClient], on_error: Callable[[str], None]) -> None:
+        self._new_client = new_client
+        self._on_error = on_error
+        self._scopes: set[anyio.CancelScope] = set()
+
+    def renew(self) -> None:
+        """Cancel all work, and begin it again on new connections."""
+        for scope in self._scopes:
+            scope.cancel()
+
+    async def run(self, work: _Work) -> Never:
+        """Run `work` with a client whose server has just answered, and again whenever it returns or is cancelled."""
+        while True:
+            with anyio.CancelScope() as scope:
+                self._scopes.add(scope)
+                await self.once(work, self._on_error)
+            self._scopes.discard(scope)
+
+    async def once(self, work: _Work, on_error: Callable[[str], None] = lambda _: None) -> None:
+        """Run `work` with a client whose server has just answered. `renew` does not cancel it."""
+        async with anyio.create_task_group() as tasks:
+            won, (pause_s, longest_s) = anyio.Event(), STAGGER_S
+            while not won.is_set():
+                tasks.start_soon(self._attempt, work, on_error, won, tasks.cancel_scope)
+                with anyio.move_on_after(pause_s):
+                    await won.wait()
+                pause_s = min(longest_s, pause_s * _GROWTH)
+
+    async def _attempt(
+        self, work: _Work, on_error: Callable[[str], None], won: anyio.Event, race: anyio.CancelScope
+    ) -> None:
+        async with self._new_client() as client:
+            try:
+                await client.raw("GET", "/version")
+            except ApiError:
+                pass  # A refusal is an answer too.
+            except ClusterError as error:
+                if not won.is_set():
+                    on_error(str(error))
+                return
+            if not won.is_set():
+                won.set()
+                on_error("")
+                await work(client)
+                race.cancel()

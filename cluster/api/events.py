@@ -1,0 +1,138 @@
+"""Posting v1 Events without ever holding up the caller: a shell around `aggregation.EventQueue`."""
+
+from __future__ import annotations
+
+import random
+import time
+from datetime import UTC, datetime
+from typing import Final, Never
+
+import anyio
+import msgspec
+import structlog
+
+from cluster.api.aggregation import (
+    MAX_PENDING,
+    Create,
+    EventQueue,
+    EventSource,
+    ObjectReference,
+    Patch,
+    reference,
+)
+from cluster.api.backoff import Backoff
+from cluster.api.client import ApiClient
+from cluster.errors import ApiError, ClusterError
+
+__all__ = ["EventRecorder", "ObjectReference", "reference"]
+
+log = structlog.get_logger()
+
+TELL_S: Final = 60.0
+"""Between two lines at least about Events that were lost."""
+
+
+class EventRecorder:
+    """Records what happened to objects; `run` posts it, as long as it runs.
+
+    `event` never blocks and never raises: while the API server is away, occurrences wait up to a bound and are
+    counted in `dropped` beyond it, and a line in the log names some of them. `host` is the node of this process, empty where
+    that says nothing; `most` is how many of one reason may wait.
+    """
+
+    def __init__(
+        self,
+        client: ApiClient,
+        *,
+        component: str,
+        host: str = "",
+        rng: random.Random,
+        most: int = MAX_PENDING,
+    ) -> None:
+        self.posted = 0
+        self.last_error: str | None = None
+        self._client = client
+        self._backoff = Backoff(rng)
+        self._queue = EventQueue(EventSource(component, host), rng=rng, now=time.monotonic(), most=most)
+        self._tell_at = 0.0
+        self._news = anyio.Event()
+        self._empty = anyio.Event()
+
+    @property
+    def dropped(self) -> int:
+        """Occurrences that were not posted: too many, or refused by the server."""
+        return self._queue.dropped
+
+    @property
+    def pending(self) -> int:
+        """Events that wait for their turn."""
+        return len(self._queue)
+
+    def event(self, ref: ObjectReference, event_type: str, reason: str, message: str) -> bool:
+        """Record an occurrence; `event_type` is Normal or Warning. False where it is dropped at once."""
+        wall = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+        kept = self._queue.add(ref, event_type, reason, message, wall=wall, now=time.monotonic())
+        if self._queue:
+            self._empty = anyio.Event() if self._empty.is_set() else self._empty
+        self._news.set()
+        return kept
+
+    async def run(self) -> Never:
+        """Post what is recorded, until cancelled."""
+        while True:
+            self._tell_lost()
+            post = self._queue.take(time.monotonic())
+            if post is not None:
+                await self._post(post)
+            elif self._queue:
+                await anyio.sleep(self._queue.ready_in())
+            else:
+                self._empty.set()
+                self._news = anyio.Event()
+                await self._news.wait()
+
+    async def flush(self, timeout_s: float) -> None:
+        """Wait until all is posted or the time is over; `run` must be running."""
+        with anyio.move_on_after(timeout_s):
+            while self._queue:
+                await self._empty.wait()
+
+    def give_up(self) -> None:
+        """The process ends: name what was not posted. `run` must have ended."""
+        self._queue.give_up()
+        self._tell_at = 0.0
+        self._tell_lost()
+
+    def _tell_lost(self) -> None:
+        now = time.monotonic()
+        if now >= self._tell_at and (lost := self._queue.take_lost()) is not None:
+            self._tell_at = now + TELL_S
+            log.warning("eventsLost", count=lost.count, about=str(lost), error=self.last_error)
+
+    async def _post(self, post: Create | Patch) -> None:
+        try:
+            if isinstance(post, Create):
+                namespace = post.event.metadata.namespace
+                await self._client.create(f"/api/v1/namespaces/{namespace}/events", post.event, msgspec.Raw)
+            else:
+                path = f"/api/v1/namespaces/{post.namespace}/events/{post.name}"
+                await self._client.patch(path, post.repeat, msgspec.Raw)
+        except ClusterError as error:
+            if isinstance(post, Create) and isinstance(error, ApiError) and error.conflict:
+                # An earlier attempt arrived after all, and its answer was lost: nobody else makes up this name.
+                self._posted(post)
+                return
+            self.last_error = str(error)
+            if isinstance(error, ApiError) and not error.transient and error.status != 401:
+                self._queue.refused(post, gone=error.not_found or "being terminated" in error.message)
+            else:
+                self._queue.failed(post)
+                await anyio.sleep(self._backoff.next_delay(error.wait_s))
+        else:
+            self._posted(post)
+
+    def _posted(self, post: Create | Patch) -> None:
+        self.last_error = None
+        self.posted += 1
+        self._backoff.reset()
+        self._queue.done(post, time.monotonic())

@@ -1,0 +1,182 @@
+"""TLS as client-go does it: which certificate of a server is trusted, and the certificate that this client shows.
+
+Every certificate in the CA file is an anchor, whatever it is: a root, an intermediate CA, the server's own certificate.
+OpenSSL verifies. It gives up where several CAs have one name, as while one replaces the other, and where a CA was renewed but
+kept its key: it looks for the issuer by name and number, and Go by signature. `ClientTls.vouch` makes up for that.
+"""
+
+from __future__ import annotations
+
+import base64
+import binascii
+import re
+import ssl
+import tempfile
+from contextlib import suppress
+from datetime import datetime
+from pathlib import Path
+
+from cluster.api.files import Stamp, read_bytes, stamp
+from cluster.errors import CredentialsError
+
+_CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----(.*?)-----END CERTIFICATE-----", re.DOTALL)
+
+
+def client_context(*, verify: bool = True) -> ssl.SSLContext:
+    """A client's context that trusts no CA yet. Unlike `ssl.create_default_context`, it verifies alike on every Python."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    # Private CAs often lack extensions that RFC 5280 asks for. Go and curl accept them.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    if not verify:
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+    return context
+
+
+class ClientTls:
+    """The TLS contexts of one client, made anew when a file that they came from holds something else.
+
+    Data wins over a file. Without any CA those of the system are trusted. Raises CredentialsError, which names the file, when
+    there is nothing usable at the start; later the last good content stays in use.
+    """
+
+    def __init__(
+        self,
+        *,
+        ca_file: Path | None = None,
+        ca_data: bytes | None = None,
+        verify: bool = True,
+        cert_file: Path | None = None,
+        cert_data: bytes | None = None,
+        key_file: Path | None = None,
+        key_data: bytes | None = None,
+    ) -> None:
+        self._verify = verify
+        self._ca = _Content(None if ca_data else ca_file, ca_data)
+        self._cert = _Content(None if cert_data else cert_file, cert_data)
+        self._key = _Content(None if key_data else key_file, key_data)
+        self._anchors: list[bytes] = []
+        self._vouched: ssl.SSLContext | None = None
+        self._look()
+        self._context = self._made()
+
+    def contexts(self) -> tuple[ssl.SSLContext, ...]:
+        """The contexts to connect with, in this order: the next one where the server's certificate is refused."""
+        if self._look():
+            with suppress(CredentialsError):
+                self._context = self._made()
+                self._vouched = None
+        return (self._context,) if self._vouched is None else (self._context, self._vouched)
+
+    def vouch(self, shown: bytes, now: datetime) -> ssl.SSLContext | None:
+        """A context that trusts a server's certificate (DER) which all contexts refused, if one of the CAs signed it.
+
+        OpenSSL still verifies the rest: its dates, its purpose and the name of the server.
+        """
+        from cluster.api.issuers import signed  # a module that resident processes can do without until then
+
+        if not any(signed(shown, anchor, now) for anchor in self._anchors):
+            return None
+        if self._vouched is None:
+            self._vouched = self._bare()
+        self._vouched.load_verify_locations(cadata=shown)
+        return self._vouched
+
+    def blind(self) -> ssl.SSLContext:
+        """A context that verifies nothing and shows nothing, to look at a server's certificate."""
+        return client_context(verify=False)
+
+    def _look(self) -> bool:
+        """Read the files that have changed; whether anything is different now."""
+        renewed = [content.renewed() for content in (self._ca, self._cert, self._key)]
+        return any(renewed)
+
+    def _made(self) -> ssl.SSLContext:
+        context = self._bare()
+        anchors = certificates(self._ca.data) if self._ca.data is not None else []
+        usable = [anchor for anchor in anchors if _loaded(context, anchor)]
+        if self._ca.given:
+            if not usable:
+                raise CredentialsError(
+                    f"{self._ca.path or 'certificate-authority-data'}: no usable CA: "
+                    f"{self._ca.problem or 'holds no certificate in PEM form'}"
+                )
+        elif self._verify:
+            context.load_default_certs()
+        self._anchors = usable
+        return context
+
+    def _bare(self) -> ssl.SSLContext:
+        """A context that trusts nobody yet, with the client's certificate."""
+        context = client_context(verify=self._verify)
+        context.hostname_checks_common_name = False
+        if self._cert.given:
+            self._show_certificate(context)
+        return context
+
+    def _show_certificate(self, context: ssl.SSLContext) -> None:
+        name = self._cert.path or "client-certificate-data"
+        for content in (self._cert, self._key):
+            if content.problem:
+                raise CredentialsError(
+                    f"{content.path}: no usable client certificate and key: {content.problem}"
+                )
+        # ssl loads key pairs from files only.
+        with tempfile.TemporaryDirectory(prefix="vipring-") as directory:
+            pair = Path(directory) / "pair.pem"
+            pair.touch(mode=0o600)
+            pair.write_bytes((self._cert.data or b"") + b"\n" + (self._key.data or b""))
+            try:
+                # A key with a passphrase must not make OpenSSL ask for it on the terminal.
+                context.load_cert_chain(pair, password=lambda: "")
+            except (OSError, ValueError) as error:
+                reason = getattr(error, "reason", None) or str(error)
+                raise CredentialsError(f"{name}: no usable client certificate and key: {reason}") from error
+
+
+class _Content:
+    """Bytes that were given, or those of a file as it is by now."""
+
+    def __init__(self, path: Path | None, data: bytes | None) -> None:
+        self.path = path
+        self.data = data
+        self.problem = ""
+        self._stamp: Stamp | None = None
+
+    @property
+    def given(self) -> bool:
+        return self.path is not None or bool(self.data)
+
+    def renewed(self) -> bool:
+        """Whether the file holds something else than before. One that cannot be read keeps what it held."""
+        if self.path is None:
+            return False
+        try:
+            seen = stamp(self.path)
+            if seen == self._stamp:
+                return False
+            data = read_bytes(self.path)
+        except OSError as error:
+            self.problem = "" if self.data else error.strerror or str(error)
+            return False
+        self._stamp, self.problem = seen, ""
+        before, self.data = self.data, data
+        return data != before
+
+
+def certificates(pem: bytes) -> list[bytes]:
+    """The certificates in a PEM file, in DER; anything between them is passed over."""
+    found = []
+    for body in _CERTIFICATE.findall(pem):
+        with suppress(binascii.Error):
+            found.append(base64.b64decode(b"".join(body.split()), validate=True))
+    return found
+
+
+def _loaded(context: ssl.SSLContext, certificate: bytes) -> bool:
+    try:
+        context.load_verify_locations(cadata=certificate)
+    except (ssl.SSLError, ValueError):
+        return False
+    return True

@@ -1,0 +1,166 @@
+"""Connections to one API server: a pool of them for each TLS context in use."""
+
+from __future__ import annotations
+
+import ssl
+from collections.abc import Callable, Iterator, Sequence
+from datetime import datetime
+from typing import Any, Final
+
+import httpx2
+from typing_extensions import override
+
+from cluster.api.credentials import Access
+from cluster.api.tls import ClientTls, client_context
+from cluster.errors import CredentialsError
+
+KEPT_IDLE: Final = 4
+"""The idle connections that stay open, unless a client asks for more."""
+_KEPT_S: Final = 60
+
+
+class Transport(httpx2.AsyncBaseTransport):
+    """What httpx2 sends requests by: through the proxy if there is one, with the certificates that hold by now.
+
+    A server's certificate is refused during the handshake, before anything is sent, so the same request may go to the next
+    context. Raises CredentialsError for a proxy that cannot be used.
+    """
+
+    def __init__(
+        self,
+        access: Access,
+        socket_options: Sequence[tuple[int, int, int]],
+        now: Callable[[], datetime],
+        kept_idle: int = KEPT_IDLE,
+    ) -> None:
+        self._access = access
+        self._socket_options = socket_options
+        self._now = now
+        self._kept_idle = kept_idle
+        # Without a context httpx2 would load every CA of the system, for plain http too.
+        self._tls = access.tls or client_context()
+        self._pools = {context: self._pool(context) for context in self._contexts()}
+        self._retired: list[httpx2.AsyncHTTPTransport] = []
+
+    @override
+    async def handle_async_request(self, request: httpx2.Request) -> httpx2.Response:
+        """Send a request; the answer's head."""
+        contexts = self._contexts()
+        await self._retire(contexts)
+        refused: httpx2.ConnectError | None = None
+        for context in contexts:
+            try:
+                return await self._send(request, context)
+            except httpx2.ConnectError as error:
+                if refusal(error) is None:
+                    raise
+                refused = error
+        assert refused is not None, "there is a context, and it gave an answer or an error"
+        vouched = await self._vouched(request)
+        if vouched is None:
+            raise refused
+        return await self._send(request, vouched)
+
+    @override
+    async def aclose(self) -> None:
+        """Close all connections."""
+        for pool in (*self._pools.values(), *self._retired):
+            await pool.aclose()
+
+    async def _send(self, request: httpx2.Request, context: ssl.SSLContext) -> httpx2.Response:
+        if context not in self._pools:
+            self._pools[context] = self._pool(context)
+        request.extensions = {**request.extensions, "trace": _Handshake().trace}
+        return await self._pools[context].handle_async_request(request)
+
+    def _contexts(self) -> tuple[ssl.SSLContext, ...]:
+        return self._tls.contexts() if isinstance(self._tls, ClientTls) else (self._tls,)
+
+    async def _retire(self, contexts: tuple[ssl.SSLContext, ...]) -> None:
+        """Certificates have changed: what runs over the old connections may end, so they close at the change after this one."""
+        if old := [context for context in self._pools if context not in contexts]:
+            for pool in self._retired:
+                await pool.aclose()
+            self._retired = [self._pools.pop(context) for context in old]
+
+    async def _vouched(self, request: httpx2.Request) -> ssl.SSLContext | None:
+        """A context that trusts the certificate which all others refused, if a CA of ours signed it."""
+        tls = self._tls
+        if not isinstance(tls, ClientTls):
+            return None
+        looking = self._pool(tls.blind())
+        try:
+            seen = httpx2.Request("GET", request.url, extensions={**request.extensions, "trace": self._look})
+            await looking.handle_async_request(seen)
+        except _Shown as shown:
+            return tls.vouch(shown.certificate, self._now())
+        except httpx2.HTTPError:
+            pass
+        finally:
+            await looking.aclose()
+        return None
+
+    async def _look(self, event: str, info: dict[str, Any]) -> None:
+        """End a connection after the handshake with the API server, which comes after one with a proxy: nothing is sent."""
+        kind = "connection" if self._access.proxy is None else event.partition(".")[0]
+        if event == f"{kind}.start_tls.complete" and not (self._access.proxy and kind == "connection"):
+            stream = info["return_value"]
+            certificate = stream.get_extra_info("ssl_object").getpeercert(binary_form=True)
+            await stream.aclose()
+            raise _Shown(certificate)
+
+    def _pool(self, context: ssl.SSLContext) -> httpx2.AsyncHTTPTransport:
+        where = self._access.proxy_from
+        try:
+            return httpx2.AsyncHTTPTransport(
+                verify=context,
+                trust_env=False,
+                limits=httpx2.Limits(
+                    max_connections=None, max_keepalive_connections=self._kept_idle, keepalive_expiry=_KEPT_S
+                ),
+                proxy=self._access.proxy,
+                socket_options=self._socket_options,
+            )
+        except ImportError:
+            raise CredentialsError(
+                f"{where}: a SOCKS proxy needs the Python package socksio beside vipring"
+            ) from None
+        except (ValueError, httpx2.InvalidURL):
+            # Its own words may quote a part of a password.
+            raise CredentialsError(
+                f"{where}: must be an http, https or socks5 URL, as http://HOST:PORT"
+            ) from None
+
+
+class _Handshake:
+    """Closes a connection that was cancelled during its handshake, which httpcore2 leaves to the garbage collector."""
+
+    def __init__(self) -> None:
+        self._stream: Any = None
+
+    async def trace(self, event: str, info: dict[str, Any]) -> None:
+        """Take an event of httpcore2's `trace` extension."""
+        if event.endswith("connect_tcp.complete"):
+            self._stream = info["return_value"]
+        elif event.endswith("start_tls.failed") and self._stream is not None:
+            await self._stream.aclose()
+
+
+class _Shown(Exception):  # noqa: N818  (the way out of a handshake, no error)
+    """The certificate of a server, in DER."""
+
+    def __init__(self, certificate: bytes) -> None:
+        self.certificate = certificate
+
+
+def causes(error: BaseException | None) -> Iterator[BaseException]:
+    """The error and what brought it about, the first cause last."""
+    while error is not None:
+        yield error
+        error = error.__cause__ or error.__context__
+
+
+def refusal(error: BaseException) -> ssl.SSLCertVerificationError | None:
+    """Why the server's certificate was refused, if that is what went wrong."""
+    found = (cause for cause in causes(error) if isinstance(cause, ssl.SSLCertVerificationError))
+    return next(found, None)

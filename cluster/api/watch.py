@@ -1,0 +1,587 @@
+"""List and watch as a sans-IO machine: what to ask the API server next, and what truly changed.
+
+The shell (`reflector.py`) performs the outputs RequestPage, OpenWatch and CloseWatch one at a time and feeds
+back what came; the other outputs are the news for the application. Time is monotonic seconds.
+
+The rules of the Kubernetes API that this encodes (kubernetes.io/docs/reference/using-api/api-concepts): a
+list gives a resourceVersion, a watch from it gives every later change, bookmarks move the version without a
+change, 410 (as an HTTP status or as an ERROR event) means that the version is too old and the list must be
+read again.
+
+`_State` says which request or pause is under way. Which request comes next is decided in `outages.py`, which is told of
+every answer and interruption.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from http import HTTPStatus
+from types import MappingProxyType
+from typing import Generic, TypeAlias, TypeVar
+
+import msgspec
+
+from cluster.api.backoff import MAX_RETRY_AFTER_S, Backoff
+from cluster.api.outages import OUTAGE_S, Event, Outages
+from cluster.api.wire import (
+    MAX_OBJECT_BYTES,
+    MAX_PAGES,
+    WATCH_EVENT,
+    Identity,
+    Page,
+    Read,
+    Skipped,
+    Status,
+    Watchable,
+    decoded,
+    decoded_by,
+    metadata_of,
+    next_limit,
+    one_line,
+    read_or_skip,
+)
+from cluster.errors import ApiError, BadResponseError, ClusterError
+
+T = TypeVar("T", bound=Watchable)
+
+MAX_LINE_BYTES = MAX_OBJECT_BYTES
+WATCH_TIMEOUT_S = (240, 320)
+READ_GRACE_S = 15.0
+# A watch that lived this long proves that the server works, events or not.
+PROVEN_AFTER_S = 5.0
+# The longest pause between two attempts. With a longer one, a restore is not noticed within 30 s of the server's return.
+LONGEST_PAUSE_S = 20.0
+# A watch that had bookmarks and has none for so long, the time of two and some more for a busy server, stalls above TCP, as
+# behind a proxy that lost its server. With a shorter time, a late bookmark costs a list.
+STALLED_AFTER_S = 150.0
+# A continue token from before a restore of etcd may be answered with 500 for ever.
+PAGE_TRIES = 10
+
+
+@dataclass(frozen=True, slots=True)
+class RequestPage:
+    """Ask for a page of the list; the answer goes to `receive_page` or `request_failed`."""
+
+    limit: int
+    continue_token: str
+    version_only: bool = field(default=False, compare=False)
+    """Only the version of the list is read, so any object will do."""
+
+
+@dataclass(frozen=True, slots=True)
+class OpenWatch:
+    """Open a watch; the answer goes to `watch_opened` and `receive_data`, or to `request_failed`."""
+
+    resource_version: str
+    timeout_s: int
+
+    def params(self) -> dict[str, str]:
+        """The query parameters that say so."""
+        return {
+            "resourceVersion": self.resource_version,
+            "allowWatchBookmarks": "true",
+            "timeoutSeconds": str(self.timeout_s),
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class CloseWatch:
+    """Close the open watch; nothing more of it may be fed in."""
+
+
+@dataclass(frozen=True, slots=True)
+class Synced:
+    """The first full list has been handed over. Comes once."""
+
+
+@dataclass(frozen=True, slots=True)
+class Upserted(Generic[T]):
+    """The object is there in this version; `old` is the version known before."""
+
+    obj: T
+    old: T | None
+
+
+@dataclass(frozen=True, slots=True)
+class Deleted(Generic[T]):
+    """The object is gone; this is its last known version."""
+
+    obj: T
+
+
+@dataclass(frozen=True, slots=True)
+class Trouble:
+    """Something went wrong and will be tried again after `retry_s` seconds (0: at once). One line of text."""
+
+    error: str
+    retry_s: float
+    status: int = 0
+    """The HTTP status of the refused request; 0 for every other trouble."""
+
+
+@dataclass(frozen=True, slots=True)
+class Recovered:
+    """The API server answers again after a Trouble."""
+
+
+@dataclass(frozen=True, slots=True)
+class ObjectSkipped:
+    """An object could not be read and was passed over; the version known before, if any, stays."""
+
+    error: str
+
+
+Change: TypeAlias = Synced | Upserted[T] | Deleted[T]
+Request: TypeAlias = RequestPage | OpenWatch | CloseWatch
+Output: TypeAlias = Request | Change[T] | Trouble | Recovered | ObjectSkipped
+
+
+@dataclass(eq=False, slots=True)
+class Part:
+    """A list of some objects that runs beside the watch. `changed` are the keys of which the watch has told since it began."""
+
+    changed: set[str] = field(default_factory=set)
+
+
+class _State(Enum):
+    IDLE = auto()
+    LISTING = auto()
+    COMPARING = auto()
+    OPENING = auto()
+    WATCHING = auto()
+    WAITING = auto()
+
+
+class ListWatch(Generic[T]):
+    """The machine for one kind of object.
+
+    Call `start` once, then drain `take_outputs` after every input. `store` maps `namespace/name` to the
+    objects known. Nothing that the server sends raises. `read` replaces the decoding as `item`; an object of which it
+    holds nothing counts as deleted.
+    """
+
+    def __init__(
+        self,
+        item: type[T],
+        *,
+        rng: random.Random,
+        backoff: Backoff | None = None,
+        limit: int = 250,
+        read: Read[T] | None = None,
+    ) -> None:
+        self._read = read or msgspec.json.Decoder(item).decode
+        self._rng = rng
+        self._backoff = backoff or Backoff(rng, cap_s=LONGEST_PAUSE_S)
+        self._limit = limit
+        self._state = _State.IDLE
+        self._store: dict[str, T] = {}
+        self._pages: dict[str, T] = {}
+        self._next_limit = limit
+        self._asked_for = 0
+        """The sum of the limits of this list's pages so far."""
+        self._page_failures = 0
+        self._page_backoff = Backoff(rng, cap_s=LONGEST_PAUSE_S)
+        """Between tries to get the next page of a list: each page that comes resets it, or on a busy server a long list would take longer
+        than its pages are kept."""
+        self._continue_token = ""
+        self._version = ""
+        self._outages = Outages()
+        self._expired = False
+        self._stuck_at: str | None = None
+        self._buffer = bytearray()
+        self._opened_at = 0.0
+        self._awaits_server = False
+        """A request got no answer, so `server_returned` may cut one pause short."""
+        self._not_before = 0.0
+        """The end of the server's Retry-After."""
+        self._heard = False
+        self._bookmarked = False
+        self._timeout_s = 0
+        self._deadline: float | None = None
+        self._synced = False
+        self._last_error: str | None = None
+        self._parts: set[Part] = set()
+        self._outputs: list[Output[T]] = []
+
+    @property
+    def store(self) -> Mapping[str, T]:
+        """The objects known, a live read-only view."""
+        return MappingProxyType(self._store)
+
+    @property
+    def last_error(self) -> str | None:
+        """What went wrong, until the server answers well again."""
+        return self._last_error
+
+    @property
+    def in_doubt(self) -> bool:
+        """Whether `store` may be of another history than the server's, until a list or a comparison of versions has come."""
+        return self._outages.in_doubt
+
+    def start(self) -> None:
+        """Begin with a list."""
+        if self._state is _State.IDLE:
+            self._request()
+
+    def suspend(self, now: float) -> None:
+        """The shell abandons its request or pause. The time until `resume` counts as an outage."""
+        self._outages.handle(Event.WATCH_FINISHED, now)
+        self._outages.handle(Event.NO_ANSWER, now)
+
+    def resume(self, now: float) -> None:
+        """Go on from the same page or version. At first, as `start`."""
+        self._try_again(now)
+
+    def server_returned(self, now: float) -> None:
+        """Another watch has recovered: cut a pause short that followed an outage. Refused watches must not hurry each other."""
+        if self._state is _State.WAITING and self._deadline is not None and self._awaits_server:
+            self._awaits_server = False
+            self._deadline = min(self._deadline, max(now, self._not_before) + self._backoff.spread())
+
+    def begin_part(self) -> Part:
+        """The shell is about to list some objects that the watch selects, but may not have shown. No full list may be under way."""
+        self._parts.add(part := Part())
+        return part
+
+    def end_part(self, part: Part, covers: Callable[[T], bool], objects: Iterable[T]) -> None:
+        """That list's objects replace all that `covers` accepts. What the watch or a full list has said meanwhile stands."""
+        if part in self._parts:
+            self._parts.remove(part)
+            fresh = {obj.metadata.key: obj for obj in objects if obj.metadata.key not in part.changed}
+            self._merge(
+                fresh, [key for key, obj in self._store.items() if key not in part.changed and covers(obj)]
+            )
+
+    def take_outputs(self) -> list[Output[T]]:
+        """What to do and what happened since the last call, in order."""
+        outputs, self._outputs = self._outputs, []
+        return outputs
+
+    def next_deadline(self) -> float | None:
+        """When `handle_timer` is due: the end of a pause or of the patience with a silent watch."""
+        return self._deadline
+
+    def handle_timer(self, now: float) -> None:
+        """The deadline has come; an early call does nothing."""
+        if self._deadline is None or now < self._deadline:
+            return
+        if self._state is _State.WAITING:
+            self._try_again(now)
+        elif self._state is _State.WATCHING:
+            # The server sends bookmarks, and ends a watch by itself at its time-out: this one is a connection to nobody.
+            self._close()
+            self._outages.handle(Event.NO_ANSWER, now - OUTAGE_S)
+            self._retry("watch: silent for too long", now)
+
+    def receive_page(self, page: Page[T], now: float) -> None:
+        """A page of the list has come."""
+        if self._state not in {_State.LISTING, _State.COMPARING}:
+            return
+        self._outages.handle(Event.ANSWER, now)
+        if self._state is _State.COMPARING:
+            self._compare(page.resource_version, now)
+            return
+        for skipped in page.skipped:
+            self._outputs.append(ObjectSkipped(skipped.error))
+            if skipped.key in self._store:
+                self._pages[skipped.key] = self._store[skipped.key]
+        for obj in page.items:
+            self._pages[obj.metadata.key] = obj
+        self._outages.handle(Event.PAGE, now)
+        self._asked_for += self._next_limit
+        self._next_limit = next_limit(page, self._limit)
+        self._page_failures = 0
+        self._page_backoff.reset()
+        self._continue_token = page.continue_token
+        if page.continue_token and self._asked_for < MAX_PAGES * self._limit:
+            self._outputs.append(RequestPage(self._next_limit, page.continue_token))
+            return
+        if page.continue_token:
+            self._forget_pages(now)
+            self._retry(f"list: has more than {MAX_PAGES} pages", now)
+            return
+        if not page.resource_version:
+            self._forget_pages(now)
+            self._retry("list: the answer has no metadata.resourceVersion", now)
+            return
+        self._version = page.resource_version
+        self._outages.handle(Event.LIST_COMPLETE, now)
+        self._hand_over(now)
+        self._request()
+
+    def watch_opened(self, now: float) -> None:
+        """The server accepted the watch."""
+        if self._state is not _State.OPENING:
+            return
+        self._state = _State.WATCHING
+        self._opened_at = now
+        self._heard = self._bookmarked = False
+        self._awaits_server = False
+        self._outages.handle(Event.WATCH_OPENED, now)
+        self._be_patient(now)
+        self._recovered()
+
+    def receive_data(self, data: bytes, now: float) -> None:
+        """Bytes of the watch, cut anywhere: each line is one event."""
+        if not self._watching():
+            return
+        *ends, rest = data.split(b"\n")
+        for end in ends:
+            self._buffer += end
+            line = bytes(self._buffer)
+            self._buffer.clear()
+            if line.strip():
+                self._receive_line(line, now)
+            if not self._watching():
+                return
+        self._buffer += rest
+        if len(self._buffer) > MAX_LINE_BYTES:
+            self._garbage(f"an event of more than {MAX_LINE_BYTES} bytes", now)
+
+    def watch_ended(self, now: float) -> None:
+        """The server closed the watch in good order, as it does at the time-out."""
+        if self._state is not _State.WATCHING:
+            return
+        lasted_s = now - self._opened_at
+        if lasted_s >= PROVEN_AFTER_S:
+            self._proven()
+        if lasted_s >= self._timeout_s - PROVEN_AFTER_S:
+            # A watch without even a bookmark may follow a version that is yet to come (kubernetes/kubernetes#107457).
+            self._outages.handle(Event.WATCH_FINISHED if self._heard else Event.VERSION_DOUBTED, now)
+            self._request()
+        else:
+            self._outages.handle(Event.NO_ANSWER, now)
+            self._pause(self._backoff.next_delay(), now)
+
+    def request_failed(
+        self, error: ClusterError, now: float, *, expired: bool = False, retry_after_s: float = 0.0
+    ) -> None:
+        """A page or a watch was refused, got no answer, or broke off. `expired`: it was a 410."""
+        if self._state not in {_State.LISTING, _State.COMPARING, _State.OPENING, _State.WATCHING}:
+            return
+        if not isinstance(error, ApiError) or error.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            self._outages.handle(Event.NO_ANSWER, now)
+            self._awaits_server |= not self._watching()
+        elif self._state is _State.COMPARING:
+            self._outages.handle(Event.COMPARISON_REFUSED, now)
+        else:
+            self._outages.handle(Event.ANSWER, now)
+            if error.status == HTTPStatus.TOO_MANY_REQUESTS:
+                # etcd may be restored during the pause that follows.
+                self._outages.handle(Event.VERSION_DOUBTED, now)
+        if self._state is _State.WATCHING and now - self._opened_at >= PROVEN_AFTER_S:
+            # What stands in between may cut a connection on which nothing happens. If it is more, no other will open.
+            self._proven()
+            self._pause(self._backoff.next_delay(), now)
+            return
+        refused = isinstance(error, ApiError) and not error.transient
+        if refused and self._state in {_State.COMPARING, _State.OPENING}:
+            self._failed_at_version(now)
+        if self._state is _State.LISTING:
+            self._page_failures += 1
+            if self._page_failures == PAGE_TRIES or refused:
+                self._forget_pages(now)
+        if expired:
+            self._relist(str(error), now)
+        else:
+            self._retry(str(error), now, retry_after_s, error.status)
+
+    def _be_patient(self, now: float) -> None:
+        """The watch has just proven to work: how long to wait for its next word."""
+        end = self._opened_at + self._timeout_s + READ_GRACE_S
+        self._deadline = min(end, now + STALLED_AFTER_S) if self._bookmarked else end
+
+    def _watching(self) -> bool:
+        return self._state is _State.WATCHING
+
+    def _try_again(self, now: float) -> None:
+        was_listing = self._outages.must_list
+        self._outages.handle(Event.WATCH_BROKEN, now)
+        self._outages.before_retry(now)
+        if self._outages.must_list and not was_listing:
+            self._list_soon(now)
+        else:
+            self._request()
+
+    def _list_soon(self, now: float) -> None:
+        """All clients have the same reason to list, and must not do it at once."""
+        self._pause(self._backoff.spread(), now)
+
+    def _request(self) -> None:
+        """Ask for what is needed now."""
+        self._buffer.clear()
+        self._deadline = None
+        if self._outages.must_list:
+            self._state = _State.LISTING
+            self._outputs.append(RequestPage(self._next_limit, self._continue_token))
+        elif self._outages.must_compare:
+            self._state = _State.COMPARING
+            self._outputs.append(RequestPage(1, "", version_only=True))
+        else:
+            self._state = _State.OPENING
+            self._timeout_s = self._rng.randint(*WATCH_TIMEOUT_S)
+            self._outputs.append(OpenWatch(self._version, self._timeout_s))
+
+    def _compare(self, version: str, now: float) -> None:
+        """A server whose version is below ours has been restored."""
+        same_history = version == self._version or _is_before(self._version, version)
+        self._outages.handle(Event.VERSION_CONFIRMED if same_history else Event.VERSION_REJECTED, now)
+        if self._outages.must_list:
+            self._list_soon(now)
+        else:
+            self._request()
+
+    def _hand_over(self, now: float) -> None:
+        """The list is complete."""
+        fresh = self._pages
+        self._forget_pages(now)
+        self._parts.clear()
+        self._merge(fresh, list(self._store))
+        if not self._synced:
+            self._synced = True
+            self._outputs.append(Synced())
+
+    def _merge(self, fresh: Mapping[str, T], before: Iterable[str]) -> None:
+        """Turn a list into differences; the vanished go first, so that they free what they held."""
+        for key in before:
+            if key not in fresh:
+                self._delete(key)
+        for key, obj in fresh.items():
+            self._upsert(key, obj)
+
+    def _forget_pages(self, now: float) -> None:
+        """The next list begins with its first page. After a failure that may pass it goes on where it was: a large list would
+        never end on a server that fails now and then."""
+        self._pages = {}
+        self._next_limit, self._asked_for = self._limit, 0
+        self._page_failures = 0
+        self._outages.handle(Event.PAGES_DROPPED, now)
+        self._continue_token = ""
+
+    def _upsert(self, key: str, obj: T) -> None:
+        old = self._store.get(key)
+        if old is not None and old.metadata.uid != obj.metadata.uid:
+            self._delete(key)
+            old = None
+        if old != obj:
+            self._store[key] = obj
+            self._outputs.append(Upserted(obj, old))
+
+    def _delete(self, key: str) -> None:
+        if (gone := self._store.pop(key, None)) is not None:
+            self._outputs.append(Deleted(gone))
+
+    def _is_outdated(self, metadata: Identity) -> bool:
+        """Whether `end_part` has brought a later state than this event's."""
+        known = self._store.get(metadata.key)
+        return known is not None and _is_before(metadata.resource_version, known.metadata.resource_version)
+
+    def _receive_line(self, line: bytes, now: float) -> None:
+        try:
+            event = decoded_by(WATCH_EVENT, line, "watch event")
+            if event.type == "ERROR":
+                self._receive_error(decoded(event.object, Status, "watch error"), now)
+                return
+        except BadResponseError as error:
+            self._garbage(str(error), now)
+            return
+        metadata = metadata_of(event.object)
+        if metadata is None or not metadata.resource_version:
+            self._garbage(f"a {one_line(event.type)!r} event without metadata.resourceVersion", now)
+            return
+        self._heard = True
+        self._bookmarked = self._bookmarked or event.type == "BOOKMARK"
+        self._be_patient(now)
+        if metadata.resource_version != self._version:
+            self._version = metadata.resource_version
+            self._proven()
+        if self._is_outdated(metadata):
+            return
+        for part in self._parts:
+            part.changed.add(metadata.key)
+        match event.type:
+            case "ADDED" | "MODIFIED":
+                if isinstance(found := read_or_skip(self._read, event.object), Skipped):
+                    self._outputs.append(ObjectSkipped(found.error))
+                elif found is None:
+                    self._delete(metadata.key)
+                else:
+                    self._upsert(metadata.key, found)
+            case "DELETED":
+                # The event carries the last state, but its version is that of the deletion.
+                self._delete(metadata.key)
+            case "BOOKMARK":
+                pass
+            case _:
+                self._outputs.append(ObjectSkipped(f"watch event of unknown type {one_line(event.type)!r}"))
+
+    def _receive_error(self, status: Status, now: float) -> None:
+        error = f"watch: {status.code} {one_line(status.reason)}: {one_line(status.message)}"
+        self._close()
+        if status.code == 410 or status.reason in {"Expired", "Gone"}:
+            self._relist(error, now)
+        else:
+            self._failed_at_version(now)
+            self._retry(error, now)
+
+    def _garbage(self, what: str, now: float) -> None:
+        """A line that is no event."""
+        self._close()
+        self._failed_at_version(now)
+        self._retry(f"watch: {what}", now)
+
+    def _failed_at_version(self, now: float) -> None:
+        """A watch from this version failed: resume there once more; after the second time, list."""
+        if self._stuck_at == self._version:
+            self._outages.handle(Event.VERSION_REJECTED, now)
+        self._stuck_at = self._version
+
+    def _relist(self, error: str, now: float) -> None:
+        """The version is too old: list, with ever longer pauses when that alone does not help.
+
+        The watches of all clients end so at once, and their lists must not come at once.
+        """
+        self._outages.handle(Event.VERSION_REJECTED, now)
+        if self._expired:
+            self._retry(error, now)
+            return
+        self._expired = True
+        if self._state is _State.LISTING:
+            self._request()
+        else:
+            self._list_soon(now)
+
+    def _retry(self, error: str, now: float, retry_after_s: float = 0.0, status: int = 0) -> None:
+        amid_list = self._state is _State.LISTING and self._asked_for > 0
+        delay = (self._page_backoff if amid_list else self._backoff).next_delay(retry_after_s)
+        self._last_error = one_line(error)
+        self._not_before = now + min(retry_after_s, MAX_RETRY_AFTER_S)
+        self._outputs.append(Trouble(self._last_error, delay, status))
+        self._pause(delay, now)
+
+    def _pause(self, delay_s: float, now: float) -> None:
+        self._outages.handle(Event.WATCH_BROKEN, now)
+        self._state = _State.WAITING
+        self._buffer.clear()
+        self._deadline = now + delay_s
+
+    def _close(self) -> None:
+        self._outputs.append(CloseWatch())
+
+    def _proven(self) -> None:
+        """The watch works: forget past failures."""
+        self._backoff.reset()
+        self._expired = False
+        self._stuck_at = None
+
+    def _recovered(self) -> None:
+        if self._last_error is not None:
+            self._last_error = None
+            self._outputs.append(Recovered())
+
+
+def _is_before(version: str, other: str) -> bool:
+    return version.isdecimal() and other.isdecimal() and (len(version), version) < (len(other), other)

@@ -1,0 +1,129 @@
+"""The Services as a controller has them: its answer to `/status?view=services`, which `vipring status` checks. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Iterator, Sequence
+from itertools import chain, islice
+from typing import Final
+
+import msgspec
+
+from cluster.address import Address, lenient_address
+from cluster.config.model import Config
+from cluster.config.reservations import Reservations
+from cluster.limits import MAX_PORTS
+from cluster.objects import Service
+from cluster.services.uses import UsedAddress, UseReader
+
+VIEW: Final = "services"
+MOST: Final = 4
+"""Entries of each list that one Service may contribute."""
+_TURN: Final = 500
+"""Services and addresses that are read between two turns of the other tasks.
+With a higher value, those tasks wait longer."""
+_GATEWAY_LABELS: Final = (
+    "gateway.networking.k8s.io/gateway-name",
+    "gateway.envoyproxy.io/owning-gateway-name",
+)
+
+
+class Entry(msgspec.Struct, frozen=True, array_like=True):
+    """A Service of type LoadBalancer, with the first addresses in its status."""
+
+    uid: str
+    addresses: tuple[str, ...]
+
+
+class Use(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A pool address that `service` uses without holding it. `via` is a `Via`, and `gateway` as in `gateway_of`.
+
+    `holders` are Services to which the address is assigned. With `same_port`, one of them may have a port of `service`.
+    """
+
+    service: str
+    address: str
+    pool: str
+    via: str
+    gateway: str = ""
+    holders: tuple[str, ...] = ()
+    same_port: bool = False
+
+
+class Inventory(msgspec.Struct, frozen=True):
+    """`load_balancers` is null unless the controller leads and has listed the Services. Before 0.4.0 it is absent."""
+
+    load_balancers: dict[str, Entry] | None = None
+    uses: tuple[Use, ...] = ()
+
+
+def entry(uid: str, addresses: Iterable[str]) -> Entry:
+    """What is compared of a Service whose status has these addresses."""
+    return Entry(uid, tuple(filter(None, addresses))[:MOST])
+
+
+def gateway_of(service: Service) -> str:
+    """The name of the Gateway for which the Service was created, by its labels. Empty for any other Service."""
+    return next(filter(None, map(service.metadata.labels.get, _GATEWAY_LABELS)), "")
+
+
+def inventory_in_turns(
+    services: Sequence[Service], config: Config | None, lb_class: str
+) -> Iterator[Inventory | None]:
+    """None whenever other tasks should have a turn, and the inventory last."""
+    entries: dict[str, Entry] = {}
+    holders: dict[Address | None, list[Service]] = {}
+    for service in _in_turns(services):
+        if service is None:
+            yield None
+        elif service.spec.type == "LoadBalancer":
+            shown = entry(service.metadata.uid, (each.ip for each in service.status.load_balancer.ingress))
+            entries[service.metadata.key] = shown
+            for text in shown.addresses if service.is_of_class(lb_class) else ():
+                holders.setdefault(lenient_address(text), []).append(service)
+    # kube-proxy knows nothing of serviceAllocation, so a use in a reserved pool does the same harm.
+    reader = None if config is None else UseReader(config, Reservations(), lb_class)
+    uses: list[Use] = []
+    for service in _in_turns(services):
+        if service is None:
+            yield None
+        elif reader is not None and (used := reader.used_by(service)):
+            ingress = service.status.load_balancer.ingress if service.is_of_class(lb_class) else ()
+            if held := {lenient_address(each.ip) for each in ingress}:
+                used = [each for each in used if each.address not in held]
+            uses += (_use(service, each, holders.get(each.address, [])) for each in _worst(used, holders))
+    yield Inventory(entries, tuple(uses))
+
+
+def _in_turns(services: Sequence[Service]) -> Iterator[Service | None]:
+    work = 0
+    for service in services:
+        yield service
+        work += 1 + len(service.spec.external_ips) + len(service.status.load_balancer.ingress)
+        if work >= _TURN:
+            work = 0
+            yield None
+
+
+def _worst(used: Sequence[UsedAddress], assigned: Container[Address | None]) -> Iterator[UsedAddress]:
+    """The first MOST, the assigned addresses before the others."""
+    clashing = (each for each in used if each.address in assigned)
+    return islice(chain(clashing, (each for each in used if each.address not in assigned)), MOST)
+
+
+def _use(service: Service, used: UsedAddress, holders: Sequence[Service]) -> Use:
+    rivals = [each for each in holders if _may_share_port(service, each)]
+    return Use(
+        service=service.metadata.key,
+        address=str(used.address),
+        pool=used.pool,
+        via=used.via,
+        gateway=gateway_of(service),
+        holders=tuple(each.metadata.key for each in (rivals or holders)[:MOST]),
+        same_port=bool(rivals),
+    )
+
+
+def _may_share_port(one: Service, other: Service) -> bool:
+    """Past MAX_PORTS, not all of a Service's ports are known."""
+    first, second = ({(port.protocol, port.port) for port in each.spec.ports} for each in (one, other))
+    return max(len(first), len(second)) > MAX_PORTS or not first.isdisjoint(second)

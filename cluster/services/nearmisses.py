@@ -1,0 +1,91 @@
+"""Annotations and labels that vipring would read, if they were spelt or placed a little differently. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from difflib import SequenceMatcher
+from functools import lru_cache
+from itertools import islice
+from typing import Final
+
+from cluster.annotations import (
+    ADDRESS_ANNOTATIONS,
+    EXCLUDE_LABEL,
+    MAINTENANCE_LABEL,
+    POOL_ANNOTATIONS,
+    SINGLE_DATAGRAMS,
+    SPREAD,
+)
+from cluster.config.nexthops import ANNOTATION as NEXT_HOPS
+from cluster.config.ping import ANNOTATION as PING
+from cluster.limits import MAX_LABELS
+from cluster.objects import ObjectMeta
+from cluster.services.sharing import SHARING_ANNOTATIONS
+from cluster.text import shown
+
+_READ: Final = {
+    **dict.fromkeys(
+        (*ADDRESS_ANNOTATIONS, *POOL_ANNOTATIONS, *SHARING_ANNOTATIONS, SINGLE_DATAGRAMS),
+        ("annotation", "Service"),
+    ),
+    SPREAD: ("annotation", "Service", "IPAddressPool", "ConfigMap"),
+    PING: ("annotation", "IPAddressPool", "ConfigMap"),
+    NEXT_HOPS: ("annotation", "BGPPeer", "ConfigMap"),
+    **dict.fromkeys((MAINTENANCE_LABEL, EXCLUDE_LABEL), ("label", "Node")),
+}
+"""Each key with its place, and the kinds on which it is read."""
+_DOMAINS: Final = ("metallb.io", "metallb.universe.tf", "vipring.io")
+_SYNONYMS: Final = {
+    **dict.fromkeys(("pool", "pool-name", "ip-pool"), "address-pool"),
+    **dict.fromkeys(("ip", "ips", "address", "addresses"), "loadbalancerips"),
+    **dict.fromkeys(("shared-ip", "sharing-key"), "allow-shared-ip"),
+}
+"""Names that people guess, and that share too few characters with the right one."""
+_ALIKE: Final = 0.75
+"""The least share of common characters in two names."""
+_SAME_DOMAIN: Final = 0.9
+"""Other products' domains, such as metal3.io, stay below it."""
+_COMMON_WORD: Final = len("maintenance")
+"""Without a domain, a name up to this length may well be the user's own."""
+
+
+def near_misses(kind: str, metadata: ObjectMeta) -> Iterator[str]:
+    """A line for each key of this object that has no effect, with what was probably meant. It shows no value.
+
+    Comparing is slow, so it looks at no more than MAX_LABELS labels, and as many annotations.
+    """
+    places = {"annotation": metadata.annotations, "label": metadata.labels}
+    for place, keys in places.items():
+        for key in islice(keys, MAX_LABELS):
+            if (meant := _meant(key)) is None:
+                continue
+            proper, *kinds = _READ[meant]
+            # Users choose such labels for their selectors.
+            if sum(("/" not in key, place == "label", kind not in kinds)) > 1:
+                continue
+            # Charts copy keys from annotations to labels, and some set both spellings.
+            if kind not in kinds:
+                yield f"the {place} {shown(key)} has no effect: {meant} is read only on a {' or '.join(kinds)}"
+            elif meant not in places[proper]:
+                yield f"the {place} {shown(key)} has no effect: did you mean the {proper} {meant}?"
+
+
+@lru_cache(maxsize=4096)
+def _meant(key: str) -> str | None:
+    domain, _, name = key.lower().rpartition("/")
+    ours = domain.startswith(("metallb", "vipring")) or any(
+        _share(domain, each) >= _SAME_DOMAIN for each in _DOMAINS
+    )
+    if ours:
+        name = _SYNONYMS.get(name, name)
+    scores = {}
+    for known in _READ:
+        known_domain, _, known_name = known.lower().rpartition("/")
+        related = ours if known_domain in _DOMAINS else ours or domain.endswith("kubernetes.io")
+        if (related or (not domain and len(name) > _COMMON_WORD)) and _share(name, known_name) >= _ALIKE:
+            scores[known] = _share(name, known_name), _share(domain, known_domain)
+    return max(scores, key=scores.__getitem__, default=None)
+
+
+def _share(one: str, other: str) -> float:
+    return SequenceMatcher(None, one, other).ratio()

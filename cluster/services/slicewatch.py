@@ -1,0 +1,154 @@
+"""Watches the EndpointSlices of a changing set of Services. The shell of ownslices.py.
+
+A new Service costs a new watch with one more name, which begins where the last one ended, and a list of its own slices. The watch
+goes on during that list, so that a large one delays no other Service's endpoints.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Container
+from functools import partial
+from typing import Final, Never
+
+import anyio
+
+from cluster.api.backoff import Backoff
+from cluster.api.client import ApiClient
+from cluster.api.reflector import Reflector
+from cluster.api.watch import Change, Deleted, ObjectSkipped, Recovered, Trouble, Upserted
+from cluster.errors import ClusterError
+from cluster.objects import EndpointSlice, Service
+from cluster.services.ownslices import ALL_SLICES, OwnSlices, PartialList
+
+FIRST_PAUSE_S: Final = 0.05
+LONGEST_PAUSE_S: Final = 1.0
+"""A watch runs at least for a pause, which doubles while new names keep coming. A lower value lets one namespace cause
+more requests from every speaker. A higher one makes a new Service wait longer for its announcement."""
+LISTS_AT_ONCE: Final = 2
+"""Each of another namespace. With one, a namespace's large list would delay the new Services of all others. Each may hold a page."""
+
+
+class SliceWatch:
+    """`nodes` is a live view of the names of all Nodes. Call `run` once they and the Services are listed."""
+
+    def __init__(
+        self,
+        client: ApiClient,
+        nodes: Container[str],
+        *,
+        rng: random.Random,
+        on_trouble: Callable[[Trouble | Recovered | ObjectSkipped], None],
+    ) -> None:
+        self._client = client
+        self._own = OwnSlices(nodes)
+        self._on_trouble = on_trouble
+        self._backoff = Backoff(rng)
+        self._watching = self._failed = False
+        self._busy: set[str] = set()
+        self._news = anyio.Event()
+        self._reflector = Reflector(
+            client,
+            ALL_SLICES,
+            EndpointSlice,
+            rng=rng,
+            on_trouble=on_trouble,
+            on_watching=self._set_watching,
+            read=self._own.read,
+            selectors_optional=True,
+        )
+
+    def service(self, change: Change[Service]) -> None:
+        """To be told of the Services whose slices are wanted. The slices of one that is gone count as deleted."""
+        if isinstance(change, Upserted):
+            self._own.add(change.obj.metadata.key)
+        elif isinstance(change, Deleted):
+            self._own.remove(change.obj.metadata.key)
+        self._wake()
+
+    def list_again(self, key: str) -> None:
+        """Read the slices of this Service anew."""
+        self._own.outdate(key)
+        self._wake()
+
+    async def run(self, handler: Callable[[Change[EndpointSlice]], None]) -> Never:
+        """Run until cancelled. `handler` is called as by a Reflector."""
+
+        def changed(change: Change[EndpointSlice]) -> None:
+            if isinstance(change, Deleted):
+                self._own.forget(change.obj)
+            elif (
+                isinstance(change, Upserted)
+                and change.old
+                and change.old.service_key != change.obj.service_key
+            ):
+                self._own.forget(change.old)
+            handler(change)
+
+        self._reflector.select(self._own.select(full_list=True))
+        async with anyio.create_task_group() as tasks:
+            for _ in range(LISTS_AT_ONCE):
+                tasks.start_soon(self._keep_listing)
+            await self._keep_watching(changed)
+        raise AssertionError("the tasks end only when cancelled")
+
+    async def _keep_watching(self, handler: Callable[[Change[EndpointSlice]], None]) -> Never:
+        pause_s = FIRST_PAUSE_S
+        while True:
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(self._reflector.run, handler)
+                await self._until(lambda: self._watching)
+                await anyio.sleep(pause_s)
+                with anyio.move_on_after(LONGEST_PAUSE_S) as quiet:
+                    await self._until(lambda: self._own.needs_selector)
+                pause_s = FIRST_PAUSE_S if quiet.cancelled_caught else min(2 * pause_s, LONGEST_PAUSE_S)
+                # Without an open watch, a full list may be under way.
+                await self._until(lambda: self._watching and self._own.needs_selector)
+                self._set_watching(False)
+                tasks.cancel_scope.cancel()
+            self._reflector.select(self._own.select())
+
+    async def _keep_listing(self) -> Never:
+        while True:
+            if not self._watching or (part := self._own.take_list(self._busy)) is None:
+                await self._news.wait()
+                continue
+            self._busy.add(part.namespace)
+            await anyio.sleep(await self._list(part))
+            self._busy.remove(part.namespace)
+
+    async def _list(self, part: PartialList) -> float:
+        """Returns the seconds until the namespace's next turn."""
+        try:
+            await self._reflector.list_part(part.covers, partial(self._fetch, part))
+        except ClusterError as error:
+            for key in part.services:
+                self._own.outdate(key)
+            self._failed, retry_s = True, self._backoff.next_delay(error.wait_s)
+            self._on_trouble(Trouble(str(error), retry_s, error.status))
+            return retry_s
+        if self._failed and part.names:
+            self._failed = False
+            self._backoff.reset()
+            self._on_trouble(Recovered())
+        return 0.0
+
+    async def _fetch(self, part: PartialList) -> list[EndpointSlice]:
+        if not part.names:
+            return []
+        found, _ = await self._client.list(
+            part.path, EndpointSlice, label_selector=part.label_selector, read=self._own.read
+        )
+        return found
+
+    def _set_watching(self, watching: bool) -> None:
+        self._watching = watching
+        self._wake()
+
+    def _wake(self) -> None:
+        self._news.set()
+        self._news = anyio.Event()
+
+    async def _until(self, condition: Callable[[], bool]) -> None:
+        while not condition():
+            await self._news.wait()

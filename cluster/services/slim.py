@@ -1,0 +1,213 @@
+"""Reduces Services and EndpointSlices to what a decision reads, with a bound on each field. Pure.
+
+Anyone who may create a Service can fill it with megabytes, and every speaker and controller would hold them.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import sys
+from collections.abc import Container, Mapping
+from functools import lru_cache
+from itertools import chain, islice
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.address import lenient_address
+from cluster.annotations import (
+    ADDRESS_ANNOTATIONS,
+    FROM_POOL,
+    POOL_ANNOTATIONS,
+    RESERVED,
+    SINGLE_DATAGRAMS,
+    SPREAD,
+)
+from cluster.limits import MAX_EXTERNAL_IPS, MAX_INGRESS, MAX_LABEL_TEXT, MAX_LABELS, MAX_PORTS, Limit
+from cluster.objects import (
+    MANAGED_BY,
+    SERVICE_NAME,
+    Endpoint,
+    EndpointConditions,
+    EndpointSlice,
+    LoadBalancerStatus,
+    Namespace,
+    Node,
+    ObjectMeta,
+    Service,
+    ServicePort,
+    ServiceSpec,
+    ServiceStatus,
+)
+from cluster.services.portbits import port_bits
+from cluster.services.sharing import SHARING_ANNOTATIONS, sharing_key
+
+LOAD_BALANCERS: Final = "spec.type=LoadBalancer"
+"""A field selector for Services. Kubernetes before 1.31 refuses it."""
+DEPRECATED_PREFIX: Final = "metallb.universe.tf/"
+"""The controller warns of every annotation that begins so."""
+_READ: Final = (
+    *ADDRESS_ANNOTATIONS,
+    *POOL_ANNOTATIONS,
+    *SHARING_ANNOTATIONS,
+    FROM_POOL,
+    RESERVED,
+    SPREAD,
+    SINGLE_DATAGRAMS,
+)
+_MAX_DEPRECATED: Final = 8
+_MAX_TEXT: Final = 1024
+"""Characters of a value or a selector. No address or pool has so many, and the others are only compared."""
+_MAX_FINALIZERS: Final = 3
+"""Of a Service that is being deleted. Messages name them."""
+_MAX_SLICE_PORTS: Final = 4
+"""One is enough to probe a Pod."""
+
+_SERVICE: Final = msgspec.json.Decoder(Service)
+
+
+class EndpointKind(NamedTuple):
+    """All that an election reads of an endpoint. `node` is empty if it has none."""
+
+    node: str
+    ready: bool
+    serving: bool
+
+
+def read_service(raw: msgspec.Raw) -> Service:
+    """`slim_service` for a watch."""
+    return slim_service(_SERVICE.decode(raw))
+
+
+def read_announceable(lb_class: str, raw: msgspec.Raw) -> Service | None:
+    """The same for a speaker, which holds nothing of other Services, and nothing that only allocation reads."""
+    service = _SERVICE.decode(raw)
+    return slim_service(service, allocating=False) if is_announceable(service, lb_class) else None
+
+
+def is_announceable(service: Service, lb_class: str) -> bool:
+    """Whether it is a LoadBalancer for the speakers with this `--lb-class`."""
+    return service.spec.type == "LoadBalancer" and service.is_of_class(lb_class)
+
+
+def read_node(raw: msgspec.Raw) -> Node:
+    """A Node without its annotations."""
+    node = msgspec.json.decode(raw, type=Node)
+    return replace(node, metadata=replace(node.metadata, annotations={}))
+
+
+def read_namespace(raw: msgspec.Raw) -> Namespace:
+    """A Namespace without its annotations."""
+    return Namespace(replace(msgspec.json.decode(raw, type=Namespace).metadata, annotations={}))
+
+
+def slim_service(service: Service, *, allocating: bool = True) -> Service:
+    """What the controller and the speakers read of a Service. Its `past_limits` name what was cut.
+
+    Only with `allocating` does it keep spec.externalIPs, the time of its creation, and the finalizers that delay its deletion.
+    """
+    meta, spec, ingress = service.metadata, service.spec, service.status.load_balancer.ingress
+    annotations = _annotations(meta.annotations)
+    if spec.type != "LoadBalancer" and not ingress and not spec.external_ips:
+        return Service(
+            replace(meta, labels={}, annotations=annotations, creation_timestamp=None, finalizers=()),
+            ServiceSpec(type=spec.type, load_balancer_class=spec.load_balancer_class),
+        )
+    labels, many_ports = meta.labels, len(spec.ports) > MAX_PORTS
+    past = {
+        Limit.LABELS: len(labels) > MAX_LABELS or sum(map(len, chain(*labels.items()))) > MAX_LABEL_TEXT,
+        # A Service that is alone on its address loses nothing by many ports.
+        Limit.PORTS: many_ports and bool(sharing_key(service)),
+        Limit.INGRESS: len(ingress) > MAX_INGRESS,
+        Limit.EXTERNAL_IPS: len(spec.external_ips) > MAX_EXTERNAL_IPS,
+    }
+    return Service(
+        replace(
+            meta,
+            labels={} if past[Limit.LABELS] else labels,
+            annotations=annotations,
+            creation_timestamp=meta.creation_timestamp if allocating else None,
+            finalizers=meta.finalizers[:_MAX_FINALIZERS] if allocating and meta.deletion_timestamp else (),
+        ),
+        replace(
+            spec,
+            load_balancer_ip=_short(spec.load_balancer_ip),
+            selector=_selector(spec.selector),
+            ports=_ports(spec.ports),
+            external_ips=_external_ips(spec.external_ips) if allocating else (),
+        ),
+        ServiceStatus(LoadBalancerStatus(ingress[:MAX_INGRESS])),
+        tuple(limit for limit, is_past in past.items() if is_past),
+        port_bits((each.protocol, each.port) for each in spec.ports) if past[Limit.PORTS] else b"",
+    )
+
+
+def slim_slice(piece: EndpointSlice) -> EndpointSlice:
+    """What the speakers read of an EndpointSlice. Like kube-proxy, they use only the first address of an endpoint."""
+    meta = piece.metadata
+    labels = {key: meta.labels[key] for key in (SERVICE_NAME, MANAGED_BY) if key in meta.labels}
+    numbered = (each for each in piece.ports or () if each.port)
+    ports = sorted(numbered, key=lambda each: (each.protocol not in {None, "TCP"}, each.port))
+    return EndpointSlice(
+        ObjectMeta(meta.name, meta.namespace, meta.uid, meta.resource_version, labels=labels),
+        piece.address_type,
+        [
+            replace(each, addresses=each.addresses[:1]) if len(each.addresses) > 1 else each
+            for each in piece.endpoints or ()
+        ],
+        tuple(ports[:_MAX_SLICE_PORTS]),
+    )
+
+
+def folded(piece: EndpointSlice, nodes: Container[str]) -> EndpointSlice:
+    """The slice with one endpoint of each kind, and without addresses. A node that is not among `nodes` counts as none."""
+    kinds = {
+        kind if kind.node in nodes else EndpointKind("", kind.ready, kind.serving)
+        for kind in map(kind_of, piece.endpoints or ())
+    }
+    return replace(piece, endpoints=[*map(endpoint_of, sorted(kinds))], ports=None, folded=piece.counts)
+
+
+def kind_of(endpoint: Endpoint) -> EndpointKind:
+    """An endpoint that does not say whether it is ready counts as ready."""
+    conditions = endpoint.conditions
+    return EndpointKind(endpoint.node_name or "", conditions.ready is not False, conditions.serving is True)
+
+
+@lru_cache(maxsize=4096)
+def endpoint_of(kind: EndpointKind) -> Endpoint:
+    """An endpoint of this kind without an address. The slices of a large Service share these."""
+    return Endpoint([], EndpointConditions(kind.ready, kind.serving), kind.node or None)
+
+
+def _annotations(annotations: Mapping[str, str]) -> dict[str, str]:
+    deprecated = islice((key for key in annotations if key.startswith(DEPRECATED_PREFIX)), _MAX_DEPRECATED)
+    read = {key: _short(annotations[key]) for key in _READ if key in annotations}
+    return dict.fromkeys(deprecated, "") | read
+
+
+def _external_ips(texts: tuple[str, ...]) -> tuple[str, ...]:
+    """The first MAX_EXTERNAL_IPS in their shortest spelling: leading zeros can make an entry of any length."""
+    found = map(lenient_address, texts[:MAX_EXTERNAL_IPS])
+    return tuple(str(each) for each in found if each is not None)
+
+
+def _ports(ports: list[ServicePort]) -> list[ServicePort]:
+    """The first MAX_PORTS, and one of each protocol among the others: the relay does not carry every protocol."""
+    further = {each.protocol: each for each in ports[MAX_PORTS:]}
+    return [
+        ServicePort(each.port, sys.intern(each.protocol)) for each in (*ports[:MAX_PORTS], *further.values())
+    ]
+
+
+def _selector(selector: dict[str, str]) -> dict[str, str]:
+    text = msgspec.json.encode(selector, order="sorted")
+    return selector if len(text) <= _MAX_TEXT else {"sha256": hashlib.sha256(text).hexdigest()}
+
+
+def _short(text: str) -> str:
+    """A long text's beginning and its digest, so that only equal texts stay equal."""
+    if len(text) <= _MAX_TEXT:
+        return text
+    return f"{text[:64]}... (sha256 {hashlib.sha256(text.encode(errors='surrogatepass')).hexdigest()})"

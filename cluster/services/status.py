@@ -1,0 +1,175 @@
+"""Writing Service.status.loadBalancer through the /status subresource."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from types import MappingProxyType
+from typing import Any
+
+import msgspec
+
+from cluster.api.client import ApiClient
+from cluster.api.wire import decoded
+from cluster.errors import ApiError
+from cluster.objects import LoadBalancerIngress, LoadBalancerStatus, Service
+
+_ATTEMPTS = 5
+_AFTER_PATCH = 2
+"""Attempts of a StatusWriter. Its caller tries again too, and pauses in between."""
+_NONE: Mapping[str, str | None] = MappingProxyType({})
+
+
+def shows(service: Service, ingress: Sequence[LoadBalancerIngress]) -> bool:
+    """Whether the status has exactly these addresses. Hostnames beside them do not count, nor does `ipMode` or `ports`."""
+    present = service.status.load_balancer.ingress
+    if not ingress:
+        return not present
+    return [each.ip for each in present if each.ip] == [each.ip for each in ingress]
+
+
+def displaced(service: Service, ingress: Sequence[LoadBalancerIngress]) -> tuple[str, ...]:
+    """What a write of these addresses removes from the status. A hostname stays if an address does."""
+    wanted, stays = {each.ip for each in ingress}, _keeps_address(service, ingress)
+    return tuple(
+        each.ip or each.hostname
+        for each in service.status.load_balancer.ingress
+        if each.ip not in wanted and (each.ip or not stays)
+    )
+
+
+def _keeps_address(service: Service, ingress: Sequence[LoadBalancerIngress]) -> bool:
+    return not {each.ip for each in ingress}.isdisjoint(
+        each.ip for each in service.status.load_balancer.ingress if each.ip
+    )
+
+
+class StatusWriter:
+    """Writes addresses with one request each, as long as nobody else writes the same Services.
+
+    A merge patch carries the resourceVersion of the watch, so it fails where the object is another by now. Only then, or
+    where the right to patch is missing, the object is read first (`write_ingress`). So it is where one address stays and another
+    changes, because a patch would drop what others have added to the entry that stays.
+    """
+
+    def __init__(self, client: ApiClient) -> None:
+        self._client = client
+        self._may_patch = True
+
+    async def write(
+        self,
+        service: Service,
+        ingress: Sequence[LoadBalancerIngress],
+        annotations: Mapping[str, str | None] = _NONE,
+    ) -> Service | None:
+        """Give the status of `service`, as the watch showed it, the addresses of `ingress`. What others added to them stays.
+
+        The same request sets `annotations`, and removes those that are None. Returns and raises what `write_ingress` does.
+        """
+        metadata = service.metadata
+        forbidden = False
+        unchanged = bool(ingress) and shows(service, ingress)
+        if (
+            self._may_patch
+            and metadata.resource_version
+            and (unchanged or not _keeps_address(service, ingress))
+        ):
+            path = f"/api/v1/namespaces/{metadata.namespace}/services/{metadata.name}/status"
+            # A merge patch replaces lists as a whole, and an empty one must be said: what is left out stays.
+            body = {
+                "metadata": {
+                    "resourceVersion": metadata.resource_version,
+                    **({"annotations": dict(annotations)} if annotations else {}),
+                },
+                **({} if unchanged else {"status": {"loadBalancer": {"ingress": list(ingress)}}}),
+            }
+            try:
+                return await self._client.patch(path, body, Service)
+            except ApiError as error:
+                if error.not_found:
+                    return None
+                forbidden = error.status == 403
+                if not (forbidden or error.conflict):
+                    raise
+        written = await write_ingress(
+            self._client,
+            metadata.key,
+            ingress,
+            uid=metadata.uid,
+            annotations=annotations,
+            attempts=_AFTER_PATCH,
+            keep_additions=True,
+        )
+        # A webhook may forbid a single write: the right is missing only where the same by PUT is allowed.
+        self._may_patch = self._may_patch and not forbidden
+        return written
+
+
+async def write_ingress(
+    client: ApiClient,
+    key: str,
+    ingress: Sequence[LoadBalancerIngress],
+    *,
+    uid: str = "",
+    attempts: int = _ATTEMPTS,
+    annotations: Mapping[str, str | None] = _NONE,
+    keep_additions: bool = False,
+) -> Service | None:
+    """Make status.loadBalancer.ingress of the Service `namespace/name` equal to `ingress`.
+
+    The object is read whole and sent back whole with its resourceVersion, so that nothing else in it changes
+    (a PUT to /status takes labels, finalizers and conditions from the body too); on a conflict it is read
+    again. Returns the Service as it is on the server then, or None when it is gone, or is another object than
+    the one of `uid`. Writes nothing when the status is right already. Raises ClusterError: of the client, or
+    the last conflict after `attempts`.
+
+    With `keep_additions`, an address that stays keeps its whole entry, and the entries with only a hostname stay beside it.
+    """
+    namespace, _, name = key.partition("/")
+    path = f"/api/v1/namespaces/{namespace}/services/{name}"
+    for attempt in range(attempts):
+        try:
+            data = await client.raw("GET", path)
+            service = decoded(data, Service, path)
+            if uid and service.metadata.uid != uid:
+                return None
+            present = service.status.load_balancer.ingress
+            right = shows(service, ingress) if keep_additions else present == list(ingress)
+            if right and service.metadata.has_annotations(annotations):
+                return service
+            body = _with_ingress(
+                data, ingress, annotations, merge=keep_additions and _keeps_address(service, ingress)
+            )
+            return await client.replace(f"{path}/status", body, Service)
+        except ApiError as error:
+            if error.not_found:
+                return None
+            if not error.conflict or attempt == attempts - 1:
+                raise
+    raise AssertionError("the last attempt returns or raises")
+
+
+def _with_ingress(
+    data: bytes, ingress: Sequence[LoadBalancerIngress], annotations: Mapping[str, str | None], *, merge: bool
+) -> dict[str, msgspec.Raw]:
+    """The whole object with another status.loadBalancer, these annotations, and every other byte kept."""
+    whole = decoded(data, dict[str, msgspec.Raw], "service")
+    status = decoded(whole.get("status", msgspec.Raw(b"{}")), dict[str, msgspec.Raw], "service status")
+    balancer = _merged(status["loadBalancer"], ingress) if merge else LoadBalancerStatus(list(ingress))
+    status["loadBalancer"] = msgspec.Raw(msgspec.json.encode(balancer))
+    whole["status"] = msgspec.Raw(msgspec.json.encode(status))
+    if annotations:
+        metadata = decoded(whole.get("metadata", msgspec.Raw(b"{}")), dict[str, Any], "service metadata")
+        merged = {**metadata.get("annotations", {}), **annotations}
+        metadata["annotations"] = {key: value for key, value in merged.items() if value is not None}
+        whole["metadata"] = msgspec.Raw(msgspec.json.encode(metadata))
+    return whole
+
+
+def _merged(balancer: msgspec.Raw, ingress: Sequence[LoadBalancerIngress]) -> dict[str, list[object]]:
+    """status.loadBalancer with these addresses in their present entries, and then the entries without an address."""
+    present: list[dict[str, Any]] = decoded(bytes(balancer), dict[str, Any], "service status")["ingress"]
+    if [each["ip"] for each in present if each.get("ip")] == [each.ip for each in ingress]:
+        return {"ingress": [*present]}
+    by_address = {each.get("ip"): each for each in reversed(present)}
+    named = (each for each in present if not each.get("ip"))
+    return {"ingress": [*(by_address.get(each.ip, each) for each in ingress), *named]}
