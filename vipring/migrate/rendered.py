@@ -10,8 +10,8 @@ from typing import Final, NamedTuple
 
 import yaml
 
-from cluster.config.document import yaml_problem
 from cluster.text import shown
+from cluster.yamlerrors import yaml_problem
 from cluster.yamlfiles import FileLoader
 from vipring.kube.objects import (
     BINDINGS,
