@@ -9,6 +9,7 @@ from typing import Final
 
 from cluster.address import Address
 from cluster.config.configmap import DATA_KEY, parse_config
+from cluster.config.document import MAX_TEXT_BYTES
 from cluster.config.model import Config, Source
 from cluster.config.orphans import refusal_for
 from cluster.config.reading import no_pool
@@ -46,8 +47,10 @@ class Chosen:
         if self.config_map is not None and self.place is not None and self.place.line is not None:
             # After as many empty lines as the file has before the text, the parser counts the lines of the file.
             text = (self.config_map.data or {}).get(DATA_KEY, "").removeprefix("\N{BYTE ORDER MARK}")
+            padded = "\n" * self.place.line + text
             try:
-                parse_config("\n" * self.place.line + text)
+                if len(padded.encode(errors="replace")) <= MAX_TEXT_BYTES:
+                    parse_config(padded)
             except ConfigError as in_file:
                 error = str(in_file)
         return self.located(error)
