@@ -80,7 +80,7 @@ class Reason(enum.StrEnum):
     NOT_OWNER = "notOwner", "another node ranks before it"
     SPEAKER_NOT_ALIVE = (
         "speakerNotAlive",
-        "no live speaker there, or it may not own addresses now (its page /readyz says why)",
+        "no live speaker there, or it may not own addresses now (`vipring status` says why)",
     )
     NODE_UNKNOWN = "nodeUnknown", "a member of the ring, but no Kubernetes node"
     NODE_NETWORK_UNAVAILABLE = "nodeNetworkUnavailable", "the node's network is not available"
@@ -94,7 +94,7 @@ class Reason(enum.StrEnum):
     )
     SEGMENT_LOST = (
         "segmentLost",
-        "no working link there to the segment of the address (its page /readyz says which)",
+        "no working link there to the segment of the address, or no rules of kube-proxy (`vipring status` says which)",
     )
     ADDRESS_OF_ANOTHER_NODE = "addressOfAnotherNode", "the address is another Node's own"
     NO_READY_ENDPOINT = "noReadyEndpoint", "no ready endpoint there"
