@@ -122,7 +122,7 @@ NEWEST ?= 3.15
 NEWEST_TESTS = tests/unit/vipring/test_cli.py tests/unit/vipring/drill/test_website.py tests/unit/vipring/daemon/test_https.py \
   tests/unit/cluster/api/test_transport.py tests/unit/announcer/test_memoryfile.py
 
-test-newest: $(STAMP)  ## the wheel, the command line and TLS on the newest Python, which it installs (40 s; NEWEST=3.13 takes another)
+test-newest: $(STAMP)  ## the wheel, the command line and TLS on the newest Python, which it installs (under a minute; NEWEST=3.13 takes another)
 	tools/test-newest.sh $(NEWEST) $(NEWEST_TESTS) $(ARGS)
 
 # Each stage is a part of its own, because a target stops after the first stage that fails.
