@@ -30,6 +30,6 @@ mapfile -t test_tools < <(grep -oE '^(hypothesis|pytest|pytest-timeout)==\S+' re
 # Outside the checkout, only the wheel's files can be imported.
 unset PYTHONDONTWRITEBYTECODE
 "$work/venv/bin/python" --version
-env --chdir="$work" venv/bin/vipring --help >/dev/null
-env --chdir="$work" venv/bin/vipring plan -f "$PWD/manifests/example-resources.yaml" -f "$PWD/manifests/example-nginx.yaml" --members n1,n2
+env --chdir="$work" "$work/venv/bin/vipring" --help >/dev/null
+env --chdir="$work" "$work/venv/bin/vipring" plan -f "$PWD/manifests/example-resources.yaml" -f "$PWD/manifests/example-nginx.yaml" --members n1,n2
 "$work/venv/bin/python" -m pytest --slow=none "$@"
