@@ -20,6 +20,7 @@ from typer.testing import CliRunner
 
 from bench import failover, services, spread, website
 from bench.__main__ import main as every_bench
+from bench.switch.__main__ import parse as parse_switch
 from chaos.relay.__main__ import parse as parse_relay
 from tests.chart.helm import CHART, Helm
 from tests.contract.kubectl import Kubectl
@@ -193,10 +194,15 @@ def test_the_modules_in_sentences_exist(called: list[list[str]]) -> None:
 
 
 @pytest.mark.parametrize("called", calls("python", BLOCKS))
-def test_chaos_takes_the_flags_and_cases(called: list[list[str]]) -> None:
+def test_a_module_takes_the_flags_and_cases(called: list[list[str]], tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "DIR/chart").mkdir(parents=True)
+    for name in ("chart/Chart.yaml", "speaker.tar"):
+        (tmp_path / "DIR" / name).touch()
+    parsers = {"chaos.relay": parse_relay, "bench.switch": parse_switch}
     for flag, module, *arguments in called:
-        assert (flag, module) == ("-m", "chaos.relay")
-        parse_relay([word for word in arguments if word != "--help"])
+        assert flag == "-m"
+        parsers[module]([word for word in arguments if word != "--help"])
 
 
 @pytest.mark.parametrize("called", calls("flux"))
