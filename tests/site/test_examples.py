@@ -197,8 +197,8 @@ def test_the_modules_in_sentences_exist(called: list[list[str]]) -> None:
 def test_a_module_takes_the_flags_and_cases(called: list[list[str]], tmp_path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     (tmp_path / "DIR/chart").mkdir(parents=True)
-    for name in ("chart/Chart.yaml", "speaker.tar"):
-        (tmp_path / "DIR" / name).touch()
+    for file in ("chart/Chart.yaml", "speaker.tar"):
+        (tmp_path / "DIR" / file).touch()
     parsers = {"chaos.relay": parse_relay, "bench.switch": parse_switch}
     for flag, module, *arguments in called:
         assert flag == "-m"
