@@ -198,7 +198,7 @@ def _check_move(move: Move, cluster: Store, chart: Chart, old: Workload, skipped
         move.refusals += checks.of_installation(cluster, metallb, old)
         move.refusals += routers.passwords(cluster, metallb)
         move.refusals += _of_roll(old, chart.speaker, nodes)
-        move.notes += routers.changes(cluster, metallb)
+        move.notes += routers.hold_times(cluster, metallb)
 
 
 def _of_roll(old: Workload, new: Workload, nodes: Collection[Tree]) -> Iterator[str]:

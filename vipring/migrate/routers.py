@@ -60,22 +60,22 @@ def notes(cluster: Store, metallb: MetalLB) -> Iterator[str]:
             "nothing updates frr-k8s's BGPSessionState and FRRNodeState objects any more, and they go away: "
             "let scripts read `vipring status --json` or the ServiceBGPStatus objects"
         )
-    yield from changes(cluster, metallb)
+    yield from hold_times(cluster, metallb)
+    if silent := [name for name, spec in _peers(cluster).items() if "enableGracefulRestart" not in spec]:
+        yield (
+            f"BGPPeer {few(silent)}: vipring offers graceful restart, so routers keep a stopped speaker's routes for up to 20 s. "
+            "`enableGracefulRestart: false` keeps MetalLB's behaviour"
+        )
 
 
-def changes(cluster: Store, metallb: MetalLB) -> Iterator[str]:
-    """Which defaults of the sessions change, by either way to vipring."""
+def hold_times(cluster: Store, metallb: MetalLB) -> Iterator[str]:
+    """Which sessions get another hold time, by either way to vipring."""
     peers = _peers(cluster)
     untimed = [name for name, spec in peers.items() if not spec.keys() & {"holdTime", "keepaliveTime"}]
     if untimed and metallb.mode != "native":
         yield (
             f"BGPPeer {few(untimed)}: the default hold time falls from FRR's 180 s to 90 s, which a router's minimum may refuse. "
             "`holdTime: 180s` keeps it"
-        )
-    if silent := [name for name, spec in peers.items() if "enableGracefulRestart" not in spec]:
-        yield (
-            f"BGPPeer {few(silent)}: vipring offers graceful restart, so routers keep a stopped speaker's routes for up to 20 s. "
-            "`enableGracefulRestart: false` keeps MetalLB's behaviour"
         )
 
 
