@@ -91,10 +91,21 @@ class Shortlist:
     `former` owners are members besides those of the rule, as far as a LARGE group has room. The first ones are preferred.
     """
 
-    __slots__ = ("_exhaustive", "_former", "_hashed", "_nodes", "_ranked", "_rule", "_uncounted", "_visits")
+    __slots__ = (
+        "_by_digest_alone",
+        "_exhaustive",
+        "_former",
+        "_hashed",
+        "_nodes",
+        "_ranked",
+        "_rule",
+        "_uncounted",
+        "_visits",
+    )
 
     def __init__(self, rule: GroupRule, former: tuple[str, ...] = ()) -> None:
         self._rule, self._former = rule, former
+        self._by_digest_alone = not (rule.weights or former) and rule.candidates is None
         self._visits: tuple[str, ...] = ()
         """Some nodes in the order of their digests, so that `group` need not hash them again."""
         self._nodes = self._uncounted = frozenset[str]()
@@ -150,8 +161,7 @@ class Shortlist:
     def next_hop(self, group: Sequence[str], node: str) -> str | None:
         """The member of `group()` to which `node` relays. Others may count it as one, so it relays from its own place in the order."""
         rule = self._rule
-        admitted = rule.nodes is None or node in rule.nodes
-        if node in group or (admitted and self._by_digest_alone):
+        if node in group or (self._by_digest_alone and (rule.nodes is None or node in rule.nodes)):
             # Any other node ranks after the last member.
             return next_hop(group, node)
         place = bisect(group, digest(node, rule.text), key=lambda each: digest(each, rule.text))
@@ -167,10 +177,6 @@ class Shortlist:
     def leaving(self, nodes: frozenset[str]) -> frozenset[str]:
         """The candidates that `update` would lose with these `nodes`, whether they are members or not."""
         return self._rule.candidates_among(_difference(self._nodes, nodes)[0])
-
-    @property
-    def _by_digest_alone(self) -> bool:
-        return not (self._rule.weights or self._former) and self._rule.candidates is None
 
     def _length(self) -> int:
         """The length of the full group. It is more than that of `_ranked` if that has too few nodes."""

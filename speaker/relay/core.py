@@ -297,7 +297,7 @@ class RelayCore:
 
     def _expect_resets(self, commands: Iterable[Command], now: float) -> None:
         for command in commands:
-            if isinstance(command, DeleteFlows) and command.tcp:
+            if type(command) is DeleteFlows and command.tcp:
                 node = self._namespaces.avoidance.node_of(command.address, command.endpoint)
                 self.reset_counts.expect((0, command.endpoint, 0), node, Target.LOAD_BALANCER, now)
 
