@@ -81,7 +81,8 @@ def next_hop(group: Sequence[str], node: str) -> str | None:
     """The node to which `node` relays: a member's successor, or the first member. None if there is no other member."""
     if node not in group:
         return group[0] if group else None
-    return group[(group.index(node) + 1) % len(group)] if len(group) > 1 else None
+    successor = group[0] if group[-1] == node else group[group.index(node) + 1]
+    return None if successor == node else successor
 
 
 class Shortlist:
