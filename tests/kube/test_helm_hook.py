@@ -15,6 +15,7 @@ from tests.kube import metallb_chart
 from tests.kube.metallb_chart import sync
 from tests.kube.nodeless import CONFIGURATION, DEADLINE_S, identity, migrate
 from tests.unit.vipring.migrate.installations import Installation, thing
+from vipring.daemon.secureflags import SECURE_PORT_VARIABLE
 from vipring.kube.objects import CRD, REVISION, WEBHOOKS, bare, ref_of
 
 NUMBERS = itertools.count()
@@ -88,7 +89,10 @@ class Release:
         if self.helm.version == "helm3":
             # It leaves what neither chart has.
             for name in ("DaemonSet metallb-speaker", "Deployment metallb-controller"):
-                after[name]["spec"]["template"]["metadata"]["labels"].pop(REVISION, None)
+                template = after[name]["spec"]["template"]
+                template["metadata"]["labels"].pop(REVISION, None)
+                program = template["spec"]["containers"][0]
+                program["env"] = [entry for entry in program["env"] if entry["name"] != SECURE_PORT_VARIABLE]
         for name, tree in before.items():
             assert after.get(name) == tree, f"{name}: {json.dumps(after.get(name))} was {json.dumps(tree)}"
 
