@@ -27,7 +27,7 @@ _WRITTEN_BY_METALLB: Final = "metallb.universe.tf/ip-allocated-from-pool"
 def of_saved(cluster: Store, metallb: MetalLB) -> Iterator[str]:
     """Whether somebody has installed another MetalLB since this one was saved."""
     speaker = Workload(cluster.get(metallb.speaker.ref, metallb.daemon_set))
-    if not speaker.ours and speaker.container.get("image") != metallb.speaker.container["image"]:
+    if not speaker.ours and speaker.image != metallb.speaker.image:
         yield f"Secret {SAVED} holds another MetalLB than the one that runs: delete that Secret"
 
 

@@ -149,7 +149,7 @@ class Draft:
         if actions or not any(revision_of(pod) == wanted.revision and is_ready(pod) for pod in pods):
             actions.append(Ready(_pods(wanted)))
         actions += self._strategy(wanted.ref, "strategy", strategy)
-        self.step(f"Replace the controller by {wanted.container['image']}", actions)
+        self.step(f"Replace the controller by {wanted.image}", actions)
 
     def speakers(self, wanted: Workload, skipped: Collection[str], troubled: Collection[str]) -> None:
         """One node after the other. Those that are already replaced come first, then those that do not work anyway."""
@@ -204,7 +204,7 @@ class Draft:
             self.move.refusals.append(why)
         if actions or any_old:
             self.step(
-                f"Write {wanted.container['image']} into {wanted.ref}; no Pod is replaced yet",
+                f"Write {wanted.image} into {wanted.ref}; no Pod is replaced yet",
                 [*actions, observed],
             )
         elif live.lacking > observed.spared:

@@ -97,7 +97,7 @@ def forward(
 
     rbac = {ref: protected(tree) for ref, tree in rbac.items()}
     # A move that stopped after the controller goes on with the same image.
-    image = image or (controller.container["image"] if controller.ours and not speaker.ours else None)
+    image = image or (controller.image if controller.ours and not speaker.ours else None)
     new_speaker, new_controller = (
         converted(
             Workload(protected(old.tree)),

@@ -230,7 +230,7 @@ def converted(old: Workload, shipped: Workload, image: str | None, notes: list[s
     said: list[str] = []
     at(new.tree, "metadata", "annotations").pop(LAST_APPLIED, None)
     if image or old.ours:
-        shipped.container["image"] = image or old.container["image"]
+        shipped.container["image"] = image or old.image
     revision = hashlib.sha256(msgspec.json.encode(shipped.tree)).hexdigest()[:10]
     meta = new.tree["spec"]["template"]["metadata"]
     for key, value in shipped.tree["spec"]["template"]["metadata"]["labels"].items():
