@@ -1,6 +1,6 @@
 """What clients notice with MetalLB and with vipring, and what each costs when idle.
 
-Each run starts a lab with real kubelets for each product in turn, and needs root. A lab takes about five minutes.
+Each run starts the ordinary cluster for each product in turn, and needs root. A lab takes about six minutes.
 With --metallb, the results replace those in bench/results/compare/, the README and docs/figures/metallb.md.
 Without it, only vipring runs, and nothing is recorded. Exits with 1 if a lab has failed.
 
@@ -41,7 +41,7 @@ async def play(
     """One lab. Its failure is part of the result."""
     run = Run(product=product)
     # One of the two reporters dies with the node, which is the harder case.
-    layout = Layout(reporters=(OWNER, "n2") if product is Product.REPORTER else ())
+    layout = Layout(ordinary=True, reporters=(OWNER, "n2") if product is Product.REPORTER else ())
     try:
         async with running_website(layout, archives, logs, list(steps.SERVICES.values())) as site:
             if product is Product.METALLB:

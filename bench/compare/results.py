@@ -8,17 +8,19 @@ from typing import Final
 import msgspec
 
 from bench.facts import RESULTS
-from chaos.website.clients import THROUGH_TRAEFIK, Outage
+from chaos.website.clients import Outage
 from chaos.website.objects import CLUSTER, LOCAL
 
 FILE: Final = RESULTS / "compare" / "runs.json"
-MINUTE: Final = 60
+WINDOW_S: Final = 70
+"""The picture shows so many seconds after the power cut."""
 COMPONENTS: Final = ("speaker", "controller", "reporter")
 POLICIES: Final = (CLUSTER, LOCAL)
 DIRECT: Final = {policy: f"direct, {policy.capitalize()}" for policy in POLICIES}
 """The client of nginx's own LoadBalancer Service with each traffic policy."""
-WEBSITE: Final = next(name for name, how in THROUGH_TRAEFIK.items() if how == (CLUSTER, False))
-"""The client through Traefik that the README shows: Kubernetes' default policy, and new connections."""
+WEBSITE: Final = "nine sites behind Traefik"
+"""Their clients share this name, so their requests are counted together."""
+CLIENTS: Final = (*DIRECT.values(), WEBSITE)
 
 
 class Product(StrEnum):
@@ -63,7 +65,7 @@ class Cost(msgspec.Struct, frozen=True):
 class Run(msgspec.Struct, kw_only=True):
     """One lab. After an `error` it has only the steps before that.
 
-    `costs` has the Pods of each component. `minute` has, by client, the sent and the failed requests of each second after the
+    `costs` has the Pods of each component. `window` has, by client, the sent and the failed requests of each second after the
     power cut. `load` is the machine's load average at the end.
     """
 
@@ -71,7 +73,7 @@ class Run(msgspec.Struct, kw_only=True):
     load: float = 0.0
     costs: dict[str, list[Cost]] = {}
     effects: dict[Step, Effect] = {}
-    minute: dict[str, list[tuple[int, int]]] = {}
+    window: dict[str, list[tuple[int, int]]] = {}
     error: str = ""
 
 
@@ -98,10 +100,10 @@ class Comparison(msgspec.Struct, frozen=True):
 
     def failed_shares(self, product: Product, client: str) -> list[float]:
         """The share of failed requests in each second after the power cut, over all runs."""
-        minutes = [run.minute[client] for run in self.of(product) if run.minute]
+        windows = [run.window[client] for run in self.of(product) if run.window]
         return [
             sum(failed for _, failed in second) / max(1, sum(sent for sent, _ in second))
-            for second in zip(*minutes, strict=True)
+            for second in zip(*windows, strict=True)
         ]
 
 

@@ -11,7 +11,7 @@ import anyio
 import msgspec
 
 from bench.compare.costs import idle_costs
-from bench.compare.results import DIRECT, MINUTE, POLICIES, Connections, Effect, Run, Step
+from bench.compare.results import DIRECT, POLICIES, WEBSITE, WINDOW_S, Connections, Effect, Run, Step
 from chaos.errors import ChaosError
 from chaos.instruments import running, traffic
 from chaos.instruments.webclient import TIMEOUT_S, Client
@@ -19,9 +19,9 @@ from chaos.lab.plan import CLIENT
 from chaos.scenarios import maintenance
 from chaos.scenarios.acts import pods
 from chaos.stage import until
-from chaos.website import clients, objects
+from chaos.website import clients, deaths, objects
 from chaos.website.acts import CLEAN_S, GIVE_UP_S
-from chaos.website.objects import APP, APP_PORT
+from chaos.website.objects import APP, APP_PORT, SITES
 from chaos.website.site import OWNER, WITHIN_S, Site
 from cluster.annotations import EXCLUDE_LABEL
 
@@ -29,6 +29,10 @@ SERVICES: Final = {policy: f"direct-{policy}" for policy in POLICIES}
 """nginx's own LoadBalancer Services."""
 SETTLE_S: Final = 30.0
 IDLE_S: Final = 60.0
+_FIRST_SITE_PORT: Final = 17000
+"""Above the ports of the direct clients."""
+_SITE_PORTS: Final = 3000
+"""For one site. They last five minutes."""
 _FIRST_KEPT_PORT: Final = 47000
 """Above the ports of the clients that send requests."""
 _KEPT_PORTS: Final = 1000
@@ -36,11 +40,11 @@ _KEPT_PORTS: Final = 1000
 
 
 def per_second(requests: Sequence[clients.Request], client: str, fault: float) -> list[tuple[int, int]]:
-    """The sent and the failed requests of each second of a minute. The first has those that the fault interrupted."""
-    sent, failed = [0] * MINUTE, [0] * MINUTE
+    """The sent and the failed requests of each second of the window. The first has those that the fault interrupted."""
+    sent, failed = [0] * WINDOW_S, [0] * WINDOW_S
     for one in requests:
         after = one.started - fault
-        if one.client == client and (-TIMEOUT_S if one.error else 0) <= after < MINUTE:
+        if one.client == client and (-TIMEOUT_S if one.error else 0) <= after < WINDOW_S:
             second = max(0, int(after))
             sent[second] += 1
             failed[second] += bool(one.error)
@@ -61,7 +65,8 @@ async def measure(site: Site, run: Run, at_rest: Callable[[], Awaitable[None]]) 
     await anyio.sleep(SETTLE_S)
     run.costs = await idle_costs(site, IDLE_S)
     direct = [Client(DIRECT[policy], site.addresses[name]) for policy, name in SERVICES.items()]
-    outside = lab.entrance(CLIENT.name), [*direct, *clients.through_traefik(site)]
+    sites = clients.of_sites(site, SITES, _FIRST_SITE_PORT, _SITE_PORTS)
+    outside = site.outside, [*direct, *(client._replace(name=WEBSITE) for client in sites)]
     async with clients.running(lab.run_dir, {"outside": outside}) as requests:
         steps = _Steps(site, requests, run, at_rest)
         await steps.move()
@@ -92,12 +97,14 @@ class _Steps:
             await self._until_announced(by_owner=True)
 
     async def power_cut(self) -> None:
+        await deaths.steer(self._site, OWNER)
         async with self._step(Step.DEATH):
+            print(f"  {await deaths.describe(self._site, OWNER, steered=True)}", flush=True)
             self._fault = await self._site.lab.power_off(OWNER)
-            # The step then waits CLEAN_S more, so the minute's last request has ended.
-            await anyio.sleep(MINUTE - CLEAN_S)
+            # The step then waits CLEAN_S more, so the window's last request has ended.
+            await anyio.sleep(WINDOW_S - CLEAN_S)
         seen = self._requests.requests()
-        self._run.minute = {name: per_second(seen, name, self._fault) for name in self._requests.names}
+        self._run.window = {name: per_second(seen, name, self._fault) for name in self._requests.names}
 
     @contextlib.asynccontextmanager
     async def _step(self, step: Step) -> AsyncIterator[None]:

@@ -6,17 +6,15 @@ from operator import attrgetter
 from typing import Final
 
 from bench.compare import results
-from bench.compare.results import COMPONENTS, DIRECT, POLICIES, WEBSITE, Comparison, Product, Step
+from bench.compare.results import CLIENTS, COMPONENTS, DIRECT, POLICIES, WEBSITE, Comparison, Product, Step
 from bench.facts import ROOT
 from bench.pages import picture
 from bench.pages.marks import busy, filled, short, table
-from chaos.website.clients import THROUGH_TRAEFIK
 from chaos.website.objects import CLUSTER, LOCAL
 
 PAGE: Final = ROOT / "docs" / "figures" / "metallb.md"
 PICTURE: Final = PAGE.with_suffix(".svg")
 README: Final = ROOT / "README.md"
-_CLIENTS: Final = (*DIRECT.values(), *THROUGH_TRAEFIK)
 _UNKNOWN: Final = "not measured"
 
 
@@ -81,7 +79,7 @@ def headline(found: Comparison) -> list[str]:
     rows = [
         row("Power cut: last failed request to a Service", outage(DIRECT[CLUSTER])),
         row("The same with policy Local", outage(DIRECT[LOCAL]), "external traffic policy Local"),
-        row("Power cut: last failed request to a website behind Traefik", outage(WEBSITE)),
+        row("Power cut: last failed request to nine websites behind Traefik", outage(WEBSITE)),
         row("The same with the reporter", outage(WEBSITE), *reporter),
         row("Power cut: broken connections through that node", broken(Step.DEATH)),
         row("Planned move of the address: broken connections", broken(Step.MOVE), label),
@@ -111,7 +109,7 @@ def drawn(found: Comparison) -> str:
     return picture.svg(
         {
             "Directly to a Service": strips(DIRECT[CLUSTER], Product.METALLB, Product.VIPRING),
-            "Behind an ingress controller (Traefik)": strips(WEBSITE, *Product),
+            "Nine websites behind an ingress controller (Traefik)": strips(WEBSITE, *Product),
         }
     )
 
@@ -143,7 +141,7 @@ def measured(found: Comparison) -> list[str]:
 
     lines = []
     for step in reversed(Step):
-        rows = {f"failed requests: {client}": requests(step, client) for client in _CLIENTS}
+        rows = {f"failed requests: {client}": requests(step, client) for client in CLIENTS}
         rows |= {f"broken connections: {DIRECT[policy]}": connections(step, policy) for policy in POLICIES}
         lines += section(step.capitalize(), "clients", rows)
     figures = {

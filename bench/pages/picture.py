@@ -4,14 +4,14 @@ from collections.abc import Mapping, Sequence
 from html import escape
 from typing import Final, NamedTuple
 
-from bench.compare.results import MINUTE
+from bench.compare.results import WINDOW_S
 
 _TITLE: Final = "Failed requests after a node loses power"
 _WIDTH: Final = 500
 _LEFT: Final = 62
-_STEP: Final = 7
+_STEP: Final = 6
 """The width of a second."""
-_RIGHT: Final = _LEFT + MINUTE * _STEP
+_RIGHT: Final = _LEFT + WINDOW_S * _STEP
 _HEIGHT: Final = 44
 """Of a strip."""
 # The picture has its own background, so it stays legible where the page's theme differs from the browser's.
@@ -72,7 +72,7 @@ def svg(groups: Mapping[str, Sequence[Strip]]) -> str:
             y += 32 + _HEIGHT
     parts += [
         _text(_LEFT + second * _STEP, y + 19, "axis", str(second), "middle")
-        for second in range(0, MINUTE + 1, 10)
+        for second in range(0, WINDOW_S + 1, 10)
     ]
     parts.append(_text((_LEFT + _RIGHT) // 2, y + 39, "axis", "seconds after the power cut", "middle"))
     height = y + 52

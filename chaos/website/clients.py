@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import json
 import sys
 import time
@@ -19,7 +20,7 @@ from chaos.errors import ChaosError
 from chaos.instruments import webclient
 from chaos.instruments.webclient import TIMEOUT_S, Client
 from chaos.lab.plan import CLIENT
-from chaos.website.objects import APP, CALLER, CLUSTER, LOCAL, STICKY
+from chaos.website.objects import APP, CALLER, CLUSTER, LOCAL, STICKY, host
 from chaos.website.site import Site, add_addresses, entrance
 
 THROUGH_TRAEFIK: Final = {
@@ -33,6 +34,8 @@ REUSING: Final = "Pod to ClusterIP with reused ports"
 _FRESH_PORTS: Final = 7000
 """A failed SYN leaves a conntrack entry that leads to the dead Pod for two minutes. So many source ports last longer."""
 _FIRST_PORT: Final = 2000
+_PER_SITE: Final = 10
+"""Requests a second."""
 _SOURCES: Final = range(200, 250)
 """More addresses of the calling Pod, so that affinity ties one of them to the node that will die."""
 
@@ -123,16 +126,31 @@ async def running_clients(site: Site, tied_to: str) -> AsyncIterator[Clients]:
         Client(WITH_AFFINITY, await site.cluster_ip(STICKY), sources=sources, tied_to=tied_to),
     ]
     places = {
-        "outside": (lab.entrance(CLIENT.name), through_traefik(site)),
+        "outside": (lab.entrance(CLIENT.name), _through_traefik(site)),
         "pod": (entrance(caller), inside),
     }
     async with running(lab.run_dir, places) as clients:
         yield clients
 
 
-def through_traefik(site: Site) -> list[Client]:
-    """The clients of THROUGH_TRAEFIK."""
+def _through_traefik(site: Site) -> list[Client]:
     return [Client(name, site.addresses[to], keep=keep) for name, (to, keep) in THROUGH_TRAEFIK.items()]
+
+
+def of_sites(site: Site, names: Sequence[str], first_port: int, ports: int) -> list[Client]:
+    """A client with so many source ports for each site. They take turns with Traefik's Services, and with new and kept connections."""
+    kinds = itertools.cycle((service, keep) for keep in (False, True) for service in (CLUSTER, LOCAL))
+    return [
+        Client(
+            name,
+            site.addresses[service],
+            keep=keep,
+            source_ports=(first, first + ports),
+            host=host(name),
+            per_s=_PER_SITE,
+        )
+        for name, (service, keep), first in zip(names, kinds, itertools.count(first_port, ports))
+    ]
 
 
 @contextlib.asynccontextmanager

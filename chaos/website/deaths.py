@@ -5,7 +5,6 @@ All functions raise ChaosError, LabError or ClusterError.
 
 from __future__ import annotations
 
-import itertools
 import time
 from collections.abc import Mapping
 from typing import Final
@@ -19,15 +18,13 @@ from chaos.instruments.webclient import Client
 from chaos.stage import until
 from chaos.website import acts, clients, held, metrics, objects, steering
 from chaos.website.clients import REUSING, TO_CLUSTER_IP, Outage
-from chaos.website.objects import APP, BACK, CALLER, CLUSTER, FRONT, LOCAL, SITES
+from chaos.website.objects import APP, BACK, CALLER, FRONT, SITES
 from chaos.website.results import Count, Result, Time
 from chaos.website.site import OWNER, WITHIN_S, Site, entrance
 
 GIVE_UP_S: Final = 45.0
 """Without resets, some connections hang for many minutes."""
 REUSED_PORTS: Final = 100
-_PER_SITE: Final = 10
-"""Requests a second."""
 _PORTS: Final = range(2000, 32000, 10_000)
 """Deaths take turns with these blocks of source ports, because a failed SYN leaves a conntrack entry for two minutes."""
 
@@ -35,8 +32,7 @@ _PORTS: Final = range(2000, 32000, 10_000)
 async def worst_death(site: Site, *, traefik_flags: tuple[str, ...] = ()) -> Result:
     """The owner dies with etcd's leader, and with the API server of the other Traefiks."""
     await _prepare(site, traefik_flags)
-    await steering.lead_traefiks_to(site, OWNER)
-    await steering.move_etcd_leader(site.lab, OWNER)
+    await steer(site, OWNER)
     return await _death(site, OWNER, steered=True)
 
 
@@ -47,6 +43,12 @@ async def random_death(site: Site) -> Result:
     print(f"  VIPRING_SEED={site.seed} has chosen {node}", flush=True)
     result = await _death(site, node, steered=False)
     return msgspec.structs.replace(result, note=f"{result.note} (seed {site.seed})")
+
+
+async def steer(site: Site, node: str) -> None:
+    """Give a node etcd's leader, and the connections of the other Traefiks to an API server."""
+    await steering.lead_traefiks_to(site, node)
+    await steering.move_etcd_leader(site.lab, node)
 
 
 async def _prepare(site: Site, traefik_flags: tuple[str, ...]) -> None:
@@ -65,7 +67,7 @@ async def _death(site: Site, node: str, *, steered: bool) -> Result:
         await steering.fetch(lab, other, f"http://{front}:{tiers.HTTP_PORT}/tie/{doomed[BACK]}")
     first_port = _PORTS[site.deaths % len(_PORTS)]
     senders = {
-        "outside": (site.outside, _site_clients(site, first_port)),
+        "outside": (site.outside, clients.of_sites(site, (FRONT, *SITES), first_port, 1000)),
         "pod": (caller, _pod_clients(await site.cluster_ip(APP), first_port)),
     }
     holders = [(caller, await _inside(site, doomed)), (site.outside, _outside(site, node, doomed))]
@@ -76,7 +78,7 @@ async def _death(site: Site, node: str, *, steered: bool) -> Result:
     ):
         await acts.warm_up(running, {name: doomed[BACK if name == FRONT else APP] for name in running.names})
         before = await metrics.resets(site, survivors)
-        note = await _describe(site, node, steered=steered)
+        note = await describe(site, node, steered=steered)
         holding.require_open()
         cut = await site.power_off(node)
         print(f"  {node} lost power at {acts.wall_clock(cut)}", flush=True)
@@ -110,7 +112,7 @@ def request_times(outages: Mapping[str, Outage]) -> dict[Time, float]:
     }
 
 
-async def _describe(site: Site, node: str, *, steered: bool) -> str:
+async def describe(site: Site, node: str, *, steered: bool) -> str:
     """What the node takes along, just before the cut."""
     leads = await steering.etcd_leader(site.lab) == node
     served = len(await steering.traefiks_served_by(site, node))
@@ -120,22 +122,6 @@ async def _describe(site: Site, node: str, *, steered: bool) -> str:
     if site.layout.api_vip and not await steering.has_api_vip(site.lab, node):
         raise ChaosError(f"kube-proxy does not use keepalived's address on {node}")
     return note
-
-
-def _site_clients(site: Site, first_port: int) -> list[Client]:
-    """The sites take turns with Traefik's Services, and with new and kept connections."""
-    kinds = itertools.cycle((service, keep) for keep in (False, True) for service in (CLUSTER, LOCAL))
-    return [
-        Client(
-            name,
-            site.addresses[service],
-            keep=keep,
-            source_ports=(first, first + 1000),
-            host=objects.host(name),
-            per_s=_PER_SITE,
-        )
-        for name, (service, keep), first in zip((FRONT, *SITES), kinds, itertools.count(first_port, 1000))
-    ]
 
 
 def _pod_clients(cluster_ip: str, first_port: int) -> list[Client]:

@@ -12,9 +12,9 @@ from bench.compare import __main__ as command
 from bench.compare import results
 from bench.compare.metallb import MANIFEST, PROGRAMS, MetalLB
 from bench.compare.results import (
-    DIRECT,
-    MINUTE,
+    CLIENTS,
     POLICIES,
+    WINDOW_S,
     Comparison,
     Connections,
     Cost,
@@ -26,9 +26,7 @@ from bench.compare.results import (
 from bench.compare.steps import per_second
 from bench.pages import compare as page
 from bench.series import Facts
-from chaos.website.clients import THROUGH_TRAEFIK, Outage, Request
-
-CLIENTS = (*DIRECT.values(), *THROUGH_TRAEFIK)
+from chaos.website.clients import Outage, Request
 
 
 def run(product, seconds=0.5, broken=0):
@@ -38,7 +36,7 @@ def run(product, seconds=0.5, broken=0):
         product=product,
         costs={"speaker": [Cost(40, 20, 0.01), Cost(60, 20, 0.02)], "controller": [Cost(30, 20, 0.001)] * 2},
         effects=dict.fromkeys(Step, effect),
-        minute={name: [(30, 15 * (second < seconds)) for second in range(MINUTE)] for name in CLIENTS},
+        window={name: [(30, 15 * (second < seconds)) for second in range(WINDOW_S)] for name in CLIENTS},
     )
 
 
@@ -138,9 +136,9 @@ def test_without_metallb_and_in_a_trial_nothing_is_recorded(directory, played):
 
 
 def test_an_interrupted_request_counts_in_the_first_second():
-    seen = [(98.0, "timeout"), (99.5, ""), (99.9, "timeout"), (100.2, ""), (159.9, "502"), (160.0, "502")]
+    seen = [(98.0, "timeout"), (99.5, ""), (99.9, "timeout"), (100.2, ""), (169.9, "502"), (170.0, "502")]
     requests = [Request("a", at, "", error) for at, error in seen] + [Request("b", 101.0, "", "502")]
-    assert per_second(requests, "a", 100.0) == [(2, 1), *[(0, 0)] * 58, (1, 1)]
+    assert per_second(requests, "a", 100.0) == [(2, 1), *[(0, 0)] * 68, (1, 1)]
 
 
 def test_the_readme_has_median_times_and_the_worst_count():
@@ -148,7 +146,7 @@ def test_the_readme_has_median_times_and_the_worst_count():
     lines = page.headline(
         comparison(run(Product.METALLB, 52.2, broken=100), *ours, run(Product.REPORTER, 1.0))
     )
-    assert cells(lines, "Power cut: last failed request to a website") == [
+    assert cells(lines, "Power cut: last failed request to nine websites") == [
         ["52 s (522 failed)", "0.5 s (5 failed)"]
     ]
     assert cells(lines, "The same with the reporter") == [["52 s (522 failed)", "1.0 s (10 failed)"]]
