@@ -16,8 +16,10 @@ import time
 from collections.abc import Sequence
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
+from multiprocessing import Manager
 from pathlib import Path
 from statistics import median
+from threading import Barrier, Lock
 from typing import Final
 
 import msgspec
@@ -187,8 +189,9 @@ def shares(*processes: Sequence[Usage]) -> list[float]:
 
 def measure(services: int, family: Family, seconds: float, settle_s: float) -> Row:
     """Five speakers with so many Services, with and without the relay, and those of the last release."""
-    side = partial(measure_side, services, family, seconds, settle_s)
-    with ProcessPoolExecutor(3) as sides:
+    with Manager() as manager, ProcessPoolExecutor(3) as sides:
+        turns = manager.Lock(), manager.Barrier(3, timeout=2 * PATIENCE_S)
+        side = partial(measure_side, services, family, seconds, settle_s, turns=turns)
         off, on, release = sides.map(side, ("off", "on", "on"), (None, None, released.LATEST))
     row = Row(services, off.speakers, off.responders, (), family, off.ndp, on, release)
     kept = limits(services, off.speakers, off.responders, off.ndp, family)
@@ -196,9 +199,20 @@ def measure(services: int, family: Family, seconds: float, settle_s: float) -> R
 
 
 def measure_side(
-    services: int, family: Family, seconds: float, settle_s: float, relay: str, release: str | None
+    services: int,
+    family: Family,
+    seconds: float,
+    settle_s: float,
+    relay: str,
+    release: str | None,
+    *,
+    turns: "tuple[Lock, Barrier]",
 ) -> Processes:
-    """One of these clusters. It moves this process into a new network namespace."""
+    """One of these clusters. It moves this process into a new network namespace.
+
+    The clusters start in `turns`, because 15 starting speakers starve each other on two cores. They are measured together.
+    """
+    starting, all_started = turns
     kernel.unshare(kernel.CLONE_NEWNET)
     dual = family is Family.DUAL
     pools = POOLS if dual else POOLS[:1]
@@ -206,9 +220,11 @@ def measure_side(
     with Yard(
         nodes=NODES, services=services, dual=dual, pools=pools, relay=relay, flags=flags, release=release
     ) as yard:
-        yard.start_speakers()
         addresses = services * len(family.versions)
-        until("all addresses announced", lambda: sum(map(yard.announced, yard.nodes)) >= addresses)
+        with starting:
+            yard.start_speakers()
+            until("all addresses announced", lambda: sum(map(yard.announced, yard.nodes)) >= addresses)
+        all_started.wait()
         kubelet = Kubelet(yard)
         kubelet.wait(settle_s)
         pids = [yard.speakers[name].pid for name in yard.nodes]
