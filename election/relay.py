@@ -12,7 +12,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from itertools import filterfalse
 from types import MappingProxyType
-from typing import Final, NamedTuple
+from typing import Final
+
+import msgspec
 
 from election.model import ServiceView
 from election.order import Order, digest, digests
@@ -26,7 +28,7 @@ _SPARE: Final = 3
 _NO_WEIGHTS: Final[Mapping[str, int]] = MappingProxyType({})
 
 
-class GroupRule(NamedTuple):
+class GroupRule(msgspec.Struct, frozen=True, gc=False):
     """How an address's group is chosen. `text` is hashed; `nodes` may be members (None: all); `weights` rank first."""
 
     text: str

@@ -8,6 +8,8 @@ from itertools import islice
 from socket import AF_INET, AF_INET6, inet_pton  # noqa: TID251 - it only parses text
 from typing import Final, NamedTuple, TypeAlias
 
+import msgspec
+
 from announcer.relay.messages import Avoided, Command, DeleteFlows, Dropped, Rejected
 from cluster.address import Address
 from cluster.objects import Endpoint
@@ -29,7 +31,7 @@ class AvoidedEndpoint(NamedTuple):
     dropped: bool
 
 
-class User(NamedTuple):
+class User(msgspec.Struct, frozen=True, gc=False):
     """A Service with policy Cluster that uses an address."""
 
     key: str
@@ -59,10 +61,10 @@ def avoided_endpoints(
     texts: list[str] = []
     living: list[str] = []
     default, own = verdicts
-    for _, namespace, only_tcp, endpoints in users:
-        avoided, dead, in_grace, disputed = own.get(namespace, default)
+    for user in users:
+        avoided, dead, in_grace, disputed = own.get(user.namespace, default)
         elsewhere, silent = False, []
-        for each in endpoints:
+        for each in user.endpoints:
             if each.node_name in avoided:
                 silent.append(each)
             elif each.conditions.ready is not False:
@@ -73,7 +75,7 @@ def avoided_endpoints(
                 living += each.addresses
         for each in silent:
             node = each.node_name or ""
-            dropped = elsewhere and node in dead and (only_tcp or node not in disputed)
+            dropped = elsewhere and node in dead and (user.only_tcp or node not in disputed)
             texts += each.addresses
             for text in each.addresses:
                 if packed := _packed(text, family):

@@ -5,8 +5,10 @@ from __future__ import annotations
 import sys
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from functools import lru_cache
 from typing import Final
+
+import msgspec
 
 from announcer.relay.messages import Command
 from announcer.relay.probes import EndpointAddress
@@ -22,8 +24,7 @@ _AVOID_WORK: Final = 5
 _COPIES_A_UNIT: Final = 20
 
 
-@dataclass(slots=True, eq=False)
-class _Address:
+class _Address(msgspec.Struct, eq=False, gc=False):
     packed: bytes
     users: tuple[User, ...]
     work: int
@@ -66,7 +67,7 @@ class Namespaces:
                         index.pop(namespace, None)
         hosts = {each.node for view in views for each in view.endpoints if each.node is not None}
         users, count = self._users(views)
-        new = _Address(packed, users, _AVOID_WORK + count, _bits(hosts))
+        new = _Address(packed, users, _AVOID_WORK + count, _interned(_bits(hosts)))
         for user in new.users:
             self._addresses[packed] = new
             self._by_namespace.setdefault(user.namespace, {})[new] = None
@@ -135,6 +136,12 @@ class Namespaces:
             only_tcp = service is not None and all(each.protocol == "TCP" for each in service.spec.ports)
             users.append(User(view.key, sys.intern(view.key.partition("/")[0]), only_tcp, tuple(endpoints)))
         return tuple(users), count
+
+
+@lru_cache(maxsize=1024)
+def _interned(bits: int) -> int:
+    """Addresses with the same nodes share one number, which takes up to 96 bytes."""
+    return bits
 
 
 def _bits(nodes: Iterable[str]) -> int:

@@ -12,6 +12,8 @@ from ipaddress import ip_address
 from operator import attrgetter
 from typing import Final, NamedTuple, TypeAlias
 
+import msgspec
+
 from announcer.relay.messages import (
     Command,
     Commit,
@@ -66,8 +68,7 @@ class Group(NamedTuple):
     """The interface that carries the packets, if this one is a second network."""
 
 
-@dataclass(slots=True)
-class _Hop:
+class _Hop(msgspec.Struct, gc=False):
     """An address on one link, and the NextHop entry that the rules have for it."""
 
     link: Link
@@ -77,8 +78,7 @@ class _Hop:
     large: bool = False
 
 
-@dataclass(slots=True, eq=False)
-class _Planned:
+class _Planned(msgspec.Struct, eq=False, gc=False):
     """One address of a Service."""
 
     address: Address

@@ -4,6 +4,7 @@ import hashlib
 import random
 
 import pytest
+from msgspec.structs import replace
 
 from announcer.relay.messages import Commit, DeleteFlows, NextHop
 from announcer.relay.protocol import COMMANDS
@@ -41,7 +42,7 @@ def test_a_shortlist_always_has_the_group():
     for case in range(150):
         weights = {name: rng.randint(1, 2) for name in sorted(some(rng.choice([0, 8])))}
         rule = GroupRule(str(case), rng.choice([SMALL, LARGE]), rng.choice([None, some(40)]), weights)
-        rule = rule._replace(candidates=rng.choice([None, some(5), some(40)]))
+        rule = replace(rule, candidates=rng.choice([None, some(5), some(40)]))
         former = tuple(sorted(some(rng.choice([0, 16]))))
         shortlist, nodes, uncounted = Shortlist(rule, former), frozenset(), frozenset()
         for _ in range(30):
