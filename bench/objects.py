@@ -123,9 +123,10 @@ async def list_anew(server: ApiServer, services: int) -> None:
     def asked(verb: str) -> list[int]:
         return [server.audit.count(verbs=(verb,), resource=resource) for resource in _LISTED]
 
-    pages, whole = asked("list"), -(-services // _PAGE)
+    pages, watches, whole = asked("list"), asked("watch"), -(-services // _PAGE)
     server.set_faults(Faults(drop=True, gone="status", resources=_LISTED))
-    await until(lambda: all(now > then for now, then in zip(asked("list"), pages, strict=True)))
+    # A list request proves nothing yet: after a cut, the client sends one to detect a restore of etcd.
+    await until(lambda: all(now > then for now, then in zip(asked("watch"), watches, strict=True)))
     server.set_faults(Faults())
     watches = asked("watch")
     await until(lambda: all(now >= then + whole for now, then in zip(asked("list"), pages, strict=True)))
