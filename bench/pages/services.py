@@ -7,7 +7,7 @@ from typing import Final
 from bench import dns_and_edit_series, series
 from bench.facts import ROOT
 from bench.pages.marks import busy, filled, short, table
-from bench.series import MAIN, OFF, PAIRWISE, SECOND_NETWORKS, Facts
+from bench.series import LARGE, MAIN, OFF, PAIRWISE, SECOND_NETWORKS, Facts
 from chaos.relay import dns, edits
 from chaos.relay.cases import CASES, Case
 from chaos.relay.play import Figures
@@ -116,6 +116,25 @@ def second_networks(found: Found) -> list[str]:
     return table(["case", "the nodes have other addresses there", "they have none"], rows)
 
 
+def large_cluster(found: Found) -> list[str]:
+    """Each run in the largest cluster."""
+    rows = [
+        [
+            CASES[result.case].summary,
+            f"{result.seconds:.0f} s",
+            _seconds([] if result.recovery_s is None else [result.recovery_s]),
+            *(
+                fates([one for one in result.figures if one.mode == mode and one.service != CLOSED])
+                for mode in ("requests", "connections")
+            ),
+        ]
+        for facts in found.values()
+        for result in facts.results
+        if result.variant == str(LARGE)
+    ]
+    return table(["case", "duration", "last failed request", "failed requests", "broken connections"], rows)
+
+
 def _commits(some: Iterable[Facts]) -> str:
     return ", ".join(sorted({short(commit) for facts in some for commit in facts.commit.split()}))
 
@@ -172,6 +191,10 @@ def measured(found: Found) -> list[str]:
         "**The pool is on a [second network](../relay.md#a-second-network).** The same figures, with layer 2, IPv4 and nftables.",
         "",
         *second_networks(found),
+        "",
+        f"**{LARGE.nodes} nodes**, with layer 2, IPv4 and nftables. Each row is one run.",
+        "",
+        *large_cluster(found),
         "",
         "In every run, `loadBalancerSourceRanges` and a FORWARD drop must refuse all their clients.",
         "",

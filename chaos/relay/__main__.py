@@ -70,7 +70,7 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument("--announce", choices=["layer2", "bgp", "next-hops"], default="layer2")
     parser.add_argument("--family", type=Family, choices=[Family.IPV4, Family.IPV6], default=Family.IPV4)
     parser.add_argument("--proxy-mode", choices=["nftables", "iptables"], default="nftables")
-    parser.add_argument("--nodes", type=int, choices=range(2, 10), default=4, metavar="N")
+    parser.add_argument("--nodes", type=int, choices=range(2, 31), default=4, metavar="N")
     parser.add_argument(
         "--second-network",
         choices=["unlisted", "unaddressed"],

@@ -57,6 +57,8 @@ PORT_SHIFT: Final = 8000
 """A Service's port is so much higher than its Pods'."""
 _DNS_PORT: Final = 53
 """The exception, for the mode `queries`."""
+_AT_ONCE: Final = 6
+"""So many speakers start together. More would starve those that run already."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -394,7 +396,11 @@ async def running_site(variant: Variant, *, api_in_client: bool = False) -> Asyn
             found = await planned_owners.services_of_one(lab.nodes, len(SERVICES), family)
             addresses = {name: address for name, (address,) in zip(SERVICES, found.values(), strict=True)}
         site = Site(Stage(lab, way, family), variant, addresses)
+        await _taint(lab, lab.nodes[_AT_ONCE:], [{"key": "later", "effect": "NoSchedule"}])
         await _install(site)
+        for started in range(_AT_ONCE, variant.nodes, _AT_ONCE):
+            await site.stage.ring_is(lab.nodes[:started], WITHIN_S)
+            await _taint(lab, lab.nodes[started : started + _AT_ONCE], [])
         await lab.apply([_service(name, address, variant) for name, address in addresses.items()])
         await site.add_pods(lab.nodes)
         await speakers_rolled(site.stage)
@@ -444,6 +450,11 @@ async def _install(site: Site) -> None:
         await lab.apply(
             (install.resources if variant.helm else install.pool_config)(*variant.family.wide_pool)
         )
+
+
+async def _taint(lab: Lab, nodes: Iterable[str], taints: Sequence[Mapping[str, str]]) -> None:
+    for node in nodes:
+        await lab.api.patch(f"/api/v1/nodes/{node}", {"spec": {"taints": taints}}, msgspec.Raw)
 
 
 async def _owner(stage: Stage, addresses: Sequence[str]) -> str:

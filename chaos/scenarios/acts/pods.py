@@ -14,6 +14,7 @@ from chaos.stage import DAEMON_SET, Stage, until
 SPEAKERS: Final = DAEMON_SET
 """The speakers' DaemonSet."""
 _ROLLED_WITHIN_S: Final = 240.0
+_EACH_POD_S: Final = 20.0
 
 
 class _Metadata(msgspec.Struct, frozen=True):
@@ -52,9 +53,8 @@ async def rolled(stage: Stage, daemon_set: str) -> None:
         everywhere = status.updated_number_scheduled == status.number_ready == len(stage.nodes)
         return everywhere and status.observed_generation >= generation
 
-    await until(
-        f"the Pods of {daemon_set.rpartition('/')[2]} are not renewed", everywhere_new, _ROLLED_WITHIN_S
-    )
+    within_s = max(_ROLLED_WITHIN_S, _EACH_POD_S * len(stage.nodes))
+    await until(f"the Pods of {daemon_set.rpartition('/')[2]} are not renewed", everywhere_new, within_s)
 
 
 async def renew_speaker(stage: Stage, node: str) -> None:
