@@ -5,9 +5,10 @@ With --metallb, the results replace those in bench/results/compare/, the README 
 Without it, only vipring runs, and nothing is recorded. Exits with 1 if a lab has failed.
 
 examples:
-  python -m bench.compare --metallb ../metallb               the README's table and picture
-  python -m bench.compare --metallb ../metallb --trial       one run, which is not recorded
-  python -m bench.compare --trial                            the same for vipring alone
+  python -m bench.compare --metallb ../metallb                   the README's table and picture
+  python -m bench.compare --metallb ../metallb --add --runs 1    one more run, beside the recorded ones
+  python -m bench.compare --metallb ../metallb --trial           one run, which is not recorded
+  python -m bench.compare --trial                                the same for vipring alone
 """
 
 import argparse
@@ -87,7 +88,12 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--metallb", type=Path, metavar="DIR", help=f"a directory with {CONTENT}")
-    parser.add_argument("--trial", action="store_true", help=f"one run instead of {RUNS}; record nothing")
+    parser.add_argument(
+        "--runs", type=int, choices=range(1, 10), metavar="N", help=f"of each product (default: {RUNS})"
+    )
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--add", action="store_true", help="keep the recorded runs, and add the new ones")
+    mode.add_argument("--trial", action="store_true", help="one run by default; record nothing")
     parser.add_argument(
         "--logs", type=Path, metavar="DIR", help="keep each lab's logs and records in a folder of DIR"
     )
@@ -98,15 +104,16 @@ def main(argv: list[str] | None = None) -> int:
     """Measure, and print the tables."""
     args = parse(argv)
     end_as_interrupted()
+    rounds = args.runs or (1 if args.trial else RUNS)
     try:
-        found = compare(args.metallb and MetalLB.read(args.metallb), 1 if args.trial else RUNS, args.logs)
+        found = compare(args.metallb and MetalLB.read(args.metallb), rounds, args.logs)
     except FAILURES as error:
         print(f"failed: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         return 130
     if args.metallb and not args.trial:
-        results.record(found)
+        results.record(results.recorded().with_runs_of(found) if args.add else found)
         page.write()
     print("", *page.measured(found), sep="\n")
     return 1 if any(run.error for run in found.runs) else 0

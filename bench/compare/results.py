@@ -78,12 +78,17 @@ class Run(msgspec.Struct, kw_only=True):
 
 
 class Comparison(msgspec.Struct, frozen=True):
-    """All labs of one command. `metallb` is its version, or empty if it did not run."""
+    """All labs. `commit` may name several. `metallb` is its version, or empty if it did not run."""
 
     commit: str
     kubernetes: str
     metallb: str
     runs: list[Run]
+
+    def with_runs_of(self, later: "Comparison") -> "Comparison":
+        """The runs and the commits of both."""
+        commits = dict.fromkeys([*self.commit.split(), later.commit])
+        return msgspec.structs.replace(later, commit=" ".join(commits), runs=[*self.runs, *later.runs])
 
     def of(self, product: Product) -> list[Run]:
         """The runs of a product, also the incomplete ones."""

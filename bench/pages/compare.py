@@ -163,7 +163,7 @@ def measured(found: Comparison) -> list[str]:
     return [
         *lines,
         *section("Idle", "mean of the Pods", costs),
-        f"Commit {short(found.commit)}. Kubernetes {found.kubernetes}. {busy(loads)}",
+        f"Commit {', '.join(map(short, found.commit.split()))}. Kubernetes {found.kubernetes}. {busy(loads)}",
         *([""] if failures else []),
         *failures,
     ]

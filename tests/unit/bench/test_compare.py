@@ -117,6 +117,13 @@ def test_the_products_take_turns_and_all_runs_are_recorded(directory, played):
     assert results.recorded() == comparison(*map(run, played))
 
 
+def test_further_runs_are_added_with_their_commit(directory, played):
+    results.record(Comparison("ba9876543210", "v1.34.3", "0.16.2", [run(Product.VIPRING, 9)]))
+    assert command.main([f"--metallb={directory}", "--add", "--runs=1"]) == 0
+    assert results.recorded().runs == [run(Product.VIPRING, 9), *map(run, Product)]
+    assert "Commit ba98765, 0123456." in page.measured(results.recorded())[-1]
+
+
 def test_a_failed_lab_is_kept_and_repeated_but_not_for_ever(directory, played, monkeypatch):
     async def play(product, *_):
         played.append(product)
