@@ -27,6 +27,7 @@ PAIRWISE: Final = (
 )
 SECOND_NETWORKS: Final = (Variant(second_network="unlisted"), Variant(second_network="unaddressed"))
 LARGE: Final = Variant(nodes=30)
+"""It saturates two cores, so only SINGLE_RUN_S bounds its times."""
 RUNS: Final = 3
 RELEASES: Final = ("downgrade", "upgrade")
 _MAIN_CASES: Final = ("maintenance", "restart", "rolling-update", "other-dies", "owner-dies", "node-returns")
@@ -217,7 +218,9 @@ def to_repeat(variant: Variant, results: Iterable[Result]) -> list[str]:
     return [
         case
         for case, times in _recoveries(results).items()
-        if undecided(times, MEDIAN_S[variant.announce]) and max(times) <= single_run_s(variant)
+        if variant != LARGE
+        and undecided(times, MEDIAN_S[variant.announce])
+        and max(times) <= single_run_s(variant)
     ]
 
 
@@ -225,7 +228,7 @@ def _broken_across_runs(found: Mapping[str, Facts]) -> list[str]:
     results = [result for facts in found.values() for result in facts.results]
     lines = [
         f"{variant}, {line}"
-        for variant in (MAIN, *PAIRWISE, *SECOND_NETWORKS, LARGE)
+        for variant in (MAIN, *PAIRWISE, *SECOND_NETWORKS)
         for line in slow_recoveries(variant, (one for one in results if one.variant == str(variant)))
     ]
     # A single run says little, because earlier cases leave closed conntrack entries.
