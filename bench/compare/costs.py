@@ -31,7 +31,8 @@ def _read(pid: int) -> _Reading:
     sizes = re.findall(r"^(\w+): +(\d+) kB", (process / "smaps_rollup").read_text(), re.MULTILINE)
     mb = {name: int(size) * 1024 / 1e6 for name, size in sizes}
     cpu_s = ticks / os.sysconf("SC_CLK_TCK")
-    return _Reading(time.monotonic(), cpu_s, mb["Pss"], mb["Pss_Anon"] + mb["Pss_Shmem"])
+    # The images are on a tmpfs, so the kernel counts the program's files as shared memory.
+    return _Reading(time.monotonic(), cpu_s, mb["Pss"], mb["Pss_Anon"])
 
 
 def _readings(pod: Pod) -> dict[int, _Reading]:
