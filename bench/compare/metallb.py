@@ -60,6 +60,6 @@ class MetalLB:
         """Apply the whole manifest unchanged, and the pool."""
         site.stage.daemon_set = DAEMON_SET
         await site.lab.apply(one for one in self.objects if one["kind"] != _WEBHOOKS)
-        # The lab's API server reaches no ClusterIP, so the webhooks would refuse the pool.
+        # The webhooks would refuse the pool until MetalLB's controller is ready.
         await site.lab.apply(install.resources(*Family.IPV4.wide_pool))
         await site.lab.apply(one for one in self.objects if one["kind"] == _WEBHOOKS)

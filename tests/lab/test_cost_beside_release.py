@@ -34,7 +34,7 @@ def test_that_comparison_sees_the_slowdown_of_a_release(monkeypatch):
     assert planning_ratio() < 1 / relay_planning.MAX_RATIO
 
 
-@pytest.mark.slow(seconds=40)
+@pytest.mark.slow(seconds=50)
 def test_an_idle_speaker(tmp_path):
     runs = []
     while not runs or any(
