@@ -153,7 +153,7 @@ test-kernels: tools kernel-tools $(STAMP)  ## the relay and the responders on De
 test-differential: setup  ## 500 situations with the relay and without, on the real rules, as root (10 minutes; ARGS=--help)
 	$(BIN)/python -m tests.lab.differential $(ARGS)
 
-test-relay: setup kube-programs  ## failed requests and broken connections with real kube-proxy, and docs/figures/relay.md (40 minutes; ARGS=--short 11 minutes; ARGS=--help)
+test-relay: setup kube-programs  ## failed requests and broken connections with real kube-proxy, and docs/figures/relay.md (50 minutes; ARGS=--short 11 minutes; ARGS=--help)
 	$(BIN)/python -m bench.services $(ARGS)
 
 test-spread: setup kube-programs  ## shares, broken connections and throughput of spread Services, and docs/figures/spread.md (12 minutes; ARGS=--short 9; ARGS=--help)

@@ -190,7 +190,7 @@ def shares(*processes: Sequence[Usage]) -> list[float]:
 def measure(services: int, family: Family, seconds: float, settle_s: float) -> Row:
     """Five speakers with so many Services, with and without the relay, and those of the last release."""
     with Manager() as manager, ProcessPoolExecutor(3) as sides:
-        turns = manager.Lock(), manager.Barrier(3, timeout=2 * PATIENCE_S)
+        turns = manager.Lock(), manager.Barrier(3, timeout=4 * PATIENCE_S)
         side = partial(measure_side, services, family, seconds, settle_s, turns=turns)
         off, on, release = sides.map(side, ("off", "on", "on"), (None, None, released.LATEST))
     row = Row(services, off.speakers, off.responders, (), family, off.ndp, on, release)
@@ -221,10 +221,13 @@ def measure_side(
         nodes=NODES, services=services, dual=dual, pools=pools, relay=relay, flags=flags, release=release
     ) as yard:
         addresses = services * len(family.versions)
-        with starting:
-            yard.start_speakers()
-            until("all addresses announced", lambda: sum(map(yard.announced, yard.nodes)) >= addresses)
-        all_started.wait()
+        try:
+            with starting:
+                yard.start_speakers()
+                until("all addresses announced", lambda: sum(map(yard.announced, yard.nodes)) >= addresses)
+        finally:
+            # After a failure too, so that the others do not hide it behind a timeout.
+            all_started.wait()
         kubelet = Kubelet(yard)
         kubelet.wait(settle_s)
         pids = [yard.speakers[name].pid for name in yard.nodes]

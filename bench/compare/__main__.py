@@ -28,6 +28,7 @@ from bench.compare.results import Comparison, Product, Run
 from bench.pages import compare as page
 from bench.website import FAILURES
 from chaos import install
+from chaos.errors import ChaosError
 from chaos.helm import build_image
 from chaos.website.site import OWNER, Layout, install_vipring, running_website
 from vipring.daemon.exceptions import leaves
@@ -97,7 +98,18 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument(
         "--logs", type=Path, metavar="DIR", help="keep each lab's logs and records in a folder of DIR"
     )
-    return parser.parse_args(argv)
+    args = parser.parse_args(argv)
+    if args.add and not args.metallb:
+        parser.error("--add needs --metallb")
+    return args
+
+
+def _require_recorded_versions(metallb: MetalLB) -> None:
+    earlier = results.recorded()
+    if (earlier.metallb, earlier.kubernetes) != (metallb.version, services.fresh_facts().kubernetes):
+        raise ChaosError(
+            f"--add needs the recorded versions: MetalLB {earlier.metallb} and Kubernetes {earlier.kubernetes}"
+        )
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -106,7 +118,10 @@ def main(argv: list[str] | None = None) -> int:
     end_as_interrupted()
     rounds = args.runs or (1 if args.trial else RUNS)
     try:
-        found = compare(args.metallb and MetalLB.read(args.metallb), rounds, args.logs)
+        metallb = args.metallb and MetalLB.read(args.metallb)
+        if args.add:
+            _require_recorded_versions(metallb)
+        found = compare(metallb, rounds, args.logs)
     except FAILURES as error:
         print(f"failed: {error}", file=sys.stderr)
         return 1

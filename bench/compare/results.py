@@ -86,7 +86,7 @@ class Comparison(msgspec.Struct, frozen=True):
     runs: list[Run]
 
     def with_runs_of(self, later: "Comparison") -> "Comparison":
-        """The runs and the commits of both."""
+        """The runs and the commits of both. They must have the same versions."""
         commits = dict.fromkeys([*self.commit.split(), later.commit])
         return msgspec.structs.replace(later, commit=" ".join(commits), runs=[*self.runs, *later.runs])
 

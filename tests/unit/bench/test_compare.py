@@ -124,6 +124,13 @@ def test_further_runs_are_added_with_their_commit(directory, played):
     assert "Commit ba98765, 0123456." in page.measured(results.recorded())[-1]
 
 
+def test_no_run_is_added_to_those_of_another_version(directory, played, capsys):
+    results.record(Comparison("ba9876543210", "v1.34.3", "0.15.0", []))
+    assert command.main([f"--metallb={directory}", "--add"]) == 1
+    assert "MetalLB 0.15.0" in capsys.readouterr().err
+    assert not played
+
+
 def test_a_failed_lab_is_kept_and_repeated_but_not_for_ever(directory, played, monkeypatch):
     async def play(product, *_):
         played.append(product)
