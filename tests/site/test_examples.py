@@ -20,6 +20,7 @@ from typer.testing import CliRunner
 
 from bench import failover, services, spread, website
 from bench.__main__ import main as every_bench
+from bench.compare.__main__ import parse as parse_compare
 from bench.switch.__main__ import parse as parse_switch
 from chaos.relay.__main__ import parse as parse_relay
 from tests.chart.helm import CHART, Helm
@@ -199,7 +200,7 @@ def test_a_module_takes_the_flags_and_cases(called: list[list[str]], tmp_path, m
     (tmp_path / "DIR/chart").mkdir(parents=True)
     for file in ("chart/Chart.yaml", "speaker.tar"):
         (tmp_path / "DIR" / file).touch()
-    parsers = {"chaos.relay": parse_relay, "bench.switch": parse_switch}
+    parsers = {"chaos.relay": parse_relay, "bench.compare": parse_compare, "bench.switch": parse_switch}
     for flag, module, *arguments in called:
         assert flag == "-m"
         parsers[module]([word for word in arguments if word != "--help"])
