@@ -16,6 +16,11 @@ def commit() -> str:
     return revision.commit(ROOT)
 
 
+def with_commit(commits: str, later: str) -> str:
+    """Add a commit to those of earlier runs. They are separated by spaces, and each is named once."""
+    return " ".join(dict.fromkeys([*commits.split(), later]))
+
+
 def write(file: Path, measured: str, facts: Mapping[str, object]) -> None:
     """Write the facts of the commit `measured` as JSON."""
     file.write_text(json.dumps({"commit": measured, **facts}, indent=2) + "\n")

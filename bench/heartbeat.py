@@ -15,12 +15,9 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ProcessPoolExecutor
 from functools import partial
-from multiprocessing import Manager
 from pathlib import Path
 from statistics import median
-from threading import Barrier
 from typing import Final, NamedTuple
 
 import msgspec
@@ -29,10 +26,10 @@ from bench import failovers, services
 from bench.facts import commit
 from bench.failovers import Group, Keepalived, Speakers
 from bench.limits import MARGIN, Limit, failures
+from bench.side_by_side import Turns, side_by_side
 from bench.speaker_rest import Kubelet, Reading, usage
 from bench.yard import enter
 from chaos import released
-from chaos.lab import kernel
 from chaos.relay.site import CLUSTER, Variant
 from chaos.results import to_json
 
@@ -184,27 +181,22 @@ def cpu_hogs() -> Iterator[None]:
             each.wait()
 
 
-def side_by_side(measure: Callable[[str, Barrier], object], subjects: Sequence[str]) -> list:
-    """Measure all subjects at the same time, each in a network namespace of its own."""
-    with Manager() as manager, ProcessPoolExecutor(len(subjects)) as pool:
-        barrier = manager.Barrier(len(subjects), timeout=600)
-        return list(pool.map(partial(_apart, measure, barrier), subjects))
+@contextlib.contextmanager
+def _started(subject: str, nodes: int, turns: Turns) -> Iterator[Group]:
+    with contextlib.ExitStack() as stack:
+        with turns.starting():
+            group = stack.enter_context(SUBJECTS[subject](nodes))
+        yield group
 
 
-def _apart(measure: Callable[[str, Barrier], object], barrier: Barrier, subject: str) -> object:
-    kernel.unshare(kernel.CLONE_NEWNET)
-    return measure(subject, barrier)
-
-
-def _idle(nodes: int, subject: str, barrier: Barrier) -> list[tuple[float, float]]:
-    with SUBJECTS[subject](nodes) as group:
+def _idle(nodes: int, subject: str, turns: Turns) -> list[tuple[float, float]]:
+    with _started(subject, nodes, turns) as group:
         wait = Kubelet(group.yard).wait if isinstance(group, Speakers) else time.sleep
-        barrier.wait()
         wait(SETTLE_S)
         before = [{pid: Reading.of(pid) for pid in group.processes(node)} for node in group.yard.nodes]
         wait(WINDOW_S)
         used = [[usage(pid, each, Reading.of(pid)) for pid, each in node.items()] for node in before]
-        barrier.wait()
+        turns.barrier.wait()
     return [
         (1000 * sum(one.core for one in node), sum(one.private_dirty_mb for one in node)) for node in used
     ]
@@ -212,14 +204,14 @@ def _idle(nodes: int, subject: str, barrier: Barrier) -> list[tuple[float, float
 
 def idle(nodes: int, _: Options) -> Iterator[Row]:
     """CPU and memory of all processes of each node."""
-    for subject, found in zip(SUBJECTS, side_by_side(partial(_idle, nodes), [*SUBJECTS]), strict=True):
+    measured = side_by_side([partial(_idle, nodes, subject) for subject in SUBJECTS])
+    for subject, found in zip(SUBJECTS, measured, strict=True):
         yield row(f"idle-{nodes}", subject, "millicores", [core for core, _ in found])
         yield row(f"idle-{nodes}-memory", subject, "MB", [memory for _, memory in found])
 
 
-def _left_alone(seconds: float, loss: int, subject: str, barrier: Barrier) -> int:
-    with SUBJECTS[subject](NODES) as group:
-        barrier.wait()
+def _left_alone(seconds: float, loss: int, subject: str, turns: Turns) -> int:
+    with _started(subject, NODES, turns) as group:
         group.forget_moves()
         group.lose(loss)
         return group.count_moves(seconds)
@@ -227,7 +219,7 @@ def _left_alone(seconds: float, loss: int, subject: str, barrier: Barrier) -> in
 
 def left_alone(case: str, loss: int, options: Options) -> Iterator[Row]:
     """The moves and deaths while no node fails. `loss` is the percentage of all frames that are lost."""
-    found = side_by_side(partial(_left_alone, 60 * options.minutes, loss), VIPRING)
+    found = side_by_side([partial(_left_alone, 60 * options.minutes, loss, subject) for subject in VIPRING])
     for subject, count in zip(VIPRING, found, strict=True):
         yield row(case, subject, "moves", [count])
 

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple, Self
 
 import msgspec
 
-from bench.facts import RESULTS
+from bench.facts import RESULTS, with_commit
 from bench.limits import undecided
 from chaos.family import Family
 from chaos.relay.cases import CASES
@@ -27,7 +27,6 @@ PAIRWISE: Final = (
 )
 SECOND_NETWORKS: Final = (Variant(second_network="unlisted"), Variant(second_network="unaddressed"))
 LARGE: Final = Variant(nodes=30)
-"""It saturates two cores, so only SINGLE_RUN_S bounds its times."""
 RUNS: Final = 3
 RELEASES: Final = ("downgrade", "upgrade")
 _MAIN_CASES: Final = ("maintenance", "restart", "rolling-update", "other-dies", "owner-dies", "node-returns")
@@ -115,11 +114,9 @@ class Suite:
         self, name: str, before: Facts, fresh: Facts, results: Iterable[Result], repeated: Iterable[int] = ()
     ) -> None:
         """Write the facts of a series, with the commits of both `before` and `fresh`."""
-        commits = dict.fromkeys([*before.commit.split(), fresh.commit])
+        commits = with_commit(before.commit, fresh.commit)
         releases = tuple(dict.fromkeys([*before.releases, *fresh.releases]))
-        after = Facts(
-            " ".join(commits), fresh.kubernetes, tuple(results), (*before.repeated, *repeated), releases
-        )
+        after = Facts(commits, fresh.kubernetes, tuple(results), (*before.repeated, *repeated), releases)
         self.directory.mkdir(exist_ok=True)
         self._file_of(name).write_bytes(msgspec.json.encode(after) + b"\n")
 
@@ -181,6 +178,11 @@ def single_run_s(variant: Variant) -> float:
     return SINGLE_RUN_S + BFD_S * (variant.announce == "bgp")
 
 
+def median_s(variant: Variant) -> float:
+    """How long they may fail at the median. The large lab saturates two cores, so it gets the bound of a single run."""
+    return single_run_s(variant) if variant == LARGE else MEDIAN_S[variant.announce]
+
+
 def broken(variant: Variant, result: Result) -> list[str]:
     """The promises that one run broke. `--relay=off` makes none."""
     if variant == OFF:
@@ -202,7 +204,7 @@ def _recoveries(results: Iterable[Result]) -> dict[str, list[float]]:
 
 def slow_recoveries(variant: Variant, results: Iterable[Result]) -> list[str]:
     """The deaths after which requests failed for too long at the median, a line each."""
-    bound = MEDIAN_S[variant.announce]
+    bound = median_s(variant)
     return [
         f"{case}: the last request failed after {median:.2f} s at the median of {len(times)}, at most {bound:g}"
         for case, times in _recoveries(results).items()
@@ -218,9 +220,7 @@ def to_repeat(variant: Variant, results: Iterable[Result]) -> list[str]:
     return [
         case
         for case, times in _recoveries(results).items()
-        if variant != LARGE
-        and undecided(times, MEDIAN_S[variant.announce])
-        and max(times) <= single_run_s(variant)
+        if undecided(times, median_s(variant)) and max(times) <= single_run_s(variant)
     ]
 
 
@@ -228,7 +228,7 @@ def _broken_across_runs(found: Mapping[str, Facts]) -> list[str]:
     results = [result for facts in found.values() for result in facts.results]
     lines = [
         f"{variant}, {line}"
-        for variant in (MAIN, *PAIRWISE, *SECOND_NETWORKS)
+        for variant in (MAIN, *PAIRWISE, *SECOND_NETWORKS, LARGE)
         for line in slow_recoveries(variant, (one for one in results if one.variant == str(variant)))
     ]
     # A single run says little, because earlier cases leave closed conntrack entries.

@@ -14,12 +14,9 @@ import argparse
 import sys
 import time
 from collections.abc import Sequence
-from concurrent.futures import ProcessPoolExecutor
 from functools import partial
-from multiprocessing import Manager
 from pathlib import Path
 from statistics import median
-from threading import Barrier, Lock
 from typing import Final
 
 import msgspec
@@ -27,10 +24,10 @@ import msgspec
 from bench.facts import commit
 from bench.limits import Limit, failures
 from bench.objects import POOLS
+from bench.side_by_side import Turns, side_by_side
 from bench.yard import PATIENCE_S, Yard, enter, until
 from chaos import released
 from chaos.family import Family
-from chaos.lab import kernel
 from chaos.results import to_json
 
 NODES: Final = 5
@@ -189,10 +186,10 @@ def shares(*processes: Sequence[Usage]) -> list[float]:
 
 def measure(services: int, family: Family, seconds: float, settle_s: float) -> Row:
     """Five speakers with so many Services, with and without the relay, and those of the last release."""
-    with Manager() as manager, ProcessPoolExecutor(3) as sides:
-        turns = manager.Lock(), manager.Barrier(3, timeout=4 * PATIENCE_S)
-        side = partial(measure_side, services, family, seconds, settle_s, turns=turns)
-        off, on, release = sides.map(side, ("off", "on", "on"), (None, None, released.LATEST))
+    side = partial(measure_side, services, family, seconds, settle_s)
+    off, on, release = side_by_side(
+        [partial(side, "off", None), partial(side, "on", None), partial(side, "on", released.LATEST)]
+    )
     row = Row(services, off.speakers, off.responders, (), family, off.ndp, on, release)
     kept = limits(services, off.speakers, off.responders, off.ndp, family)
     return msgspec.structs.replace(row, limits=kept + relay_limits(row) + release_limits(row))
@@ -205,15 +202,9 @@ def measure_side(
     settle_s: float,
     relay: str,
     release: str | None,
-    *,
-    turns: "tuple[Lock, Barrier]",
+    turns: Turns,
 ) -> Processes:
-    """One of these clusters. It moves this process into a new network namespace.
-
-    The clusters start in `turns`, because 15 starting speakers starve each other on two cores. They are measured together.
-    """
-    starting, all_started = turns
-    kernel.unshare(kernel.CLONE_NEWNET)
+    """One of these clusters."""
     dual = family is Family.DUAL
     pools = POOLS if dual else POOLS[:1]
     flags = ["--reset-connections"] if relay == "on" and release is None else []
@@ -221,13 +212,9 @@ def measure_side(
         nodes=NODES, services=services, dual=dual, pools=pools, relay=relay, flags=flags, release=release
     ) as yard:
         addresses = services * len(family.versions)
-        try:
-            with starting:
-                yard.start_speakers()
-                until("all addresses announced", lambda: sum(map(yard.announced, yard.nodes)) >= addresses)
-        finally:
-            # After a failure too, so that the others do not hide it behind a timeout.
-            all_started.wait()
+        with turns.starting():
+            yard.start_speakers()
+            until("all addresses announced", lambda: sum(map(yard.announced, yard.nodes)) >= addresses)
         kubelet = Kubelet(yard)
         kubelet.wait(settle_s)
         pids = [yard.speakers[name].pid for name in yard.nodes]

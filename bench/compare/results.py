@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from bench.facts import RESULTS
+from bench.facts import RESULTS, with_commit
 from chaos.website.clients import Outage
 from chaos.website.objects import CLUSTER, LOCAL
 
@@ -87,8 +87,8 @@ class Comparison(msgspec.Struct, frozen=True):
 
     def with_runs_of(self, later: "Comparison") -> "Comparison":
         """The runs and the commits of both. They must have the same versions."""
-        commits = dict.fromkeys([*self.commit.split(), later.commit])
-        return msgspec.structs.replace(later, commit=" ".join(commits), runs=[*self.runs, *later.runs])
+        commits = with_commit(self.commit, later.commit)
+        return msgspec.structs.replace(later, commit=commits, runs=[*self.runs, *later.runs])
 
     def of(self, product: Product) -> list[Run]:
         """The runs of a product, also the incomplete ones."""

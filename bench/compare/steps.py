@@ -19,7 +19,7 @@ from chaos.lab.plan import CLIENT
 from chaos.scenarios import maintenance
 from chaos.scenarios.acts import pods
 from chaos.stage import until
-from chaos.website import clients, deaths, objects
+from chaos.website import clients, objects, steering
 from chaos.website.acts import CLEAN_S, GIVE_UP_S
 from chaos.website.objects import APP, APP_PORT, SITES
 from chaos.website.site import OWNER, WITHIN_S, Site
@@ -97,9 +97,9 @@ class _Steps:
             await self._until_announced(by_owner=True)
 
     async def power_cut(self) -> None:
-        await deaths.steer(self._site, OWNER)
+        await steering.steer(self._site, OWNER)
         async with self._step(Step.DEATH):
-            print(f"  {await deaths.describe(self._site, OWNER, steered=True)}", flush=True)
+            print(f"  {await steering.describe(self._site, OWNER, steered=True)}", flush=True)
             self._fault = await self._site.lab.power_off(OWNER)
             # The step then waits CLEAN_S more, so the window's last request has ended.
             await anyio.sleep(WINDOW_S - CLEAN_S)

@@ -11,7 +11,6 @@ from typing import Final
 
 import msgspec
 
-from chaos.errors import ChaosError
 from chaos.instruments import tiers
 from chaos.instruments.heldconnections import Connection
 from chaos.instruments.webclient import Client
@@ -32,7 +31,7 @@ _PORTS: Final = range(2000, 32000, 10_000)
 async def worst_death(site: Site, *, traefik_flags: tuple[str, ...] = ()) -> Result:
     """The owner dies with etcd's leader, and with the API server of the other Traefiks."""
     await _prepare(site, traefik_flags)
-    await steer(site, OWNER)
+    await steering.steer(site, OWNER)
     return await _death(site, OWNER, steered=True)
 
 
@@ -43,12 +42,6 @@ async def random_death(site: Site) -> Result:
     print(f"  VIPRING_SEED={site.seed} has chosen {node}", flush=True)
     result = await _death(site, node, steered=False)
     return msgspec.structs.replace(result, note=f"{result.note} (seed {site.seed})")
-
-
-async def steer(site: Site, node: str) -> None:
-    """Give a node etcd's leader, and the connections of the other Traefiks to an API server."""
-    await steering.lead_traefiks_to(site, node)
-    await steering.move_etcd_leader(site.lab, node)
 
 
 async def _prepare(site: Site, traefik_flags: tuple[str, ...]) -> None:
@@ -78,7 +71,7 @@ async def _death(site: Site, node: str, *, steered: bool) -> Result:
     ):
         await acts.warm_up(running, {name: doomed[BACK if name == FRONT else APP] for name in running.names})
         before = await metrics.resets(site, survivors)
-        note = await describe(site, node, steered=steered)
+        note = await steering.describe(site, node, steered=steered)
         holding.require_open()
         cut = await site.power_off(node)
         print(f"  {node} lost power at {acts.wall_clock(cut)}", flush=True)
@@ -110,18 +103,6 @@ def request_times(outages: Mapping[str, Outage]) -> dict[Time, float]:
         Time.FRESH_PORTS: fresh_s,
         Time.REUSED_PORTS: round(outages[REUSING].seconds - fresh_s, 3),
     }
-
-
-async def describe(site: Site, node: str, *, steered: bool) -> str:
-    """What the node takes along, just before the cut."""
-    leads = await steering.etcd_leader(site.lab) == node
-    served = len(await steering.traefiks_served_by(site, node))
-    note = f"{node}, etcd's {'leader' if leads else 'follower'}, API server of {served} of the other Traefiks"
-    if steered and not (leads and served == len(site.lab.nodes) - 1):
-        raise ChaosError(f"the steering has not held: {note}")
-    if site.layout.api_vip and not await steering.has_api_vip(site.lab, node):
-        raise ChaosError(f"kube-proxy does not use keepalived's address on {node}")
-    return note
 
 
 def _pod_clients(cluster_ip: str, first_port: int) -> list[Client]:

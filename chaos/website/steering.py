@@ -113,3 +113,21 @@ async def has_api_vip(lab: Lab, node: str) -> bool:
         for other in lab.nodes
         if other != node
     )
+
+
+async def steer(site: Site, node: str) -> None:
+    """Give a node etcd's leader, and the connections of the other Traefiks to an API server."""
+    await lead_traefiks_to(site, node)
+    await move_etcd_leader(site.lab, node)
+
+
+async def describe(site: Site, node: str, *, steered: bool) -> str:
+    """What the node takes along, just before the cut."""
+    leads = await etcd_leader(site.lab) == node
+    served = len(await traefiks_served_by(site, node))
+    note = f"{node}, etcd's {'leader' if leads else 'follower'}, API server of {served} of the other Traefiks"
+    if steered and not (leads and served == len(site.lab.nodes) - 1):
+        raise ChaosError(f"the steering has not held: {note}")
+    if site.layout.api_vip and not await has_api_vip(site.lab, node):
+        raise ChaosError(f"kube-proxy does not use keepalived's address on {node}")
+    return note
