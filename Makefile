@@ -44,7 +44,8 @@ $(STAMP): requirements/dev.txt pyproject.toml
 	@PYTHON=$(PYTHON) tools/setup-tools.sh venv
 	$(PYTHON) -c 'import sys; sys.exit("vipring needs Python 3.11 or later; set PYTHON=python3.11" if sys.version_info < (3, 11) else 0)'
 	test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements/dev.txt
+	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r requirements/dev.txt
+	$(BIN)/python -m compileall -qq -j0 $(VENV)/lib || true  # on all cores; as with pip, a file that does not compile is no error
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
 	touch $@
 

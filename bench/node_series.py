@@ -24,6 +24,7 @@ _LEFT_OUT: Final = (
     "restart",
     "other-dies",
     "upgrade-leader-down",
+    "upgrade-standby-down",
     *set(_CORDONS) - {"cordon-flag", "all-cordoned"},
 )
 MAIN: Final = Series(SERIES["first"].variant, [case for case in CASES if case not in _LEFT_OUT])

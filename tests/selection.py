@@ -66,8 +66,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         default="all",
         help="which of the tests marked slow run; VIPRING_SAMPLE or else VIPRING_SEED picks the sample",
     )
+    # The lossy rings of tests/interop must fit into the sample.
     parser.addoption(
-        "--sample-seconds", type=float, default=90, help="size of the sample, by the markers' estimates"
+        "--sample-seconds", type=float, default=110, help="size of the sample, by the markers' estimates"
     )
 
 

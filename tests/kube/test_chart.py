@@ -87,7 +87,7 @@ def cluster(plane, jobs):
     return lambda version: Cluster(plane, version)
 
 
-@pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.parametrize("version", ["helm4", pytest.param("helm3", marks=pytest.mark.slow(seconds=25))])
 def test_install_upgrade_rollback_and_uninstall(cluster, version):
     new = cluster(version)
     notes = new.helm("install", "metallb", CHART)
@@ -110,7 +110,8 @@ def test_install_upgrade_rollback_and_uninstall(cluster, version):
     assert (new.released(), new.lasting()) == ({}, lasting)
 
 
-@pytest.mark.parametrize("version", ["helm3", pytest.param("helm4", marks=pytest.mark.slow(seconds=15))])
+@pytest.mark.slow(seconds=30)
+@pytest.mark.parametrize("version", VERSIONS)
 def test_the_same_as_template_server_side_apply_and_prune(cluster, version):
     new = cluster(version)
     changes = (*CHANGES, "--set=crds.enabled=false")

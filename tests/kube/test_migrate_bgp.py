@@ -3,6 +3,7 @@
 import json
 
 import anyio
+import pytest
 
 from chaos.lab.lab import Lab
 from chaos.lab.plan import NODE_ASN, ROUTER_ASN, ROUTERS
@@ -22,6 +23,7 @@ def peer(name, address):
     return thing("BGPPeer", METALLB.namespace, name, spec=spec)
 
 
+@pytest.mark.slow(seconds=80)
 async def test_a_router_that_refuses_the_new_speakers_stops_the_move_after_one_node(tmp_path):
     programs = images("0.15.2") | {METALLB.image("controller"): IDLE}
     async with Lab(settings=LabSettings(kubernetes="real", images=programs, routers=("frr",))) as lab:

@@ -2,6 +2,8 @@
 
 import time
 
+import pytest
+
 from chaos import install
 from chaos.lab.lab import Lab
 from chaos.lab.settings import LabSettings
@@ -67,6 +69,7 @@ async def test_from_a_config_map_to_resources_and_through_their_changes():
         assert "lladdr" not in await cluster.asked(address)
 
 
+@pytest.mark.slow(seconds=35)
 async def test_objects_arrive_one_by_one_while_processes_restart():
     async with Lab(2, settings=LabSettings(kubernetes="real")) as lab:
         stage, cluster = Stage(lab), Cluster(lab)

@@ -58,6 +58,7 @@ def moves(site, addresses):
     ]
 
 
+@pytest.mark.slow(seconds=40)
 async def test_a_restart_fails_no_request_and_moves_no_address(site):
     addresses = await site.stage.services()
     before = moves(site, addresses.values())

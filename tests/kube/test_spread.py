@@ -17,11 +17,14 @@ LABS = {
     ),
     Variant(spread=True, announce="next-hops"): ("spread-holder-dies",),
 }
+LAYER2, NEXT_HOPS = LABS
 
 
 @pytest.mark.alone
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("variant", LABS, ids=str)
+@pytest.mark.parametrize(
+    "variant", [LAYER2, pytest.param(NEXT_HOPS, marks=pytest.mark.slow(seconds=40))], ids=str
+)
 async def test_the_main_cases(variant):
     broken = await broken_in(variant, CASES, LABS[variant])
     assert not broken, "\n".join(broken)

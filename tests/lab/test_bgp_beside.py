@@ -91,6 +91,7 @@ async def test_a_speaker_names_the_other_one_that_has_its_session(lab: Lab, bird
     assert SEEN in log.read_text()
 
 
+@pytest.mark.slow(seconds=20)
 async def test_another_source_address_has_a_session_of_its_own(lab: Lab, bird) -> None:
     source = "198.18.0.21"
     assert (await lab.run("n1", ["ip", "address", "add", f"{source}/16", "dev", "eth0"]))[0] == 0

@@ -78,6 +78,7 @@ async def test_a_drill_measures_what_the_lab_measures_and_cleans_up():
 
 
 @pytest.mark.timeout(240)
+@pytest.mark.slow(seconds=50)
 async def test_a_drill_watches_for_as_long_as_a_third_of_the_requests_fail():
     """Two drills watch one power cut. The dead Pod stays an endpoint until the impatient one has given up."""
     async with drilled_lab(website=True) as (lab, vip):

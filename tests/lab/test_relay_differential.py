@@ -35,6 +35,7 @@ def test_no_flow_fares_worse_with_the_relay():
     assert re.search(r"\d better", done.stdout), "the relay did nothing"
 
 
+@pytest.mark.slow(seconds=10)
 def test_it_finds_the_faults_of_an_earlier_release():
     done = played(f"--release={released.THIRD}", *(str(seed) for seed, _ in FAULTS_OF_THE_RELEASE.values()))
     assert done.returncode == 1, done.stdout + done.stderr

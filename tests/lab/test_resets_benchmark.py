@@ -9,6 +9,7 @@ from bench.pages import cost
 
 @pytest.mark.alone
 @pytest.mark.timeout(200)
+@pytest.mark.slow(seconds=20)
 def test_real_speakers_reset_exactly_the_connections_to_marked_pods(tmp_path):
     file = tmp_path / "resets.json"
     resets.main(["--quick", "--runs", "1", "--json", str(file)])

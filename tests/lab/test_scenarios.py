@@ -23,12 +23,15 @@ LEEWAY = 4.0
 SLOW_S = {
     "address-in-use": 45,
     "api-down": 75,
+    "bgp-restart-holder-bird": 30,
     "cleared-padding": 30,
     "dead-data-path-restart": 70,
     "drain": 30,
+    "ring-cut": 30,
     "upgrade": 100,
     "upgrade-first": 70,
     "upgrade-fourth": 100,
+    "upgrade-latest": 60,
     "upgrade-third": 100,
 }
 """The scenarios that are marked slow, and about how long each takes."""

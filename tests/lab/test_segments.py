@@ -6,6 +6,7 @@ from ipaddress import ip_network
 from typing import Any
 
 import msgspec
+import pytest
 
 from chaos import install, released
 from chaos.lab.lab import Lab
@@ -76,6 +77,7 @@ async def test_a_segment_that_is_dead_for_all_takes_no_address_of_another_with_i
         await all_announced(stage)
 
 
+@pytest.mark.slow(seconds=20)
 async def test_beside_a_speaker_of_the_release_every_address_has_one_owner() -> None:
     """It takes a node that has lost a segment for one without any address, and so do all."""
     settings = LabSettings(internal_network="mgmt", ipv6=False, images=released.images())

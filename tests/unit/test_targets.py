@@ -100,9 +100,14 @@ def ci(tmp_path):
     (tmp_path / "bin/make").chmod(0o755)
     (tmp_path / "bin/renice").symlink_to(shutil.which("false"))
 
-    def ci(*jobs, fail="nothing", rebuild="nothing"):
+    def ci(*jobs, fail="nothing", rebuild="nothing", sample="1"):
         (tmp_path / "calls").write_text("")
-        variables = {"VIPRING_SAMPLE": "1", "KUBEBUILDER_ASSETS": "given", "FAIL": fail, "REBUILD": rebuild}
+        variables = {
+            "VIPRING_SAMPLE": sample,
+            "KUBEBUILDER_ASSETS": "given",
+            "FAIL": fail,
+            "REBUILD": rebuild,
+        }
         done = run(tmp_path / ".ci/run", *jobs, PATH=f"{tmp_path}/bin:{os.environ['PATH']}", **variables)
         return done, (tmp_path / "calls").read_text().splitlines()
 
@@ -119,11 +124,19 @@ def test_ci_runs_each_stage_once_and_its_jobs_are_all_of_it(ci, tmp_path):
         "test-interop": STAGES[2:],
         "test-kube": STAGES[2:],
     }.items():
-        named = (re.fullmatch(f"{target} STAGES=(.*) SLOW=sample.*", call) for call in calls)
+        named = (re.fullmatch(f"{target} STAGES=(.*) SLOW=.*", call) for call in calls)
         assert sorted(stage for found in named if found for stage in found[1].split()) == sorted(stages)
     apart = [call for job in ci("--list")[0].stdout.split() for call in ci(job)[1]]
     preparations = ["node-tools", "released-image kube-programs node-programs"]
     assert sorted(calls) == sorted(apart + preparations)
+
+
+@pytest.mark.parametrize(("sample", "target"), [(3, "test-extended"), (4, "test-interop"), (5, "test-kube")])
+def test_the_suites_take_turns_with_the_sample_and_all_their_stages_share_it(ci, sample, target):
+    _, calls = ci(sample=str(sample))
+    assert (
+        [call for call in calls if "SLOW=sample" in call] == [call for call in calls if target in call] != []
+    )
 
 
 @pytest.mark.parametrize(

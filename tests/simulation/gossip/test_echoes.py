@@ -158,7 +158,7 @@ def test_a_remembered_stall_delays_no_power_cut(seed, config):
 
 @pytest.mark.heavy
 @BOTH
-@pytest.mark.parametrize("members", [2, 5])
+@pytest.mark.parametrize("members", [2, pytest.param(5, marks=pytest.mark.slow(seconds=15))])
 @pytest.mark.timeout(180)
 def test_ten_minutes_of_loss_kill_nobody(seed, config, members):
     simulation, names = ring(members, seed, loss=0.05, config=config)

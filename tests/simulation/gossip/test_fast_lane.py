@@ -67,7 +67,9 @@ def test_without_a_wire_it_takes_a_second(seed: int, members: int, victims: int)
 
 
 @pytest.mark.heavy
-@pytest.mark.parametrize("wire", [True, False], ids=["wire", "no wire"])
+@pytest.mark.parametrize(
+    "wire", [True, pytest.param(False, marks=pytest.mark.slow(seconds=25))], ids=["wire", "no wire"]
+)
 @pytest.mark.timeout(180)
 def test_it_takes_no_longer_among_a_hundred(seed: int, wire: bool) -> None:
     simulation, names = ring(100, seed, wire=wire)
