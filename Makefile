@@ -105,7 +105,7 @@ check: $(STAMP)  ## lint, and the tests that need no root, socket or system pack
 check-tests: $(STAMP)
 	$(call pytest,check)
 
-test: needs-$(SUITE)  ## the quick tests, the relay's rules, the responders and the main scenarios (5 minutes)
+test: needs-$(SUITE)  ## the quick tests, the relay's rules, the responders, a power cut and a restart (6 minutes)
 	$(call stages,$(if $(filter main,$(SUITE)),$(filter-out heavy,$(STAGES)),$(STAGES)),--suite=$(SUITE))
 
 needs-main: main-tools $(STAMP)

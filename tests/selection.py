@@ -38,8 +38,6 @@ MAIN = (
     "tests/lab/test_responder.py",
     "tests/lab/test_ping.py",
     "tests/lab/test_failover_time.py",
-    "tests/lab/test_scenarios.py::test_scenario[node-returns]",
-    "tests/lab/test_scenarios.py::test_scenario[partition]",
     "tests/lab/test_scenarios.py::test_scenario[restart-speaker]",
 )
 """The files and tests that a plain `make test` runs beside the stage check, except those marked slow or heavy.

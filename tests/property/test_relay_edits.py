@@ -127,7 +127,7 @@ def cluster_of(count, spec, settle_s=0.0):
     return cluster.start_all()
 
 
-@pytest.mark.parametrize("count", [3, 4, 7, 13])
+@pytest.mark.parametrize("count", [3, 4, 7, pytest.param(13, marks=pytest.mark.heavy)])
 def test_after_any_edit_a_search_finds_the_nodes_that_have_lost_the_address(count):
     print(f"VIPRING_SEED={SEED}")
     rng, moves = random.Random(f"{SEED}/{count}"), 0

@@ -1,5 +1,6 @@
 """A living node takes any bytes and any sequence of lies without an exception and without growth."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
@@ -117,4 +118,4 @@ class LivingNode(RuleBasedStateMachine):
         assert deadline >= self.bench.now
 
 
-TestLivingNode = LivingNode.TestCase
+TestLivingNode = pytest.mark.heavy(LivingNode.TestCase)

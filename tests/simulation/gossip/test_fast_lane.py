@@ -32,6 +32,7 @@ def percentile(times: list[float], share: float) -> float:
 SIZES = [(2, 1), (3, 1), (5, 1), (10, 1), (5, 2), (5, 3), (10, 5)]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(("members", "victims"), SIZES)
 @pytest.mark.parametrize(
     ("config", "echoes", "median_s", "p99_s"),
