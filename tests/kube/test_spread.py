@@ -9,15 +9,12 @@ from chaos.relay.site import Variant
 from chaos.relay.spread import CASES
 from tests.kube.traffic_cases import broken_in
 
+LAYER2 = Variant(spread=True, proxy_mode="iptables")
+NEXT_HOPS = Variant(spread=True, announce="next-hops")
 LABS = {
-    Variant(spread=True, proxy_mode="iptables"): (
-        "spread-shares",
-        "spread-owner-dies",
-        "spread-late-proxy-returns",
-    ),
-    Variant(spread=True, announce="next-hops"): ("spread-holder-dies",),
+    LAYER2: ("spread-shares", "spread-owner-dies", "spread-late-proxy-returns"),
+    NEXT_HOPS: ("spread-holder-dies",),
 }
-LAYER2, NEXT_HOPS = LABS
 
 
 @pytest.mark.alone

@@ -124,7 +124,7 @@ def test_ci_runs_each_stage_once_and_its_jobs_are_all_of_it(ci, tmp_path):
         "test-interop": STAGES[2:],
         "test-kube": STAGES[2:],
     }.items():
-        named = (re.fullmatch(f"{target} STAGES=(.*) SLOW=.*", call) for call in calls)
+        named = (re.fullmatch(f"{target} STAGES=(.*) SLOW=(?:sample|none) .*", call) for call in calls)
         assert sorted(stage for found in named if found for stage in found[1].split()) == sorted(stages)
     apart = [call for job in ci("--list")[0].stdout.split() for call in ci(job)[1]]
     preparations = ["node-tools", "released-image kube-programs node-programs"]
@@ -134,9 +134,9 @@ def test_ci_runs_each_stage_once_and_its_jobs_are_all_of_it(ci, tmp_path):
 @pytest.mark.parametrize(("sample", "target"), [(3, "test-extended"), (4, "test-interop"), (5, "test-kube")])
 def test_the_suites_take_turns_with_the_sample_and_all_their_stages_share_it(ci, sample, target):
     _, calls = ci(sample=str(sample))
-    assert (
-        [call for call in calls if "SLOW=sample" in call] == [call for call in calls if target in call] != []
-    )
+    sampled = [call for call in calls if "SLOW=sample" in call]
+    assert sampled
+    assert sampled == [call for call in calls if target in call]
 
 
 @pytest.mark.parametrize(
