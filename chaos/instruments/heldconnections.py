@@ -32,6 +32,7 @@ SURVIVED: Final = "survived"
 _ANSWER_S: Final = 10.0
 _ATTEMPT_S: Final = 1.0
 _PAUSE_S: Final = 0.1
+"""Paces the loops of the held connections."""
 _API_IDLE_S: Final = 75.0
 """kube-apiserver closes a connection that was idle for 90 s."""
 _ERRORS: Final = (OSError, http.client.HTTPException)

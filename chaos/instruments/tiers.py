@@ -93,7 +93,7 @@ def _front() -> None:
             if call() == pod:
                 return pod
             channel.close()
-            time.sleep(0.05)
+            time.sleep(0.05)  # between two attempts
             channel = grpc.insecure_channel(target)
         return b""
 

@@ -191,7 +191,7 @@ async def main():
     # With the manifest of the ConfigMap generation, it behaves like that generation in all but the election.
     recent = "METALLB_ML_SECRET_KEY_PATH" in env
     if recent:
-        secret = Path(env["METALLB_ML_SECRET_KEY_PATH"], "secretkey").read_bytes()  # noqa: ASYNC240
+        secret = Path(env["METALLB_ML_SECRET_KEY_PATH"], "secretkey").read_bytes()  # noqa: ASYNC240  (once, at the start)
     else:
         secret = env["METALLB_ML_SECRET_KEY"].encode()
     key = (secret + hashlib.sha256().digest())[: 32 if recent else 16]

@@ -108,7 +108,7 @@ def maintenance():
         async with Lab(2, settings=LabSettings(relay=True)) as lab:
             try:
                 await play(lab)
-            except Exception:
+            except Exception:  # the logs end with the guest, so they are printed
                 for log in lab.run_dir.rglob("*.log"):
                     print(log, log.read_text()[-2000:])
                 raise

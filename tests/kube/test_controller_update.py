@@ -95,7 +95,7 @@ class Namespace:
         while not condition(pods := self.pods()):
             assert time.monotonic() < deadline, [(tag(pod), node(pod), ending(pod)) for pod in pods]
             yield pods
-            time.sleep(0.05)
+            time.sleep(0.05)  # between two looks
 
     def lose_a_node(self, replicas, *, noticed):
         list(self.until(lambda pods: len(pods) == replicas))

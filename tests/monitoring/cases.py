@@ -57,7 +57,7 @@ class Case(NamedTuple):
     """`fires` has each alert's own labels and description at the end. `quiet` names alerts that it comes close to."""
 
     changes: list[Change]
-    fires: dict[str, tuple[dict[str, str], str]] = {}  # noqa: RUF012
+    fires: dict[str, tuple[dict[str, str], str]] = {}  # noqa: RUF012  (only read)
     quiet: tuple[str, ...] = ()
 
 

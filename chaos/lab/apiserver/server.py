@@ -238,7 +238,7 @@ class ApiServer:
             """`pause` cannot cut a connection during its TLS handshake, so that one is cut afterwards."""
 
             @override
-            def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
+            def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn narrows it
                 super().connection_made(transport)
                 if server.should_exit:
                     transport.abort()

@@ -205,7 +205,7 @@ class ControlPlane:
                 for needed in ("etcd", name):
                     if self._processes[needed].poll() is not None:
                         raise LabError(f"{needed} has ended: {self.output(needed)[-600:]}")
-                time.sleep(0.1)
+                time.sleep(0.1)  # between two looks
         raise DeadlineError(f"{name} is not ready after {_START_WITHIN_S:g} s: {self.output(name)[-600:]}")
 
     def _file(self, name: str, text: str) -> Path:

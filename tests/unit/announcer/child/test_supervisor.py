@@ -104,7 +104,7 @@ async def test_a_failed_start_is_reported(monkeypatch, tmp_path):
 
 
 async def test_the_child_has_no_capability_and_no_inherited_descriptor():
-    with open(__file__) as leaked:  # noqa: ASYNC230
+    with open(__file__) as leaked:  # noqa: ASYNC230  (only its descriptor is used)
         os.set_inheritable(leaked.fileno(), True)
         async with supervised() as (made, news):
             made.update([Say("one")])

@@ -199,7 +199,7 @@ def test_watch_prints_a_line_for_each_change_until_ctrl_c(tmp_path) -> None:
             command,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
-            preexec_fn=lambda: signal.signal(signal.SIGINT, signal.default_int_handler),  # noqa: PLW1509
+            preexec_fn=lambda: signal.signal(signal.SIGINT, signal.default_int_handler),  # noqa: PLW1509  (a background job inherits an ignored SIGINT)
         ) as process:
             try:
                 assert json.loads(process.stdout.readline())["verdict"] == "well"

@@ -22,7 +22,7 @@ LAYER2 = thing("L2Advertisement", SPACE, "all")
 NOWHERE = {"spec": {"nodeSelectors": [{"matchLabels": {"rack": "none"}}]}}
 
 
-def by_status(protocol, *peers, ours=False, terms=StatusTerms()):  # noqa: B008
+def by_status(protocol, *peers, ours=False, terms=StatusTerms()):  # noqa: B008  (immutable)
     status = {"serviceNamespace": "default", "serviceName": "web", "peers": peers}
     return from_statuses("n1", {protocol: [status]}, {"default/web": [VIP]}, terms, ours=ours)
 
