@@ -17,12 +17,13 @@ import structlog
 from chaos.lab.errors import LabError
 
 PlaneOp = Literal["back_up", "restore", "restart_api"]
-Op = Literal["power_off", "power_on", "kill", "kill_children", "throttle", "disconnect", "connect", PlaneOp]
+LinkOp = Literal["disconnect", "connect", "silence_switch", "unplug_switch"]
+Op = Literal["power_off", "power_on", "pause", "kill", "kill_children", "throttle", LinkOp, PlaneOp]
 
 
 class Request(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Do something: `what` is a container name or a network, `signal` a signal number. A container is throttled for
-    `seconds`, in which it stalls for `stop_s` and runs for `run_s` in turn."""
+    """Do something: `what` is a container name or a network, `signal` a signal number. A fault that ends by itself
+    lasts `seconds`. A throttled container stalls for `stop_s` and runs for `run_s` in turn."""
 
     id: int
     op: Op

@@ -318,6 +318,19 @@ class Lab:
         self.plan.node(node)
         return (await self._ask("power_on", node=node)).at
 
+    async def pause(self, node: str, seconds: float) -> float:
+        """Pause a node like a virtual machine: no process runs and no packet passes, but its links keep their carrier.
+
+        Its clock and its kernel's timers go on. Returns after `seconds`: when it began, in monotonic seconds.
+        """
+        self.plan.node(node)
+        return (await self._connected().ask("pause", node=node, seconds=seconds)).at
+
+    async def restart_switch(self, seconds: float, *, keep_carrier: bool) -> float:
+        """Cut all nodes off the data network at once. Returns after `seconds`: when it began, in monotonic seconds."""
+        op: Op = "silence_switch" if keep_carrier else "unplug_switch"
+        return (await self._connected().ask(op, seconds=seconds)).at
+
     async def kill(
         self, node: str, what: str, signal: int = signals.SIGKILL, *, children: bool = False
     ) -> float:

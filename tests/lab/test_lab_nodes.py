@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import time
+from functools import partial
 from pathlib import Path
 
+import anyio
 import pytest
 
 from chaos.lab.lab import Lab
@@ -91,3 +93,45 @@ async def test_a_node_cut_off_from_the_api_keeps_its_pods_running(lab: Lab) -> N
     found = await until(lab, "alone", "is ready again", lambda p: p.ready)
     assert restarts(found) == 0
     await delete(lab, "alone")
+
+
+async def answers(lab: Lab, node: str) -> bool:
+    """Whether the node's kernel refuses a connection, which curl tells from a timeout."""
+    ask = ["curl", "--noproxy", "*", "--max-time", "0.5", f"http://{lab.node_address(node)}:7/"]
+    return (await lab.run("client", ask))[0] == 7
+
+
+async def has_carrier(lab: Lab, node: str) -> bool:
+    return "LOWER_UP" in (await lab.run(node, ["ip", "-o", "link", "show", "eth0"]))[1]
+
+
+async def test_a_paused_node_runs_nothing_and_answers_nothing(lab: Lab) -> None:
+    def stopped(node: str) -> set[bool]:
+        return {"\tT (" in Path(f"/proc/{pid}/status").read_text() for pid in processes(lab, node)}
+
+    async def paused() -> bool:
+        return stopped("n1") == {True}
+
+    await lab.apply(shell_pod("paused", "echo up; exec sleep 600", nodeName="n1"))
+    await until(lab, "paused", "is ready", lambda p: p.ready)
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(lab.pause, "n1", 3)
+        await wait(lab, paused, SOON_S, "the pause")
+        assert not await answers(lab, "n1")
+        assert await has_carrier(lab, "n1")
+    assert stopped("n1") == {False}
+    await wait(lab, partial(answers, lab, "n1"), SOON_S, "an answer")
+    await delete(lab, "paused")
+
+
+@pytest.mark.parametrize("keep_carrier", [True, False])
+async def test_a_restart_of_the_switch(lab: Lab, keep_carrier: bool) -> None:
+    async def silent() -> bool:
+        return not await answers(lab, "n1")
+
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(partial(lab.restart_switch, 3, keep_carrier=keep_carrier))
+        await wait(lab, silent, SOON_S, "the restart")
+        assert [await has_carrier(lab, node) for node in lab.nodes] == [keep_carrier] * len(lab.nodes)
+    for node in lab.nodes:
+        await wait(lab, partial(answers, lab, node), SOON_S, "an answer")

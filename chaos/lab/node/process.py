@@ -8,6 +8,7 @@ import socket
 import sys
 import time
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import NoReturn
 
@@ -19,6 +20,7 @@ from chaos.lab import kernel
 from chaos.lab.channel import Op, Peer, Reply, Request
 from chaos.lab.errors import LabError
 from chaos.lab.plan import NodePlan
+from chaos.lab.pods.container import stopped
 from chaos.lab.settings import AgentSettings
 from chaos.lab.tools import exited, reap
 
@@ -113,6 +115,12 @@ class NodeProcess:
         os.kill(self._pid, signal.SIGKILL)
         await ended.wait()
         return at
+
+    def paused(self) -> AbstractContextManager[None]:
+        """No process of the node runs during the block."""
+        if self._pid is None:
+            raise LabError("is off")
+        return stopped(self._pid)
 
     async def signal_container(self, op: Op, name: str, number: int) -> Reply:
         """Have the agent send a signal to a container's main process (`kill`) or its children (`kill_children`)."""

@@ -8,7 +8,7 @@ import shutil
 import signal
 import socket
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NoReturn
@@ -108,15 +108,39 @@ async def starve(
     return begun
 
 
+@contextlib.contextmanager
+def stopped(root: int) -> Iterator[None]:
+    """Stop a process and all its descendants for the time of the block."""
+    processes: list[int] = []
+    try:
+        # A process may fork between the look and its signal.
+        while new := [pid for pid in _descendants(root) if pid not in processes]:
+            processes += new
+            _signal_all(new, signal.SIGSTOP)
+        yield
+    finally:
+        _signal_all(processes, signal.SIGCONT)
+
+
+def _descendants(root: int) -> list[int]:
+    parents, found = _parents(), [root]
+    for parent in found:
+        found += [pid for pid, its in parents.items() if its == parent]
+    return found
+
+
 def children(parent: int) -> list[int]:
     """Processes of a parent (proc(5)); one that ends meanwhile is none."""
-    found = []
+    return [pid for pid, its in _parents().items() if its == parent]
+
+
+def _parents() -> dict[int, int]:
+    found = {}
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit():
             with contextlib.suppress(OSError):
                 # What follows the command, which may hold anything: state, parent.
-                if entry.joinpath("stat").read_text().rpartition(")")[2].split()[1] == str(parent):
-                    found.append(int(entry.name))
+                found[int(entry.name)] = int(entry.joinpath("stat").read_text().rpartition(")")[2].split()[1])
     return found
 
 
