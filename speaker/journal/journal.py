@@ -140,10 +140,13 @@ class Journal:
         """A BGP session's event, by its name in the log."""
         self._note("local", now, event, peer, error)
 
-    def connections_reset(self, name: str, counts: Mapping[str, int], at: float) -> None:
-        """From this time on, this node has reset so many connections to a dead node, by their kind of target."""
-        detail = " ".join(f"{target}={count}" for target, count in counts.items())
-        self._note("local", at, "connectionsReset", name, detail)
+    def connections_reset(self, name: str, counts: Mapping[str, int], at: float, unanswered: int = 0) -> None:
+        """From this time on, this node has ended so many connections of a dead node, by their kind of target.
+
+        The clients of `unanswered` of them never answered.
+        """
+        words = [f"{target}={count}" for target, count in counts.items()]
+        self._note("local", at, "connectionsReset", name, " ".join([*words, f"unanswered:{unanswered}"]))
 
     def stalled(self, what: str, at: float) -> None:
         """This node stopped answering at this time, because a process did not run."""

@@ -21,7 +21,7 @@ def restored_line(event: Restored) -> Line:
 
 
 def resets_line(summary: DeathSummary) -> Line:
-    """What became of the connections to a dead node."""
+    """What became of a dead node's connections. The targets' counts include the `unanswered`."""
     withheld = {"withheld": " ".join(sorted(summary.withheld))} if summary.withheld else {}
     fields: dict[str, str | int | None] = {
         "member": summary.node,

@@ -35,7 +35,9 @@ def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, 
     ):
         yield CounterMetricFamily(f"vipring_relay_{name}", text, value=value)
     reset = CounterMetricFamily(
-        "vipring_relay_reset_connections", "TCP connections to dead nodes that were reset.", labels=["target"]
+        "vipring_relay_reset_connections",
+        "TCP connections to or through dead nodes that were ended, by a reset or by deleting their conntrack entry.",
+        labels=["target"],
     )
     for target, count in resets.items():
         reset.add_metric([target], count)

@@ -1,4 +1,4 @@
-"""Counts the connections that were reset, in total and for each dead node. Sans-IO."""
+"""Counts the connections that this speaker ends, in total and for each dead node. Sans-IO."""
 
 from __future__ import annotations
 
@@ -9,7 +9,9 @@ from typing import Final, TypeAlias
 from announcer.relay.messages import ConnectionsReset
 
 QUIET_S: Final = 7.0
-"""A death is summed up when no reset has come for so long. It exceeds the grace period, so that one summary has all targets."""
+"""A death is summed up when no reset has come for so long."""
+AFTER_GRACE_S: Final = 2.0
+"""The first summary also waits for so long after the grace period, so that it has all targets."""
 EXPECTED_S: Final = 120.0
 """How long after the latest command its answers are still expected."""
 
@@ -18,12 +20,14 @@ Order: TypeAlias = tuple[int, bytes, int]
 
 
 class Target(StrEnum):
-    """What a connection led to."""
+    """What a connection had to do with the dead node."""
 
     API_SERVER = "apiServer"
     MARKED_POD = "markedPod"
     LOAD_BALANCER = "loadBalancer"
     """A Pod behind a LoadBalancer's address, marked or not."""
+    THROUGH_NODE = "throughNode"
+    """The node itself carried a connection to a LoadBalancer. One whose end its neighbour has missed counts too."""
 
 
 class Withheld(StrEnum):
@@ -39,32 +43,31 @@ def _zeros() -> dict[str, int]:
 
 @dataclass(slots=True)
 class DeathSummary:
-    """The connections to a node that were reset, by `Target`. `unanswered` more got no reset, although it was tried."""
+    """A node's connections that were ended, by `Target`. `unanswered` of them got no reset: only their entry was deleted."""
 
     node: str
     due: float
     first_at: float | None = None
-    """When the first was reset."""
+    """When the first was ended."""
     counts: dict[str, int] = field(default_factory=_zeros)
     unanswered: int = 0
     withheld: set[Withheld] = field(default_factory=set)
 
 
 class ResetCounts:
-    """Times are monotonic seconds."""
+    """Times are monotonic seconds. `grace_s` is the relay's grace period."""
 
-    def __init__(self) -> None:
+    def __init__(self, grace_s: float = 0.0) -> None:
+        self._first_summary_s = max(QUIET_S, grace_s + AFTER_GRACE_S)
         self.totals: Final = _zeros()
         self._expected: dict[Order, tuple[str, Target]] = {}
         self._expected_until: float | None = None
         self._open: dict[str, DeathSummary] = {}
         self._outputs: list[DeathSummary] = []
 
-    def begin(self, node: str, now: float) -> DeathSummary:
-        """A node gets a summary in QUIET_S, even if nothing is reset."""
-        summary = self._open.setdefault(node, DeathSummary(node, now))
-        summary.due = now + QUIET_S
-        return summary
+    def begin(self, node: str, now: float) -> None:
+        """A node gets a summary after its grace period, even if nothing is reset."""
+        self._summary(node, now + self._first_summary_s)
 
     def withhold(self, node: str, reason: Withheld) -> None:
         """Add a reason to a node's summary, unless that is out."""
@@ -76,15 +79,16 @@ class ResetCounts:
         self._expected[order], self._expected_until = (node, target), now + EXPECTED_S
 
     def receive(self, event: ConnectionsReset, now: float) -> None:
-        """Count an answer."""
+        """Count an answer. A connection whose client stayed silent has lost its entry, so it has ended too."""
         if (expected := self._expected.get((event.death, event.endpoint, event.port))) is None:
             return
         node, target = expected
-        summary = self.begin(node, now)
-        summary.counts[target] += event.connections
+        summary = self._summary(node, now + QUIET_S)
+        ended = event.connections + event.unanswered
+        summary.counts[target] += ended
         summary.unanswered += event.unanswered
-        self.totals[target] += event.connections
-        if event.connections and summary.first_at is None:
+        self.totals[target] += ended
+        if ended and summary.first_at is None:
             summary.first_at = now
 
     def handle_timer(self, now: float) -> None:
@@ -102,3 +106,8 @@ class ResetCounts:
         """The summaries to log."""
         outputs, self._outputs = self._outputs, []
         return outputs
+
+    def _summary(self, node: str, not_before: float) -> DeathSummary:
+        summary = self._open.setdefault(node, DeathSummary(node, not_before))
+        summary.due = max(summary.due, not_before)
+        return summary

@@ -87,6 +87,7 @@ _TARGETS: Final = {
     "apiServer": "to its API server",
     "markedPod": "to its marked Pods",
     "loadBalancer": "through LoadBalancers",
+    "throughNode": "that it carried for LoadBalancers",
 }
 _STYLES: Final = {"outage": "red", "gap": "yellow", "member": "dim"}
 
@@ -177,8 +178,12 @@ def _of_resets(resets: DeathResets) -> Incident:
         for each in _TARGETS | resets.connections
         if each in resets.connections
     )
-    what = "1 connection to it was" if total == 1 else f"{total} connections to it were"
-    text = f"{resets.node or 'a dead node'}: {what} reset: {', '.join(targets)}"
+    way = "to or through" if "throughNode" in resets.connections else "to"
+    what = f"1 connection {way} it was" if total == 1 else f"{total} connections {way} it were"
+    verb = "ended" if resets.unanswered else "reset"
+    text = f"{resets.node or 'a dead node'}: {what} {verb}: {', '.join(targets)}"
+    if resets.unanswered:
+        text += f"; {resets.unanswered} of the clients never answered"
     detail = f"by {_nodes(resets.speakers)}"
     if resets.declared_dead_at is None:
         return Incident(resets.at, "resets", text, detail)

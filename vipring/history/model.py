@@ -106,9 +106,10 @@ class DeathReport(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DeathResets(msgspec.Struct, frozen=True, kw_only=True):
-    """From `at` on, the speakers on the nodes in `speakers` reset connections that led to the dead `node`.
+    """From `at` on, the speakers on the nodes in `speakers` ended connections that led to or through the dead `node`.
 
-    `connections` sums them by target: apiServer, markedPod or loadBalancer. A target without resets is absent.
+    `connections` sums them by target: apiServer, markedPod, loadBalancer or throughNode. A target without any is absent.
+    The clients of `unanswered` of them never answered, so only their conntrack entries were deleted.
     `declared_dead_at` and `group` are those of a `DeathReport`.
     """
 
@@ -118,6 +119,7 @@ class DeathResets(msgspec.Struct, frozen=True, kw_only=True):
     speakers: tuple[str, ...] = ()
     declared_dead_at: float | None = None
     group: int | None = None
+    unanswered: int = 0
 
 
 class Gap(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,4 +1,4 @@
-"""Sums up the connections that the speakers have reset, once for each death. Pure; times are those of sources.py."""
+"""Sums up the connections that the speakers have ended, once for each death. Pure; times are those of sources.py."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from vipring.history.sources import Source
 SAME_DEATH_S: Final = 120.0
 """A speaker resets connections for so long after its verdict. Later resets follow from another one."""
 _COUNT: Final = re.compile(r"([A-Za-z]+)=([0-9]{1,12})")
+_UNANSWERED: Final = re.compile(r"unanswered:([0-9]{1,12})")
 
 
 class _Summary(NamedTuple):
@@ -23,6 +24,7 @@ class _Summary(NamedTuple):
     node: str
     speaker: str
     counts: dict[str, int]
+    unanswered: int
 
 
 def resets(
@@ -54,7 +56,9 @@ def _summaries(sources: Iterable[Source]) -> Iterator[_Summary]:
             if entry.event == "connectionsReset":
                 words = filter(None, map(_COUNT.fullmatch, entry.detail.split()))
                 if counts := {word[1]: count for word in words if (count := int(word[2]))}:
-                    yield _Summary(started + entry.at, entry.name, run.node, counts)
+                    silent = filter(None, map(_UNANSWERED.fullmatch, entry.detail.split()))
+                    unanswered = sum(int(word[1]) for word in silent)
+                    yield _Summary(started + entry.at, entry.name, run.node, counts, unanswered)
 
 
 def _summed(alike: Sequence[_Summary], members: Iterable[MemberEvent], moves: Iterable[Move]) -> DeathResets:
@@ -70,4 +74,5 @@ def _summed(alike: Sequence[_Summary], members: Iterable[MemberEvent], moves: It
         speakers=tuple(sorted({each.speaker for each in alike})),
         declared_dead_at=death.declared_at,
         group=death.group,
+        unanswered=sum(each.unanswered for each in alike),
     )

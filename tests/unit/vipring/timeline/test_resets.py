@@ -39,11 +39,11 @@ class Death:
         self.cluster.now += 20
         self.at = max(each.at - EPOCH for each in self.cluster.timeline().members if each.event == "dead")
 
-    def reset(self, speaker, after_s, node=None, **counts):
+    def reset(self, speaker, after_s, node=None, unanswered=0, **counts):
         process = self.cluster.up[self.others[speaker]]
         name = self.node if node is None else node
         at = process.boot + self.at + after_s
-        process.journal.connections_reset(name, dict.fromkeys(Target, 0) | counts, at)
+        process.journal.connections_reset(name, dict.fromkeys(Target, 0) | counts, at, unanswered)
 
     def lines(self):
         return [
@@ -82,6 +82,17 @@ def test_the_entries_of_all_speakers_make_one_whatever_their_clocks(death):
         )
     ]
     assert [death.node in each.names for each in history(found).lines if each.kind == "resets"] == [True]
+
+
+def test_clients_that_never_answered_are_among_the_connections(death):
+    death.reset(0, 5.0, unanswered=20, loadBalancer=20)
+    death.reset(1, 5.1, unanswered=5, loadBalancer=7, throughNode=3)
+    (resets,) = death.cluster.timeline().resets
+    assert (resets.connections, resets.unanswered) == ({"loadBalancer": 27, "throughNode": 3}, 25)
+    assert death.lines()[0][0] == (
+        f"{death.node}: 30 connections to or through it were ended: 27 through LoadBalancers, "
+        "3 that it carried for LoadBalancers; 25 of the clients never answered"
+    )
 
 
 def test_a_return_ends_a_death(death):
@@ -160,7 +171,7 @@ def test_the_command_prints_them_from_a_bundle(death, tmp_path):
 
 @pytest.mark.system
 def test_the_latest_release_tells_the_same_moves_from_such_journals(death, tmp_path):
-    death.reset(0, 0.2, apiServer=3)
+    death.reset(0, 0.2, unanswered=2, apiServer=3, throughNode=4)
     words = ["timeline", "--json", "--from", bundle(death.cluster.journals(), tmp_path / "bundle")]
     source = released.sources(released.LATEST)
     environment = {**os.environ, "PYTHONPATH": str(source)}
@@ -170,6 +181,6 @@ def test_the_latest_release_tells_the_same_moves_from_such_journals(death, tmp_p
     )
     theirs = json.loads(subprocess.check_output([*command, *words], env=environment))
     ours = json.loads(CliRunner().invoke(app, words).stdout)
-    assert ours["resets"]
+    assert [each.pop("unanswered") for each in ours["resets"]] == [2]
     assert theirs["moves"]
     assert theirs == {key: ours[key] for key in theirs}
