@@ -1,21 +1,20 @@
 """Resets the connections that the speaker names, by the rules of announcer/relay/resetrules.py.
 
-The work is done by generators that pause often, so a Commit never waits for it. Each yields how many seconds it wants to wait.
+The work is done by the jobs of announcer/relay/jobs.py, so a Commit never waits for it.
 """
 
-import _socket as socket
-import heapq
 import itertools
 import math
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, suppress
 from time import monotonic
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
-from announcer.relay import conntrack, nftables, resetrules
+from announcer.relay import conntrack, keepalives, nftables, resetrules
 from announcer.relay.conntrack import Connection
 from announcer.relay.elements import Change
+from announcer.relay.jobs import Job, Jobs
 from announcer.relay.messages import (
     ConnectionsReset,
     DeleteUnanswered,
@@ -25,7 +24,7 @@ from announcer.relay.messages import (
     ResetConnections,
     StopResets,
 )
-from announcer.relay.netlink import FAMILY, SO_SNDBUFFORCE, Netfilter
+from announcer.relay.netlink import Netfilter
 
 WAITS_S: Final = (0.1, 0.5, 0.6, 0.6)
 """Each attempt is followed by one of these waits. Linux acknowledges only two such probes a second."""
@@ -39,10 +38,6 @@ SWEEP_SHARE: Final = 0.25
 """The search for unanswered entries takes at most this share of the time. Before Linux 5.15, it reads the whole table."""
 _A_STEP: Final = 200
 _ALL_PORTS: Final = range(2**16)
-_SEND_BUFFER: Final = 2**24
-"""A probe for a client that is gone stays in it until ARP gives up."""
-
-_Job: TypeAlias = Iterator[float | None]
 
 
 class _Origin(NamedTuple):
@@ -59,8 +54,7 @@ class Resetter:
     def __init__(self, report: Callable[..., None], versions: Callable[[], Iterable[int]]) -> None:
         self._report = report
         self._versions = versions
-        self._jobs: list[tuple[float, int, _Job]] = []
-        self._numbers = itertools.count()
+        self.jobs: Final = Jobs()
         self._running: set[str] = set()
         self._listings: dict[int, conntrack.Listing | None] = {}
         """By death. None until a pass over the table has ended."""
@@ -96,41 +90,35 @@ class Resetter:
         """Report the end of a DeleteFlows, once the connections that it has passed to `reset` are deleted too."""
         passed, self._passed = self._passed, []
 
-        def job() -> _Job:
+        def job() -> Job:
             for connection in passed:
                 while connection in self._waiting or connection in self._under_way:
                     yield WAITS_S[0]
             self._report(event)
 
         if passed:
-            self._start(job())
+            self.jobs.start(job())
         else:
             self._report(event)
 
     def next_deadline(self) -> float:
         """When `step` is due. Infinite at rest."""
-        return self._jobs[0][0] if self._jobs else math.inf
+        return self.jobs.next_deadline()
 
     def step(self) -> None:
         """Do a little of the work that is due. Never raises."""
-        if self.next_deadline() <= monotonic():
-            job = heapq.heappop(self._jobs)[2]
-            with suppress(StopIteration):
-                self._start(job, next(job) or 0.0)
+        self.jobs.step()
 
-    def _start(self, job: _Job, after_s: float = 0.0) -> None:
-        heapq.heappush(self._jobs, (monotonic() + after_s, next(self._numbers), job))
-
-    def _keep_running(self, work: Callable[[], _Job]) -> None:
+    def _keep_running(self, work: Callable[[], Job]) -> None:
         """Start a job unless it runs. Each of these ends only when nothing is left for it."""
 
-        def job() -> _Job:
+        def job() -> Job:
             yield from work()
             self._running.remove(work.__name__)
 
         if work.__name__ not in self._running:
             self._running.add(work.__name__)
-            self._start(job())
+            self.jobs.start(job())
 
     def _add(self, connection: Connection, origin: _Origin) -> None:
         if connection not in self._under_way:
@@ -160,7 +148,7 @@ class Resetter:
 
     # Jobs
 
-    def _list(self) -> _Job:
+    def _list(self) -> Job:
         """Deaths that are reported together share a pass."""
         while deaths := [death for death, listing in self._listings.items() if listing is None]:
             kept = [*dict.fromkeys(filter(None, self._listings.values()))]
@@ -171,7 +159,7 @@ class Resetter:
             self._listings.update({death: listing for death in deaths if death in self._listings})
             self._keep_running(self._select)
 
-    def _select(self) -> _Job:
+    def _select(self) -> Job:
         while death := next((each.death for each in self._orders if self._listings[each.death]), 0):
             orders = {origin: ports for origin, ports in self._orders.items() if origin.death == death}
             listing = self._listings[death]
@@ -189,13 +177,13 @@ class Resetter:
                         self._add(connection, origin)
             self._orders = {key: ports for key, ports in self._orders.items() if orders.get(key) != ports}
 
-    def _sweep(self) -> _Job:
+    def _sweep(self) -> Job:
         while self._unanswered:
             started, endpoints, self._unanswered = monotonic(), self._unanswered, set()
             yield from conntrack.delete_unanswered(endpoints)
             yield (monotonic() - started) * (1 / SWEEP_SHARE - 1)
 
-    def _begin_batches(self) -> _Job:
+    def _begin_batches(self) -> Job:
         while self._waiting:
             if len(self._under_way) >= MAX_UNDER_WAY:
                 yield WAITS_S[0]
@@ -203,10 +191,10 @@ class Resetter:
             version = next(iter(self._waiting)).version
             batch = [each for each in itertools.islice(self._waiting, BATCH) if each.version == version]
             self._under_way.update({connection: self._waiting.pop(connection) for connection in batch})
-            self._start(self._reset(version, batch))
+            self.jobs.start(self._reset(version, batch))
             yield None
 
-    def _reset(self, version: int, batch: list[Connection]) -> _Job:
+    def _reset(self, version: int, batch: list[Connection]) -> Job:
         """Each entry is deleted once its client has sent a packet, or the attempts are used up."""
         with suppress(OSError), closing(Netfilter()) as kernel:
             for connection in self._unstopped(batch):
@@ -220,7 +208,7 @@ class Resetter:
         for connection in batch:
             self._under_way.pop(connection, None)
 
-    def _attempt(self, kernel: Netfilter, version: int, batch: list[Connection]) -> _Job:
+    def _attempt(self, kernel: Netfilter, version: int, batch: list[Connection]) -> Job:
         expires = -math.inf
         for attempt, wait_s in enumerate(WAITS_S):
             if not (left := [connection for connection in batch if connection in self._under_way]):
@@ -228,7 +216,8 @@ class Resetter:
             if monotonic() >= expires:
                 expires = monotonic() + resetrules.TIMEOUT_S
                 nftables.write(kernel, version, [_addition(left)], {})
-            yield from self._probe(version, left, attempt)
+            ends = (each and (each.client, each.server) for each in self._unstopped(left))
+            yield from keepalives.send(version, ends, attempt)
             yield wait_s
             answered = []
             for connection in self._unstopped(left):
@@ -239,21 +228,7 @@ class Resetter:
                     answered += [connection] if monotonic() < expires else []
             yield from self._finish(kernel, answered, were_reset=True)
 
-    def _probe(self, version: int, connections: list[Connection], attempt: int) -> _Job:
-        """Without NET_RAW, only clients that send by themselves get their reset."""
-        kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK
-        with suppress(OSError), closing(socket.socket(FAMILY[version], kind, socket.IPPROTO_RAW)) as sender:
-            with suppress(PermissionError):
-                sender.setsockopt(socket.SOL_SOCKET, SO_SNDBUFFORCE, _SEND_BUFFER)
-            for connection in self._unstopped(connections):
-                if connection is None:
-                    yield None
-                    continue
-                client = socket.inet_ntop(FAMILY[version], connection.client[:-4]), 0
-                with suppress(OSError):
-                    sender.sendto(resetrules.keepalive(connection.client, connection.server, attempt), client)
-
-    def _finish(self, kernel: Netfilter, connections: list[Connection], *, were_reset: bool) -> _Job:
+    def _finish(self, kernel: Netfilter, connections: list[Connection], *, were_reset: bool) -> Job:
         counts = Counter(filter(None, map(self._under_way.get, connections))).items()
         self._report(
             *(
