@@ -2,7 +2,7 @@
 
 Port 7: each line by TCP and each datagram is answered with `POD PEER`, the Pod's name and the source address that it sees.
 The answer is padded to the size of the question.
-Port 9, TCP: sends zeros without end and discards what it receives.
+Port 9, TCP: sends that line and then zeros without end, and discards what it receives.
 
 It has no handler for SIGTERM. As PID 1 of a container it therefore serves until its grace period ends.
 """
@@ -25,8 +25,12 @@ def _answer(question: bytes, peer: str) -> bytes:
     return f"{_POD} {peer.removeprefix('::ffff:')}".ljust(len(question) - 1).encode() + b"\n"
 
 
+def _peer(writer: asyncio.StreamWriter) -> str:
+    return str((writer.get_extra_info("peername") or [""])[0])
+
+
 async def _answer_lines(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    peer = (writer.get_extra_info("peername") or [""])[0]
+    peer = _peer(writer)
     with contextlib.closing(writer), contextlib.suppress(OSError):
         while line := await reader.readline():
             writer.write(_answer(line, peer))
@@ -42,6 +46,7 @@ async def _stream(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(_discard(reader))
         with contextlib.closing(writer), contextlib.suppress(OSError):
+            writer.write(_answer(b"", _peer(writer)))
             while True:
                 writer.write(_BLOCK)
                 await writer.drain()

@@ -6,8 +6,9 @@ It runs as a script in the client's network namespace, with the standard library
 
 * `requests` opens 50 connections a second and exchanges one line on each. It takes the source ports in turn.
 * `queries` does the same with one datagram each, as a resolver does. It records them as requests.
-* `connections` keeps 100 connections open. Every second one sends four lines a second, the others only at the end.
-  With `--all-busy` they all send all the time.
+* `connections` keeps 100 connections open. Every second one sends four lines a second. The others send only at the
+  end, but notice a reset at once. With `--all-busy` they all send all the time.
+* `downloads` keeps ten connections open, and reads 1 MB a second from each. It records them as connections.
 * `arrivals` opens five such connections a second, and keeps them all. One that cannot be opened is not recorded.
 * `flows` starts 20 UDP flows a second, each with 100 datagrams in a second.
 * `download` and `upload` move data on one connection. After SIGTERM they move 1 GB more.
@@ -16,9 +17,9 @@ With `--http` the server is a web server, and an exchange is a HEAD request.
 
 FILE gets one JSON array a line. Times are seconds of the monotonic clock, and `error` is empty on success:
 
-    ["ready", at]                                                 the connections are open
+    ["ready", at]                                                        the connections are open
     ["request", number, started, port, pod, error]
-    ["connection", port, busy, pod, peer, longest_wait_s, error]  peer: the source address that the Pod sees
+    ["connection", port, busy, pod, peer, longest_wait_s, error, ended]  peer: the source address that the Pod sees
     ["flow", started, pods, answers]
     ["transfer", bytes, longest_wait_s, error]
     ["end", at]
@@ -43,9 +44,10 @@ REQUESTS_PER_S: Final = 50
 REQUEST_TIMEOUT_S: Final = 1.0
 """No longer than the first retransmission of a SYN takes: a lost SYN is a failed request."""
 CONNECTIONS: Final = 100
+DOWNLOADS: Final = 10
 ARRIVALS_PER_S: Final = 5
 HANG_S: Final = 10.0
-"""An open connection hangs if it gets neither an answer nor a reset for so long."""
+"""An open connection hangs if it gets neither an answer nor a reset for so long. `--hang-s` changes that."""
 TIMEOUT: Final = "timeout"
 """The error of what hangs."""
 FLOWS_PER_S: Final = 20
@@ -77,8 +79,17 @@ class Client:
 
     _open_within_s = HANG_S
 
-    def __init__(self, target: tuple[str, int], ports: range, out: TextIO, *, all_busy: bool = False) -> None:
+    def __init__(
+        self,
+        target: tuple[str, int],
+        ports: range,
+        out: TextIO,
+        *,
+        all_busy: bool = False,
+        hang_s: float = HANG_S,
+    ) -> None:
         self._target = target
+        self._hang_s = hang_s
         self._all_busy = all_busy
         self._ports = itertools.cycle(ports)
         self._numbers = itertools.count()
@@ -103,10 +114,10 @@ class Client:
         """New UDP flows at a steady rate."""
         await self._repeat(self._flow, FLOWS_PER_S)
 
-    async def connections(self) -> None:
+    async def connections(self, count: int = CONNECTIONS) -> None:
         """Open connections, busy and idle ones."""
         async with asyncio.TaskGroup() as tasks:
-            all_opened = [asyncio.Event() for _ in range(CONNECTIONS)]
+            all_opened = [asyncio.Event() for _ in range(count)]
             for number, opened in enumerate(all_opened):
                 tasks.create_task(self._connection(opened, busy=self._all_busy or number % 2 == 0))
             for opened in all_opened:
@@ -179,9 +190,9 @@ class Client:
                     pod, peer = await self._exchange(sock)
                 opened.set()
                 while not self._stopped.is_set():
-                    await (asyncio.sleep(_BUSY_INTERVAL_S) if busy else self._stopped.wait())
+                    await (asyncio.sleep(_BUSY_INTERVAL_S) if busy else self._idle(sock))
                     asked = time.monotonic()
-                    async with asyncio.timeout(HANG_S):
+                    async with asyncio.timeout(self._hang_s):
                         await self._exchange(sock)
                     longest = max(longest, time.monotonic() - asked)
                 # As most programs do, close with a FIN. Conntrack then keeps the entry for two minutes.
@@ -190,7 +201,18 @@ class Client:
                 if not opened.is_set():
                     raise
                 error = _reason(failure)
-            self.record("connection", sock.getsockname()[1], busy, pod, peer, longest, error)
+            self.record(
+                "connection", sock.getsockname()[1], busy, pod, peer, longest, error, time.monotonic()
+            )
+
+    async def _idle(self, sock: socket.socket) -> None:
+        """Send nothing until SIGTERM, or until the connection ends."""
+        woken = asyncio.ensure_future(self._stopped.wait())
+        self._loop.add_reader(sock, woken.cancel)
+        try:
+            await asyncio.wait([woken])
+        finally:
+            self._loop.remove_reader(sock)
 
     async def _flow(self) -> None:
         started = time.monotonic()
@@ -228,7 +250,7 @@ class Client:
             try:
                 while moved < TRANSFER_BYTES:
                     began = time.monotonic()
-                    async with asyncio.timeout(HANG_S):
+                    async with asyncio.timeout(self._hang_s):
                         size = await step(sock)
                     longest = max(longest, time.monotonic() - began)
                     moved += size if self._stopped.is_set() else 0
@@ -261,9 +283,30 @@ class HttpClient(Client):
                 await super()._connection(opened, busy=busy)
 
 
+class DownloadClient(Client):
+    """An exchange reads one block of the server's endless stream."""
+
+    async def downloads(self) -> None:
+        """Open connections on which only the server sends."""
+        self._all_busy = True
+        await self.connections(DOWNLOADS)
+
+    async def _exchange(self, sock: socket.socket) -> list[str]:  # type: ignore[explicit-override]
+        # The buffer holds less than a block, so every exchange needs the server.
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, len(_BLOCK) // 4)
+        block = b""
+        while len(block) < len(_BLOCK):
+            if not (more := await self._loop.sock_recv(sock, len(_BLOCK) - len(block))):
+                raise ConnectionError
+            block += more
+        return block.partition(b"\0")[0].decode().split()
+
+
 async def _run(args: argparse.Namespace, out: TextIO) -> None:
-    kind = HttpClient if args.http else Client
-    client = kind((args.address, args.port), range(*args.ports), out, all_busy=args.all_busy)
+    kind = HttpClient if args.http else DownloadClient if args.mode == "downloads" else Client
+    client = kind(
+        (args.address, args.port), range(*args.ports), out, all_busy=args.all_busy, hang_s=args.hang_s
+    )
     await getattr(client, args.mode)()
     client.record("end", time.monotonic())
 
@@ -272,13 +315,24 @@ def main() -> None:
     """Run one mode until SIGTERM."""
     parser = argparse.ArgumentParser(prog="traffic", description="Use a Service as its clients do.")
     parser.add_argument(
-        "mode", choices=["requests", "queries", "connections", "arrivals", "flows", "download", "upload"]
+        "mode",
+        choices=[
+            "requests",
+            "queries",
+            "connections",
+            "arrivals",
+            "downloads",
+            "flows",
+            "download",
+            "upload",
+        ],
     )
     parser.add_argument("address")
     parser.add_argument("port", type=int)
     parser.add_argument("--ports", type=int, nargs=2, required=True, help="source ports: first, last + 1")
     parser.add_argument("--http", action="store_true", help="the server is a web server")
     parser.add_argument("--all-busy", action="store_true", help="no open connection is idle")
+    parser.add_argument("--hang-s", type=float, default=HANG_S, help="how long an answer may take")
     parser.add_argument("--out", required=True, help="file for the record")
     args = parser.parse_args()
     with open(args.out, "w", encoding="utf-8") as out:

@@ -36,6 +36,8 @@ class Connection(msgspec.Struct, frozen=True, tag="connection", array_like=True)
     peer: str
     longest_wait_s: float
     error: str
+    ended: float = 0.0
+    """When it failed or was closed."""
 
 
 class Flow(msgspec.Struct, frozen=True, tag="flow", array_like=True):
