@@ -343,6 +343,11 @@ class Lab:
         op: Op = "kill_children" if children else "kill"
         return (await self._ask(op, node=node, what=what, signal=int(signal))).at
 
+    async def change_proxy_mode(self, node: str, mode: str) -> float:
+        """Restart Kubernetes' own kube-proxy on a node in another mode. Not with real kubelets."""
+        self.plan.node(node)
+        return (await self._ask("proxy_mode", node=node, what=mode)).at
+
     async def throttle(
         self, node: str, what: str, seconds: float, *, stop_s: float = 0.09, run_s: float = 0.01
     ) -> float:

@@ -28,13 +28,14 @@ class KubeProxy:
     def __init__(self) -> None:
         self._started = anyio.Event()
         self._pid = 0
+        self._mode = ""
         self._terminated = False
 
     async def run(self, node: NodePlan, settings: AgentSettings) -> None:
         """Run until the node is powered off. It starts again after SIGTERM. Raises LabError if it ends otherwise."""
         log = Path(settings.run_dir) / f"kube-proxy-{node.name}.out"
         while True:
-            process = await _start(node, settings, log)
+            process = await _start(node, settings, self._mode or settings.lab.proxy_mode, log)
             self._pid, self._terminated = process.pid, False
             self._started.set()
             await exited(process.pid)
@@ -48,6 +49,11 @@ class KubeProxy:
         self._terminated |= number == signal.SIGTERM
         os.kill(self._pid, number)
         return Reply(at=time.monotonic(), pid=self._pid)
+
+    async def restart(self, mode: str) -> Reply:
+        """Start again in this mode, which holds until the node is powered off."""
+        self._mode = mode
+        return await self.signal(signal.SIGTERM)
 
 
 def proxy_flags(mode: str) -> list[str]:
@@ -73,7 +79,7 @@ async def masquerade_to_api(node: NodePlan) -> None:
     )
 
 
-async def _start(node: NodePlan, settings: AgentSettings, log: Path) -> subprocess.Popen[bytes]:
+async def _start(node: NodePlan, settings: AgentSettings, mode: str, log: Path) -> subprocess.Popen[bytes]:
     await masquerade_to_api(node)
     kubeconfig = Path(settings.run_dir) / f"kube-proxy-{node.name}.kubeconfig"
     write_private(kubeconfig, kubeconfig_text(settings.server, settings.ca_pem, settings.token))
@@ -81,7 +87,7 @@ async def _start(node: NodePlan, settings: AgentSettings, log: Path) -> subproce
         str(program("kube-proxy")),
         f"--kubeconfig={kubeconfig}",
         f"--hostname-override={node.name}",
-        *proxy_flags(settings.lab.proxy_mode),
+        *proxy_flags(mode),
         *(["--kube-api-content-type=application/json"] if settings.lab.kubernetes == "embedded" else []),
     ]
     with log.open("ab") as out:

@@ -169,6 +169,8 @@ class Agent:
         """A command of the engine. Raises LabError."""
         if self._proxy is not None and (request.op, request.what) == ("kill", KUBE_PROXY):
             return await self._proxy.signal(request.signal)
+        if self._proxy is not None and request.op == "proxy_mode":
+            return await self._proxy.restart(request.what)
         found = (worker.running(request.what) for worker in self._workers.values())
         run = next((run for run in found if run is not None), None)
         if run is None:

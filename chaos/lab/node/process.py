@@ -17,7 +17,7 @@ import msgspec
 from anyio.abc import TaskGroup
 
 from chaos.lab import kernel
-from chaos.lab.channel import Op, Peer, Reply, Request
+from chaos.lab.channel import AgentOp, Peer, Reply, Request
 from chaos.lab.errors import LabError
 from chaos.lab.plan import NodePlan
 from chaos.lab.pods.container import stopped
@@ -122,8 +122,8 @@ class NodeProcess:
             raise LabError("is off")
         return stopped(self._pid)
 
-    async def signal_container(self, op: Op, name: str, number: int) -> Reply:
-        """Have the agent send a signal to a container's main process (`kill`) or its children (`kill_children`)."""
+    async def ask_agent(self, op: AgentOp, name: str, number: int) -> Reply:
+        """Have the agent signal a container's main process (`kill`) or its children, or change kube-proxy's mode."""
         if self._peer is None:
             raise LabError("is off")
         return await self._peer.ask(op, what=name, signal=number)
