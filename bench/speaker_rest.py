@@ -207,7 +207,7 @@ def measure_side(
     """One of these clusters."""
     dual = family is Family.DUAL
     pools = POOLS if dual else POOLS[:1]
-    flags = ["--reset-connections"] if relay == "on" and release is None else []
+    flags = ["--reset-connections"] if relay == "on" else []
     with Yard(
         nodes=NODES, services=services, dual=dual, pools=pools, relay=relay, flags=flags, release=release
     ) as yard:

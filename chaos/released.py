@@ -27,14 +27,17 @@ THIRD: Final = "47aa9022"
 """Version 0.2.0: also the relay and its table, journals, bundles and the chart."""
 FOURTH: Final = "6c15b58c"
 """Version 0.3.0, the last without a reporter."""
-LATEST: Final = "1c380372"
-"""Version 0.4.0. The next release takes this name, so a recorded figure or a known fault needs one of those above."""
+FIFTH: Final = "1c380372"
+"""Version 0.4.0, the last without resets."""
+LATEST: Final = "f52e6ceb"
+"""Version 0.5.0. The next release takes this name, so a recorded figure or a known fault needs one of those above."""
 VERSIONS: Final = {
     COMMIT: "the first build of 0.1.0",
     SECOND: "0.1.0",
     THIRD: "0.2.0",
     FOURTH: "0.3.0",
-    LATEST: "0.4.0",
+    FIFTH: "0.4.0",
+    LATEST: "0.5.0",
 }
 """What the manual calls each of them."""
 

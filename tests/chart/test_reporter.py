@@ -12,8 +12,6 @@ from vipring.daemon.flags import parse_reporter
 
 PLAIN = objects((MANIFESTS / "reporter.yaml").read_text())
 POLICY, BINDING = "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"
-WITHOUT_RESETS = "1c380372"
-"""The last release without `reporter.resetConnections`."""
 MONITORED = {"serviceAccount": "prometheus", "namespace": "monitoring"}
 
 
@@ -107,7 +105,7 @@ def test_on_without_resets_it_changes_no_other_object(helm, default):
     assert sorted(each["kind"] for each in added) == sorted(each["kind"] for each in PLAIN.values())
 
 
-@pytest.mark.parametrize("release", [BEFORE, WITHOUT_RESETS])
+@pytest.mark.parametrize("release", [BEFORE, released.FIFTH])
 @pytest.mark.parametrize("values", [{}, on(), on(resetConnections=False)], ids=["off", "on", "no resets"])
 def test_the_defaults_of_an_earlier_release_change_nothing(each_helm, tmp_path, values, release):
     # This is what `helm upgrade --reuse-values` does.

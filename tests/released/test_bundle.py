@@ -18,6 +18,7 @@ PHASES = {
     "47aa9022": {"lastHeard": -0.467, "suspected": -0.068, "declaredDead": -0.067, "elected": -0.067},
     "6c15b58c": {"lastHeard": -0.468, "suspected": -0.065, "declaredDead": -0.064, "elected": -0.064},
     "1c380372": {"lastHeard": -0.472, "suspected": -0.068, "declaredDead": -0.065, "elected": -0.065},
+    "f52e6ceb": {"lastHeard": -0.481, "suspected": -0.082, "declaredDead": -0.075, "elected": -0.075},
 }
 """For each release with a bundle, the seconds from the announcement after the crash."""
 

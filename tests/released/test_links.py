@@ -55,7 +55,8 @@ def printed(commit: str) -> set[str]:
         (released.SECOND, {"docs/migration-configmap.md", "docs/resources-fields.md"}),
         (released.THIRD, {"docs/helm.md", "docs/trouble.md#bfddown", "docs/trouble.md#strictarpoff"}),
         (released.FOURTH, {"docs/helm.md", "docs/trouble.md#otherproxy"}),
-        (released.LATEST, {"docs/helm.md", "docs/trouble.md#reportercannotwork"}),
+        (released.FIFTH, {"docs/helm.md", "docs/trouble.md#reportercannotwork"}),
+        (released.LATEST, {"docs/helm.md", "docs/trouble.md#resetsunavailable"}),
     ],
     ids=list(released.VERSIONS),
 )
