@@ -170,13 +170,6 @@ class Shortlist:
         place = bisect(group, digest(node, rule.text), key=lambda each: digest(each, rule.text))
         return group[place % len(group)] if group else None
 
-    def up_to(self, node: str | None) -> tuple[str, ...]:
-        """The start of the list, up to and including `node`. All of it if `node` is beyond, and nothing for None."""
-        ranked = self._ranked
-        if node in ranked:
-            return ranked[: ranked.index(node) + 1]
-        return () if node is None else ranked
-
     def leaving(self, nodes: frozenset[str]) -> frozenset[str]:
         """The candidates that `update` would lose with these `nodes`, whether they are members or not."""
         return self._rule.candidates_among(_difference(self._nodes, nodes)[0])

@@ -25,6 +25,8 @@ MAX_MAPS: Final = 64
 """The most BucketMaps of one IP version."""
 HOP_BITS: Final = 10
 """The size of a NeighbourNumber."""
+CLIENT_LISTS: Final = 64
+"""The most client lists of one IP version."""
 NODE_NUMBERS: Final = range(1, 0x8000)
 """Each node has one of these in the whole cluster. A packet carries that of the node at which its search began."""
 
@@ -93,6 +95,17 @@ class InGrace(NamedTuple):
     """A silent node may have connections to this address. So TCP packets of unknown ones are dropped, and cause no reset."""
 
     address: Packed
+    present: bool = True
+
+
+class ClientList(NamedTuple):
+    """Other nodes' TCP connections to `address` are noted in the list with this number. Key: address.
+
+    While there is any such entry, this node also tells each address's next hop of its own connections.
+    """
+
+    address: Packed
+    number: Annotated[int, range(CLIENT_LISTS)]
     present: bool = True
 
 
@@ -239,6 +252,21 @@ class StopResets(NamedTuple):
     port: Port = 0
 
 
+class ProbeClients(NamedTuple):
+    """Send keepalive probes to the listed clients of the node with this number, and then forget them.
+
+    The answers are ConnectionsReset with the fields of `order`. With `stop`, the probes end, and the clients stay listed.
+    """
+
+    node: Annotated[int, NODE_NUMBERS]
+    stop: bool = False
+
+    @property
+    def order(self) -> tuple[int, bytes, int]:
+        """The first fields of the answers. No endpoint has that address."""
+        return 0, bytes(4), self.node
+
+
 class ReadCounters(NamedTuple):
     """Ask for Counters. It is cheap."""
 
@@ -257,6 +285,7 @@ Entry: TypeAlias = (
     | NextHop
     | Origin
     | InGrace
+    | ClientList
     | Avoided
     | SingleDatagrams
     | Dropped
@@ -274,6 +303,7 @@ Command: TypeAlias = (
     | Remove
     | DeleteFlows
     | DeleteClosed
+    | ProbeClients
     | ReadCounters
     | CountConnections
     | ResetCommand
@@ -315,6 +345,8 @@ class Available(NamedTuple):
     """The error, if the rules of spreading could not be loaded. Sent again when this changes."""
     tee: bool = False
     """The kernel lacks `dup`, so the rules use the xtables target TEE."""
+    proxy_missing: bool = False
+    """kube-proxy's rules have just gone, as when it changes its mode. The relay's stay for a while."""
 
 
 class Unavailable(NamedTuple):
@@ -369,6 +401,8 @@ class Counters(NamedTuple):
     """First packets that were dropped because of a Dropped entry."""
     spread: int = 0
     """Packets that were handed to the target of their bucket, or passed on for lack of an endpoint."""
+    held: int = 0
+    """Tagged packets whose connection no node had. They were dropped, so that they cause no reset."""
 
 
 class Connections(NamedTuple):

@@ -14,7 +14,7 @@ from announcer.errors import AnnouncerError
 from announcer.memoryfile import memory_file
 from announcer.netlink import aligned, attribute, attributes
 from announcer.relay import refusals
-from announcer.relay.elements import JUMPS, Change
+from announcer.relay.elements import CHAIN_MAPS, Change
 from announcer.relay.netlink import CREATE, NESTED, Netfilter, Request, name
 from announcer.relay.rules import TABLE
 
@@ -100,7 +100,7 @@ def write(
         requests += _about(
             _DELETE_ELEMENTS, version, change.name, _encoded([(key, b"") for key in change.delete])
         )
-        jumps = change.jumps or change.name.endswith(JUMPS)
+        jumps = change.jumps or change.name.endswith(CHAIN_MAPS)
         requests += _about(_ADD_ELEMENTS, version, change.name, _encoded(change.add, jumps=jumps))
     for set_name, seconds in timeouts.items():
         # Older kernels do not renew the timeout of an element that is added again.
@@ -177,16 +177,19 @@ def has_element(kernel: Netfilter, version: int, set_name: str, key: bytes) -> b
 
 def read(kernel: Netfilter, version: int, set_name: str) -> Change:
     """The change that gives a set the elements that this one of the relay's table has."""
-    change = Change(set_name, True, [], [])
-    for message in list(kernel.dump(Request(_GET_ELEMENTS, version, OWN_TABLE + name(2, set_name)))):
+    return Change(set_name, True, [], list(elements(kernel, version, set_name)))
+
+
+def elements(kernel: Netfilter, version: int, set_name: str) -> Iterator[tuple[bytes, bytes]]:
+    """The keys and values of a set of the relay's table. While packets change it, a few may be missed or repeated."""
+    for message in kernel.dump(Request(_GET_ELEMENTS, version, OWN_TABLE + name(2, set_name))):
         rest = attributes(message).get(3, b"")
         while rest:
             length = int.from_bytes(rest[:2], sys.byteorder)
             element, rest = attributes(rest[4:length]), rest[aligned(length) :]
             data = attributes(element.get(2, b""))
-            value = attributes(data[2])[2].rstrip(b"\0") if set_name == JUMPS else data.get(1, b"")
-            change.add.append((attributes(element[1])[1], value))
-    return change
+            value = attributes(data[2])[2].rstrip(b"\0") if set_name in CHAIN_MAPS else data.get(1, b"")
+            yield attributes(element[1])[1], value
 
 
 def has_chain(kernel: Netfilter, version: int, table: str, chain: str) -> bool:

@@ -15,6 +15,7 @@ from announcer.child import privileges
 from announcer.child.channel import Channel, Link
 from announcer.child.setup import inherited_link, setup
 from announcer.relay import conntrack, unknown
+from announcer.relay.clientprober import ClientProber
 from announcer.relay.elements import version_of_entry
 from announcer.relay.messages import (
     Applied,
@@ -28,6 +29,7 @@ from announcer.relay.messages import (
     Entry,
     Event,
     OwnNumber,
+    ProbeClients,
     ReadCounters,
     Remove,
     ResetCommand,
@@ -41,6 +43,8 @@ CHECK_S: Final = 4.0
 """How often the tables and kube-proxy's rules are checked. Derived: a flushed table must be back within 5 s."""
 WAITING_CHECK_S: Final = 2.0
 """The same while no table works. A higher value delays a booting speaker, which waits for kube-proxy's rules."""
+PROXY_CHECK_S: Final = 0.25
+"""The same while kube-proxy's rules have just gone. They must be found again before the speaker gives up its addresses."""
 QUICK_COUNT_S: Final = 0.3
 COUNT_SHARE: Final = 0.1
 """If a count of connections takes longer than QUICK_COUNT_S, requests are skipped so that counting takes this share of the time."""
@@ -74,6 +78,7 @@ class _Shell:
         """Earlier requests for a count are skipped. Infinite while one is under way."""
         self._jobs: deque[Generator[None, None, Event]] = deque()
         self._resetter = Resetter(self._channel.send, self._working_versions)
+        self._prober = ClientProber(self._channel.send, self._resetter.jobs)
 
     def run(self) -> None:
         poll = select.poll()
@@ -128,6 +133,11 @@ class _Shell:
                 self._deletions[key] = command.merged(waiting) if waiting else command
             case DeleteClosed():
                 self._jobs.appendleft(conntrack.delete_closed(self._tables))
+            case ProbeClients():
+                self._prober.obey(
+                    command,
+                    {version: self._tables[version].client_lists for version in self._working_versions()},
+                )
             case OwnNumber(number):
                 for table in self._tables.values():
                     table.tag = unknown.TAGS[number]
@@ -153,15 +163,18 @@ class _Shell:
         staged, self._staged = self._staged, set()
         if len(staged) == 1 and not replace and self._check_at is not None:
             # A verdict has several Commits in a row. The other table can wait for its usual check.
-            self._tables[staged.pop()].sync(monotonic())
+            (table := self._tables[staged.pop()]).sync(monotonic())
+            if table.awaits_proxy:
+                self._check_at = min(self._check_at, monotonic() + PROXY_CHECK_S)
         else:
             self._sync()
 
     def _sync(self) -> None:
         for table in self._tables.values():
             table.sync(monotonic())
-        works = any(table.works for table in self._tables.values())
-        self._check_at = monotonic() + (CHECK_S if works else WAITING_CHECK_S)
+        interval_s = CHECK_S if self._working_versions() else WAITING_CHECK_S
+        awaits_proxy = any(table.awaits_proxy for table in self._tables.values())
+        self._check_at = monotonic() + (PROXY_CHECK_S if awaits_proxy else interval_s)
 
     def _count(self, serial: int) -> Generator[None, None, Event]:
         started = monotonic()

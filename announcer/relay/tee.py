@@ -28,6 +28,10 @@ _DUP: Final = "dup"
 _TARGET: Final = name(1, "TEE")
 _PREFIX: Final = "tee_to_"
 """The gateway follows in hex, so that all these chains have names of one length."""
+_COPY_PREFIX: Final = "tee_copy_to_"
+"""The same for the chains that do not drop the original."""
+_COPIED: Final = "iif_next_hops"
+"""The only map from which a `dup` without a drop takes its gateway."""
 _LOOPBACK: Final = {4: bytes([127, 0, 0, 1]), 6: (1).to_bytes(16)}
 _KEY_TYPES: Final = {
     "iif_next_hops": "type ifname . {address}",
@@ -39,6 +43,7 @@ _KEY_SETS: Final = {"iif_next_hops": "iif_addresses"}
 """The table has this set of a map's keys already."""
 _MARK: Final = "tee_search_origins"
 _DUP_BY_MAP: Final = re.compile(r"dup to (?P<key>.+) map @(?P<map>\w+)(?P<counter> counter name \w+)? drop")
+_COPY_BY_MAP: Final = re.compile(rf"dup to (.+) map @{_COPIED}$", re.MULTILINE)
 
 
 class Tee:
@@ -47,7 +52,7 @@ class Tee:
     def __init__(self, version: int, found: list[bytes]) -> None:
         self._version = version
         self._with_rules = dict.fromkeys(map(_chain_of, found[1:]))
-        self._chains = {each for each in self._with_rules if each.startswith(_PREFIX)}
+        self._chains = {each for each in self._with_rules if each.startswith((_PREFIX, _COPY_PREFIX))}
         """The gateways' chains in the kernel."""
 
     def script(self, text: str) -> str:
@@ -55,11 +60,12 @@ class Tee:
         words = WORDS[self._version]
         ip, table = words.ip, f"{words.ip} {TABLE}"
         # "flush table" would empty the gateways' chains too, and nothing would be relayed until the next transaction.
-        others = (each for each in self._with_rules if not each.startswith(_PREFIX))
+        others = (each for each in self._with_rules if not each.startswith((_PREFIX, _COPY_PREFIX)))
         flush = "".join(f"add chain {table} {each}\nflush chain {table} {each}\n" for each in others)
         if f"delete table {table}\n" in text:
             self._chains = set()
         text = _DUP_BY_MAP.sub(_by_verdict_map, text.replace(f"flush table {table}\n", flush))
+        text = _COPY_BY_MAP.sub(rf"\1 vmap @tee_copy_{_COPIED}", text)
         # These two go to nodes that may have no chain. A proof has the route to its neighbour already.
         text = text.replace(f"dup to ct original {ip} daddr", "accept")
         text = text.replace(
@@ -73,12 +79,13 @@ class Tee:
     ) -> Iterator[Change | Request]:
         """One transaction: the changes, the same in the verdict maps, and a chain for each of the maps' `gateways`."""
         version = self._version
-        wanted = {_chain(each): each for each in (*gateways, _LOOPBACK[version])}
+        wanted = {_chain(each): _tee(each) + _drop() for each in (*gateways, _LOOPBACK[version])}
+        wanted |= {_chain(each, _COPY_PREFIX): _tee(each) for each in gateways}
         before, self._chains = self._chains, set(wanted)
         for chain in wanted.keys() - (set() if whole else before):
             yield Request(_NEW_CHAIN, version, OWN_TABLE + name(3, chain), CREATE)
             yield Request(_DELETE_RULES, version, OWN_TABLE + name(2, chain))
-            yield _new_rule(version, chain, _tee(wanted[chain]) + _drop())
+            yield _new_rule(version, chain, wanted[chain])
         if whole:
             # The map `neighbours` goes with spreading, but these stay.
             yield from _beside(Change("neighbours", True, [], []))
@@ -136,6 +143,8 @@ def _declarations(version: int) -> str:
     for each, key in _KEY_TYPES.items():
         key_type = key.format(address=words.address)
         sets += f"\nmap tee_{each} {{ {key_type} : verdict; }}"
+        if each == _COPIED:
+            sets += f"\nmap tee_copy_{each} {{ {key_type} : verdict; }}"
         if each not in _KEY_SETS:
             sets += f"\nset {_key_set(each)} {{ {key_type}; }}"
     icmp, tag = words.icmp, f"@th,{probes.TAG_OFFSET * 8},64"
@@ -161,6 +170,9 @@ def _beside(change: Change) -> Iterator[Change]:
     """The same change in the verdict map, and in the set of its keys."""
     jumps = [(key, _chain(gateway).encode()) for key, gateway in change.add]
     yield change._replace(name=f"tee_{change.name}", add=jumps, jumps=True)
+    if change.name == _COPIED:
+        copies = [(key, _chain(gateway, _COPY_PREFIX).encode()) for key, gateway in change.add]
+        yield change._replace(name=f"tee_copy_{change.name}", add=copies, jumps=True)
     if change.name not in _KEY_SETS:
         yield change._replace(name=_key_set(change.name), add=[(key, b"") for key, _ in change.add])
 
@@ -169,8 +181,8 @@ def _key_set(addresses: str) -> str:
     return _KEY_SETS.get(addresses, f"tee_{addresses}_keys")
 
 
-def _chain(gateway: bytes) -> str:
-    return _PREFIX + gateway.hex()
+def _chain(gateway: bytes, prefix: str = _PREFIX) -> str:
+    return prefix + gateway.hex()
 
 
 def _chain_of(rule: bytes) -> str:

@@ -53,11 +53,15 @@ class Timeouts(NamedTuple):
         return cls(closed, tuple(sorted({each for each in states.values() if 0 < each < closed})))
 
 
-def accept_known(timeouts: Timeouts) -> str:
-    """The rules that accept a packet of this node's connections."""
+def accept_known(timeouts: Timeouts, unless_open: str = "") -> str:
+    """The rules that accept a packet of this node's connections. Only the others see the rule `unless_open`.
+
+    An entry that has seen no reply proves nothing. kube-proxy may have led another node's connection to a silent Pod.
+    """
     return f"""
-        # An open connection: its entry lives at least as long as that of one that has just closed.
-        ct status confirmed ct expiration >= {_renewed(timeouts.closed)} accept
+        # An open connection: it has had a reply, and its entry lives at least as long as that of one that has just closed.
+        ct status seen-reply ct expiration >= {_renewed(timeouts.closed)} accept
+        {unless_open}
         ct status confirmed jump expiring"""
 
 

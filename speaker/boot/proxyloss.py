@@ -13,9 +13,9 @@ from speaker.announcer import MissingRules
 from speaker.logevents import Line
 from speaker.ring.eligibility import FlapDamper
 
-SILENT_S: Final = 0.5
-"""How long another proxy gets to answer. A higher value prolongs the outage.
-With a lower one, a node whose other proxy is slow gives up its addresses for AGAIN_S."""
+SILENT_S: Final = 1.0
+"""How long kube-proxy gets to write its rules again, and another proxy to answer a SYN. A higher value prolongs the outage.
+With a lower one, a lost packet or a change of kube-proxy's mode moves the addresses away for AGAIN_S."""
 AGAIN_S: Final = 5.0
 """The first hold-down after a recovery. The relay must be back and proven by then, or the addresses' return resets connections."""
 

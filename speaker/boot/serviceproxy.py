@@ -13,11 +13,12 @@ from typing import Final
 
 from announcer.relay.probes import EndpointAddress, Kind, Probe, version_of
 from announcer.relay.probesocket import ProbeSocket
-from speaker.boot.podnetwork import ROUND_S
 
 VARIABLE: Final = "KUBERNETES_PORT_443_TCP_ADDR"
 """The kubelet gives it to every container. Unlike KUBERNETES_SERVICE_HOST, clusters without kube-proxy leave it alone."""
 _PORT: Final = 443
+SYN_GAP_S: Final = 0.2
+"""The shortest interval between two SYNs. Several must fit into SILENT_S of speaker/boot/proxyloss.py."""
 
 
 class ProxyProbe:
@@ -49,7 +50,7 @@ class ProxyProbe:
         if self._socket.receive():
             return True
         if now >= self._send_at:
-            self._send_at = now + ROUND_S
+            self._send_at = now + SYN_GAP_S
             self._socket.send(self._syn)
         return False
 

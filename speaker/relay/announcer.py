@@ -51,6 +51,7 @@ from speaker.relay.availability import VERSIONS, Availability
 from speaker.relay.core import RelayCore
 from speaker.relay.draining import Draining
 from speaker.relay.gaps import Gaps
+from speaker.relay.grace import DEFAULT_S
 from speaker.relay.neighbours import NeighbourChanged
 from speaker.relay.resetcounts import DeathSummary
 from speaker.relay.resets import ApiServerDead, ResetOptions
@@ -72,6 +73,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
 
     `excluded` are regular expressions for interfaces that are no second networks.
     `resets` is the value of --reset-connections, and `ring` says whether the speaker has one.
+    `grace_s` and `idle_clients` are those of --connection-grace-period and --reset-idle-clients.
     """
 
     def __init__(
@@ -86,6 +88,8 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         resets: bool = False,
         ring: bool = True,
         rng: random.Random | None = None,
+        grace_s: float = DEFAULT_S,
+        idle_clients: bool = True,
     ) -> None:
         self._resets, self._ring = resets, ring
         self._api_server_dead: Callable[[], None] = lambda: None
@@ -93,7 +97,8 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         self._child = child
         self._decider = decider
         self._loop = loop
-        self._core = RelayCore(decider, ResetOptions(rng or random.Random(), own_ports) if resets else None)  # noqa: S311 - jitter
+        options = ResetOptions(rng or random.Random(), own_ports) if resets else None  # noqa: S311 - jitter
+        self._core = RelayCore(decider, options, grace_s=grace_s, idle_clients=idle_clients)
         self._availability = Availability(mode)
         self._draining = Draining(record)
         self._runs = child is not None and mode != "off"
@@ -354,7 +359,13 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     def _record(self, summary: DeathSummary) -> None:
         self._emit(logevents.resets_line(summary))
         if (at := summary.first_at) is not None:
-            self._emit(Witnessed(lambda journal: journal.connections_reset(summary.node, summary.counts, at)))
+            self._emit(
+                Witnessed(
+                    lambda journal: journal.connections_reset(
+                        summary.node, summary.counts, at, summary.unanswered
+                    )
+                )
+            )
 
     def _emit(self, output: Output) -> None:
         self._loop.put(partial(self._loop.emit, [output]))
@@ -380,6 +391,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
                 self._input(partial(self._core.receive_resets, event))
             case messages.Counters():
                 self._counters = event
+                self._input(partial(self._core.receive_counters, event))
             case messages.Connections():
                 self._draining.counted(event.established, announcing=self._announcing)
             case _:
@@ -404,7 +416,11 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     def _note_availability(self, event: messages.Available | messages.Unavailable) -> None:
         self._availability.report(event)
         works = isinstance(event, messages.Available)
-        missing = isinstance(event, messages.Unavailable) and event.reason is Reason.NO_KUBE_PROXY
+        missing = (
+            event.proxy_missing
+            if isinstance(event, messages.Available)
+            else event.reason is Reason.NO_KUBE_PROXY
+        )
         self._input(partial(self._core.set_second_chance_only, self._availability.second_chance_only))
         self._input(partial(self._core.set_available, event.version, works, no_kube_proxy=missing))
         self._loop.emit([KubeProxyFound(frozenset(self._availability.working))])

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 from types import MappingProxyType
 from typing import Final, NamedTuple, TypeAlias
 
-from announcer.relay.messages import Command, Commit, ConnectionsReset, DeleteFlows, OwnNumber
+from announcer.relay.messages import Command, Commit, ConnectionsReset, Counters, DeleteFlows, OwnNumber
 from announcer.relay.probes import Probe
 from announcer.relay.segments import LocalSegment
 from cluster.address import Address
@@ -16,6 +16,9 @@ from gossip.member import MemberView
 from speaker.decide.changes import Decisions
 from speaker.decide.readonly import DecisionView
 from speaker.relay.avoidance import AvoidedEndpoint
+from speaker.relay.grace import DEFAULT_S
+from speaker.relay.heldpackets import HeldPackets
+from speaker.relay.idleclients import IdleClients
 from speaker.relay.neighbours import NeighbourChanged, Neighbours, ProbedNeighbour
 from speaker.relay.origins import node_numbers
 from speaker.relay.planner import Group, Planner
@@ -45,16 +48,26 @@ class RelayCore:
 
     An earlier speaker's rules stay in the kernel until the first Commit. That waits for the whole state, since half a
     group resets connections. Without `resets`, it touches only the traffic of LoadBalancers.
+    `grace_s` and `idle_clients` are the values of --connection-grace-period and --reset-idle-clients.
     """
 
-    def __init__(self, view: DecisionView, resets: ResetOptions | None = None) -> None:
+    def __init__(
+        self,
+        view: DecisionView,
+        resets: ResetOptions | None = None,
+        *,
+        grace_s: float = DEFAULT_S,
+        idle_clients: bool = True,
+    ) -> None:
         self._view = view
-        self._neighbours = Neighbours(view.node, self._service_on, self._client_of)
-        self._planner = Planner(view)
+        self._neighbours = Neighbours(view.node, self._service_on, self._client_of, grace_s)
+        self._planner = Planner(view, client_lists=idle_clients)
         self._namespaces = self._planner.namespaces
         self._witnesses = Witnesses(self._neighbours, self._namespaces.on, self._namespaces.endpoints_on)
-        self.reset_counts: Final = ResetCounts()
+        self.reset_counts: Final = ResetCounts(grace_s)
         self._resets = Resets(resets, self._neighbours, view.node_object, self.reset_counts)
+        self._idle_clients = IdleClients(self._planner.origins.number_of, self.reset_counts)
+        self._held_packets = HeldPackets(self._neighbours)
         self.kube_proxy: Final = KubeProxyWait(view.in_use)
         self._held = False
         self._nodes: dict[str, NodeAddresses] = {}
@@ -173,6 +186,10 @@ class RelayCore:
         """The relay's process has reset connections."""
         self.reset_counts.receive(event, now)
 
+    def receive_counters(self, counters: Counters, now: float) -> None:
+        """The relay's process has read the counters of the rules."""
+        self._held_packets.receive(counters.held, now)
+
     def receive_reply(self, reply: Probe, now: float) -> None:
         """A probe was answered."""
         if reply.endpoint is None:
@@ -190,6 +207,7 @@ class RelayCore:
         self._resets.follow(now)
         self._resets.handle_timer(now)
         self.reset_counts.handle_timer(now)
+        self._commands += self._held_packets.handle_timer(now)
         self._planner.set_time(now)
         self._work_due = None
         if self._has_work():
@@ -199,6 +217,7 @@ class RelayCore:
             commands = self._planner.step(may_commit=self._may_commit())
             self._expect_resets(commands, now)
             self._commands += commands
+            self._commands += self._idle_clients.follow(self._planner.verdicts, now)
             self._witnesses.touch(self._namespaces.take_touched(self._witnesses.nodes), now)
             self._prove_paths(now)
             if first and self.complete:
@@ -217,7 +236,14 @@ class RelayCore:
         """When `handle_timer` is due. It is in the past while planning is left."""
         if self._work_due is not None:
             return self._work_due
-        parts = self._neighbours, self._witnesses, self._planner, self._resets, self.reset_counts
+        parts = (
+            self._neighbours,
+            self._witnesses,
+            self._planner,
+            self._resets,
+            self.reset_counts,
+            self._held_packets,
+        )
         deadlines = (part.next_deadline() for part in parts)
         return min((each for each in deadlines if each is not None), default=None)
 

@@ -2,9 +2,6 @@
 
 Verdicts count unanswered probes, never elapsed time. So a stall of this process cannot make a node silent.
 No Service has a say in them. speaker/relay/witnesses.py adds what each namespace's own endpoints show.
-
-If a node is cut off every few seconds, its grace period hardly ever ends, and stale connections wait longer for
-their reset.
 """
 
 from __future__ import annotations
@@ -19,6 +16,8 @@ from announcer.relay.probes import Kind, Probe
 from announcer.relay.segments import LocalSegment
 from cluster.address import Address
 from gossip.member import MemberState
+from speaker.relay import majority
+from speaker.relay.grace import DEFAULT_S, DETECTION_S, LAST_MISSES, Grace
 from speaker.relay.pathproofs import PathProofs
 from speaker.relay.topology import Link, NodeAddresses, Place, places
 
@@ -34,16 +33,8 @@ WATCH_S: Final = 0.1
 WATCHED_AT_FULL_RATE: Final = 10
 SILENT_S: Final = 0.5
 """The interval for a silent node. It grows to STEADY_S."""
-GRACE_S: Final = 4.5
-"""How long a silent node's open flows are spared: about 5 s from the start of the silence.
-
-A node that loses its network for a few seconds cannot be told from a dead one. This value leaves 2 s to notice
-the end of an outage of 3 s, so a lower one may reset connections that would have survived. With a much higher
-one, the reset misses TCP's fifth retransmission, which comes after 6.2 s.
-"""
-RETURN_S: Final = 2.0
-"""The grace period ends this long after the node is proven again, when all other nodes have proven it too.
-With a lower value, it may end while another node cannot yet relay to that one."""
+GRACE_S: Final = DEFAULT_S - DETECTION_S
+"""How long a silent node's open flows are spared by default."""
 STEADY_S: Final = 10.0
 """The interval for ring members, and for proofs.
 With a higher value, a neighbour that can no longer relay is noticed later. A lower one costs probes at rest."""
@@ -112,13 +103,15 @@ class Verdicts:
     silent: frozenset[str] = frozenset()
     """The avoided nodes whose kernel does not answer."""
     in_grace: frozenset[str] = frozenset()
-    """The nodes that became silent less than GRACE_S ago. One that is proven again stays for RETURN_S at most."""
+    """The nodes whose grace period runs. One that is proven again stays for RETURN_S at most."""
     filtering: Mapping[Link, frozenset[str]] = field(default_factory=dict)
     """The proven neighbours that fail the path proof of a second network. One is enough: a search may end there."""
     heard: frozenset[str] = frozenset()
     """The avoided nodes whose kernel has answered before."""
-    probed: int = 0
-    """The number of other nodes."""
+    awaited: frozenset[str] = frozenset()
+    """The nodes for which packets of unknown connections wait. Without a majority, they stay beyond their grace period."""
+    majority: bool = True
+    """Whether at least half of the speakers' nodes answer."""
 
 
 @dataclass(slots=True)
@@ -145,7 +138,7 @@ class _Target:
     proof_misses: int = 0
     proof_pending: bool = False
     booting_until: float | None = None
-    grace_until: float | None = None
+    grace: Grace | None = None
     paths: PathProofs = field(default_factory=PathProofs)
 
     @property
@@ -158,6 +151,7 @@ class Neighbours:
 
     `service_on` returns the address of any Service of a link.
     `client_of` gives the source address for a second network's path proof.
+    `grace_s` is the grace period, from a node's last answer.
     """
 
     def __init__(
@@ -165,7 +159,10 @@ class Neighbours:
         node: str,
         service_on: Callable[[Link], bytes | None] = lambda _: None,
         client_of: Callable[[Link], bytes] = lambda _: b"",
+        grace_s: float = DEFAULT_S,
     ) -> None:
+        self.spared_s: Final = grace_s - DETECTION_S
+        """What is left of the grace period when a node is found silent."""
         self._client_of = client_of
         self._paths: Mapping[Link, Link] = {}
         self._node = node
@@ -180,6 +177,12 @@ class Neighbours:
         self._present: set[str] = set()
         self._lost: set[str] = set()
         """Former members of the ring."""
+        self._left: set[str] = set()
+        """Those of them whose speaker has shut down in order."""
+        self._majority, self._recount = True, False
+        self._pinged_all = -math.inf
+        self._clients_since = math.inf
+        """Since when clients reach this node, although it has no majority."""
         self._speakers: frozenset[str] = frozenset()
         self._targets: dict[bytes, _Target] = {}
         self._by_node: dict[str, list[_Target]] = {}
@@ -222,7 +225,7 @@ class Neighbours:
         """Set the nodes that have a speaker Pod. They should be in the ring, even if this speaker never saw them there."""
         speakers = frozenset(nodes)
         if speakers != self._speakers:
-            self._speakers, self._verdicts = speakers, None
+            self._speakers, self._verdicts, self._recount = speakers, None, True
 
     def set_members(self, members: Mapping[str, MemberState], now: float) -> None:
         """Replace the list of ring members."""
@@ -235,7 +238,7 @@ class Neighbours:
     def member_changed(self, name: str, state: MemberState, now: float) -> None:
         """A member joined, changed, is suspected or is lost. It is probed at once."""
         moved = state.present != (name in self._present)
-        self._verdicts = None
+        self._verdicts, self._recount = None, True
         if state.present:
             self._present.add(name)
             self._lost.discard(name)
@@ -243,6 +246,7 @@ class Neighbours:
             self._present.discard(name)
             if name in self._nodes or name in self._deleted:
                 self._lost.add(name)
+        (self._left.add if state is MemberState.LEFT and name in self._lost else self._left.discard)(name)
         if moved and self._shared_addresses:
             self._place(now)
         for target in self._by_node.get(name, ()):
@@ -257,6 +261,19 @@ class Neighbours:
         """A member has missed a heartbeat. It is probed at once."""
         for target in self._by_node.get(name, ()):
             target.due = min(target.due, max(now, target.sent + RETRY_S))
+
+    def ping_all(self, now: float) -> None:
+        """Probe at once the nodes that count as answering, so that `has_majority` has fresh answers."""
+        if now > self._pinged_all + RETRY_S:
+            self._pinged_all = now
+            for name in self._voters():
+                if any(each.misses < majority.MISSES for each in self._by_node[name]):
+                    self.doubt(name, now)
+
+    def clients_arrive(self, now: float) -> None:
+        """Packets of clients have waited for a node. If that goes on without a majority, this node is the last survivor."""
+        if not self._majority:
+            self._clients_since = min(self._clients_since, now)
 
     def set_forwarding(self, name: str, *, forwards: bool) -> None:
         """Set whether any endpoint on a node answers. That changes what is shown, and no verdict."""
@@ -278,21 +295,23 @@ class Neighbours:
         if target is None or (target.sequence - reply.sequence) & 0xFFFF >= _REPLY_WINDOW:
             return
         if target.misses:
-            self._unpinged = None
+            self._unpinged, self._recount = None, True
         target.misses, target.echo_pending, target.answered_at = 0, False, now
         target.outlives_speaker = target.place.node in self._lost
         if target.state is State.SILENT:
             target.failing_since = target.proof_due = now
             if self.given_up(target.place.node):
                 target.booting_until = now + BOOT_S
+            if target.grace is not None:
+                target.grace.answered(now)
             self._set_state(target, State.ALIVE)
         if target.place.link is None:
             self._set_state(target, State.ALIVE)
         elif reply.kind is Kind.PROOF:
             target.proof_misses, target.proof_pending, target.booting_until = 0, False, None
             target.failing_since = now
-            if target.grace_until is not None:
-                target.grace_until = min(target.grace_until, now + RETURN_S)
+            if target.grace is not None:
+                target.grace.proven(now)
             watched = self._ring and target.place.node not in self._present
             target.proof_due = now + self.steady_s() * (NO_RING_SHARE if watched else 1)
             self._set_state(target, State.PROVEN)
@@ -301,6 +320,7 @@ class Neighbours:
             if target.paths.answered(links):
                 self._verdicts = None
         target.due = self._next_probe(target)
+        self._follow_majority(now)
 
     def handle_timer(self, now: float) -> None:
         """Count the unanswered probes, and send those that are due."""
@@ -308,6 +328,7 @@ class Neighbours:
             for name in expired:
                 del self._deleted[name]
                 self._lost.discard(name)
+                self._left.discard(name)
             self._place(now)
         if now < self._next_burst:
             return
@@ -320,6 +341,7 @@ class Neighbours:
             else:
                 self._count_miss(target, now)
                 self._send(target, now)
+        self._follow_majority(now)
 
     # Results
 
@@ -360,10 +382,14 @@ class Neighbours:
             }
         return self._unpinged
 
-    def heard_since(self, since: float) -> dict[str, bool]:
-        """Whether each other Node has answered a ping from this time on. Deleted ones are left out."""
-        by_node = (each for each in self._by_node.items() if each[0] in self._nodes)
-        return {name: any(target.answered_at >= since for target in targets) for name, targets in by_node}
+    def has_majority(self, since: float = -math.inf) -> bool:
+        """Whether at least half of the speakers' nodes answer, and have done so from `since` on. `ping_all` asks them."""
+        return majority.is_majority(
+            [
+                majority.answers(self._by_node[name], in_ring=name in self._present, since=since)
+                for name in self._voters()
+            ]
+        )
 
     def given_up(self, name: str) -> bool:
         """Whether a node should be in the ring, and is not."""
@@ -399,15 +425,16 @@ class Neighbours:
                 name for name, found in avoided.items() if all(each.state is State.SILENT for each in found)
             )
             heard = (name for name, found in avoided.items() if any(each.answered for each in found))
-            in_grace = (each.place.node for each in self._targets.values() if each.grace_until is not None)
+            graces = [(each.place.node, each.grace) for each in self._targets.values() if each.grace]
             self._verdicts = Verdicts(
                 proven,
                 frozenset(avoided),
                 frozenset(silent),
-                frozenset(in_grace),
+                frozenset(node for node, grace in graces if not grace.overdue),
                 filtering,
                 frozenset(heard),
-                len(self._by_node),
+                frozenset(node for node, grace in graces if grace.awaited),
+                self._majority,
             )
         return self._verdicts
 
@@ -437,7 +464,7 @@ class Neighbours:
             before = places(self._node, self._nodes, self._segments, {place.node for place in kept})
             found += [place for place in before if place.address not in taken]
         known, self._targets, self._by_node, self._verdicts = self._targets, {}, {}, None
-        self._unpinged = None
+        self._unpinged, self._recount = None, True
         for place in found:
             if place.address.version in self._versions:
                 target = known.get(place.address.packed)
@@ -448,6 +475,44 @@ class Neighbours:
                 )
                 self._targets[place.address.packed] = target
                 self._by_node.setdefault(place.node, []).append(target)
+
+    def _voters(self) -> list[str]:
+        """The other Nodes that should run a speaker. Former members stand in for the speakers' Pods if none is known."""
+        expected = self._speakers or self._lost
+        others = (name for name in self._by_node if name in self._nodes)
+        return [name for name in others if name in expected or name in self._present]
+
+    def _follow_majority(self, now: float) -> None:
+        """When this node's network returns, the others answer one after the other. The later ones need a grace period then."""
+        recount, self._recount = self._recount, False
+        if not recount or self.has_majority() == self._majority:
+            return
+        self._majority, self._verdicts, self._clients_since = not self._majority, None, math.inf
+        for target in self._targets.values():
+            if self._majority and target.state is State.SILENT:
+                self._begin_grace(target, now, awaited=target.grace is not None and target.grace.awaited)
+                target.due = min(target.due, now + RETRY_S)
+
+    def _begin_grace(self, target: _Target, now: float, *, awaited: bool) -> None:
+        target.grace = Grace(now + self.spared_s - LAST_MISSES * RETRY_S, awaited)
+
+    def _follow_grace(self, target: _Target, grace: Grace, now: float) -> None:
+        """Call it before each probe, once the time is over."""
+        if target.state is not State.SILENT:
+            ends = not target.misses
+        elif grace.overdue:
+            ends = now >= self._clients_since + self.spared_s
+        elif grace.count_last_miss(now):
+            self.ping_all(now)
+            return
+        elif grace.last_misses < LAST_MISSES:
+            return
+        elif self._majority:
+            ends = self.has_majority(grace.last_pings_at - RETRY_S)
+        else:
+            ends, grace.overdue, self._verdicts = not grace.awaited, True, None
+        if ends:
+            target.grace = self._verdicts = None
 
     def _set_state(self, target: _Target, state: State) -> None:
         if state is not target.state:
@@ -467,6 +532,10 @@ class Neighbours:
             target.misses += 1
             if target.misses == 1:
                 self._unpinged = None
+            # By the time of its verdict, the others have then missed enough pings if this node is the one that is cut off.
+            if target.misses == QUICK_MISSES - majority.MISSES:
+                self.ping_all(now)
+            self._recount |= target.misses == majority.MISSES
             self._judge_silence(target, now)
         elif target.proof_pending:
             target.proof_misses += 1
@@ -476,15 +545,14 @@ class Neighbours:
             self._verdicts = None
         if target.booting_until is not None and target.booting_until <= now:
             target.booting_until = self._verdicts = None
-        # By the time of the last probe, and not the clock: the node may have returned during a stall of this process.
-        if target.grace_until is not None and target.grace_until <= min(now, target.sent + SILENT_S + LATE_S):
-            target.grace_until = self._verdicts = None
+        if target.grace is not None and now >= target.grace.until:
+            self._follow_grace(target, target.grace, now)
 
     def _judge_silence(self, target: _Target, now: float) -> None:
         quick = target.answered and target.place.node in self._lost and not target.outlives_speaker
         if target.state is not State.SILENT and target.misses >= (QUICK_MISSES if quick else PATIENT_MISSES):
             target.failing_since, target.booting_until = now, None
-            target.grace_until = now + GRACE_S
+            self._begin_grace(target, now, awaited=target.answered and target.place.node not in self._left)
             self._set_state(target, State.SILENT)
 
     def _send(self, target: _Target, now: float) -> None:
@@ -501,8 +569,11 @@ class Neighbours:
             target.paths.sent()
             failing = target.state is State.ALIVE
             target.proof_due = now + (self._backoff(target, PROOF_RETRY_S) if failing else PROOF_RETRY_S)
-        if silent:
-            target.due = now + (self._backoff(target, SILENT_S) if target.grace_until is None else SILENT_S)
+        if silent and target.grace is None:
+            target.due = now + self._backoff(target, SILENT_S)
+        elif silent and target.grace is not None:
+            last_pings = math.inf if target.grace.overdue else max(target.grace.until, now + RETRY_S)
+            target.due = min(now + SILENT_S, last_pings)
         else:
             target.due = now + (RETRY_S if target.misses < QUICK_MISSES else WATCH_S)
 
@@ -523,7 +594,7 @@ class Neighbours:
         else:
             outside = len((self._lost | self._speakers) - self._present)
             interval = WATCH_S * max(1.0, outside / WATCHED_AT_FULL_RATE)
-        if target.grace_until is not None:
+        if target.grace is not None:
             interval = min(interval, SILENT_S)
         due = target.sent + interval
         return due if target.place.link is None else min(due, self._proof_due(target))

@@ -46,6 +46,10 @@ class Origins:
         own = [OwnNumber(self._numbers[self._node])] if self._numbers[self._node] != before else []
         return [*own, *self.set_proven(self._proven)]
 
+    def number_of(self, node: str) -> int:
+        """The number of a node, also of one whose Node was deleted."""
+        return self._numbers.get(node) or node_numbers([node])[node]
+
     def set_proven(self, proven: Mapping[Link, Mapping[str, bytes]]) -> list[Origin]:
         """Set the packed address of each proven neighbour. Of one on several links, the first link counts."""
         self._proven = proven

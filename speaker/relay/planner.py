@@ -34,6 +34,7 @@ from election.relay import LARGE, GroupRule, Shortlist
 from election.spread import Spread
 from speaker.decide.readonly import DecisionView
 from speaker.relay.avoidance import AvoidedEndpoint
+from speaker.relay.clientlists import ClientLists
 from speaker.relay.formerowners import FormerOwners
 from speaker.relay.namespaces import Namespaces
 from speaker.relay.neighbours import Verdicts
@@ -90,7 +91,7 @@ class _Planned(msgspec.Struct, eq=False, gc=False):
     former_owners: tuple[str, ...] = ()
     hops: tuple[_Hop, ...] = ()
     awaited: frozenset[str] = _NOBODY
-    """The nodes in their grace period for which its unknown connections wait."""
+    """The silent nodes for which its unknown connections wait."""
     single_datagram_ports: frozenset[int] = _NO_PORTS
 
 
@@ -101,13 +102,13 @@ class _Members:
     nodes: frozenset[str]
     addresses: Mapping[str, bytes] = field(default_factory=dict)
     silent: frozenset[str] = _NOBODY
-    """The other nodes that are in their grace period."""
+    """The other nodes that are awaited."""
 
 
 class Planner:
     """Holds what the rules contain. The inputs only queue work; `step` does it."""
 
-    def __init__(self, view: DecisionView) -> None:
+    def __init__(self, view: DecisionView, *, client_lists: bool = True) -> None:
         self._view = view
         self.verdicts = Verdicts()
         self.maps_wait = False
@@ -120,7 +121,10 @@ class Planner:
         self._planned: dict[Address, _Planned] = {}
         self.namespaces: Final = Namespaces(view)
         self._avoidance = self.namespaces.avoidance
-        self._origins = Origins(view.node)
+        self.origins: Final = Origins(view.node)
+        self._client_lists = ClientLists() if client_lists else None
+        self._unproven = _NOBODY
+        """The awaited nodes that were in no group. The relay cannot reach their connections, but a reset would end them."""
         self._spreading = SpreadPlanner(view.node)
         self._former_owners = FormerOwners()
         self._to_read: dict[Address, None] = {}
@@ -144,7 +148,7 @@ class Planner:
 
     def set_names(self, nodes: Iterable[str]) -> None:
         """Set the names of all Nodes."""
-        self._commands += self._origins.set_names(nodes)
+        self._commands += self.origins.set_names(nodes)
 
     def set_uncounted(self, nodes: frozenset[str]) -> None:
         """Set the nodes that do not count towards a group's size."""
@@ -191,14 +195,17 @@ class Planner:
             return
         self._settle_members()
         self._spreading.set_proven(verdicts.proven)
-        self._commands += self._origins.set_proven(verdicts.proven)
+        self._commands += self.origins.set_proven(verdicts.proven)
         # Even if no group changes: the speaker tells the ring of its proven neighbours when a Commit is applied.
         self._uncommitted |= before.proven != verdicts.proven
-        graced = before.in_grace ^ verdicts.in_grace
         # Closed entries with the same ports would keep a dead node's connections from their resets.
         self._delete_closed |= bool((before.in_grace - verdicts.in_grace) & verdicts.avoided)
-        if graced:
-            self._to_regroup += (each for each in self._planned.values() if each.awaited & graced)
+        unproven = (verdicts.awaited - before.awaited).difference(*before.proven.values())
+        self._unproven = self._unproven & verdicts.awaited | unproven
+        if unproven:
+            self._to_regroup = list(self._planned.values())
+        elif ended := before.awaited - verdicts.awaited:
+            self._to_regroup += (each for each in self._planned.values() if each.awaited & ended)
 
     # Results
 
@@ -320,7 +327,7 @@ class Planner:
             if proven != members.addresses:
                 self._links[link] = _Members(frozenset({self._view.node, *proven}), proven)
                 self._to_regroup = list(self._planned.values())
-            self._links[link].silent = self.verdicts.in_grace - self._links[link].nodes
+            self._links[link].silent = self.verdicts.awaited - self._links[link].nodes
 
     def _links_of(self, address: Address, rule: GroupRule | None, spread: Spread | None) -> list[Link]:
         links = []
@@ -361,6 +368,9 @@ class Planner:
         planned.hops = tuple(hops.values())
         views = self._view.cluster_views(address) if all_parts else []
         self._write_ports(planned, views)
+        if self._client_lists is not None:
+            users = self._view.users(address) if rule is not None else ()
+            self._commands += self._client_lists.set_address(planned.packed, users)
         work = self.namespaces.set_address(planned.packed, views, self._commands, self._now)
         return _READ_WORK + work + self._regroup(planned, spread=address in self._spreading)
 
@@ -418,20 +428,22 @@ class Planner:
             self.read_nodes()
 
     def _regroup(self, planned: _Planned, *, spread: bool) -> int:
-        work, in_grace = _VISIT_WORK, self.verdicts.in_grace
-        awaited = planned.awaited and planned.awaited & in_grace if planned.hops else _NOBODY
+        work = _VISIT_WORK
+        awaited = planned.awaited and planned.awaited & self.verdicts.awaited if planned.hops else _NOBODY
+        if self._unproven and planned.hops and planned.rule is not None:
+            awaited |= planned.rule.candidates_among(self._unproven)
         for hop in planned.hops:
             # A link that has gone is removed by `_read`.
             if (members := self._links.get(hop.link)) is None:
                 continue
             shortlist, nodes = hop.shortlist, members.nodes
             if spread:
-                awaited |= self._to_await(planned, shortlist, members.silent, shortlist.leaving(nodes))
+                awaited |= _among(members.silent, shortlist.leaving(nodes))
             elif shortlist.loses_only_others(nodes, self._uncounted):
                 if hop.successor is None or members.addresses[hop.successor] == hop.via:
                     continue
             elif members.silent:
-                found = self._to_await(planned, shortlist, members.silent, shortlist.group())
+                found = _among(members.silent, shortlist.group())
                 awaited = awaited | found if awaited else found
             work += shortlist.update(nodes, self._uncounted)
             group = shortlist.group()
@@ -445,18 +457,6 @@ class Planner:
         planned.awaited = awaited or _NOBODY
         return work
 
-    def _to_await(
-        self, planned: _Planned, shortlist: Shortlist, silent: frozenset[str], among: _Nodes
-    ) -> frozenset[str]:
-        """The silent nodes that leave now, among those that may have connections of this address.
-
-        Nothing waits for the owner: without the relay, its connections are reset at once too. The address may have
-        moved already, so every node that ranks before today's owner counts as one.
-        """
-        if silent.isdisjoint(among):
-            return _NOBODY
-        return _later(silent, among, shortlist.up_to(self._view.owner(planned.address)))
-
     def _write(self, planned: _Planned, hop: _Hop, via: bytes | None, *, large: bool) -> None:
         if via != hop.via or large != hop.large:
             hop.via, hop.large = via, large
@@ -465,6 +465,6 @@ class Planner:
 
 
 @lru_cache(maxsize=256)
-def _later(silent: frozenset[str], among: _Nodes, first: tuple[str, ...]) -> frozenset[str]:
-    """The silent nodes that are `among` those, but not `first`. Thousands of addresses share one result."""
-    return silent.intersection(among).difference(first)
+def _among(silent: frozenset[str], nodes: _Nodes) -> frozenset[str]:
+    """The silent ones of these nodes. Thousands of addresses share one result."""
+    return silent.intersection(nodes)

@@ -5,7 +5,7 @@ A reset must never hit a connection that works. So each needs all of this (docs/
 * The ring has given up the node, and it has stopped answering this speaker's pings.
 * The connection existed at that verdict.
 * A round of SYNs to that very target has just gone unanswered.
-* At least half of the nodes have just answered a ping.
+* A majority has just answered a ping (speaker/relay/majority.py).
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from announcer.relay.probes import EndpointAddress, Kind, Probe, version_of
 from cluster.markedpods import MarkedNode
 from cluster.objects import Node
 from speaker.relay.endpoints import pod_address
-from speaker.relay.neighbours import GRACE_S, LATE_S, Neighbours, Verdicts
+from speaker.relay.neighbours import LATE_S, Neighbours, Verdicts
 from speaker.relay.resetcounts import ResetCounts, Target, Withheld
 
 SYN_GAP_S: Final = 0.05
@@ -182,7 +182,8 @@ class Resets:
             boot = self._boot(node)
             # It has returned without a reboot, so it was never dead.
             patient = node in self._returned and self._returned[node][0] == boot
-            death = self._deaths[node] = _Death(node, next(self._numbers), boot, now, now + GRACE_S, patient)
+            grace_until = now + self._neighbours.spared_s
+            death = self._deaths[node] = _Death(node, next(self._numbers), boot, now, grace_until, patient)
             self._outputs.append(ListConnections(death.number))
             self._counts.begin(node, now)
         self._update_targets(new, now)
@@ -290,26 +291,20 @@ class Resets:
         if due:
             due.sort(key=lambda target: (target.kind is not Target.API_SERVER, target.due))
             self._round = _Round(due[:TARGETS_A_ROUND], now)
-            for node, heard in self._heard(self._round).items():
-                if not heard and node not in self._deaths:
-                    self._neighbours.doubt(node, now)
+            if not self._has_majority(self._round):
+                self._neighbours.ping_all(now)
             self._send(self._round, now)
 
-    def _heard(self, probing: _Round) -> dict[str, bool]:
+    def _has_majority(self, probing: _Round) -> bool:
         """An answer from before a verdict does not count: this node may have been cut off since."""
         verdicts = (target.death.at for target in probing.targets)
-        return self._neighbours.heard_since(max(probing.started - PING_VALID_S, *verdicts))
+        return self._neighbours.has_majority(max(probing.started - PING_VALID_S, *verdicts))
 
     def _send(self, probing: _Round, now: float) -> None:
         self._outputs += (target.probe for target in probing.targets)
         probing.due, probing.sent = now + SYN_GAP_S, probing.sent + 1
-        if probing.in_majority or self._reaches_half(probing):
+        if probing.in_majority or self._has_majority(probing):
             probing.in_majority += 1
-
-    def _reaches_half(self, probing: _Round) -> bool:
-        """This node counts too."""
-        heard = self._heard(probing)
-        return 2 * (1 + sum(heard.values())) >= 1 + len(heard)
 
     def _count_miss(self, probing: _Round, now: float) -> None:
         probing.targets = [target for target in probing.targets if target.due < math.inf]
@@ -327,7 +322,7 @@ class Resets:
         else:
             # When the network returns, the nodes answer one after the other. The later ones need a grace period then.
             for death in self._deaths.values():
-                death.grace_until, death.patient = now + GRACE_S, True
+                death.grace_until, death.patient = now + self._neighbours.spared_s, True
             for target in probing.targets:
                 target.due = now + SWEEP_GAP_S
                 self._counts.withhold(target.death.node, Withheld.NO_MAJORITY)

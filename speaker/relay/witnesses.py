@@ -18,7 +18,6 @@ from announcer.relay.probes import EndpointAddress, Kind, Probe
 from speaker.relay.neighbours import (
     BACKOFF,
     BOOT_S,
-    GRACE_S,
     LATE_S,
     PATIENT_MISSES,
     QUICK_MISSES,
@@ -43,9 +42,9 @@ class OwnVerdicts(NamedTuple):
     avoided: frozenset[str] = frozenset()
     """The nodes that `Verdicts` avoids, except those on which an endpoint of this namespace answers."""
     dead: frozenset[str] = frozenset()
-    """Those of them that have answered before, and are silent now, as are its endpoints. Empty if most nodes are avoided."""
+    """Those of them that have answered before, and are silent now, as are its endpoints. Empty without a majority."""
     in_grace: frozenset[str] = frozenset()
-    """The avoided nodes that fell silent less than GRACE_S ago, or whose endpoints did."""
+    """The avoided nodes whose grace period runs, or that of their endpoints."""
     disputed: frozenset[str] = frozenset()
     """The dead nodes on which another namespace's endpoint answers. A NetworkPolicy may drop SYNs and admit UDP."""
 
@@ -93,11 +92,6 @@ class _Witness:
     """A silent node may have rebooted, and its kernel or another Pod may answer for the endpoint. It stays avoided so long."""
 
 
-def _reaches_half(nodes: Verdicts, avoided: frozenset[str]) -> bool:
-    """A node that reaches less than half of the cluster may have a firewall that drops all probes, but forwards."""
-    return 2 * len(avoided) <= nodes.probed + 1
-
-
 class Witnesses:
     """Follows `neighbours`, and never changes their verdicts. Times are monotonic seconds.
 
@@ -116,7 +110,6 @@ class Witnesses:
         self._endpoints_on = endpoints_on
         self._unpinged: Mapping[str, bytes] = {}
         self._given_up: set[str] = set()
-        self._in_majority = True
         self._by_node: dict[str, dict[str, _Witness]] = {}
         self._by_number: dict[int, _Witness] = {}
         self._numbers = itertools.count()
@@ -144,7 +137,6 @@ class Witnesses:
                 if witness.misses >= PATIENT_MISSES:
                     self._start_over(witness, now)
             self.doubt(node, now)
-        self._follow_majority(now)
 
     @property
     def nodes(self) -> Iterable[str]:
@@ -256,21 +248,11 @@ class Witnesses:
                 self._by_node[node] = {}
                 self.touch(((node, namespace) for namespace in self._namespaces_on(node)), now)
 
-    def _follow_majority(self, now: float) -> None:
-        """When this node's network returns, the others answer one after the other. The later ones need a grace period then."""
-        nodes = self._neighbours.verdicts()
-        before, self._in_majority = self._in_majority, _reaches_half(nodes, nodes.avoided)
-        for node in sorted(nodes.silent) if self._in_majority and not before else ():
-            for witness in self._by_node.get(node, {}).values():
-                if not witness.answers:
-                    witness.grace_until, self._verdicts = now + GRACE_S, None
-            self.doubt(node, now)
-
     def _own(self, nodes: Verdicts, witnesses: Sequence[_Witness], spared: Iterable[str]) -> OwnVerdicts:
         avoided = nodes.avoided.difference(spared)
         dead = avoided.intersection(
             each.node
-            for each in (witnesses if _reaches_half(nodes, avoided) else ())
+            for each in (witnesses if nodes.majority else ())
             if each.misses >= ENDPOINT_MISSES and not each.answers
             if each.heard or each.node in nodes.heard
         )
@@ -317,7 +299,7 @@ class Witnesses:
     def _judge(self, witness: _Witness, now: float) -> None:
         quick = self._neighbours.given_up(witness.node) and not witness.outlives_speaker
         if witness.answers and witness.misses >= (QUICK_MISSES if quick else PATIENT_MISSES):
-            witness.failing_since, witness.grace_until = now, now + GRACE_S
+            witness.failing_since, witness.grace_until = now, now + self._neighbours.spared_s
             self._set_answers(witness, now, answers=False)
 
     def _start_over(self, witness: _Witness, now: float) -> None:
@@ -327,7 +309,7 @@ class Witnesses:
         witness.booting_until = -math.inf
         nodes = self._neighbours.verdicts()
         if not witness.answers and witness.node in nodes.silent and witness.node not in nodes.in_grace:
-            witness.grace_until = now + GRACE_S
+            witness.grace_until = now + self._neighbours.spared_s
         self._changed(witness)
 
     def _read_endpoints(self, witness: _Witness, now: float) -> None:

@@ -10,6 +10,7 @@ import pytest
 from tests.lab.support import echo_cases
 from tests.lab.support.relay import (
     bucket_cases,
+    client_cases,
     relay_cases,
     relay_host_cases,
     relay_process_cases,
@@ -28,6 +29,8 @@ SLOW = {
     "a_search_ends_where_it_began_in_a_group_of_any_size": 10,
     "a_closed_entry_catches_nothing_while_it_counts_down": 5,
     "many_next_hops": 2,
+    "a_full_list_costs_another_namespace_nothing": 4,
+    "probes_end_when_the_node_returns": 4,
     "more_nodes_than_a_buckets_group": 10,
     "a_thousand_neighbours": 4,
     "mixed_planned_changes_break_nothing": 10,
@@ -59,6 +62,11 @@ def test_search(name: str) -> None:
 @pytest.mark.parametrize("name", marked(reset_cases.CASES | reset_cases.ON_THE_HOST))
 def test_resets(name: str) -> None:
     run_case(reset_cases, name)
+
+
+@pytest.mark.parametrize("name", marked(client_cases.CASES))
+def test_client_lists(name: str) -> None:
+    run_case(client_cases, name)
 
 
 @pytest.mark.parametrize("name", marked(second_network_cases.CASES))

@@ -14,6 +14,7 @@ from announcer.relay import nftables, rules, table
 from announcer.relay.messages import Available, Reason, Restored
 from announcer.relay.netlink import CREATE, Netfilter, Request, name
 from chaos import released
+from tests.lab.support.relay import client_cases
 from tests.lab.support.relay.relay_cases import BOTH, Cases, avoided, connections, proofs, survive
 from tests.lab.support.relay.relay_hosts import IP, PATIENCE_S, VERSIONS, VIP, Network, Node, readable
 from tests.lab.support.relay.spread_cases import CLUSTER, Spreading, all_work, nodes_of
@@ -184,11 +185,36 @@ def avoided_beside(commit: str) -> None:
         assert all_work(opened), "before the release has a complete state"
 
 
+@UPGRADES.add
+def a_release_forwards_no_note_of_the_client_lists_and_can_be_rolled_back_to():
+    net = client_cases.with_lists()
+    a, b = net.nodes
+    a.proxy(a)
+    opened = connections(net)
+    b.child.stop()
+    b.nft(
+        "table inet seen { chain out { type filter hook postrouting priority 0; meta l4proto tcp counter; }; }"
+    )
+    for commit in (released.LATEST, released.FOURTH):
+        run_release(commit, b, *b.state(a))
+        opened += connections(net)
+    assert all_work(opened)
+    assert "packets 0 " in b.nft("list table inet seen")
+    b.start()
+    b.commit(*b.state(a), *client_cases.LISTS, replace=True)
+    assert client_cases.listed(b) == 2
+    assert survive(net, a, b) == BOTH
+
+
 @case
 def a_saved_ruleset_loads_without_its_interfaces():
     net = Spreading(2)
     a, b = net.nodes
     net.spread(CLUSTER)
+    for node in net.nodes:
+        node.commit(*client_cases.LISTS)
+    net.move(b)
+    assert all_work([net.connect(version) for version in VERSIONS for _ in range(4)])
     assert proofs(a, b) == BOTH
     assert loads_at_boot(a)
     a.child.stop()

@@ -192,7 +192,7 @@ class Node(Host):
     def saved_ruleset(self) -> str:
         """nft prints TEE as `dup`. A kernel without that cannot load those lines, so they are left out there."""
         saved = self.nft("list ruleset")
-        return re.sub(r"dup to [\da-f.:]+ drop", "", saved) if os.environ.get(TEE) == "kernel" else saved
+        return re.sub(r"dup to [\da-f.:]+( drop)?", "", saved) if os.environ.get(TEE) == "kernel" else saved
 
     def event(self, kind: type, *requests, **fields: object):
         """Take the oldest event of this kind with these fields. The requests are repeated until it comes."""

@@ -93,6 +93,33 @@ def flush_and_restore():
 
 
 @case
+def the_rules_stay_for_a_while_without_kube_proxys():
+    net = Network(2)
+    a, b = net.nodes
+    net.group()
+    opened = connections(net)
+    a.nft("".join(f"flush chain {ip} kube-proxy services\n" for ip in IP.values()))
+    a.commit()
+    assert {a.event(Available, proxy_missing=True).version for _ in VERSIONS} == set(VERSIONS)
+    a.events.clear()
+    net.move(b)
+    assert proofs(b, a) == BOTH
+    assert all(each.works() for each in opened)
+    a.proxy(a)
+    assert {a.event(Available, proxy_missing=False).version for _ in VERSIONS} == set(VERSIONS)
+    a.child.stop()
+    events = []
+    with a.entered():
+        kept = table.Table(4, events.append)
+        kept.sync(0)
+        a.nft("flush chain ip kube-proxy services")
+        for now in (table.WITHOUT_PROXY_S - 1, table.WITHOUT_PROXY_S):
+            kept.sync(now)
+    assert [type(each) for each in events] == [Available, Available, Unavailable]
+    assert "table ip vipring_relay" not in a.nft("list tables")
+
+
+@case
 def many_next_hops():
     net = Network(2)
     a, b = net.nodes
@@ -197,6 +224,10 @@ def kube_proxy_is_detected():
         load(backend, _IPTABLES_MODE)
         assert status() == [Available(version, f"iptables-{backend}") for version in VERSIONS]
         load(backend, _IPVS_MODE)
+        assert status() == [
+            Available(version, f"iptables-{backend}", proxy_missing=True) for version in VERSIONS
+        ]
+        a.nft("".join(f"delete table {ip} vipring_relay\n" for ip in IP.values()))
         assert status() == missing
     a.proxy(a)
     assert status() == [Available(version, "nftables") for version in VERSIONS]

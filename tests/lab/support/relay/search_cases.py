@@ -45,6 +45,7 @@ from tests.lab.support.relay.relay_hosts import (
     readable,
     wait,
 )
+from tests.lab.support.relay.reset_cases import DEAF
 from tests.lab.support.relay.spread_cases import Spreading, all_work, local, nodes_of
 
 CASES = Cases()
@@ -254,6 +255,28 @@ def unknown_connections_wait_in_the_grace_period():
     assert not readable([end for each in opened for end in (each.client, each.server)], QUIET_S)
     net.group()
     assert [each.server.recv(1) for each in opened] == [b"?", b"?"]
+
+
+@case
+def an_unanswered_entry_on_the_new_owner_does_not_catch_a_connection():
+    net = Network()
+    a, b, c = net.nodes
+    for node in net.nodes:
+        node.commit(*node.state(None), replace=True)
+    opened = connections(net)
+    # The second node picks the connections up, and leads them to a Pod that is silent.
+    b.proxy(c)
+    c.pod.nft(DEAF)
+    net.move(b)
+    for each in opened:
+        each.client.sendall(b"?")
+    assert not readable([each.server for each in opened], QUIET_S)
+    net.move(a)
+    assert [each.server.recv(1) for each in opened] == [b"?", b"?"]
+    c.pod.nft("delete table inet deaf")
+    net.group()
+    net.move(b)
+    assert all(each.works() for each in opened)
 
 
 @case

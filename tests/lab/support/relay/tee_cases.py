@@ -9,7 +9,13 @@ from collections.abc import Callable
 from ipaddress import ip_address
 
 from announcer.relay.messages import NextHop, Origin, Restored
-from tests.lab.support.relay import relay_cases, search_cases, second_network_cases, spread_cases
+from tests.lab.support.relay import (
+    client_cases,
+    relay_cases,
+    search_cases,
+    second_network_cases,
+    spread_cases,
+)
 from tests.lab.support.relay.relay_cases import BOTH, Cases, connections, proofs, survive
 from tests.lab.support.relay.relay_hosts import IP, TEE, VERSIONS, Network, Node, address, packed
 from tests.lab.support.relay.spread_cases import CLUSTER, Spreading
@@ -117,6 +123,7 @@ def a_proof_from_any_address_is_answered():
 
 
 for each in (
+    client_cases.idle_clients_of_a_dead_node_get_a_reset_and_no_other_does,
     relay_cases.second_chance,
     relay_cases.second_choice,
     relay_cases.proof,

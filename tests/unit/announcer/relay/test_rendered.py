@@ -18,9 +18,17 @@ DEFAULT_TIMEOUTS = Timeouts(120, (10, 30, 60))
 
 def rendered(version: int, spreading: bool) -> str:
     script = rules.script(
-        version, timeouts=DEFAULT_TIMEOUTS, tag=0x8123, keep_elements=False, spreading=spreading
+        version,
+        timeouts=DEFAULT_TIMEOUTS,
+        tag=0x8123,
+        keep_elements=False,
+        spreading=spreading,
+        client_lists=[7],
     )
-    lines, depth = [f"# Written by `{COMMAND}`, for the default timeouts and the node number 0x123."], 0
+    lines, depth = (
+        [f"# Written by `{COMMAND}`, for the default timeouts, the node number 0x123 and one client list."],
+        0,
+    )
     for line in filter(None, (" ".join(each.split()) for each in script.splitlines())):
         if depth == 1 and line.startswith("#") and not lines[-1].lstrip().startswith(("#", "table")):
             lines.append("")

@@ -20,7 +20,7 @@ OTHERS = {
 }
 """The priorities at each hook of the standard tables, and of kube-proxy's chains."""
 REVIEWED_NAMES = """
-    answering avoided buckets dropped expiring forward hash live neighbours output
+    answering avoided buckets dropped expiring forward hash held live neighbours output
     relayed search spread spreading unconfirmed unknown
 """
 """nft 0.9.8 accepts these. It has far more keywords than later versions, such as `tag`."""
@@ -34,6 +34,7 @@ def text_of(version: int, spreading: bool, tee: bool) -> str:
         keep_elements=True,
         spreading=spreading,
         ipvs=not spreading,
+        client_lists=[7],
     )
     return re.sub(r"#.*", "", Tee(version, []).script(text) if tee else text)
 

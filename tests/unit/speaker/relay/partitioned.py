@@ -49,13 +49,15 @@ def node_ip(name):
 class Partitioned(Cluster):
     """Every node has an API server and one Pod. `sides` has the nodes that are cut off, each with the number of its side."""
 
-    def __init__(self, count, *, seed=0, resets=True):
+    def __init__(self, count, *, seed=0, resets=True, **options):
         super().__init__(count, seed=seed)
-        self.with_resets = resets
+        self.with_resets, self.options = resets, options
         self.sides, self.marked, self.boots = {}, {}, dict.fromkeys(self.machines, 0)
         self.hung, self.without_ping, self.living_addresses = set(), set(), set()
         self.resets, self.sweeps, self.stops, self.summaries, self.faults = [], [], [], [], []
         self.renewals = []
+        self.ring_s = {}
+        """For a speaker and a member, another time than RING_S."""
         self._reached, self._ring_dead, self._listed, self._returned = {}, set(), {}, {}
         self._unreachable_until = {}
         self.node_of = {
@@ -70,7 +72,7 @@ class Partitioned(Cluster):
 
     def new_core(self, decider):
         options = ResetOptions(random.Random(self.rng.random()), lambda: [OWN_PORT])
-        core = RelayCore(decider, options if self.with_resets else None)
+        core = RelayCore(decider, options if self.with_resets else None, **self.options)
         core.set_api_servers([(str(node_ip(name)), API_PORT) for name in self.machines], self.now)
         core.set_marked(dict(self.marked), self.now)
         return core
@@ -132,7 +134,8 @@ class Partitioned(Cluster):
                     self._ring_dead.remove(pair)
                     machine.core.member_changed(view(other, "", ALIVE), self.now)
                 silent_s = self.now - self._reached.setdefault(pair, self.now)
-                if pair not in self._ring_dead and (other in self.hung or silent_s > RING_S - STEP_S / 2):
+                overdue = silent_s > self.ring_s.get(pair, RING_S) - STEP_S / 2
+                if pair not in self._ring_dead and (other in self.hung or overdue):
                     self._ring_dead.add(pair)
                     machine.core.member_changed(view(other, "", DEAD), self.now)
 

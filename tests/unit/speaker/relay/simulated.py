@@ -10,9 +10,11 @@ from announcer.relay.messages import (
     Avoided,
     BucketMap,
     Commit,
+    Counters,
     DeleteFlows,
     Dropped,
     NextHop,
+    ReadCounters,
     Segment,
     ServiceAddress,
 )
@@ -89,6 +91,10 @@ class Kernel:
         self.commits = 0
         self.deleted_flows = []
         self.deletions_of_closed = 0
+        self.client_probes = []
+        self.clients_send = False
+        """Whether packets of unknown connections arrive."""
+        self.held = 0
 
     def apply(self, command):
         if isinstance(command, DeleteFlows):
@@ -99,6 +105,10 @@ class Kernel:
         # By name, because tests/lab/differential also runs this file with a release that lacks it.
         elif type(command).__name__ == "DeleteClosed":
             self.deletions_of_closed += 1
+        elif type(command).__name__ == "ProbeClients":
+            self.client_probes.append(command)
+        elif isinstance(command, ReadCounters):
+            self.held += self.clients_send and any(kind.__name__ == "InGrace" for kind, _ in self.entries)
         elif isinstance(command, Commit):
             self.commits += 1
             if command.replace:
@@ -335,6 +345,8 @@ class Cluster:
         machine.kernel.apply(command)
         if isinstance(command, Commit):
             self.after_commit()
+        elif isinstance(command, ReadCounters):
+            machine.core.receive_counters(Counters(held=machine.kernel.held), self.now)
 
     def _probe(self, sender, probe):
         self.probes["SYN" if probe.endpoint else probe.kind] += 1

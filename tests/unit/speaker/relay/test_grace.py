@@ -5,7 +5,9 @@ import pytest
 from announcer.relay import table
 from announcer.relay.messages import NODE_NUMBERS, BucketMap, InGrace, Origin, OwnNumber, Rejected
 from announcer.relay.probes import Kind
-from speaker.relay.neighbours import GRACE_S, RETURN_S, SILENT_S
+from announcer.relay.shell import CHECK_S
+from speaker.relay.grace import RETURN_S
+from speaker.relay.neighbours import GRACE_S, SILENT_S
 from speaker.relay.origins import Origins, node_numbers
 from tests.unit.speaker.relay.common import ROUTED, VIP, members, started
 from tests.unit.speaker.relay.simulated import ALIVE, DEAD, Cluster, addresses_of, pod_ip
@@ -64,8 +66,8 @@ def test_a_node_that_returns_in_time_loses_no_open_flow_and_is_awaited_until_all
 @pytest.mark.parametrize(
     ("place", "options", "waits"),
     [
-        (0, {}, False),
-        (0, {"spread": True}, False),
+        (0, {}, True),
+        (0, {"spread": True}, True),
         (3, {}, True),
         (4, {"count": 5}, False),
         (4, {"count": 5, "spread": True}, True),
@@ -73,9 +75,7 @@ def test_a_node_that_returns_in_time_loses_no_open_flow_and_is_awaited_until_all
     ],
     ids=["owner", "spreading owner", "member", "no member", "has a share", "BGP"],
 )
-def test_unknown_connections_wait_only_for_a_node_that_may_have_them_and_is_not_the_owner(
-    place, options, waits
-):
+def test_unknown_connections_wait_only_for_a_node_that_may_have_them(place, options, waits):
     cluster, kernel, _ = silenced(place, **options)
     for _ in range(2):
         assert bool(kernel.of(InGrace)) == waits
@@ -102,8 +102,8 @@ def test_a_speaker_that_starts_in_the_grace_period_resets_nothing_before_its_end
     assert (len(kernel.avoided), kernel.of(Rejected)) == (1, [])
 
 
-def test_the_rules_end_a_grace_period_soon_after_the_speaker_would():
-    assert GRACE_S + 2 * SILENT_S < table.TIMEOUTS_S["just_renewed"] < 2 * GRACE_S
+def test_the_rules_end_a_grace_period_only_if_the_process_misses_a_check():
+    assert CHECK_S + 2 < table.TIMEOUTS_S["just_renewed"] < table.RENEW_S
 
 
 def test_maps_wait_for_the_verdict_on_a_node_that_the_ring_has_lost():

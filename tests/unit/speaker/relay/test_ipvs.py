@@ -2,13 +2,13 @@
 
 import pytest
 
-from announcer.relay.messages import InGrace, NextHop, Origin, OwnNumber, Segment, ServiceAddress
+from announcer.relay.messages import ClientList, InGrace, NextHop, Origin, OwnNumber, Segment, ServiceAddress
 from speaker.relay import status
 from speaker.relay.neighbours import GRACE_S
 from tests.unit.speaker.relay.common import ALL, VIP, VIP6, members
 from tests.unit.speaker.relay.simulated import Cluster
 
-SECOND_CHANCE = {Segment, ServiceAddress, NextHop, Origin, OwnNumber}
+SECOND_CHANCE = {ClientList, Segment, ServiceAddress, NextHop, Origin, OwnNumber}
 
 
 def started(**options):

@@ -8,7 +8,7 @@ import pytest
 from announcer.relay.messages import StopResets
 from cluster.markedpods import MarkedAddress, MarkedNode
 from cluster.objects import ConfigMap, Endpoint, EndpointPort, EndpointSlice, ObjectMeta
-from speaker.relay import resets
+from speaker.relay import neighbours, resets
 from speaker.relay.neighbours import GRACE_S, Neighbours
 from speaker.relay.resetcounts import Withheld
 from speaker.resettargets import api_servers, marked_nodes
@@ -59,7 +59,7 @@ def test_the_api_server_goes_first_then_the_speakers_own_connections_then_marked
     assert [at for at, by in cluster.renewals if by == "n1"] == [others.at]
     assert 5 < pod.at - began < 5.5
     assert len({each.at for each in cluster.resets if each.to_api and not each.command.except_ports}) == 2
-    counts = {"apiServer": 2, "markedPod": 1, "loadBalancer": 0}
+    counts = {"apiServer": 2, "markedPod": 1, "loadBalancer": 0, "throughNode": 0}
     assert sorted((by, summary.node, summary.counts) for by, summary in cluster.summaries) == [
         ("n1", "n3", counts),
         ("n2", "n3", counts),
@@ -334,10 +334,10 @@ def test_the_guards_hold_in_random_schedules(schedules):
 @pytest.mark.parametrize(
     ("owner", "name", "broken", "fault"),
     [
-        (Neighbours, "heard_since", lambda *_: {}, "minority"),
+        (Neighbours, "has_majority", lambda *_: True, "minority"),
         (resets.Resets, "receive_reply", lambda *_: None, "works"),
         (resets.Resets, "_boot", lambda *_: "0", "this boot"),
-        (resets, "GRACE_S", 2.0, "grace period"),
+        (neighbours, "DETECTION_S", 3.0, "grace period"),
         (resets, "DISTRUST_S", 0.0, "grace period"),
     ],
     ids=["majority", "probe", "boot", "grace", "distrust"],

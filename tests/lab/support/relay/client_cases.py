@@ -1,0 +1,190 @@
+"""Cases of tests/lab/test_relay_rules.py about the lists in which a neighbour keeps a node's clients.
+
+Each needs namespaces of its own: `python -m tests.lab.support.relay.client_cases NAME`.
+"""
+
+import socket
+import struct
+from ipaddress import ip_address
+
+from announcer.relay import clientrules, nftables
+from announcer.relay.clientprober import ATTEMPTS, WAIT_S
+from announcer.relay.messages import (
+    Available,
+    ClientList,
+    ConnectionsReset,
+    OwnNumber,
+    ProbeClients,
+    Restored,
+    ServiceAddress,
+)
+from announcer.relay.netlink import Netfilter
+from announcer.relay.probes import ip_packet
+from tests.lab.support.relay.relay_cases import Cases, connections
+from tests.lab.support.relay.relay_hosts import (
+    CLIENTS,
+    IP,
+    PATIENCE_S,
+    QUIET_S,
+    VERSIONS,
+    VIP,
+    Network,
+    Node,
+    address,
+    packed,
+    readable,
+    wait,
+)
+from tests.lab.support.relay.reset_cases import DEAF, is_reset
+
+CASES = Cases()
+case = CASES.add
+LIST, FULL, SYN_ACK = 7, 65_535, 0x12
+LISTS = [ClientList(packed(vip), LIST) for vip in VIP.values()]
+
+
+def with_lists(nodes: int = 2) -> Network:
+    """Each node's next hop is the next node. The first one's kube-proxy picks the last one's Pod."""
+    net = Network(nodes)
+    net.group()
+    for node in net.nodes:
+        node.commit(OwnNumber(node.number), *LISTS)
+    net.nodes[0].proxy(net.nodes[-1])
+    return net
+
+
+def listed(node: Node, number: int = LIST) -> int:
+    with node.entered():
+        kernel = Netfilter()
+    return sum(len(nftables.read(kernel, version, clientrules.name(number)).add) for version in VERSIONS)
+
+
+def abort(end: socket.socket) -> None:
+    end.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    end.close()
+
+
+def probed(node: Node, total: int) -> None:
+    count = 0
+    while count < total:
+        count += node.event(ConnectionsReset).connections
+    assert count == total
+
+
+@case
+def a_connection_is_listed_until_it_ends():
+    net = with_lists()
+    a, b = net.nodes
+    for end in (
+        lambda each: each.server.close(),
+        lambda each: abort(each.server),
+        lambda each: abort(each.client),
+    ):
+        opened = connections(net)
+        assert all(each.works(100_000) for each in opened)
+        assert (listed(a), listed(b)) == (0, 2)
+        for each in opened:
+            end(each)
+        wait("the end of the connections", lambda: listed(b) == 0)
+    opened = connections(net)
+    for each in opened:
+        each.client.shutdown(socket.SHUT_WR)
+        assert each.server.recv(1) == b""
+    assert listed(b) == 2, "these clients still wait for the server"
+    b.listener.close()
+    assert all(readable([net.dial(version)], PATIENCE_S) for version in VERSIONS)
+    assert listed(b) == 2, "no Pod has accepted those"
+    assert net.total().unknown == 0
+
+
+@case
+def idle_clients_of_a_dead_node_get_a_reset_and_no_other_does():
+    net = with_lists(3)
+    a, b, c = net.nodes
+    doomed = connections(net)
+    c.commit(*c.state(b))
+    net.move(c)
+    living = connections(net)
+    assert listed(b) == 4
+    a.nft(DEAF)
+    b.commit(*b.state(c))
+    net.move(b)
+    b.child.send(ProbeClients(a.number))
+    assert [is_reset(each) for each in doomed] == [True, True]
+    probed(b, 2)
+    wait("that they are forgotten", lambda: listed(b) == 2)
+    b.child.send(ProbeClients(c.number))
+    probed(b, 2)
+    assert not readable([each.client for each in living], QUIET_S), (
+        "a probe must not harm a connection that lives"
+    )
+    assert all(each.works() for each in living)
+
+
+@case
+def the_lists_outlive_a_restart_and_go_with_the_last_entry():
+    net = with_lists()
+    a, b = net.nodes
+    opened = connections(net)
+    for node in net.nodes:
+        node.child.stop()
+        node.start()
+        node.commit(OwnNumber(node.number))
+    opened += connections(net)
+    assert listed(b) == 4, "before the new speakers have a complete state"
+    b.commit(*b.state(a), *LISTS, replace=True)
+    a.commit(*a.state(b), replace=True)
+    opened += connections(net)
+    assert listed(b) == 4, "the first node sends no notes"
+    a.commit(*LISTS)
+    b.commit(*b.state(a), replace=True)
+    opened += connections(net)
+    assert listed(b) == 4, "the second node takes none"
+    assert all(each.works() for each in opened)
+    assert not any(isinstance(event, Restored) for node in net.nodes for event in node.events)
+
+
+@case
+def a_full_list_costs_another_namespace_nothing():
+    net = with_lists()
+    a, b = net.nodes
+    flooded = ip_address(VIP[4]) + 1
+    others = [ClientList(flooded.packed, LIST + 1), ClientList((ip_address(VIP[6]) + 1).packed, LIST + 1)]
+    b.commit(ServiceAddress(flooded.packed), *others)
+    assert {b.event(Available).version for _ in VERSIONS} == set(VERSIONS)
+    a.ip(f"route add {flooded} via {b.address[4]}")
+    with a.socket(4, socket.SOCK_RAW, socket.IPPROTO_RAW) as raw:
+        for number in range(FULL + 1000):
+            client = packed(address(4, CLIENTS, 10 + (number >> 16)))
+            sender = clientrules.key_prefix(a.number)
+            note = struct.pack("!HH4x4sBB4xH", number & 0xFFFF, 80, sender, 5 << 4, SYN_ACK, 0x8000)
+            raw.sendto(ip_packet(client, flooded.packed, socket.IPPROTO_TCP, 1, note), (str(flooded), 0))
+    assert listed(b, LIST + 1) == FULL
+    doomed = connections(net)
+    a.nft(DEAF)
+    b.commit(*b.state(None), *LISTS, *others, replace=True)
+    net.move(b)
+    b.child.send(ProbeClients(a.number))
+    assert [is_reset(each) for each in doomed] == [True, True]
+
+
+@case
+def probes_end_when_the_node_returns():
+    net = with_lists()
+    a, b = net.nodes
+    opened = connections(net)
+    counters = (
+        f"chain {ip} {{ type filter hook input priority 0; {ip} saddr {VIP[version]} counter; }}"
+        for version, ip in IP.items()
+    )
+    net.client.nft("table inet seen {\n" + "\n".join(counters).replace("chain ", "chain in_") + "\n}")
+    b.child.send(ProbeClients(a.number))
+    probed(b, 2)
+    b.child.send(ProbeClients(a.number, stop=True))
+    assert not readable([each.client for each in opened], ATTEMPTS * WAIT_S + QUIET_S)
+    assert net.client.nft("list table inet seen").count("packets 1 ") == 2
+    assert listed(b) == 2
+
+
+if __name__ == "__main__":
+    CASES.main()
