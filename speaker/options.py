@@ -21,6 +21,12 @@ CORDON_FLAG = "cordon-is-maintenance"
 CORDON_VARIABLE = "VIPRING_CORDON_IS_MAINTENANCE"
 RESET_FLAG = "reset-connections"
 RESET_VARIABLE = "VIPRING_RESET_CONNECTIONS"
+GRACE_FLAG = "connection-grace-period"
+GRACE_VARIABLE = "VIPRING_CONNECTION_GRACE_PERIOD"
+DEFAULT_GRACE_S = 5.0
+GRACE_ALLOWED_S = (3.0, 30.0)
+IDLE_CLIENTS_FLAG = "reset-idle-clients"
+IDLE_CLIENTS_VARIABLE = "VIPRING_RESET_IDLE_CLIENTS"
 RELAY_MODES = ("auto", "on", "off")
 LOCAL_PREF_ALLOWED = (0, 2**32 - 1)
 MAX_SECRET_BYTES = 64 * 1024
@@ -104,6 +110,10 @@ class SpeakerOptions:
     reset_connections: bool = False
     gratuitous_interval_s: int = 0
     """How often each owned address is announced again; 0 for never."""
+    connection_grace_s: float = DEFAULT_GRACE_S
+    """How long open TCP connections wait for a silent node, counted from its last answer."""
+    reset_idle_clients: bool = True
+    """Whether a neighbour notes this node's clients, so that the idle ones get a reset after its death."""
 
     @property
     def resets(self) -> bool:

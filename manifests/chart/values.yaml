@@ -32,6 +32,12 @@ speaker:
   logLevel: info
   # Keep TCP connections open when an address moves: auto, on (stay unready where that is impossible) or off.
   relay: auto
+  # How long open TCP connections wait for a node that does not answer before they are reset, counted from its last answer.
+  # From 3s to 30s. Raise it for virtual machines with long pauses.
+  connectionGracePeriod: 5s
+  # After that period, also reset the idle connections that went through a dead node.
+  # For that, a neighbour's kernel notes each client's address and port.
+  resetIdleClients: true
   # The capability NET_ADMIN, which only the relay needs. Roll out `relay: off` first, so that speakers remove its rules.
   netAdmin: true
   # May nodes with the label node.kubernetes.io/exclude-from-external-load-balancers announce? true, false or always.

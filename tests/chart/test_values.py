@@ -9,6 +9,7 @@ import pytest
 import yaml
 
 from speaker.layer2 import excluded
+from speaker.options import DEFAULT_GRACE_S, GRACE_ALLOWED_S
 from tests.chart.helm import CHART, NAMESPACE, VALUES, Helm, container, objects, of_kind, pod, workload
 from tests.chart.rendered import speaker_options
 from vipring.daemon.flags import parse_controller
@@ -244,6 +245,12 @@ def test_the_programs_understand_their_settings(helm: Helm) -> None:
         ({}, "gratuitous_interval_s", 0),
         ({"speaker": {"gratuitousARPInterval": 2**31 - 1}}, "gratuitous_interval_s", 2**31 - 1),
         ({"speaker": {"gratuitousARPInterval": "30"}}, "gratuitous_interval_s", 30),
+        ({}, "connection_grace_s", DEFAULT_GRACE_S),
+        ({"speaker": {"connectionGracePeriod": "3s"}}, "connection_grace_s", GRACE_ALLOWED_S[0]),
+        ({"speaker": {"connectionGracePeriod": 30}}, "connection_grace_s", GRACE_ALLOWED_S[1]),
+        ({"speaker": {"connectionGracePeriod": "7.5s"}}, "connection_grace_s", 7.5),
+        ({}, "reset_idle_clients", True),
+        ({"speaker": {"resetIdleClients": False}}, "reset_idle_clients", False),
         # Helm reads `relay: off` as false.
         ({"speaker": {"relay": False}}, "relay", "off"),
         ({"speaker": {"relay": "on"}}, "relay", "on"),
@@ -270,6 +277,14 @@ def test_each_workload_has_its_own_revision_history_limit(helm: Helm) -> None:
 )
 def test_a_number_that_metallb_refuses_is_refused(helm: Helm, values: dict) -> None:
     assert next(iter(values)) in helm("template", "metallb", CHART, values={"speaker": values}, fails=True)
+
+
+@pytest.mark.parametrize("value", ["2.9s", "31s", 0, "1m", "5ms", "1e1", ""])
+def test_a_grace_period_that_the_speaker_would_refuse_is_refused(helm: Helm, value: object) -> None:
+    said = helm(
+        "template", "metallb", CHART, values={"speaker": {"connectionGracePeriod": value}}, fails=True
+    )
+    assert f"connectionGracePeriod: {json.dumps(value)} is not allowed. Write seconds from 3s to 30s." in said
 
 
 @pytest.mark.parametrize("value", ["default", "quick", None])

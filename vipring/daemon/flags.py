@@ -20,10 +20,16 @@ from speaker.options import (
     ALWAYS,
     CORDON_FLAG,
     CORDON_VARIABLE,
+    DEFAULT_GRACE_S,
     DEFAULT_HTTP_PORT,
     DEFAULT_KEY_OVERLAP_S,
     DEFAULT_RING_CONFIG,
     DEFAULT_RING_PORT,
+    GRACE_ALLOWED_S,
+    GRACE_FLAG,
+    GRACE_VARIABLE,
+    IDLE_CLIENTS_FLAG,
+    IDLE_CLIENTS_VARIABLE,
     LOCAL_PREF_ALLOWED,
     METRICS_OFF,
     RELAY_MODES,
@@ -255,6 +261,13 @@ def speaker_parser() -> argparse.ArgumentParser:
         "--ready-without-bgp",
         "become ready without any of the BGP sessions that other speakers have, so that a rolling update goes on",
     )
+    _add_relay_flags(parser)
+    parser.add_argument("--insecure-ring", action="store_true", help="run the ring without encryption")
+    _without_effect(parser, *_IDLE_OF_SPEAKER)
+    return parser
+
+
+def _add_relay_flags(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--relay",
         metavar="|".join(RELAY_MODES),
@@ -267,9 +280,20 @@ def speaker_parser() -> argparse.ArgumentParser:
         "reset the connections from this node and its Pods to a dead node's API server, and to the Pods that the reporter "
         f"has marked there; needs the relay ({RESET_VARIABLE}; false)",
     )
-    parser.add_argument("--insecure-ring", action="store_true", help="run the ring without encryption")
-    _without_effect(parser, *_IDLE_OF_SPEAKER)
-    return parser
+    low, high = GRACE_ALLOWED_S
+    parser.add_argument(
+        f"--{GRACE_FLAG}",
+        metavar="DURATION",
+        help="how long open TCP connections wait for a node that does not answer before they are reset, counted from its "
+        f"last answer; raise it for virtual machines with long pauses ({low:g}s to {high:g}s; {GRACE_VARIABLE}; "
+        f"{DEFAULT_GRACE_S:g}s)",
+    )
+    _switch(
+        parser,
+        f"--{IDLE_CLIENTS_FLAG}",
+        "after the grace period, also reset the idle connections that went through a dead node; for that, a neighbour's "
+        f"kernel notes each client's address and port ({IDLE_CLIENTS_VARIABLE}; true)",
+    )
 
 
 def controller_parser() -> argparse.ArgumentParser:
@@ -354,6 +378,8 @@ def parse_speaker(argv: Sequence[str], env: Mapping[str, str]) -> SpeakerOptions
         relay=source.one_of("relay", "VIPRING_RELAY", RELAY_MODES, "auto"),
         cordon_is_maintenance=source.switch(CORDON_FLAG, CORDON_VARIABLE),
         reset_connections=source.switch(RESET_FLAG, RESET_VARIABLE),
+        connection_grace_s=source.duration(GRACE_FLAG, DEFAULT_GRACE_S, GRACE_ALLOWED_S, GRACE_VARIABLE),
+        reset_idle_clients=source.switch(IDLE_CLIENTS_FLAG, IDLE_CLIENTS_VARIABLE, default=True),
         version=__version__,
     )
 

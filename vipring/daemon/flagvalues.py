@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from speaker.durations import go_duration
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
+_HOUR_S = 3600
 
 
 class FlagError(Exception):
@@ -46,17 +47,16 @@ class Source:
             raise FlagError(f"{name}: {value!r} is not a port; allowed: 1 to 65535")
         return int(value)
 
-    def duration(self, flag: str, default: float, allowed: tuple[float, float]) -> float:
+    def duration(self, flag: str, default: float, allowed: tuple[float, float], variable: str = "") -> float:
         """Seconds, from a Go duration such as 10m or 1h30m."""
-        value, name = self.text(flag)
+        value, name = self.text(flag, variable)
         if not value:
             return default
         low, high = allowed
         seconds = go_duration(value)
         if seconds is None or not low <= seconds <= high:
-            raise FlagError(
-                f"{name}: {value!r} is no duration from {low:g}s to {high:g}s (write 90s, 10m, 1h30m)"
-            )
+            examples = "90s, 10m, 1h30m" if high >= _HOUR_S else f"it with a unit, such as {default:g}s"
+            raise FlagError(f"{name}: {value!r} is no duration from {low:g}s to {high:g}s (write {examples})")
         return seconds
 
     def number(self, flag: str, default: int, allowed: tuple[int, int]) -> int:
@@ -86,9 +86,9 @@ class Source:
                 f"{name}: {value!r} is no list of addresses or networks (write 10.0.0.11,10.1.0.0/16)"
             ) from None
 
-    def switch(self, flag: str, variable: str = "") -> bool:
+    def switch(self, flag: str, variable: str = "", *, default: bool = False) -> bool:
         """A flag that may stand alone, as Go's do: --flag, --flag=true or --flag=false."""
-        return self.one_of(flag, variable, ("true", "false"), "false") == "true"
+        return self.one_of(flag, variable, ("true", "false"), str(default).lower()) == "true"
 
 
 def check_address(value: str, name: str) -> None:

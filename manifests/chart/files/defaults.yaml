@@ -16,6 +16,8 @@ speaker:
   enabled: true
   logLevel: info
   relay: auto
+  connectionGracePeriod: 5s
+  resetIdleClients: true
   netAdmin: true
   ignoreExcludeLB: null
   cordonIsMaintenance: false

@@ -81,6 +81,10 @@ speaker.memberlist.mlBindPort: {{ $speaker.memberlist.mlBindPort }} is also prom
 {{- if and (ne $surge "0") (ne (toString $speaker.updateStrategy.type) "OnDelete") }}
 speaker.updateStrategy.rollingUpdate.maxSurge: a new speaker cannot start while the old one has the node's ports. Use maxUnavailable.
 {{- end }}
+{{- $grace := include "vipring.graceSeconds" . }}
+{{- if not (and (regexMatch `^[0-9]{1,2}(\.[0-9]{1,9})?$` $grace) (ge (float64 $grace) 3.0) (le (float64 $grace) 30.0)) }}
+speaker.connectionGracePeriod: {{ toJson $speaker.connectionGracePeriod }} is not allowed. Write seconds from 3s to 30s.
+{{- end }}
 {{- /* Each flag as " -name=value ", in whichever form it was given. */}}
 {{- $flags := print (regexReplaceAll ` --?([a-z-]+)[= ]([^- ]\S*)` (print " " (join " " $speaker.extraArgs)) " -${1}=${2}") " " }}
 {{- if and (contains " -port=" $flags) (not (contains (printf " -port=%s " $port) $flags)) }}

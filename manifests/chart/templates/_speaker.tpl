@@ -42,6 +42,12 @@ spec:
         {{- if ne (include "vipring.relay" .) "auto" }}
         - --relay={{ include "vipring.relay" . }}
         {{- end }}
+        {{- if ne (include "vipring.graceSeconds" .) "5" }}
+        - --connection-grace-period={{ include "vipring.graceSeconds" . }}s
+        {{- end }}
+        {{- if not $speaker.resetIdleClients }}
+        - --reset-idle-clients=false
+        {{- end }}
         {{- if ne $speaker.failureDetection "default" }}
         - --failure-detection={{ $speaker.failureDetection }}
         {{- end }}

@@ -71,6 +71,11 @@ true
 {{- join ", " (without $keys "global") -}}
 {{- end -}}
 
+{{/* speaker.connectionGracePeriod without its unit. A plain number is seconds too. */}}
+{{- define "vipring.graceSeconds" -}}
+{{- (include "vipring.values" . | fromJson).speaker.connectionGracePeriod | toString | trimSuffix "s" -}}
+{{- end -}}
+
 {{/* Not empty if the values ask for one of MetalLB's two FRR modes. */}}
 {{- define "vipring.hadFRR" -}}
 {{- $v := include "vipring.values" . | fromJson -}}

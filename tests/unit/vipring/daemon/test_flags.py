@@ -198,6 +198,10 @@ def test_an_insecure_ring_must_be_asked_for() -> None:
         (["--fast-lane=yes"], {}, ["--fast-lane", "'yes'", "on, off"]),
         (["--ring-key-overlap=10"], {}, ["--ring-key-overlap", "'10'", "2s to 86400s", "1h30m"]),
         (["--ring-key-overlap=48h"], {}, ["--ring-key-overlap", "'48h'", "2s to 86400s"]),
+        (["--connection-grace-period=2.9s"], {}, ["--connection-grace-period", "'2.9s'", "3s to 30s"]),
+        (["--connection-grace-period=10"], {}, ["'10'", "with a unit, such as 5s"]),
+        ([], {"VIPRING_CONNECTION_GRACE_PERIOD": "31s"}, ["VIPRING_CONNECTION_GRACE_PERIOD", "3s to 30s"]),
+        (["--reset-idle-clients=no"], {}, ["--reset-idle-clients", "'no'", "true, false"]),
         (["--gratuitous-arp-interval=-1"], {}, ["--gratuitous-arp-interval", "from 0 to 2147483647"]),
         (["--gratuitous-arp-interval=30s"], {}, ["--gratuitous-arp-interval", "from 0 to 2147483647"]),
         (["--gratuitous-rate=0"], {}, ["--gratuitous-rate", "'0'", "no number from 1 to 50000"]),
@@ -366,6 +370,29 @@ def test_the_relay_is_automatic_unless_the_flag_or_its_variable_says_otherwise()
 def test_a_cordon_is_maintenance_only_on_request(argv: list[str], variable: str, heeded: bool) -> None:
     env = {**RING, "VIPRING_CORDON_IS_MAINTENANCE": variable}
     assert parse_speaker([*argv, "--insecure-ring"], env).cordon_is_maintenance is heeded
+
+
+@pytest.mark.parametrize(
+    ("argv", "variable", "seconds"),
+    [([], "", 5), ([], "30s", 30), (["--connection-grace-period=3s"], "30s", 3)],
+)
+def test_the_grace_period_comes_from_the_flag_or_else_its_variable(argv, variable, seconds):
+    env = {**RING, "VIPRING_CONNECTION_GRACE_PERIOD": variable}
+    assert parse_speaker([*argv, "--insecure-ring"], env).connection_grace_s == seconds
+
+
+@pytest.mark.parametrize(
+    ("argv", "variable", "reset"),
+    [
+        ([], "", True),
+        ([], "false", False),
+        (["--reset-idle-clients=false"], "", False),
+        (["--reset-idle-clients"], "false", True),
+    ],
+)
+def test_idle_clients_are_reset_unless_that_is_turned_off(argv, variable, reset):
+    env = {**RING, "VIPRING_RESET_IDLE_CLIENTS": variable}
+    assert parse_speaker([*argv, "--insecure-ring"], env).reset_idle_clients is reset
 
 
 def test_a_reporter_needs_its_node_and_its_pod() -> None:
