@@ -1,12 +1,14 @@
 """What clients notice with MetalLB and with vipring, and what each costs when idle.
 
-Each run starts the ordinary cluster for each product in turn, and needs root. A lab takes about five minutes.
+Each run starts the ordinary cluster for each product in turn, and needs root. A lab takes about ten minutes.
 With --metallb, the results replace those in bench/results/compare/, the README and docs/figures/metallb.md.
 Without it, only vipring runs, and nothing is recorded. Exits with 1 if a lab has failed.
 
 examples:
   python -m bench.compare --metallb ../metallb                   the README's table and picture
   python -m bench.compare --metallb ../metallb --add --runs 1    one more run, beside the recorded ones
+  python -m bench.compare --metallb ../metallb --add --runs 1 --product vipring --step pause-2
+                                                                 the same with one product and one step
   python -m bench.compare --metallb ../metallb --trial           one run, which is not recorded
   python -m bench.compare --trial                                the same for vipring alone
 """
@@ -15,6 +17,7 @@ import argparse
 import os
 import sys
 import tempfile
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -24,7 +27,7 @@ import anyio.lowlevel
 from bench import services
 from bench.compare import results, steps
 from bench.compare.metallb import CONTENT, MetalLB
-from bench.compare.results import Comparison, Product, Run
+from bench.compare.results import Comparison, Product, Run, Step
 from bench.pages import compare as page
 from bench.website import FAILURES
 from chaos import install
@@ -35,10 +38,16 @@ from vipring.daemon.exceptions import leaves
 from vipring.terminal import end_as_interrupted
 
 RUNS: Final = 3
+_PRODUCTS: Final = {product.name.lower(): product for product in Product}
+_STEPS: Final = {step.name.lower().replace("_", "-"): step for step in Step}
 
 
 async def play(
-    product: Product, archives: dict[str, Path], metallb: MetalLB | None, logs: Path | None
+    product: Product,
+    archives: dict[str, Path],
+    metallb: MetalLB | None,
+    logs: Path | None,
+    only: Collection[Step],
 ) -> Run:
     """One lab. Its failure is part of the result."""
     run = Run(product=product)
@@ -48,21 +57,27 @@ async def play(
         async with running_website(layout, archives, logs, list(steps.SERVICES.values())) as site:
             if product is Product.METALLB:
                 await metallb.install(site)
-                await steps.measure(site, run, anyio.lowlevel.checkpoint)
+                await steps.measure(site, run, anyio.lowlevel.checkpoint, only)
             else:
                 await install_vipring(site)
-                await steps.measure(site, run, site.settled)
+                await steps.measure(site, run, site.settled, only)
     except* (*FAILURES, OSError) as group:
         run.error = str(leaves(group)[0])
     run.load = round(os.getloadavg()[0], 1)
     return run
 
 
-def compare(metallb: MetalLB | None, rounds: int, logs: Path | None) -> Comparison:
+def compare(
+    metallb: MetalLB | None,
+    products: Sequence[Product],
+    rounds: int,
+    logs: Path | None,
+    only: Collection[Step],
+) -> Comparison:
     """The products take turns, so that a change in the machine's load hits all of them. A failed lab is kept, and repeated."""
     fresh = services.fresh_facts()
-    found = Comparison(fresh.commit, fresh.kubernetes, metallb.version if metallb else "", [])
-    labs = [product for product in Product if metallb or product is not Product.METALLB] * rounds
+    found = Comparison(fresh.kubernetes, metallb.version if metallb else "", [])
+    labs = [product for product in products if metallb or product is not Product.METALLB] * rounds
     print("building the image unless it is up to date", flush=True)
     ours = {install.image_name(): anyio.run(build_image)}
     with tempfile.TemporaryDirectory(prefix="vipring-compare-") as scratch:
@@ -71,8 +86,9 @@ def compare(metallb: MetalLB | None, rounds: int, logs: Path | None) -> Comparis
             print(f"== lab {number} of {len(labs)}: {product}", flush=True)
             archives = theirs if product is Product.METALLB else ours
             run = anyio.run(
-                play, product, archives, metallb, logs and logs / f"{number}-{product.name.lower()}"
+                play, product, archives, metallb, logs and logs / f"{number}-{product.name.lower()}", only
             )
+            run.commit = fresh.commit
             found.runs.append(run)
             if run.error:
                 print(f"  failed: {run.error}", flush=True)
@@ -92,6 +108,16 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument(
         "--runs", type=int, choices=range(1, 10), metavar="N", help=f"of each product (default: {RUNS})"
     )
+    parser.add_argument(
+        "--product", action="append", choices=_PRODUCTS, default=[], help="run only this one; may be repeated"
+    )
+    parser.add_argument(
+        "--step",
+        action="append",
+        choices=_STEPS,
+        default=[],
+        help="play only this one, without the idle costs; may be repeated",
+    )
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--add", action="store_true", help="keep the recorded runs, and add the new ones")
     mode.add_argument("--trial", action="store_true", help="one run by default; record nothing")
@@ -101,6 +127,10 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     args = parser.parse_args(argv)
     if args.add and not args.metallb:
         parser.error("--add needs --metallb")
+    if "metallb" in args.product and not args.metallb:
+        parser.error("--product metallb needs --metallb")
+    if args.metallb and (args.product or args.step) and not (args.add or args.trial):
+        parser.error("--product and --step need --add or --trial, or they would replace whole runs")
     return args
 
 
@@ -121,7 +151,8 @@ def main(argv: list[str] | None = None) -> int:
         metallb = args.metallb and MetalLB.read(args.metallb)
         if args.add:
             _require_recorded_versions(metallb)
-        found = compare(metallb, rounds, args.logs)
+        products = [_PRODUCTS[name] for name in dict.fromkeys(args.product or _PRODUCTS)]
+        found = compare(metallb, products, rounds, args.logs, [_STEPS[name] for name in args.step])
     except FAILURES as error:
         print(f"failed: {error}", file=sys.stderr)
         return 1

@@ -7,15 +7,21 @@ from typing import Final
 
 import msgspec
 
-from bench.facts import RESULTS, with_commit
+from bench.facts import RESULTS
 from chaos.website.clients import Outage
 from chaos.website.objects import CLUSTER, LOCAL
 
 FILE: Final = RESULTS / "compare" / "runs.json"
 WINDOW_S: Final = 70
 """The picture shows so many seconds after the power cut."""
+PATIENCE_S: Final = 30
+"""An open connection hangs if it gets neither an answer nor a reset for so long."""
 COMPONENTS: Final = ("speaker", "controller", "reporter")
 POLICIES: Final = (CLUSTER, LOCAL)
+BUSY: Final = "busy"
+IDLE: Final = "idle"
+KINDS: Final = (BUSY, IDLE)
+"""Of open connections."""
 DIRECT: Final = {policy: f"direct, {policy.capitalize()}" for policy in POLICIES}
 """The client of nginx's own LoadBalancer Service with each traffic policy."""
 WEBSITE: Final = "nine sites behind Traefik"
@@ -36,15 +42,35 @@ class Step(StrEnum):
 
     MOVE = "a planned move"
     UPDATE = "a rolling update"
+    PAUSE_2 = "a pause of 2 s"
+    PAUSE_5 = "a pause of 5 s"
+    PAUSE_10 = "a pause of 10 s"
+    SWITCH = "a restart of the switch"
     DEATH = "a power cut"
 
 
-class Connections(msgspec.Struct, frozen=True):
-    """The fates of open connections. `hung` counts the broken ones that got no reset either."""
+class Resets(msgspec.Struct, frozen=True):
+    """When connections got their reset, in seconds from the power cut. The rest of `total` got none within PATIENCE_S."""
+
+    total: int
+    seconds: list[float]
+
+    @property
+    def missing(self) -> int:
+        """The number of connections without a reset."""
+        return self.total - len(self.seconds)
+
+
+class Connections(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The fates of open connections. `hung` counts the broken ones that got no reset either.
+
+    Only a power cut has `resets`, for each of KINDS.
+    """
 
     total: int
     broken: int
     hung: int
+    resets: dict[str, Resets] = {}
 
 
 class Effect(msgspec.Struct, frozen=True):
@@ -63,13 +89,14 @@ class Cost(msgspec.Struct, frozen=True):
 
 
 class Run(msgspec.Struct, kw_only=True):
-    """One lab. After an `error` it has only the steps before that.
+    """One lab, which may have played only some steps. After an `error` it has only the steps before that.
 
     `costs` has the Pods of each component. `window` has, by client, the sent and the failed requests of each second after the
     power cut. `load` is the machine's load average at the end.
     """
 
     product: Product
+    commit: str = ""
     load: float = 0.0
     costs: dict[str, list[Cost]] = {}
     effects: dict[Step, Effect] = {}
@@ -78,17 +105,15 @@ class Run(msgspec.Struct, kw_only=True):
 
 
 class Comparison(msgspec.Struct, frozen=True):
-    """All labs. `commit` may name several. `metallb` is its version, or empty if it did not run."""
+    """All labs. `metallb` is its version, or empty if it did not run."""
 
-    commit: str
     kubernetes: str
     metallb: str
     runs: list[Run]
 
     def with_runs_of(self, later: "Comparison") -> "Comparison":
-        """The runs and the commits of both. They must have the same versions."""
-        commits = with_commit(self.commit, later.commit)
-        return msgspec.structs.replace(later, commit=commits, runs=[*self.runs, *later.runs])
+        """The runs of both. They must have the same versions."""
+        return msgspec.structs.replace(later, runs=[*self.runs, *later.runs])
 
     def of(self, product: Product) -> list[Run]:
         """The runs of a product, also the incomplete ones."""
@@ -97,6 +122,11 @@ class Comparison(msgspec.Struct, frozen=True):
     def effects(self, product: Product, step: Step) -> list[Effect]:
         """One for each run that got so far."""
         return [run.effects[step] for run in self.of(product) if step in run.effects]
+
+    def resets(self, product: Product, policy: str, kind: str) -> list[Resets]:
+        """One for each power cut whose resets were timed."""
+        fates = (one.connections[policy] for one in self.effects(product, Step.DEATH))
+        return [one.resets[kind] for one in fates if one.resets]
 
     def costs(self, product: Product, component: str, figure: Callable[[Cost], float]) -> list[float]:
         """For each run, the mean of the component's Pods."""

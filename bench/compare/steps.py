@@ -4,16 +4,31 @@ import contextlib
 import itertools
 import json
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
+from functools import partial
 from typing import Final
 
 import anyio
 import msgspec
 
 from bench.compare.costs import idle_costs
-from bench.compare.results import DIRECT, POLICIES, WEBSITE, WINDOW_S, Connections, Effect, Run, Step
+from bench.compare.results import (
+    BUSY,
+    DIRECT,
+    KINDS,
+    PATIENCE_S,
+    POLICIES,
+    WEBSITE,
+    WINDOW_S,
+    Connections,
+    Effect,
+    Resets,
+    Run,
+    Step,
+)
 from chaos.errors import ChaosError
 from chaos.instruments import running, traffic
+from chaos.instruments.traffic_figures import Connection
 from chaos.instruments.webclient import TIMEOUT_S, Client
 from chaos.lab.plan import CLIENT
 from chaos.scenarios import maintenance
@@ -29,6 +44,9 @@ SERVICES: Final = {policy: f"direct-{policy}" for policy in POLICIES}
 """nginx's own LoadBalancer Services."""
 SETTLE_S: Final = 30.0
 IDLE_S: Final = 60.0
+SWITCH_S: Final = 10.0
+_AFTERWARDS_S: Final = 10.0
+"""Connections stay open for so long after an interruption, because a reset may come late."""
 _FIRST_SITE_PORT: Final = 17000
 """Above the ports of the direct clients."""
 _SITE_PORTS: Final = 3000
@@ -51,8 +69,24 @@ def per_second(requests: Sequence[clients.Request], client: str, fault: float) -
     return list(zip(sent, failed, strict=True))
 
 
-async def measure(site: Site, run: Run, at_rest: Callable[[], Awaitable[None]]) -> None:
-    """Fill `run`. `at_rest` waits for what only the product can tell. Raises ChaosError, LabError or ClusterError."""
+def fates(connections: Sequence[Connection], cut: float | None = None) -> Connections:
+    """With the time of a power `cut`, also when the resets came."""
+    errors = [one.error for one in connections]
+    resets = {}
+    for kind in KINDS if cut is not None else ():
+        own = [one for one in connections if one.busy == (kind == BUSY)]
+        times = sorted(round(one.ended - cut, 2) for one in own if one.error not in {"", traffic.TIMEOUT})
+        resets[kind] = Resets(len(own), [one for one in times if one <= PATIENCE_S])
+    return Connections(len(errors), sum(map(bool, errors)), errors.count(traffic.TIMEOUT), resets)
+
+
+async def measure(
+    site: Site, run: Run, at_rest: Callable[[], Awaitable[None]], only: Collection[Step] = ()
+) -> None:
+    """Fill `run` with the idle costs and all steps, or with `only` these. Raises ChaosError, LabError or ClusterError.
+
+    `at_rest` waits for what only the product can tell.
+    """
     lab = site.lab
     await lab.apply(
         objects.load_balancer(name, APP, APP_PORT, site.addresses[name], policy)
@@ -61,17 +95,18 @@ async def measure(site: Site, run: Run, at_rest: Callable[[], Awaitable[None]]) 
     await pods.speakers_rolled(site.stage)
     await site.stage.external_ips(list(site.addresses), WITHIN_S)
     await at_rest()
-    print(f"  idle, for {SETTLE_S + IDLE_S:g} s", flush=True)
-    await anyio.sleep(SETTLE_S)
-    run.costs = await idle_costs(site, IDLE_S)
+    if not only:
+        print(f"  idle, for {SETTLE_S + IDLE_S:g} s", flush=True)
+        await anyio.sleep(SETTLE_S)
+        run.costs = await idle_costs(site, IDLE_S)
     direct = [Client(DIRECT[policy], site.addresses[name]) for policy, name in SERVICES.items()]
     sites = clients.of_sites(site, SITES, _FIRST_SITE_PORT, _SITE_PORTS)
     outside = site.outside, [*direct, *(client._replace(name=WEBSITE) for client in sites)]
     async with clients.running(lab.run_dir, {"outside": outside}) as requests:
         steps = _Steps(site, requests, run, at_rest)
-        await steps.move()
-        await steps.update()
-        await steps.power_cut()
+        for step in Step:
+            if step in only or not only:
+                await steps.play(step)
 
 
 class _Steps:
@@ -84,19 +119,49 @@ class _Steps:
         self._at_rest = at_rest
         self._ports = itertools.count(_FIRST_KEPT_PORT, _KEPT_PORTS)
         self._fault = 0.0
+        self._ring_is_fresh = True
 
-    async def move(self) -> None:
+    async def play(self, step: Step) -> None:
+        lab = self._site.lab
+        interruptions = {
+            Step.PAUSE_2: partial(lab.pause, OWNER, 2),
+            Step.PAUSE_5: partial(lab.pause, OWNER, 5),
+            Step.PAUSE_10: partial(lab.pause, OWNER, 10),
+            Step.SWITCH: partial(lab.restart_switch, SWITCH_S, keep_carrier=False),
+        }
+        if not self._ring_is_fresh:
+            await self._renew_speakers()
+        self._ring_is_fresh = step not in interruptions
+        if step in interruptions:
+            await self._interrupt(step, interruptions[step])
+        else:
+            await {Step.MOVE: self._move, Step.UPDATE: self._update, Step.DEATH: self._power_cut}[step]()
+
+    async def _renew_speakers(self) -> None:
+        """A ring is more patient after a wrong suspicion, so only the first interruption shows the worst case."""
+        async with anyio.create_task_group() as tasks:
+            for node in self._site.lab.nodes:
+                tasks.start_soon(pods.renew_speaker, self._site.stage, node)
+        await pods.rolled(self._site.stage, self._site.stage.daemon_set)
+
+    async def _interrupt(self, step: Step, fault: Callable[[], Awaitable[float]]) -> None:
+        async with self._step(step):
+            self._fault = await fault()
+            await anyio.sleep(_AFTERWARDS_S)
+            await self._until_announced(by_owner=True)
+
+    async def _move(self) -> None:
         async with self._step(Step.MOVE):
             await self._label("true")
             await self._until_announced(by_owner=False)
         await self._label(None)
 
-    async def update(self) -> None:
+    async def _update(self) -> None:
         async with self._step(Step.UPDATE):
             await pods.roll(self._site.stage, self._site.stage.daemon_set)
             await self._until_announced(by_owner=True)
 
-    async def power_cut(self) -> None:
+    async def _power_cut(self) -> None:
         await steering.steer(self._site, OWNER)
         async with self._step(Step.DEATH):
             print(f"  {await steering.describe(self._site, OWNER, steered=True)}", flush=True)
@@ -122,9 +187,10 @@ class _Steps:
                 for client in kept.values():
                     tasks.start_soon(client.stop)
         seen = self._requests.requests()
+        cut = self._fault if step is Step.DEATH else None
         self._run.effects[step] = Effect(
             {name: clients.outage(seen, name, self._fault) for name in self._requests.names},
-            {policy: _fates(client) for policy, client in kept.items()},
+            {policy: fates(client.record().connections, cut) for policy, client in kept.items()},
         )
 
     async def _open_connections(self, policy: str, stack: contextlib.ExitStack) -> running.Traffic:
@@ -137,6 +203,7 @@ class _Steps:
             80,
             range(first, first + _KEPT_PORTS),
             http=True,
+            hang_s=PATIENCE_S,
         )
         stack.callback(client.kill)
 
@@ -167,8 +234,3 @@ class _Steps:
             return all(mac and (mac == lab.node_mac(OWNER)) == by_owner for mac in found)
 
         await until(f"the addresses do not {'come to' if by_owner else 'leave'} {OWNER}", announced, WITHIN_S)
-
-
-def _fates(client: running.Traffic) -> Connections:
-    errors = [one.error for one in client.record().connections]
-    return Connections(len(errors), sum(map(bool, errors)), errors.count(traffic.TIMEOUT))

@@ -6,7 +6,22 @@ from operator import attrgetter
 from typing import Final
 
 from bench.compare import results
-from bench.compare.results import CLIENTS, COMPONENTS, DIRECT, POLICIES, WEBSITE, Comparison, Product, Step
+from bench.compare.results import (
+    BUSY,
+    CLIENTS,
+    COMPONENTS,
+    DIRECT,
+    IDLE,
+    KINDS,
+    PATIENCE_S,
+    POLICIES,
+    WEBSITE,
+    Comparison,
+    Product,
+    Resets,
+    Run,
+    Step,
+)
 from bench.facts import ROOT
 from bench.pages import picture
 from bench.pages.marks import busy, filled, short, table
@@ -37,6 +52,17 @@ def _outage(found: Comparison, product: Product, client: str) -> str:
     return f"{_seconds(seconds)} s ({count:.0f} failed)"
 
 
+def _resets(runs: Sequence[Resets]) -> str:
+    """The median time of the last reset, and the worst count of connections without one."""
+    if not runs:
+        return _UNKNOWN
+    if not (last := [max(one.seconds) for one in runs if one.seconds]):
+        return f"none within {PATIENCE_S} s"
+    worst = max(runs, key=attrgetter("missing"))
+    hanging = f", but {worst.missing} of {worst.total} hang" if worst.missing else ""
+    return f"{_seconds(statistics.median(last))} s{hanging}"
+
+
 def _cost(found: Comparison, product: Product, component: str, form: str) -> str:
     """The medians of a component's Pods, in a format with the fields pods, pss, anonymous and core."""
     if not (runs := [run for run in found.of(product) if run.costs]):
@@ -64,6 +90,9 @@ def headline(found: Comparison) -> list[str]:
 
         return cell
 
+    def resets(kind: str) -> Callable[[Product], str]:
+        return lambda product: _resets(found.resets(product, CLUSTER, kind))
+
     def cost(component: str, form: str) -> Callable[[Product], str]:
         return lambda product: _cost(found, product, component, form)
 
@@ -82,6 +111,9 @@ def headline(found: Comparison) -> list[str]:
         row("Power cut: last failed request to nine websites behind Traefik", outage(WEBSITE)),
         row("The same with the reporter", outage(WEBSITE), *reporter),
         row("Power cut: broken connections through that node", broken(Step.DEATH)),
+        row("Power cut: time until the busy ones get their reset", resets(BUSY)),
+        row("The same for the idle ones", resets(IDLE)),
+        row("That node only pauses for 2 s: broken connections", broken(Step.PAUSE_2)),
         row("Planned move of the address: broken connections", broken(Step.MOVE), label),
         row("Rolling update of the speakers: broken connections", broken(Step.UPDATE)),
         row("Idle speaker: memory on each node", cost("speaker", memory)),
@@ -134,6 +166,12 @@ def measured(found: Comparison) -> list[str]:
             for one in (effect.connections[policy] for effect in found.effects(product, step))
         ]
 
+    def resets(policy: str, kind: str) -> Callable[[Product], list[str]]:
+        return lambda product: [_resets([one]) for one in found.resets(product, policy, kind)]
+
+    def commits(has: Callable[[Run], object]) -> Callable[[Product], list[str]]:
+        return lambda product: [short(run.commit) for run in found.of(product) if has(run)]
+
     def cost(component: str, figure: str, scale: int, digits: int) -> Callable[[Product], list[str]]:
         return lambda product: [
             f"{scale * one:.{digits}f}" for one in found.costs(product, component, attrgetter(figure))
@@ -143,7 +181,15 @@ def measured(found: Comparison) -> list[str]:
     for step in reversed(Step):
         rows = {f"failed requests: {client}": requests(step, client) for client in CLIENTS}
         rows |= {f"broken connections: {DIRECT[policy]}": connections(step, policy) for policy in POLICIES}
-        lines += section(step.capitalize(), "clients", rows)
+        if step is Step.DEATH:
+            rows |= {
+                f"last reset of {kind} connections: {DIRECT[policy]}": resets(policy, kind)
+                for kind in KINDS
+                for policy in POLICIES
+            }
+        rows["commit"] = commits(lambda run, step=step: step in run.effects)
+        if any(found.effects(product, step) for product in products):
+            lines += section(step.capitalize(), "clients", rows)
     figures = {
         "PSS in MB": ("pss_mb", 1, 0),
         "anonymous memory in MB": ("anonymous_mb", 1, 0),
@@ -162,8 +208,8 @@ def measured(found: Comparison) -> list[str]:
     ]
     return [
         *lines,
-        *section("Idle", "mean of the Pods", costs),
-        f"Commit {', '.join(map(short, found.commit.split()))}. Kubernetes {found.kubernetes}. {busy(loads)}",
+        *section("Idle", "mean of the Pods", costs | {"commit": commits(attrgetter("costs"))}),
+        f"Kubernetes {found.kubernetes}. {busy(loads)}",
         *([""] if failures else []),
         *failures,
     ]

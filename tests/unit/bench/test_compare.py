@@ -7,6 +7,7 @@ from xml.etree import ElementTree
 
 import pytest
 import yaml
+from msgspec.structs import replace
 
 from bench.compare import __main__ as command
 from bench.compare import results
@@ -23,9 +24,10 @@ from bench.compare.results import (
     Run,
     Step,
 )
-from bench.compare.steps import per_second
+from bench.compare.steps import fates, per_second
 from bench.pages import compare as page
 from bench.series import Facts
+from chaos.instruments.traffic_figures import Connection
 from chaos.website.clients import Outage, Request
 
 
@@ -34,6 +36,7 @@ def run(product, seconds=0.5, broken=0):
     effect = Effect(dict.fromkeys(CLIENTS, outage), dict.fromkeys(POLICIES, Connections(100, broken, 0)))
     return Run(
         product=product,
+        commit="0123456789ab",
         costs={"speaker": [Cost(40, 20, 0.01), Cost(60, 20, 0.02)], "controller": [Cost(30, 20, 0.001)] * 2},
         effects=dict.fromkeys(Step, effect),
         window={name: [(30, 15 * (second < seconds)) for second in range(WINDOW_S)] for name in CLIENTS},
@@ -41,7 +44,7 @@ def run(product, seconds=0.5, broken=0):
 
 
 def comparison(*runs):
-    return Comparison("0123456789ab", "v1.34.3", "0.16.2", list(runs))
+    return Comparison("v1.34.3", "0.16.2", list(runs))
 
 
 def cells(lines, first):
@@ -118,14 +121,29 @@ def test_the_products_take_turns_and_all_runs_are_recorded(directory, played):
 
 
 def test_further_runs_are_added_with_their_commit(directory, played):
-    results.record(Comparison("ba9876543210", "v1.34.3", "0.16.2", [run(Product.VIPRING, 9)]))
+    earlier = replace(run(Product.VIPRING, 9), commit="ba9876543210")
+    results.record(comparison(earlier))
     assert command.main([f"--metallb={directory}", "--add", "--runs=1"]) == 0
-    assert results.recorded().runs == [run(Product.VIPRING, 9), *map(run, Product)]
-    assert "Commit ba98765, 0123456." in page.measured(results.recorded())[-1]
+    assert results.recorded().runs == [earlier, *map(run, Product)]
+    assert cells(page.measured(results.recorded()), "commit")[0] == ["0123456", "ba98765; 0123456"]
+
+
+def test_some_steps_of_one_product_are_added_and_replace_nothing(directory, played, monkeypatch):
+    async def play(product, _archives, _metallb, _logs, only):
+        return Run(product=product, effects=dict.fromkeys(only, run(product).effects[Step.MOVE]))
+
+    monkeypatch.setattr(command, "play", play)
+    results.record(comparison(run(Product.METALLB)))
+    words = [f"--metallb={directory}", "--runs=1", "--product=vipring", "--step=pause-2", "--step=switch"]
+    with pytest.raises(SystemExit):
+        command.main(words)
+    assert command.main([*words, "--add"]) == 0
+    _, added = results.recorded().runs
+    assert (added.product, list(added.effects)) == (Product.VIPRING, [Step.PAUSE_2, Step.SWITCH])
 
 
 def test_no_run_is_added_to_those_of_another_version(directory, played, capsys):
-    results.record(Comparison("ba9876543210", "v1.34.3", "0.15.0", []))
+    results.record(Comparison("v1.34.3", "0.15.0", []))
     assert command.main([f"--metallb={directory}", "--add"]) == 1
     assert "MetalLB 0.15.0" in capsys.readouterr().err
     assert not played
@@ -166,6 +184,24 @@ def test_the_readme_has_median_times_and_the_worst_count():
     assert cells(lines, "The same with the reporter") == [["52 s (522 failed)", "1.0 s (10 failed)"]]
     assert cells(lines, "Planned move") == [["100 of 100", "3 of 100"]]
     assert cells(lines, "Idle speaker") == [["50 MB (20 MB without program files)"] * 2, ["1.5 %"] * 2]
+
+
+def test_a_reset_counts_only_if_it_comes_while_the_client_still_waits():
+    def cut(product, *ends):
+        connections = [Connection(0, busy, "", "", 0, error, 100 + after) for busy, error, after in ends]
+        found = run(product)
+        effect = replace(
+            found.effects[Step.DEATH], connections=dict.fromkeys(POLICIES, fates(connections, 100))
+        )
+        return replace(found, effects={Step.DEATH: effect})
+
+    reset = "ECONNRESET"
+    # The idle connection learns of its end only by the request that follows the step.
+    theirs = cut(Product.METALLB, (True, reset, 6.4), (True, "timeout", 29.9), (False, reset, 70))
+    ours = cut(Product.VIPRING, (True, reset, 5.1), (True, reset, 6.3), (False, reset, 5.2))
+    lines = page.headline(comparison(theirs, ours, run(Product.VIPRING)))
+    assert cells(lines, "Power cut: time until") == [["6.4 s, but 1 of 2 hang", "6.3 s"]]
+    assert cells(lines, "The same for the idle") == [["none within 30 s", "5.2 s"]]
 
 
 def test_a_failed_lab_stays_in_the_figures_and_shows_no_zero():
