@@ -135,9 +135,7 @@ async def link_cut(
     watch_s: float = CLEAN_S,
 ) -> Result:
     """The node reaches the API server by `mgmt`, and all else by `data`. Pods must then stay ready for `watch_s`."""
-    await site.boot()
-    if not site.ring_is_fresh:
-        await pods.renew_speakers(site.stage, node)
+    await site.start_afresh()
     await site.settled()
     site.ring_is_fresh = False
     async with idle.counting(site, node) as connections, recorded(site) as changes:

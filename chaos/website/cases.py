@@ -75,10 +75,8 @@ _PLAIN: Final = failing_for(1.5, 2.5)
 _NOT_ON_OWNER: Final = Layout(reporters=("n2", "n3"))
 _ON_OWNER: Final = Layout(reporters=(OWNER, "n2"))
 _ORDINARY: Final = replace(_ON_OWNER, ordinary=True)
-_OPEN_CONNECTIONS: Final = {
-    **dict.fromkeys((Time.TWO_TIERS, Time.GRPC, Time.POOLED, Time.WEBSOCKET, Time.SILENT), 7.0),
-    Time.REUSED_PORTS: 1.0,
-}
+_HANGS: Final = (Time.TWO_TIERS, Time.GRPC, Time.POOLED, Time.WEBSOCKET, Time.SILENT)
+_OPEN_CONNECTIONS: Final = {**dict.fromkeys(_HANGS, 7.0), Time.REUSED_PORTS: 1.0}
 
 _SERIES: Final[tuple[Series, ...]] = (
     (
@@ -112,6 +110,24 @@ _SERIES: Final[tuple[Series, ...]] = (
             _harmless("drain", "a node with a reporter is drained", "n2", acts.drain),
             _harmless(
                 "killed-speaker", "a speaker is killed, and so is its successor", OWNER, acts.kill_speaker
+            ),
+        ),
+    ),
+    (
+        replace(_ORDINARY, grace_s=30),
+        (
+            Case(
+                "long-grace-pause",
+                "with a grace period of 30 s, the owner pauses for 20 s",
+                partial(deaths.pause, seconds=20),
+                never=(Count.BROKEN, Count.UNMARKED, Count.WRONGED),
+            ),
+            _death(
+                "long-grace-death",
+                "`worst-death` with a grace period of 30 s",
+                dict.fromkeys((*_HANGS, Time.OWNERS_BUSY, Time.OWNERS_IDLE), 33.0),
+                deaths.death_with_clients,
+                1,
             ),
         ),
     ),

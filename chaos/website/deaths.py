@@ -1,18 +1,22 @@
-"""A power cut in the ordinary cluster, and what its sites and its open connections notice.
+"""A power cut or a pause in the ordinary cluster, and what its sites and its open connections notice.
 
 All functions raise ChaosError, LabError or ClusterError.
 """
 
 from __future__ import annotations
 
+import contextlib
 import time
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Mapping
 from typing import Final
 
+import anyio
 import msgspec
 
-from chaos.instruments import tiers
+from chaos.instruments import running as instruments
+from chaos.instruments import tiers, traffic
 from chaos.instruments.heldconnections import Connection
+from chaos.instruments.traffic_figures import TrafficRecord
 from chaos.instruments.webclient import Client
 from chaos.stage import until
 from chaos.website import acts, clients, held, metrics, objects, steering
@@ -26,6 +30,10 @@ GIVE_UP_S: Final = 45.0
 REUSED_PORTS: Final = 100
 _PORTS: Final = range(2000, 32000, 10_000)
 """Deaths take turns with these blocks of source ports, because a failed SYN leaves a conntrack entry for two minutes."""
+_KEPT_PORTS: Final = range(61_000, 65_000, 1000)
+"""The blocks of source ports of the connections through an owner. They are above those that the kernel chooses."""
+_AFTER_PAUSE_S: Final = 20.0
+"""By then, TCP has retransmitted, and a grace period of 30 s would have ended."""
 
 
 async def worst_death(site: Site, *, traefik_flags: tuple[str, ...] = ()) -> Result:
@@ -44,8 +52,88 @@ async def random_death(site: Site) -> Result:
     return msgspec.structs.replace(result, note=f"{result.note} (seed {site.seed})")
 
 
+async def death_with_clients(site: Site) -> Result:
+    """`worst_death`, while 100 connections lead through the owner."""
+    await _prepare(site, ())
+    await steering.steer(site, OWNER)
+    async with _through(site, OWNER, _KEPT_PORTS[0]) as client:
+        result = await _death(site, OWNER, steered=True)
+
+        async def all_ended() -> bool:
+            ended = len(client.record().connections)
+            return ended == traffic.CONNECTIONS or time.monotonic() > site.last_cut + GIVE_UP_S
+
+        await until("connections stay open", all_ended, WITHIN_S)
+        # Whatever is still open has hung until now.
+        await client.stop()
+    return msgspec.structs.replace(result, times=result.times | hang_times(client.record(), site.last_cut))
+
+
+async def pause(site: Site, *, seconds: float) -> Result:
+    """The owner pauses. Connections lead through it, through another owner, and from other nodes to its Pods."""
+    await _prepare(site, ())
+    doomed = await _pods_on(site, OWNER)
+    caller = entrance(await site.pod(CALLER, site.lab.nodes[-1]))
+    holders = [(caller, await _inside(site, doomed)), (site.outside, _outside(site, OWNER, doomed))]
+    async with (
+        _through(site, OWNER, _KEPT_PORTS[1]) as own,
+        _through(site, site.other_owner(OWNER), _KEPT_PORTS[2]) as other,
+        held.holding(site.lab.run_dir, holders) as holding,
+        acts.recorded(site) as changes,
+    ):
+        site.ring_is_fresh = False
+        print(f"  {OWNER} was paused at {acts.wall_clock(await site.lab.pause(OWNER, seconds))}", flush=True)
+        await anyio.sleep(_AFTER_PAUSE_S)
+        await site.settled()
+        broken = list(holding.ends())
+        await own.stop()
+        await other.stop()
+    kept = [*own.record().connections, *other.record().connections]
+    broken += [f"port {one.port}: {one.error}" for one in kept if one.error]
+    counts = {Count.OPEN: len(kept) + len(holding.names), Count.BROKEN: len(broken)}
+    return Result(
+        counts=counts | acts.mark_counts(changes, OWNER, len(site.layout.marked_apps)), note=", ".join(broken)
+    )
+
+
+@contextlib.asynccontextmanager
+async def _through(site: Site, owner: str, first_port: int) -> AsyncIterator[instruments.Traffic]:
+    """Busy and idle connections from outside through an owner to the Pods of all nodes."""
+    client = await instruments.start_traffic(
+        site.lab.client_exec,
+        site.lab.run_dir / f"connections-{first_port}.jsonl",
+        "connections",
+        site.spare_addresses[objects.entrances(owner)[1]],
+        80,
+        range(first_port, first_port + _KEPT_PORTS.step),
+        http=True,
+        hang_s=GIVE_UP_S,
+    )
+
+    async def opened() -> bool:
+        return client.record().ready
+
+    try:
+        await until("the connections do not open", opened, WITHIN_S)
+        yield client
+    finally:
+        client.kill()
+
+
+def hang_times(record: TrafficRecord, cut: float) -> dict[Time, float]:
+    """When the last busy and the last idle connection have ended."""
+    return {
+        kind: round(max(one.ended for one in record.connections if one.busy == busy) - cut, 3)
+        for kind, busy in ((Time.OWNERS_BUSY, True), (Time.OWNERS_IDLE, False))
+    }
+
+
+async def _pods_on(site: Site, node: str) -> dict[str, str]:
+    return {app: (await site.pod(app, node)).metadata.name for app in (APP, BACK)}
+
+
 async def _prepare(site: Site, traefik_flags: tuple[str, ...]) -> None:
-    await site.boot()
+    await site.start_afresh()
     await site.set_traefik_flags(traefik_flags)
     await site.settled()
 
@@ -53,7 +141,7 @@ async def _prepare(site: Site, traefik_flags: tuple[str, ...]) -> None:
 async def _death(site: Site, node: str, *, steered: bool) -> Result:
     lab = site.lab
     survivors = [other for other in lab.nodes if other != node]
-    doomed = {app: (await site.pod(app, node)).metadata.name for app in (APP, BACK)}
+    doomed = await _pods_on(site, node)
     caller = entrance(await site.pod(CALLER, survivors[-1]))
     for other in survivors:
         front = (await site.pod(FRONT, other)).status.pod_ip

@@ -24,6 +24,8 @@ class Time(StrEnum):
     POOLED = "a pooled connection hangs"
     WEBSOCKET = "a silent WebSocket hangs"
     SILENT = "a silent client of a living owner hangs"
+    OWNERS_BUSY = "busy clients of the dead owner hang"
+    OWNERS_IDLE = "idle clients of the dead owner hang"
     FIRST_SLICE = "first endpoint withdrawn"
     FIRST_MARK = "first mark"
     LAST_SLICE = "last endpoint withdrawn"
@@ -41,6 +43,8 @@ class Count(StrEnum):
     RESTARTED = "restarted or deleted"
     CROWDED = "rollouts that left a node without a reporter"
     IDLE = "idle connections"
+    OPEN = "open connections"
+    BROKEN = "broken connections"
     RESET_PODS = "broken to the node's Pods of a Deployment"
     RESET_API = "broken to its API server"
     RESET_OTHERS = "other connections broken"
@@ -68,7 +72,7 @@ class Result(msgspec.Struct, frozen=True, omit_defaults=True):
     outages: dict[str, Outage] = {}
     error: str = ""
     note: str = ""
-    """What the node had when it died."""
+    """What the node had when it died, or what its pause has broken."""
 
     def lines(self) -> list[str]:
         """For people."""

@@ -27,7 +27,7 @@ from chaos.lab.plan import CLIENT, FAR_CLIENT, ROUTED_POOL
 from chaos.lab.settings import LabSettings
 from chaos.lab.tools import run_tool
 from chaos.routed import Routing, Way
-from chaos.scenarios.acts.pods import rolled
+from chaos.scenarios.acts.pods import renew_speakers, rolled
 from chaos.stage import STATUS_PORT, Stage, until
 from chaos.website import objects
 from chaos.website.objects import APP, BACK, CALLER, CLUSTER, FRONT, LOCAL, SITES, TRAEFIK
@@ -67,6 +67,8 @@ class Layout:
     """kube-proxy reaches the API servers at an address of keepalived."""
     bgp: bool = False
     """The speakers announce by BGP with BFD to FRR, and the outside clients are behind that router."""
+    grace_s: float | None = None
+    """The chart's `speaker.connectionGracePeriod`, unless it has its default."""
 
     @property
     def marked_apps(self) -> tuple[str, ...]:
@@ -123,6 +125,8 @@ class Site:
         self.seed = int(os.environ.get("VIPRING_SEED") or random.SystemRandom().randrange(1_000_000))
         self.rng = random.Random(self.seed)
         self.deaths = 0
+        self.last_cut = 0.0
+        """What `power_off` has last returned."""
         self._off = ""
         self._traefik_flags: tuple[str, ...] = ()
 
@@ -139,7 +143,8 @@ class Site:
     async def power_off(self, node: str) -> float:
         """Cut a node's power until `boot`. Returns when, in monotonic seconds."""
         self._off, self.deaths = node, self.deaths + 1
-        return await self.lab.power_off(node)
+        self.last_cut = await self.lab.power_off(node)
+        return self.last_cut
 
     async def boot(self) -> None:
         """Power on the node that is off, and wait until its Pods run again. Kubernetes may not have noticed its death."""
@@ -157,6 +162,13 @@ class Site:
             return all(ready_after(pod, booted) for pod in found["items"])
 
         await until(f"the Pods on {node} do not start again", running, 2 * WITHIN_S)
+
+    async def start_afresh(self) -> None:
+        """Boot the node that is off, and replace all speakers if they have made a wrong verdict."""
+        await self.boot()
+        if not self.ring_is_fresh:
+            await renew_speakers(self.stage, OWNER)
+            self.ring_is_fresh = True
 
     async def set_traefik_flags(self, flags: tuple[str, ...]) -> None:
         """Replace all Traefiks at once, unless they have these flags."""
@@ -352,6 +364,8 @@ async def install_vipring(site: Site) -> None:
             f"/api/v1/nodes/{node}", {"metadata": {"labels": {_REPORTER_LABEL: "here"}}}, msgspec.Raw
         )
         values = ["--set=reporter.enabled=true", f"--set=reporter.nodeSelector.{_REPORTER_LABEL}=here"]
+    if site.layout.grace_s is not None:
+        values.append(f"--set=speaker.connectionGracePeriod={site.layout.grace_s:g}s")
     await lab.apply(install.manifest("namespace.yaml"))
     await Helm(lab, "helm4").upgrade("--install", *values)
     pool = [_ROUTING.config()] if site.layout.bgp else install.resources(*site.layout.family.wide_pool)

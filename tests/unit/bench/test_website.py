@@ -162,3 +162,11 @@ def test_bad_arguments_get_one_line(words, said, capsys):
     with pytest.raises(SystemExit, match="2"):
         website.parse(words)
     assert said in capsys.readouterr().err.splitlines()[-1]
+
+
+def test_a_pause_stands_in_its_own_table_and_may_break_nothing():
+    counts = {Count.OPEN: 204, Count.BROKEN: 1, Count.MARKED: 3, Count.UNMARKED: 0, Count.WRONGED: 0}
+    found = {"long-grace-pause": [Run("0123456789ab", "v1.34.3", 1.0, Result(counts=counts))]}
+    assert [line for line in page.measured(found) if line.startswith("###")] == ["### The owner pauses"]
+    (line,) = complaints([CASES["long-grace-pause"]], found)
+    assert Count.BROKEN in line
