@@ -179,6 +179,8 @@ class Speaker:
             self._events.record_on_node,
             excluded=options.excluded_interfaces,
             resets=options.reset_connections,
+            grace_s=options.connection_grace_s,
+            idle_clients=options.reset_idle_clients,
             ring=ring is not None,
             rng=self._rng,
         )
