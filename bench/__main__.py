@@ -20,7 +20,7 @@ from statistics import mean
 
 from bench.facts import RESULTS, ROOT
 
-SUITES = ("compare", "services", "dns_and_edits", "nodes", "website", "spread")
+SUITES = ("compare", "services", "dns_and_edits", "interruptions", "nodes", "website", "spread")
 """These keep a directory of results, with the load average of each run."""
 OPTIONS = {
     "outages": "",

@@ -1,7 +1,7 @@
 """What the relay costs beside --relay=off: throughput, connection rate, memory, CPU time, and the time to apply a verdict.
 
-`python -m bench.relay [--quick] [--json FILE]`, about 4 min. Two labs with Kubernetes' own kube-proxy run side by side, one with
-the relay and one without. It needs Kubernetes' programs (`make kube-programs`). docs/figures/cost.md has the method.
+`python -m bench.relay [--quick] [--json FILE]`, about 5 min. Three labs with Kubernetes' own kube-proxy run side by side: with
+the relay, without it, and with the latest release. It needs Kubernetes' programs (`make kube-programs`). docs/figures/cost.md has the method.
 """
 
 import argparse
@@ -9,7 +9,7 @@ import os
 import sys
 import tempfile
 from collections.abc import Mapping, Sequence
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack
 from pathlib import Path
 from statistics import mean, median, stdev
 from typing import Final, NamedTuple
@@ -22,10 +22,12 @@ from bench.facts import commit
 from bench.limits import Limit, failures
 from bench.speaker_rest import RELAY_MB, Reading, usage
 from bench.yard import compile_product, enter
+from chaos import released
 from chaos.errors import ChaosError
 from chaos.instruments import backend
 from chaos.lab.errors import LabError
 from chaos.lab.plan import CLIENT
+from chaos.relay.processes import speaker_processes
 from chaos.relay.site import CLUSTER, LOCAL, PORT_SHIFT, Site, Variant, running_site
 from chaos.results import to_json
 from cluster.errors import ClusterError
@@ -39,7 +41,12 @@ LOSS: Final = 10.0
 """In percent. Every new connection passes the rules, which costs 4 to 8 in a loop that does nothing but connect."""
 MAX_SPREAD: Final = 15.0
 """In percent. Pairs of runs that differ more among themselves show the machine, not the relay. A quiet one gives 7 to 12."""
-SIDES: Final = ("off", "auto")
+SIDES: Final = {
+    "off": Variant(relay="off", nodes=NODES),
+    "auto": Variant(nodes=NODES),
+    "release": Variant(nodes=NODES, speakers="latest"),
+}
+"""Their runs take turns in this order and back, so today's relay is next to both others."""
 _TRAFFIC: Final = {"bulk": (LOCAL, backend.BULK_PORT), "connections": (CLUSTER, backend.LINE_PORT)}
 """The one connection of a download takes the same path each time only with policy Local."""
 
@@ -70,7 +77,7 @@ class Side(msgspec.Struct, frozen=True):
 
 
 class Loss(NamedTuple):
-    """How much lower a rate is with the relay: the mean and the standard deviation of pairs of runs, in percent."""
+    """How much lower a rate is with today's relay: the mean and the standard deviation of pairs of runs, in percent."""
 
     what: str
     percent: float
@@ -97,6 +104,9 @@ class Facts(msgspec.Struct, frozen=True):
     off: Side
     on: Side
     verdicts: tuple[relay_verdict.Row, ...]
+    release: Side | None = None
+    version: str = ""
+    """That of `release`."""
 
     def losses(self) -> list[Loss]:
         """What the relay costs in each rate."""
@@ -105,6 +115,15 @@ class Facts(msgspec.Struct, frozen=True):
             ("connection rate", self.off.connections_s, self.on.connections_s),
             ("connections per CPU second", self.off.connections_cpu_s, self.on.connections_cpu_s),
         )
+        if old := self.release:
+            rates += (
+                (f"connection rate beside {self.version}", old.connections_s, self.on.connections_s),
+                (
+                    f"connections per CPU second beside {self.version}",
+                    old.connections_cpu_s,
+                    self.on.connections_cpu_s,
+                ),
+            )
         return [Loss.of(*each) for each in rates if each[1]]
 
     def limits(self) -> list[Limit]:
@@ -127,25 +146,8 @@ class Facts(msgspec.Struct, frozen=True):
         ]
 
 
-def speaker_processes(site: Site, node: str) -> list[int]:
-    """The pids of a node's speaker and its children. Those in /status are valid only in its container."""
-    namespace = os.stat(site.lab.entrance(node)[1].removeprefix("--net=")).st_ino
-    found = {}
-    for process in Path("/proc").glob("[0-9]*"):
-        with suppress(OSError):
-            if (process / "ns" / "net").stat().st_ino == namespace:
-                name, _, rest = (process / "stat").read_text().partition("(")[2].rpartition(") ")
-                if name.startswith("vipring-"):
-                    found[int(process.name)] = name, int(rest.split()[1])
-    (speaker,) = {parent for name, parent in found.values() if name == "vipring-arp"}
-    children = {pid: name for pid, (name, parent) in found.items() if parent == speaker}
-    if ("vipring-relay" in children.values()) != (site.variant.relay != "off"):
-        raise ChaosError(f"{node} has {sorted(children.values())} with --relay={site.variant.relay}")
-    return [speaker, *children]
-
-
 async def at_rest(sites: Mapping[str, Site], size: Size) -> dict[str, list[tuple[float, float]]]:
-    """The memory and the share of a core of each node's speaker. Both labs share one window."""
+    """The memory and the share of a core of each node's speaker. The labs share one window."""
     await anyio.sleep(size.settle_s)
     before = {
         side: [{pid: Reading.of(pid) for pid in speaker_processes(site, node)} for node in site.up]
@@ -176,16 +178,16 @@ async def in_labs(size: Size) -> Sequence[Side]:
     """The figures of each of the SIDES."""
     async with AsyncExitStack() as stack:
         sites = {}
-        for side in SIDES:
-            print(f"starting a lab with --relay={side}", flush=True)
-            sites[side] = await stack.enter_async_context(running_site(Variant(relay=side, nodes=NODES)))
+        for side, variant in SIDES.items():
+            print(f"starting the lab {variant}", flush=True)
+            sites[side] = await stack.enter_async_context(running_site(variant))
         print(f"at rest, {size.settle_s + size.rest_s:g} s", flush=True)
         rest = await at_rest(sites, size)
         print(f"traffic, {size.runs} runs", flush=True)
         rates = {side: {mode: [] for mode in _TRAFFIC} for side in SIDES}
         for mode in _TRAFFIC:
             for run in range(size.runs):
-                for side in SIDES[:: -1 if run % 2 else 1]:
+                for side in list(SIDES)[:: -1 if run % 2 else 1]:
                     rates[side][mode].append(await rate(sites[side], mode, size.run_s))
         await sites["auto"].neighbours_are("proven")
 
@@ -220,11 +222,11 @@ def main(argv: list[str] | None = None) -> int:
     compile_product()
     rows = verdicts(size)
     try:
-        off, on = anyio.run(in_labs, size)
+        off, on, release = anyio.run(in_labs, size)
     except (ChaosError, LabError, ClusterError) as error:
         print(f"failed: {error}", file=sys.stderr)
         return 1
-    facts = Facts(measured, load, size.rest_s, off, on, rows)
+    facts = Facts(measured, load, size.rest_s, off, on, rows, release, released.VERSIONS[released.LATEST])
     if args.json:
         args.json.write_text(to_json(facts))
     code = failures([*facts.limits(), *relay_planning.limits(size.addresses, size.verdicts)])

@@ -33,6 +33,7 @@ def command(variant: Variant, cases: Iterable[str]) -> list[str]:
         f"--proxy-mode={variant.proxy_mode}",
         f"--nodes={variant.nodes}",
         f"--speakers={variant.speakers}",
+        *[f"--grace-period={variant.grace_s}"] * bool(variant.grace_s),
         *["--spread"] * variant.spread,
         *([f"--helm={variant.helm}"] if variant.helm else []),
         *([f"--second-network={variant.second_network}"] if variant.second_network else []),

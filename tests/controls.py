@@ -90,7 +90,7 @@ CONTROLS = {
         (
             *(
                 rf"{case}: connections to cluster: [1-9]\d+ of 100 failed"
-                for case in ("maintenance", "restart", "rolling-update", "node-returns")
+                for case in ("pause", "rolling-update", "node-returns")
             ),
             r"owner-dies: connections to cluster: .* and [1-9]\d* hung",
             r"owner-dies: requests to cluster: .* the last after [1-9]\d\.\d+ s",

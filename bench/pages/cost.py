@@ -100,7 +100,7 @@ def speaker_rest_table(text: bytes) -> list[str]:
 
 
 def relay_table(text: bytes) -> list[str]:
-    """The relay beside --relay=off, and its time for a verdict."""
+    """The relay beside --relay=off and the latest release, and its time for a verdict."""
     facts = msgspec.json.decode(text, type=relay.Facts)
     rows = [
         [
@@ -110,7 +110,12 @@ def relay_table(text: bytes) -> list[str]:
             extremes(side.pss_mb),
             extremes((100 * share for share in side.core), "{:.2f}") + " %",
         ]
-        for name, side in (("`--relay=off`", facts.off), ("with the relay", facts.on))
+        for name, side in (
+            ("`--relay=off`", facts.off),
+            ("with the relay", facts.on),
+            (f"{facts.version}, with its relay", facts.release),
+        )
+        if side
     ]
     times = [
         [

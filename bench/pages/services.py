@@ -4,14 +4,15 @@ import statistics
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
-from bench import dns_and_edit_series, series
+from bench import dns_and_edit_series, interruption_series, series
 from bench.facts import ROOT
 from bench.pages.marks import busy, filled, short, table
 from bench.series import LARGE, MAIN, OFF, PAIRWISE, SECOND_NETWORKS, Facts
-from chaos.relay import dns, edits
+from chaos import released
+from chaos.relay import dns, edits, interruptions
 from chaos.relay.cases import CASES, Case
-from chaos.relay.play import Figures
-from chaos.relay.site import CLOSED, Variant
+from chaos.relay.play import Figures, Result
+from chaos.relay.site import CLOSED, LOCAL, Variant
 
 PAGE: Final = ROOT / "docs" / "figures" / "relay.md"
 _DEATHS: Final = ("owner-dies", "other-dies")
@@ -236,11 +237,64 @@ def dns_and_edits(found: Found) -> list[str]:
     ]
 
 
+def _cluster(variant: Variant, facts: Facts) -> str:
+    label = f"{variant.nodes} nodes, {_label(variant)}{', spread' * variant.spread}"
+    if variant.speakers == "latest":
+        return f"{label}, **{' and '.join(released.VERSIONS[commit] for commit in facts.releases)}**"
+    return label + f", grace period {variant.grace_s} s" * bool(variant.grace_s)
+
+
+def _cells(result: Result) -> list[str]:
+    """The last failed request; the broken connections by policy, those that need not have broken, and the last reset."""
+    requests = [one.last_failure_s for one in result.figures if one.mode == "requests"]
+    kept = [one for one in result.figures if one.hung is not None]
+    by_policy = ([one for one in kept if (one.service == LOCAL) == local] for local in (False, True))
+    resets = [one.last_reset_s for one in kept if one.reset]
+    return [
+        _seconds([max(requests)] if requests else []),
+        *(fates(seen) if seen else "-" for seen in by_policy),
+        f"{sum(one.needless for one in kept)} of {sum(one.total - one.doomed for one in kept)}",
+        f"{max(resets):.1f} s" if resets else "-",
+    ]
+
+
+def interrupted(found: Found) -> list[str]:
+    """The tables of bench/interruptions.py, with a row for each run."""
+    suite = interruption_series.SUITE
+    runs = [
+        (_cluster(suite.series[name].variant, facts), result)
+        for name, facts in found.items()
+        for result in facts.results
+    ]
+    head = ["case", "cluster", "last failed request", "broken, Cluster", "broken, Local"]
+    short_ones = [[f"`{one.case}`", cluster, *_cells(one)[:3]] for cluster, one in runs if not one.power_lost]
+    deaths = [[f"`{one.case}`", cluster, *_cells(one)] for cluster, one in runs if one.power_lost]
+    played = {one.case for _, one in runs}
+    return [
+        *table(
+            ["case", "fault"],
+            ([f"`{name}`", case.summary] for name, case in interruptions.CASES.items() if name in played),
+        ),
+        "",
+        "**Every node returns.** No connection may break.",
+        "",
+        *table(head, short_ones),
+        "",
+        "**The owner loses power.** Connections through it or to its Pod must be reset, and all others must survive.",
+        "",
+        *table([*head, "broken among the others", "last reset"], deaths),
+        *(line for _, one in runs for survey in one.surveys for line in ("", f"In `{one.case}`, {survey}.")),
+        "",
+        *record(suite, found),
+    ]
+
+
 def rendered(page: str) -> str:
     """The page with what was measured."""
     makers = {
         "bench.services": lambda: measured(series.SUITE.measured()),
         "bench.dns_and_edits": lambda: dns_and_edits(dns_and_edit_series.SUITE.measured()),
+        "bench.interruptions": lambda: interrupted(interruption_series.SUITE.measured()),
     }
     return filled(page, makers)
 

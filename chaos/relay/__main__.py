@@ -10,16 +10,15 @@ from typing import Final
 import anyio
 import msgspec
 
-from chaos import released
 from chaos.errors import ChaosError
 from chaos.family import Family
 from chaos.lab.errors import LabError
-from chaos.relay import cases, dns, edits, nodes, spread
+from chaos.relay import cases, dns, edits, interruptions, nodes, spread
 from chaos.relay.play import describe, play
-from chaos.relay.site import SPREAD, Variant, running_site
+from chaos.relay.site import RELEASES, SPREAD, Variant, running_site
 from cluster.errors import ClusterError
 
-_WITHOUT_KUBELETS: Final = cases.CASES | dns.CASES | edits.CASES | spread.CASES
+_WITHOUT_KUBELETS: Final = cases.CASES | dns.CASES | edits.CASES | interruptions.CASES | spread.CASES
 _CASES: Final = _WITHOUT_KUBELETS | nodes.CASES
 
 
@@ -34,6 +33,7 @@ async def _run(args: argparse.Namespace) -> None:
         spread=args.spread,
         helm=args.helm,
         speakers=args.speakers,
+        grace_s=args.grace_period,
     )
     every = spread.cases_for(variant) if args.spread else list((nodes if args.helm else cases).CASES)
     if args.helm:
@@ -84,9 +84,12 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     )
     parser.add_argument(
         "--speakers",
-        choices=["default", "quick", "released"],
+        choices=["default", "quick", *RELEASES],
         default="default",
-        help=f"today's with this value of --failure-detection, or those of {released.THIRD}",
+        help=f"today's with this value of --failure-detection, or those of {' or '.join(RELEASES.values())}",
+    )
+    parser.add_argument(
+        "--grace-period", type=int, metavar="SECONDS", help="the speakers' --connection-grace-period"
     )
     parser.add_argument("--runs", type=int, default=1)
     parser.add_argument("--json", type=Path, metavar="FILE", help="append a line for each run")
@@ -99,8 +102,8 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         parser.error("--helm works with IPv4 only")
     if args.second_network == "unaddressed" and args.announce != "layer2":
         parser.error("BGP needs the nodes' addresses; use --second-network=unlisted")
-    if args.speakers == "released" and (args.helm or args.relay == "off"):
-        parser.error("--speakers=released works without --helm and --relay=off")
+    if args.speakers in RELEASES and (args.helm or args.relay == "off" or args.grace_period):
+        parser.error(f"--speakers={args.speakers} works without --helm, --relay=off and --grace-period")
     return args
 
 

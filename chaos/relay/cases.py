@@ -10,6 +10,7 @@ from functools import partial
 from typing import Final
 
 from chaos import install, released
+from chaos.instruments import traffic
 from chaos.lab.network import awkward
 from chaos.lab.network.switch import SWITCH
 from chaos.lab.plan import NodePlan
@@ -21,6 +22,11 @@ from chaos.scenarios.acts.pods import renew_speaker, renew_speakers, roll
 from chaos.stage import until
 
 Setting = Callable[[Site], contextlib.AbstractAsyncContextManager[None]]
+
+RESET_S: Final = 7.0
+"""Clients get their reset so soon after a loss of power, with the default grace period."""
+PATIENT_RESET_S: Final = RESET_S + 2.0
+"""The same where an earlier case or a busy machine may have made the ring wait longer for the node."""
 
 _BOTH_POLICIES: Final = (
     ("requests", CLUSTER),
@@ -56,16 +62,20 @@ class Case:
     """The case ends after so long without a failure. 75 requests miss one dead Pod of four less than once in 10^9 runs."""
     keeps_connections: bool = True
     """False where the relay cannot work. Connections may then be reset, but must not hang."""
-    all_busy: bool = False
-    """Otherwise every second open connection is idle until the case ends."""
-    ends_in_resets: bool = False
-    """No connection may hang."""
+    resets_within_s: float | None = None
+    """Every connection must survive, or get its reset so soon after the fault. The idle ones send nothing in that time."""
+    hang_s: float = traffic.HANG_S
+    """A connection that sends waits so long for an answer or a reset."""
+    pauses: bool = False
+    """Requests may fail as after a loss of power, although every node stays on."""
     most_doomed: float = 1.0
     """The largest part of the open connections that may depend on a node that loses power."""
     shuts_out: bool = False
     """After the fault, every request and every connection must fail."""
     never: Mapping[str, Callable[[Site], Awaitable[int]]] = field(default_factory=dict)
     """Counts that must not grow, by name."""
+    prelude: Sequence[Measure] = ()
+    """What is measured while the clients run, before `act`."""
     surveys: Sequence[Measure] = ()
     """What is measured after the clients have ended."""
 
@@ -336,8 +346,7 @@ _ALL: Final = (
         summary="the owner loses power",
         act=owner_dies,
         clients=_CLUSTER_ONLY,
-        all_busy=True,
-        ends_in_resets=True,
+        resets_within_s=PATIENT_RESET_S,
     ),
     Case(
         name="node-returns", summary="the owner gets its power back", setting=_owner_off, act=_back_to_normal
@@ -361,7 +370,7 @@ _ALL: Final = (
         setting=_reconnected_afterwards,
         act=partial(_dies_without_api, owner=True),
         clients=_CLUSTER_ONLY,
-        ends_in_resets=True,
+        resets_within_s=PATIENT_RESET_S,
     ),
     Case(
         name="other-dies-same-ports",

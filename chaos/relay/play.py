@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import time
 from collections import Counter
@@ -20,6 +21,8 @@ from chaos.relay.surveys import Survey
 from chaos.stage import until
 
 _REQUESTS: Final = frozenset({"requests", "queries"})
+_LATE_S: Final = 1.0
+"""Idle connections stay idle for so long after their reset was due. One that gets it only by sending then has hung."""
 _BFD_BOUND_S: Final = 1.2
 """The router has removed a dead node from its ECMP paths after so long."""
 _UNREADY_S: Final = 2.0
@@ -50,6 +53,8 @@ class Figures(msgspec.Struct, frozen=True, omit_defaults=True):
     longest_wait_s: float = 0.0
     hung: int | None = None
     """The failed connections or transfers that got no reset either. None for other modes."""
+    last_reset_s: float = 0.0
+    """From the fault to the last reset of a connection."""
 
     @property
     def reset(self) -> int | None:
@@ -91,7 +96,7 @@ async def play(site: Site, case: Case) -> Result:
         async def start(wanted: Iterable[tuple[str, str]]) -> None:
             for mode, service in wanted:
                 clients[mode, service] = await site.start_client(
-                    mode, service, case.source_ports, all_busy=case.all_busy
+                    mode, service, case.source_ports, hang_s=case.hang_s
                 )
                 stack.callback(clients[mode, service].kill)
             await _ready(clients.values())
@@ -105,19 +110,26 @@ async def play(site: Site, case: Case) -> Result:
         await _whole(requests, time.monotonic(), 0.5)
         await start(key for key in case.clients if key[0] not in _REQUESTS)
         before = {name: await count(site) for name, count in case.never.items()}
+        prelude = [await survey(site) for survey in case.prelude]
         was_up, called = set(site.up), time.monotonic()
         fault = await case.act(site) or called
         if not case.shuts_out:
             await _whole(requests, time.monotonic(), case.clean_s)
+        idle_until = math.inf
+        if case.resets_within_s is not None:
+            await anyio.sleep(fault + case.resets_within_s + _LATE_S - time.monotonic())
+            idle_until = time.monotonic()
         async with anyio.create_task_group() as tasks:
             for client in clients.values():
                 tasks.start_soon(client.stop)
         dead = was_up - set(site.up)
-        figures = tuple(_count(site, key, client.record(), fault, dead) for key, client in clients.items())
+        figures = tuple(
+            _count(site, key, client.record(), fault, dead, idle_until) for key, client in clients.items()
+        )
         if case.shuts_out:
             figures = tuple(map(_as_closed, figures))
         grown = {name: await count(site) - before[name] for name, count in case.never.items()}
-        surveys = tuple([await survey(site) for survey in case.surveys])
+        surveys = (*prelude, *[await survey(site) for survey in case.surveys])
     seconds, load = time.monotonic() - began, os.getloadavg()[0]
     return Result(case.name, str(site.variant), load, seconds, bool(dead), figures, grown, surveys)
 
@@ -137,7 +149,12 @@ async def _whole(clients: Collection[running.Traffic], since: float, seconds: fl
 
 
 def _count(
-    site: Site, key: tuple[str, str], record: TrafficRecord, fault: float, dead: Collection[str]
+    site: Site,
+    key: tuple[str, str],
+    record: TrafficRecord,
+    fault: float,
+    dead: Collection[str],
+    idle_until: float = math.inf,
 ) -> Figures:
     match key[0]:
         case "requests" | "queries":
@@ -152,25 +169,29 @@ def _count(
                 last_failure_s=max((one.started - fault for one in failed), default=0.0),
                 doomed=min(len(failed), round(_UNREADY_S * traffic.REQUESTS_PER_S)) if unready else 0,
             )
-        case "connections" | "arrivals":
+        case "connections" | "arrivals" | "downloads":
             spared = [
                 one
                 for one in record.connections
                 if one.pod not in site.exited
                 and not {site.node_of(one.pod), site.carrier(one.peer, one.pod)}.intersection(dead)
             ]
-            hung = [one for one in record.connections if one.error == traffic.TIMEOUT]
+            broken = [one for one in record.connections if one.error]
+            reset = [
+                one for one in broken if one.error != traffic.TIMEOUT and (one.busy or one.ended < idle_until)
+            ]
             return Figures(
                 *key,
                 total=len(record.connections),
-                failed=sum(bool(one.error) for one in record.connections),
+                failed=len(broken),
                 errors=Counter(
                     f"{one.error} ({'busy' if one.busy else 'idle'})" for one in spared if one.error
                 ),
                 doomed=len(record.connections) - len(spared),
                 needless=sum(bool(one.error) for one in spared),
                 longest_wait_s=max((one.longest_wait_s for one in spared), default=0.0),
-                hung=len(hung),
+                hung=len(broken) - len(reset),
+                last_reset_s=max((one.ended - fault for one in reset), default=0.0),
             )
         case "flows":
             flows = [one for one in record.flows if one.started >= fault]
@@ -205,7 +226,7 @@ def _as_closed(figures: Figures) -> Figures:
 
 
 def broken_promises(case: Case, result: Result, *, recovery_s: float, some_hang: bool = False) -> list[str]:
-    """What the relay promises and this run did not show. After a loss of power, requests may fail for `recovery_s`.
+    """What the relay promises and this run did not show. After a loss of power or a pause, requests may fail for `recovery_s`.
 
     With `some_hang`, connections that must be reset may hang instead, but only a few, and never all of them.
     """
@@ -220,11 +241,15 @@ def broken_promises(case: Case, result: Result, *, recovery_s: float, some_hang:
             kept = one.failed == one.errors.get("ECONNRESET", 0) <= 2
         elif one.mode in {*_REQUESTS, "flows"}:
             kept = not one.needless and (
-                one.last_failure_s <= recovery_s if result.power_lost else one.failed == one.doomed
+                one.last_failure_s <= recovery_s
+                if result.power_lost or case.pauses
+                else one.failed == one.doomed
             )
         elif case.keeps_connections:
-            hung = case.ends_in_resets and one.hung and not excused
-            kept = not one.needless and not hung and one.doomed <= case.most_doomed * one.total
+            late = case.resets_within_s is not None and (
+                (one.hung and not excused) or one.last_reset_s > case.resets_within_s
+            )
+            kept = not one.needless and not late and one.doomed <= case.most_doomed * one.total
         else:
             kept = excused or not any(error.startswith(traffic.TIMEOUT) for error in one.errors)
         if not kept or not one.total:
@@ -237,6 +262,8 @@ def describe(figures: Figures) -> str:
     parts = [f"{figures.mode} to {figures.service}: {figures.failed} of {figures.total} failed"]
     if figures.failed and figures.hung is not None:
         parts.append(f"{figures.reset} were reset and {figures.hung} hung")
+    if figures.last_reset_s:
+        parts.append(f"the last reset came after {figures.last_reset_s:.2f} s")
     if figures.last_failure_s and figures.service != CLOSED:
         parts.append(f"the last after {figures.last_failure_s:.2f} s")
     if figures.doomed and figures.mode == "requests":

@@ -20,7 +20,7 @@ from chaos import install, planned_owners, released
 from chaos.errors import ChaosError
 from chaos.family import Family
 from chaos.helm import SPEAKERS, Helm, HelmVersion, build_image
-from chaos.instruments import backend, running
+from chaos.instruments import backend, running, traffic
 from chaos.lab.lab import Lab
 from chaos.lab.plan import CLIENT, FAR_CLIENT, ROUTED_POOL, ROUTED_POOL6, HostPlan
 from chaos.lab.settings import LabSettings, Program
@@ -35,8 +35,12 @@ LOCAL: Final = "local"
 CLOSED: Final = "closed"
 """The Services. Two are named after their traffic policy. The source ranges of the third exclude the client."""
 SERVICES: Final = (CLUSTER, LOCAL, CLOSED)
+SPARE: Final = "spare"
+"""An address of the same owner, for a Service that a case adds."""
 WITHIN_S: Final = 120.0
 SPREAD: Final = "vipring.io/spread"
+RELEASES: Final = {"released": released.THIRD, "latest": released.LATEST}
+"""The values of `Variant.speakers` that name a release."""
 _IMAGE: Final = "vipring/backend"
 _PODS: Final = "/api/v1/namespaces/default/pods"
 _SERVICES: Final = "/api/v1/namespaces/default/services"
@@ -51,12 +55,13 @@ _CONTROLLER: Final = f"/apis/apps/v1/namespaces/{install.NAMESPACE}/deployments/
 PORT_BLOCK: Final = 5000
 TRIAL_BLOCK: Final = 150
 _KEPT_BLOCK: Final = 500
-_KEPT_PORTS: Final = {"connections": 47000, "arrivals": 47500}
+_KEPT_PORTS: Final = {"connections": 47000, "downloads": 47000, "arrivals": 47500}
 """Open connections have the same ports in every case. So they pass conntrack entries of their closed predecessors."""
 PORT_SHIFT: Final = 8000
 """A Service's port is so much higher than its Pods'."""
 _DNS_PORT: Final = 53
 """The exception, for the mode `queries`."""
+_BULK_MODES: Final = frozenset({"download", "downloads", "upload"})
 _AT_ONCE: Final = 6
 """So many speakers start together. More would starve those that run already."""
 
@@ -76,29 +81,34 @@ class Variant:
     """The Services have the annotation, unless a case removes it."""
     helm: HelmVersion | None = None
     """With a version, real kubelets run the image, and this Helm installs the chart. IPv4 only."""
-    speakers: Literal["default", "quick", "released"] = "default"
-    """Today's with a value of --failure-detection, or those of 0.2.0."""
+    speakers: Literal["default", "quick", "released", "latest"] = "default"
+    """Today's with a value of --failure-detection, or those of 0.2.0 or of the latest release."""
+    grace_s: int | None = None
+    """The speakers' --connection-grace-period, if it is not the default."""
 
     @override
     def __str__(self) -> str:
         more = f"-{self.nodes}-nodes" * (self.nodes != 4) + "-spread" * self.spread
         more += "".join(f"-{each}" for each in (self.helm, self.second_network) if each)
         more += f"-{self.speakers}" * (self.speakers != "default")
+        more += f"-grace-{self.grace_s}" * bool(self.grace_s)
         return f"{self.announce}-{self.family}-{self.proxy_mode}-{self.relay}{more}"
 
     @property
     def manifest(self) -> str:
         """The manifest for this variant."""
-        if self.speakers == "released":
-            return released.manifest(released.THIRD)
+        if self.speakers in RELEASES:
+            return released.manifest(RELEASES[self.speakers])
         return install.vipring(self.speaker_flags)
 
     @property
     def speaker_flags(self) -> list[str]:
         """What the speakers get beside their usual flags."""
-        return ["--relay=off"] * (self.relay == "off") + ["--failure-detection=quick"] * (
-            self.speakers == "quick"
-        )
+        return [
+            *["--relay=off"] * (self.relay == "off"),
+            *["--failure-detection=quick"] * (self.speakers == "quick"),
+            *[f"--connection-grace-period={self.grace_s}s"] * bool(self.grace_s),
+        ]
 
 
 class Site:
@@ -119,6 +129,8 @@ class Site:
         """Whether each of these Services has the policy Local now."""
         self.on_release = False
         """Whether the speakers are those of an earlier release now."""
+        self.patient = False
+        """Whether a node has been silent since the speakers started. The ring then waits longer for it."""
         self.pods: dict[str, str] = {}
         """The node of each Pod that is not being deleted."""
         self.exited: set[str] = set()
@@ -166,11 +178,11 @@ class Site:
         return next(self._trial_blocks if trial else self._port_blocks)
 
     async def start_client(
-        self, mode: str, service: str, ports: int, *, all_busy: bool = False
+        self, mode: str, service: str, ports: int, *, hang_s: float = traffic.HANG_S
     ) -> running.Traffic:
         """Start one mode of chaos/instruments/traffic.py, with so many source ports. Open connections have their own."""
         first, ports = (_KEPT_PORTS[mode], _KEPT_BLOCK) if mode in _KEPT_PORTS else (self.first_port(), ports)
-        port = PORT_SHIFT + (backend.BULK_PORT if mode in {"download", "upload"} else backend.LINE_PORT)
+        port = PORT_SHIFT + (backend.BULK_PORT if mode in _BULK_MODES else backend.LINE_PORT)
         return await running.start_traffic(
             self.lab.client_exec if self.stage.way is None else self.lab.far_client_exec,
             self.lab.run_dir / f"traffic-{next(self._records)}-{mode}-{service}.jsonl",
@@ -178,7 +190,7 @@ class Site:
             self.addresses[service],
             _DNS_PORT if mode == "queries" else port,
             range(first, first + ports),
-            all_busy=all_busy,
+            hang_s=hang_s,
         )
 
     async def relay_counter(self, name: str) -> int:
@@ -190,6 +202,7 @@ class Site:
     async def power_off(self, node: str) -> float:
         """Cut a node's power; returns when, in monotonic seconds."""
         self.off.add(node)
+        self.patient = True
         return await self.lab.power_off(node)
 
     async def power_on(self, node: str) -> None:
@@ -207,7 +220,7 @@ class Site:
         new = {f"backend-{node}-{number}": node for number, node in enumerate(nodes, len(self._pod_nodes))}
         self.pods |= new
         self._pod_nodes |= new
-        await self.lab.apply([_pod(name, node, self.variant) for name, node in new.items()])
+        await self.lab.apply([pod_object(name, node, self.variant) for name, node in new.items()])
 
     async def remove_pod(self, name: str, *, grace_s: int = 0) -> None:
         """Delete a Pod. It serves until its grace period ends."""
@@ -386,22 +399,22 @@ async def running_site(variant: Variant, *, api_in_client: bool = False) -> Asyn
     """
     routed = variant.announce != "layer2"
     async with await _lab(variant, api_in_client=api_in_client) as lab:
-        way, family = None, variant.family
+        way, family, names = None, variant.family, (*SERVICES, SPARE)
         if routed:
             protected = variant.announce == "next-hops"
             way = Way(lab, Routing(protected=protected, bfd=not protected), family)
             pool = ROUTED_POOL6 if family is Family.IPV6 else ROUTED_POOL
-            addresses = {name: str(pool[number]) for number, name in enumerate(SERVICES, 1)}
+            addresses = {name: str(pool[number]) for number, name in enumerate(names, 1)}
         else:
-            found = await planned_owners.services_of_one(lab.nodes, len(SERVICES), family)
-            addresses = {name: address for name, (address,) in zip(SERVICES, found.values(), strict=True)}
+            found = await planned_owners.services_of_one(lab.nodes, len(names), family)
+            addresses = {name: address for name, (address,) in zip(names, found.values(), strict=True)}
         site = Site(Stage(lab, way, family), variant, addresses)
         await _taint(lab, lab.nodes[_AT_ONCE:], [{"key": "later", "effect": "NoSchedule"}])
         await _install(site)
         for started in range(_AT_ONCE, variant.nodes, _AT_ONCE):
             await site.stage.ring_is(lab.nodes[:started], WITHIN_S)
             await _taint(lab, lab.nodes[started : started + _AT_ONCE], [])
-        await lab.apply([_service(name, address, variant) for name, address in addresses.items()])
+        await lab.apply([service_object(name, addresses[name], variant) for name in SERVICES])
         await site.add_pods(lab.nodes)
         await speakers_rolled(site.stage)
         await site.stage.ring_is(lab.nodes, WITHIN_S)
@@ -424,7 +437,7 @@ async def _lab(variant: Variant, *, api_in_client: bool) -> Lab:
         images={
             _IMAGE: Program((sys.executable, "-I", "-S", backend.__file__)),
             **released.images(released.SECOND),
-            **released.images(released.THIRD),
+            **released.images(RELEASES.get(variant.speakers, released.THIRD)),
         },
     )
     if not variant.helm:
@@ -465,7 +478,8 @@ async def _owner(stage: Stage, addresses: Sequence[str]) -> str:
     return str(await stage.lab.wait(agreed, WITHIN_S, f"an owner of {addresses[0]}"))
 
 
-def _pod(name: str, node: str, variant: Variant) -> dict[str, object]:
+def pod_object(name: str, node: str, variant: Variant, namespace: str = "default") -> dict[str, object]:
+    """A Pod that runs chaos/instruments/backend.py."""
     container: dict[str, object] = {
         "name": "backend",
         "image": _IMAGE,
@@ -479,12 +493,15 @@ def _pod(name: str, node: str, variant: Variant) -> dict[str, object]:
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {"name": name, "namespace": "default", "labels": {"app": "backend"}},
+        "metadata": {"name": name, "namespace": namespace, "labels": {"app": "backend"}},
         "spec": {"nodeName": node, "containers": [container]},
     }
 
 
-def _service(name: str, address: str, variant: Variant) -> dict[str, object]:
+def service_object(
+    name: str, address: str, variant: Variant, namespace: str = "default"
+) -> dict[str, object]:
+    """The Service of one of the names in SERVICES, for all such Pods of its namespace."""
     family = variant.family
     ports = (
         ("lines", PORT_SHIFT + backend.LINE_PORT, backend.LINE_PORT, "TCP"),
@@ -513,7 +530,7 @@ def _service(name: str, address: str, variant: Variant) -> dict[str, object]:
         "kind": "Service",
         "metadata": {
             "name": name,
-            "namespace": "default",
+            "namespace": namespace,
             "annotations": {SPREAD: "true"} if variant.spread else {},
         },
         "spec": spec,

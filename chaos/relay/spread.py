@@ -13,7 +13,7 @@ import anyio
 
 from chaos.lab.kubernetes.proxy import KUBE_PROXY
 from chaos.relay import surveys
-from chaos.relay.cases import Case, maintain_owner, owner_dies, roll_speakers
+from chaos.relay.cases import PATIENT_RESET_S, Case, maintain_owner, owner_dies, roll_speakers
 from chaos.relay.site import CLUSTER, LOCAL, WITHIN_S, Site, Variant
 from chaos.stage import until
 
@@ -192,8 +192,7 @@ LAYER2: Final = (
         act=owner_dies,
         clients=_CLIENTS,
         surveys=_SHARES[:1],
-        all_busy=True,
-        ends_in_resets=True,
+        resets_within_s=PATIENT_RESET_S,
         most_doomed=0.7,
     ),
     _planned(

@@ -25,6 +25,9 @@ from chaos.relay.site import CLUSTER, LOCAL, PORT_SHIFT, TRIAL_BLOCK, Site
 
 LINK_MBIT_S: Final = 50
 SMALL_MTU: Final = 1300
+GROWTH_KB: Final = 500
+"""What Python's allocator may add at rest. A full client list would take more, even at 8 bytes for each client."""
+_FULL_LIST: Final = 65_000
 _DOWNLOADS: Final = 64
 _CLIENTS: Final = 32
 _CLIENT_NETWORKS: Final[Mapping[Family, IPv4Network | IPv6Network]] = {
@@ -172,7 +175,29 @@ class Diagnosis(msgspec.Struct, frozen=True, tag="diagnosis"):
         return f"doctor exits with {self.status}: {' | '.join(self.lines)}"
 
 
-Survey = Shares | Affinity | Throughput | PacketCost | Wait | Diagnosis
+class Growth(msgspec.Struct, frozen=True, tag="growth"):
+    """By how much a flood of SYNs raised the resident memory of the speakers' processes."""
+
+    syns: int
+    processes: int
+    most_kb: int
+    listed: int
+    """The clients in the fullest client list of any node."""
+
+    @property
+    def kept(self) -> bool:
+        """Whether the flood filled a list, and no process grew."""
+        return self.listed >= _FULL_LIST and self.most_kb <= GROWTH_KB
+
+    @override
+    def __str__(self) -> str:
+        return (
+            f"{self.syns} SYNs left {self.listed} clients in one list, "
+            f"and {self.processes} processes grew by {self.most_kb} kB at most"
+        )
+
+
+Survey = Shares | Affinity | Throughput | PacketCost | Wait | Diagnosis | Growth
 Measure = Callable[[Site], Awaitable[Survey]]
 
 

@@ -1,11 +1,13 @@
 """What a Service's clients notice of faults and planned moves, through Kubernetes' own kube-proxy.
 
-This plays the main cases once. `make test-relay` plays all cases, and more variants (bench/services.py).
+This plays the main cases once; `pause` ends with a maintenance.
+bench/services.py and bench/interruptions.py play all cases, and more variants.
 """
 
 import pytest
 
 from bench import dns_and_edit_series
+from chaos.relay import interruptions
 from chaos.relay.cases import CASES
 from chaos.relay.site import Variant
 from tests.kube.traffic_cases import broken_in
@@ -14,8 +16,9 @@ from tests.kube.traffic_cases import broken_in
 @pytest.mark.alone
 @pytest.mark.timeout(600)
 async def test_the_main_cases():
-    cases = ("maintenance", "restart", "rolling-update", "owner-dies", "node-returns")
-    broken = await broken_in(Variant(), CASES, cases)
+    # The update replaces all speakers, so the ring has forgotten the pause when the owner dies.
+    cases = ("pause", "rolling-update", "owner-dies", "node-returns")
+    broken = await broken_in(Variant(), CASES | interruptions.CASES, cases)
     assert not broken, "\n".join(broken)
 
 

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from chaos.instruments.traffic_figures import Connection, Request, TrafficRecord
-from chaos.relay import cases, nodes, spread
+from chaos.relay import cases, interruptions, nodes, spread
 from chaos.relay.play import Result, _count, broken_promises
 from chaos.relay.site import CLUSTER, LOCAL
 
@@ -31,6 +31,19 @@ def test_no_connection_may_hang_after_the_owners_death(name):
     figures, (line,) = played(name, reset, reset, hung)
     assert (figures.reset, figures.hung) == (2, 1)
     assert "2 were reset and 1 hung" in line
+
+
+@pytest.mark.parametrize(
+    ("busy", "ended", "reset", "kept"),
+    [(False, 5.5, 1, True), (True, 7.5, 1, False), (False, 7.5, 1, False), (False, 8.1, 0, False)],
+)
+def test_a_reset_must_come_in_time_and_an_idle_client_must_not_have_asked_for_it(busy, ended, reset, kept):
+    site = SimpleNamespace(exited=(), node_of=lambda pod: pod, carrier=lambda peer, _: peer)
+    record = TrafficRecord(connections=[Connection(0, busy, "dead", "dead", 0.0, "ECONNRESET", 100 + ended)])
+    figures = _count(site, ("connections", CLUSTER), record, 100.0, {"dead"}, idle_until=108.0)
+    assert (figures.reset, figures.last_reset_s) == (reset, pytest.approx(ended * reset))
+    result = Result("power-cut", "", 0.0, 0.0, True, (figures,))
+    assert (not broken_promises(interruptions.CASES[result.case], result, recovery_s=1.0)) == kept
 
 
 def test_other_hangs_are_counted_without_a_promise():

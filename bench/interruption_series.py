@@ -1,0 +1,63 @@
+"""Which cases of chaos/relay/interruptions.py are played in which labs, and which promises they broke."""
+
+import statistics
+from collections.abc import Mapping
+from typing import Final
+
+from bench.facts import RESULTS
+from bench.limits import MARGIN
+from bench.series import Facts, Series, Suite, figures, single_run_s
+from chaos.family import Family
+from chaos.relay.interruptions import CASES, LONG_GRACE_S, PAUSES_S
+from chaos.relay.play import Result, broken_promises
+from chaos.relay.site import Variant
+
+MAIN: Final = Variant(nodes=3)
+RELEASE: Final = Variant(nodes=3, speakers="latest")
+_UNPROMISED: Final = (RELEASE, Variant(nodes=2), Variant(nodes=3, announce="bgp"))
+"""Their figures are only shown."""
+_PAUSES: Final = tuple(f"pause-{seconds}" for seconds in PAUSES_S)
+_DEATH: Final = ("power-cut",)
+_MODES: Final = ("mode-changes", "slow-mode-changes")
+
+SHORT: Final[Mapping[str, Series]] = {
+    "pauses": Series(MAIN, (*_PAUSES, *_DEATH)),
+    "pauses-release": Series(RELEASE, (*_PAUSES, *_DEATH)),
+    "switch": Series(MAIN, ("switch-restarts",)),
+    "switch-no-carrier": Series(MAIN, ("switch-restarts-no-carrier",)),
+    "flood-and-modes": Series(MAIN, ("syn-flood", *_MODES)),
+    "long-grace": Series(Variant(nodes=3, grace_s=LONG_GRACE_S), ("pause-20", f"power-cut-{LONG_GRACE_S}")),
+}
+SERIES: Final[Mapping[str, Series]] = {
+    **SHORT,
+    "pauses-spread": Series(
+        Variant(nodes=3, spread=True, family=Family.IPV6, proxy_mode="iptables"), (*_PAUSES, *_DEATH)
+    ),
+    "six": Series(Variant(nodes=6), _DEATH),
+    "six-spread": Series(Variant(nodes=6, spread=True), _DEATH),
+    "two": Series(_UNPROMISED[1], _DEATH),
+    "bgp": Series(_UNPROMISED[2], _DEATH),
+}
+
+
+def broken(variant: Variant, result: Result) -> list[str]:
+    """The promises that one run broke."""
+    if variant in _UNPROMISED:
+        return []
+    found = broken_promises(CASES[result.case], result, recovery_s=single_run_s(variant))
+    return [f"{result.case}: {promise}" for promise in found]
+
+
+def _slower_than_the_release(found: Mapping[str, Facts]) -> list[str]:
+    times = [
+        [one.last_failure_s for case in _PAUSES for one in figures(found, [variant], case, "requests")]
+        for variant in (MAIN, RELEASE)
+    ]
+    today, release = map(statistics.median, times) if all(times) else (0.0, 0.0)
+    line = (
+        f"pauses: requests failed for {today:.2f} s at the median, and for {release:.2f} s with the release"
+    )
+    return [line] * (today > MARGIN * release)
+
+
+SUITE: Final = Suite(RESULTS / "interruptions", SERIES, broken, _slower_than_the_release, SHORT)

@@ -1,0 +1,27 @@
+"""The processes of a site's speakers, as the machine sees them."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from pathlib import Path
+
+from chaos.errors import ChaosError
+from chaos.relay.site import Site
+
+
+def speaker_processes(site: Site, node: str) -> list[int]:
+    """The pids of a node's speaker and its children. Those in /status are valid only in its container."""
+    namespace = os.stat(site.lab.entrance(node)[1].removeprefix("--net=")).st_ino
+    found = {}
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            if (process / "ns" / "net").stat().st_ino == namespace:
+                name, _, rest = (process / "stat").read_text().partition("(")[2].rpartition(") ")
+                if name.startswith("vipring-"):
+                    found[int(process.name)] = name, int(rest.split()[1])
+    (speaker,) = {parent for name, parent in found.values() if name == "vipring-arp"}
+    children = {pid: name for pid, (name, parent) in found.items() if parent == speaker}
+    if ("vipring-relay" in children.values()) != (site.variant.relay != "off"):
+        raise ChaosError(f"{node} has {sorted(children.values())} with --relay={site.variant.relay}")
+    return [speaker, *children]
