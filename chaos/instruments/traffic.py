@@ -78,6 +78,7 @@ class Client:
     """The modes are its public coroutines."""
 
     _open_within_s = HANG_S
+    _receive_buffer = 0
 
     def __init__(
         self,
@@ -153,6 +154,8 @@ class Client:
             # Closing sends a reset and leaves no TIME_WAIT, so the port is free at once.
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            if self._receive_buffer:
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, self._receive_buffer)
             sock.bind(("", next(self._ports)))
             yield sock
 
@@ -286,14 +289,15 @@ class HttpClient(Client):
 class DownloadClient(Client):
     """An exchange reads one block of the server's endless stream."""
 
+    # Less than a block, even though Linux doubles it. So every exchange needs the server.
+    _receive_buffer = len(_BLOCK) // 4
+
     async def downloads(self) -> None:
         """Open connections on which only the server sends."""
         self._all_busy = True
         await self.connections(DOWNLOADS)
 
     async def _exchange(self, sock: socket.socket) -> list[str]:  # type: ignore[explicit-override]
-        # The buffer holds less than a block, so every exchange needs the server.
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, len(_BLOCK) // 4)
         block = b""
         while len(block) < len(_BLOCK):
             if not (more := await self._loop.sock_recv(sock, len(_BLOCK) - len(block))):
