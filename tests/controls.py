@@ -104,6 +104,20 @@ CONTROLS = {
         (r"owner-dies: the last request failed after [12]\.\d+ s at the median of \d",),
         slow_s=170,
     ),
+    "pause": Control(
+        "A node that pauses for a few seconds breaks no connection.",
+        "kube/test_relay.py::test_the_main_cases",
+        (
+            "speaker/relay/planner.py",
+            "InGrace(planned.packed, bool(awaited))",
+            "InGrace(planned.packed, False)",
+        ),
+        tuple(
+            rf"pause: connections to {policy}: [1-9]\d* of 100 failed.* ECONNRESET \(busy\)"
+            for policy in ("cluster", "local")
+        ),
+        slow_s=115,
+    ),
     "stalled": Control(
         "Detecting a recently stalled node's death takes up to 2 s.",
         "simulation/gossip/test_fast_lane.py::test_a_recently_stalled_member_is_found_dead_after_two_seconds",
