@@ -77,6 +77,14 @@ class _Hop(msgspec.Struct, gc=False):
     successor: str | None = None
     via: bytes | None = None
     large: bool = False
+    before_loss: tuple[str, ...] = ()
+    """The group as it was, while one of its members is awaited."""
+
+    def group(self) -> tuple[str, ...]:
+        """No node stands in for an awaited one, unless it is needed for the second choice. Its connections would be lost at the return."""
+        members = self.shortlist.group()
+        kept = self.before_loss and tuple(filter(self.before_loss.__contains__, members))
+        return kept if len(kept) > 1 else members
 
 
 class _Planned(msgspec.Struct, eq=False, gc=False):
@@ -278,7 +286,7 @@ class Planner:
             )
             for hop in hops
             if hop.link in self._links
-            for members in [hop.shortlist.group()]
+            for members in [hop.group()]
         ]
 
     def interfaces(self, address: Address) -> list[str] | None:
@@ -437,16 +445,18 @@ class Planner:
             if (members := self._links.get(hop.link)) is None:
                 continue
             shortlist, nodes = hop.shortlist, members.nodes
+            if released := bool(hop.before_loss) and not awaited:
+                hop.before_loss = ()
             if spread:
                 awaited |= _among(members.silent, shortlist.leaving(nodes))
-            elif shortlist.loses_only_others(nodes, self._uncounted):
+            elif not released and shortlist.loses_only_others(nodes, self._uncounted):
                 if hop.successor is None or members.addresses[hop.successor] == hop.via:
                     continue
-            elif members.silent:
-                found = _among(members.silent, shortlist.group())
+            elif members.silent and (found := _among(members.silent, group := shortlist.group())):
                 awaited = awaited | found if awaited else found
+                hop.before_loss = hop.before_loss or group
             work += shortlist.update(nodes, self._uncounted)
-            group = shortlist.group()
+            group = hop.group()
             hop.successor = node = shortlist.next_hop(group, self._view.node)
             via = members.addresses[node] if node is not None else None
             large = via is not None and len(group) > SMALL_GROUP

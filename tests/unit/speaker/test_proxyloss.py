@@ -39,6 +39,17 @@ def test_a_node_without_rules_leaves_its_addresses_until_the_relay_is_back():
     assert [each.event for each in node.lines] == ["kubeProxyLost", "serviceProxyRestored"]
 
 
+@pytest.mark.parametrize(("lost_syns", "withheld"), [(2, NOTHING), (100, ALL)])
+def test_a_few_lost_syns_move_nothing(cluster_ip, lost_syns, withheld):
+    node = Booted(decider(WEB), booted=False, n2=RUNNING)
+    node.withholds()
+    node.relay.missing = FLUSHED
+    for _ in range(8):
+        cluster_ip.answers[:] = cluster_ip.sent[lost_syns:]
+        found = node.withholds(0.25)
+    assert found == withheld
+
+
 def test_it_withdraws_the_routes_that_another_node_has():
     shared, own = "198.18.2.1", "198.18.2.2"
     made = decider((shared, "Cluster", EVERYWHERE), (own, "Local", ONLY_HERE))

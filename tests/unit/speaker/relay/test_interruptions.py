@@ -71,6 +71,16 @@ def test_after_the_grace_period_all_connections_of_a_dead_node_end_together(grac
     assert cluster[heir].kernel.client_probes[1:] == [probes_for(owner)._replace(stop=True)]
 
 
+def test_no_node_stands_in_for_an_awaited_member_since_it_would_leave_the_group_with_its_connections():
+    cluster = serving(Partitioned(6, resets=False))
+    owner, paused, *others = members(cluster)
+    cluster.sides = {paused: 1}
+    cluster.wait(DEFAULT_S - 1)
+    assert cluster.path(VIP, owner) == [owner, *others]
+    cluster.wait(2)
+    assert len(cluster.path(VIP, owner)) == 4
+
+
 def test_nothing_waits_for_a_node_that_shuts_down_in_order():
     cluster = Cluster(3)
     cluster.set_service("web", VIP, on=cluster.machines)
