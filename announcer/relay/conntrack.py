@@ -181,10 +181,16 @@ def delete_unanswered(endpoints: Collection[tuple[bytes, int]]) -> Generator[Non
                     delete(kernel, connection, if_unanswered=True)
 
 
-def is_open(kernel: Netfilter, connection: Connection) -> bool:
-    """Whether this very entry still exists, and its client may be waiting for the server."""
+def reply_if_open(kernel: Netfilter, connection: Connection) -> tuple[bytes, bytes] | None:
+    """The source and destination of the server's packets before NAT.
+
+    None unless this very entry still exists, and its client may be waiting for the server.
+    """
     fields = _find(kernel, connection)
-    return fields is not None and _is_open(fields)
+    if fields is None or not _is_open(fields):
+        return None
+    _, address, _, _, port = _TUPLES[connection.version].unpack_from(fields[_REPLY])
+    return connection.endpoint, address + port
 
 
 def delete(kernel: Netfilter, connection: Connection, *, if_unanswered: bool = False) -> None:

@@ -6,7 +6,7 @@ The work is done by the jobs of announcer/relay/jobs.py, so a Commit never waits
 import itertools
 import math
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 from time import monotonic
 from typing import Final, NamedTuple
@@ -196,28 +196,31 @@ class Resetter:
 
     def _reset(self, version: int, batch: list[Connection]) -> Job:
         """Each entry is deleted once its client has sent a packet, or the attempts are used up."""
+        replies: dict[Connection, resetrules.Ends] = {}
         with suppress(OSError), closing(Netfilter()) as kernel:
             for connection in self._unstopped(batch):
                 if connection is None:
                     yield None
-                elif not conntrack.is_open(kernel, connection):
+                elif reply := conntrack.reply_if_open(kernel, connection):
+                    replies[connection] = reply
+                else:
                     del self._under_way[connection]
             with suppress(OSError):
-                yield from self._attempt(kernel, version, batch)
+                yield from self._attempt(kernel, version, replies)
             yield from self._finish(kernel, batch, were_reset=False)
         for connection in batch:
             self._under_way.pop(connection, None)
 
-    def _attempt(self, kernel: Netfilter, version: int, batch: list[Connection]) -> Job:
+    def _attempt(self, kernel: Netfilter, version: int, replies: Mapping[Connection, resetrules.Ends]) -> Job:
         expires = -math.inf
         for attempt, wait_s in enumerate(WAITS_S):
-            if not (left := [connection for connection in batch if connection in self._under_way]):
+            if not (left := [connection for connection in replies if connection in self._under_way]):
                 return
             if monotonic() >= expires:
                 expires = monotonic() + resetrules.TIMEOUT_S
                 nftables.write(kernel, version, [_addition(left)], {})
-            ends = (each and (each.client, each.server) for each in self._unstopped(left))
-            yield from keepalives.send(version, ends, attempt)
+            ends = (each and (each.client, each.server, replies[each]) for each in self._unstopped(left))
+            yield from keepalives.send_tracked(version, ends, attempt)
             yield wait_s
             answered = []
             for connection in self._unstopped(left):

@@ -6,7 +6,7 @@ Each needs namespaces of its own: `python -m tests.lab.support.relay.reset_cases
 import socket
 from collections import Counter
 
-from announcer.relay import resetrules
+from announcer.relay import keepalives, resetrules
 from announcer.relay.messages import (
     ConnectionsReset,
     DeleteFlows,
@@ -15,6 +15,7 @@ from announcer.relay.messages import (
     ResetConnections,
     StopResets,
 )
+from announcer.relay.resetter import WAITS_S
 from tests.lab.support.relay.relay_cases import Cases, connections
 from tests.lab.support.relay.relay_hosts import (
     IP,
@@ -23,6 +24,7 @@ from tests.lab.support.relay.relay_hosts import (
     PREFIX,
     QUIET_S,
     ROUTER,
+    SEGMENT,
     VERSIONS,
     Connection,
     Host,
@@ -37,10 +39,15 @@ from tests.lab.support.relay.relay_hosts import (
 CASES = Cases()
 case = CASES.add
 ON_THE_HOST = Cases()
-"""The guests do not run these. As a router, Linux 5.10 drops the keepalive probe, and they do not load br_netfilter."""
+"""The guests do not run these, because they do not load br_netfilter."""
 DEAF = (
     "table inet deaf { chain input { type filter hook prerouting priority -300; meta l4proto tcp drop; }; }"
 )
+NAT_ROUTER = """table inet router {
+    chain translate { type nat hook postrouting priority 100; iifname client masquerade; }
+    chain filter { type filter hook forward priority 0; ct state invalid drop; }
+}"""
+CLIENT_FIREWALL = "table inet firewall { chain input { type filter hook input priority 0; meta l4proto tcp ct state invalid drop; }; }"
 
 
 def two_nodes() -> tuple[Network, Node, Node]:
@@ -56,6 +63,32 @@ def direct(net: Network, source: Host, server: Node, version: int) -> Connection
     client = source.socket(version)
     client.connect((server.endpoint[version], 8080))
     return net.accept(client)
+
+
+def at_rest(opened: list[Connection]) -> list[Connection]:
+    """Use the connections, and wait for their last ACKs. A delayed ACK would get a reset without any probe."""
+    assert all(each.works() for each in opened)
+    wait("the last ACKs", lambda: all(each.idle for each in opened))
+    return opened
+
+
+def ingress_policy(node: Node) -> None:
+    """Stands in for kube-router with a NetworkPolicy that admits only the Pod's own port. It filters the node's packets too."""
+    for version, ip in IP.items():
+        node.nft(
+            f"""table {ip} netpol {{
+                chain to_pod {{
+                    meta l4proto != tcp accept
+                    ct state invalid drop
+                    ct state established,related accept
+                    fib saddr type local accept
+                    tcp dport 8080 accept
+                    reject
+                }}
+                chain output {{ type filter hook output priority 0; {ip} daddr {node.endpoint[version]} goto to_pod; }}
+                chain forward {{ type filter hook forward priority 0; {ip} daddr {node.endpoint[version]} goto to_pod; }}
+            }}"""
+        )
 
 
 def every_kind(net: Network, a: Node, b: Node) -> list[Connection]:
@@ -108,6 +141,18 @@ def idle_clients_of_every_kind_get_a_reset():
 
 
 @case
+def a_pod_under_an_ingress_policy_gets_a_reset():
+    """Its connections to the Service are masqueraded, and the direct ones are not."""
+    net, a, b = two_nodes()
+    ingress_policy(a)
+    opened = at_rest(every_kind(net, a, b))
+    b.nft(DEAF)
+    a.child.send(ListConnections(1), *orders(b))
+    assert (found := [is_reset(each) for each in opened]) == [True] * len(opened), found
+    assert counted(a, len(opened)) == {1: len(opened)}
+
+
+@case
 def the_relay_resets_an_idle_client_of_a_load_balancer_and_no_other():
     net, a, b = two_nodes()
     opened = connections(net)
@@ -136,23 +181,72 @@ def a_pod_behind_a_bridge_with_br_netfilter_gets_a_reset():
     )
     for name in ("iptables", "ip6tables"):
         a.sysctl(f"bridge/bridge-nf-call-{name}", 1)
-    opened = every_kind(net, a, b)
-    b.nft(DEAF)
-    a.child.send(ListConnections(1), *orders(b))
-    assert [is_reset(each) for each in opened] == [True] * len(opened)
+    for death in (1, 2):
+        opened = at_rest(every_kind(net, a, b))
+        b.nft(DEAF)
+        a.child.send(ListConnections(death), *orders(b, death))
+        assert [is_reset(each) for each in opened] == [True] * len(opened), death
+        b.nft("delete table inet deaf")
+        # The second round is that of k3s.
+        ingress_policy(a)
 
 
-@ON_THE_HOST.add
-def clients_behind_a_nat_router_get_a_reset():
+@case
+def clients_behind_a_nat_router_and_a_firewall_get_a_reset():
+    """Before Linux 6.1, conntrack calls the keepalive probe invalid. Only the SYN-ACK gets through there."""
     net, a, b = two_nodes()
-    net.router.nft(
-        """table inet router {
-            chain translate { type nat hook postrouting priority 100; iifname client masquerade; }
-            chain filter { type filter hook forward priority 0; ct state invalid drop; }
-        }"""
-    )
-    opened = [connection for _ in range(10) for connection in connections(net)]
+    net.router.nft(NAT_ROUTER)
+    net.client.nft(CLIENT_FIREWALL)
+    opened = at_rest([connection for _ in range(20) for connection in connections(net)])
+    # The router rejects most first probes itself. Conntrack accepts that reset for a half-closed connection.
+    for each in opened[20:]:
+        each.client.shutdown(socket.SHUT_WR)
+        assert each.server.recv(1) == b""
     assert reset_by_the_relay(a, b, opened) == [True] * len(opened)
+
+
+def end(host: str, port: int, *_) -> bytes:
+    """A socket's address as the probes take it."""
+    return packed(host.removeprefix("::ffff:")) + port.to_bytes(2) + bytes(2)
+
+
+@case
+def a_working_connection_answers_each_syn_ack_and_goes_on():
+    net, a, b = two_nodes()
+    net.router.nft(NAT_ROUTER)
+    net.client.nft(CLIENT_FIREWALL)
+    net.client.sysctl("ipv4/tcp_invalid_ratelimit", 0)
+    opened = at_rest(connections(net))
+
+    def probe(*, tracked: bool) -> None:
+        for version, each in zip(VERSIONS, opened, strict=True):
+            client = end(address(version, SEGMENT, ROUTER), each.client.getsockname()[1])
+            ends = client, end(*each.client.getpeername())
+            reply = end(*each.server.getsockname()), end(*each.server.getpeername())
+            for attempt in range(len(WAITS_S)):
+                with a.entered():
+                    if tracked:
+                        list(keepalives.send_tracked(version, [(*ends, reply)], attempt))
+                    else:
+                        list(keepalives.send(version, [ends], attempt))
+
+    for tracked in (False, True):
+        probe(tracked=tracked)
+        at_rest(opened)
+        # Now the router drops every keepalive probe, as an older one does. So only the SYN-ACKs are answered.
+        net.router.nft(
+            "table inet old { chain filter { type filter hook forward priority 0; oifname client tcp flags == ack drop; }; }"
+        )
+        b.pod.nft(
+            "table inet acks { chain input { type filter hook input priority 0; tcp flags == ack counter; }; }"
+        )
+        probe(tracked=tracked)
+        answers = f"packets {len(opened) * (len(WAITS_S) - 1)} "
+        wait(answers, lambda answers=answers: answers in b.pod.nft("list table inet acks"))
+        net.router.nft("delete table inet old")
+        b.pod.nft("delete table inet acks")
+        at_rest(opened)
+    assert a.established() == len(opened)
 
 
 @case
@@ -243,10 +337,11 @@ def a_stop_leaves_the_connections_whole():
 
 
 @case
-def a_client_that_is_gone_gets_four_probes_and_its_port_works_again():
+def a_client_that_is_gone_gets_four_attempts_and_its_port_works_again():
     net, a, opened = unreachable_clients()
     wait("the deletion of the entries", lambda: a.established() == 0)
-    assert "packets 8 " in net.client.nft("list table inet deaf")
+    # Each gets four keepalive probes and three SYN-ACKs.
+    assert "packets 14 " in net.client.nft("list table inet deaf")
     assert [a.event(ConnectionsReset)[3:] for _ in opened] == [(0, 1), (0, 1)]
     ports = [each.client.getsockname()[1] for each in opened]
     for each in opened:
