@@ -1,4 +1,4 @@
-"""The relay is never worse than none: a sample of tests/lab/differential. `make test-differential` plays 500 situations."""
+"""A sample of tests/lab/differential. `make test-differential` plays all its seeds."""
 
 import re
 import subprocess
@@ -8,9 +8,11 @@ from pathlib import Path
 import pytest
 
 from chaos import released
+from tests.lab.differential.faults import BROKEN, KEPT, NO_RESET
 from tests.seed import chosen_seed
 
-SAMPLE = 25
+SITUATIONS = 8
+SCHEDULES = 4
 FAULTS_OF_THE_RELEASE = {
     "a stale connection hangs beside an unready Pod": (
         2602,
@@ -21,6 +23,10 @@ FAULTS_OF_THE_RELEASE = {
     "a short cut moves UDP flows": (8, "silent UDP: GOES_ON without the relay, RESET with it"),
 }
 """For each fault a seed, and what is printed."""
+FAULTS_OF_0_5_0 = {
+    "a short cut of the owner resets its connections": (12, BROKEN),
+    "a dead owner's idle clients hang": (6, NO_RESET),
+}
 
 
 def played(*words: str) -> subprocess.CompletedProcess:
@@ -30,14 +36,36 @@ def played(*words: str) -> subprocess.CompletedProcess:
 
 @pytest.mark.timeout(300)
 def test_no_flow_fares_worse_with_the_relay():
-    done = played(f"--seed={chosen_seed() * SAMPLE}", f"--count={SAMPLE}")
+    done = played("--only=situations", f"--seed={chosen_seed() * SITUATIONS}", f"--count={SITUATIONS}")
     assert done.returncode == 0, done.stdout + done.stderr
     assert re.search(r"\d better", done.stdout), "the relay did nothing"
 
 
+@pytest.mark.timeout(300)
+def test_short_faults_break_no_connection_and_a_death_leaves_none_hanging():
+    done = played("--only=schedules", f"--seed={chosen_seed() * SCHEDULES}", f"--count={SCHEDULES}")
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert re.search(rf"\d {KEPT}", done.stdout), "no connection was opened"
+
+
 @pytest.mark.slow(seconds=10)
 def test_it_finds_the_faults_of_an_earlier_release():
-    done = played(f"--release={released.THIRD}", *(str(seed) for seed, _ in FAULTS_OF_THE_RELEASE.values()))
+    done = played(
+        "--only=situations",
+        f"--release={released.THIRD}",
+        *(str(seed) for seed, _ in FAULTS_OF_THE_RELEASE.values()),
+    )
     assert done.returncode == 1, done.stdout + done.stderr
     for fault, (seed, line) in FAULTS_OF_THE_RELEASE.items():
-        assert f"{line}; Situation(seed={seed}," in done.stdout, f"{fault}\n{done.stdout}{done.stderr}"
+        assert f"{line}; Situation(setting=Setting(seed={seed}," in done.stdout, (
+            f"{fault}\n{done.stdout}{done.stderr}"
+        )
+
+
+@pytest.mark.slow(seconds=5)
+@pytest.mark.parametrize("fault", FAULTS_OF_0_5_0)
+def test_the_schedules_find_the_faults_of_0_5_0(fault):
+    seed, failure = FAULTS_OF_0_5_0[fault]
+    done = played("--only=schedules", "--release=f52e6ceb", str(seed))
+    assert done.returncode == 1, done.stdout + done.stderr
+    assert failure in done.stdout, done.stdout + done.stderr

@@ -7,12 +7,11 @@ from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path
 
-from announcer.relay import nftables
-from announcer.relay.elements import Change
 from announcer.relay.netlink import Netfilter, Request
 from announcer.relay.probesocket import ProbeSocket
-from tests.lab.differential.flows import EPOCHS
-from tests.lab.differential.situations import MAX_NODES, Situation
+from announcer.relay.rules import TABLE
+from tests.lab.differential.flows import EPOCHS, NODE_PORT
+from tests.lab.differential.situations import MAX_NODES, Setting
 from tests.lab.support.relay.relay_hosts import (
     IP,
     PODS,
@@ -25,10 +24,18 @@ from tests.lab.support.relay.relay_hosts import (
     address,
 )
 
+ABSENT = (97, 98)
+"""Hosts on the segment that answer nothing."""
 _FLUSH_CONNTRACK = 0x102
 _TCP_REPAIR = 19
 _LONGEST_PATH = 64
 """Passes through the kernel's backlog: two for each hop of the longest search, and some for Pod and client."""
+_NETWORK_PLUGIN = "table inet plugin { chain keeps_conntrack_on { ct state new accept; }; }"
+_TABLES = (
+    "inet host",
+    "inet plugin",
+    *(f"{ip} {name}" for ip in IP.values() for name in ("kube-proxy", TABLE)),
+)
 _ND = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept"
 
 
@@ -38,9 +45,15 @@ class Site(Network):
     def __init__(self) -> None:
         super().__init__(MAX_NODES)
         self.named = {f"n{node.number}": node for node in self.nodes}
+        self._masquerading = {
+            str(ip_address(each)): name for name, node in self.named.items() for each in node.address.values()
+        }
         self.probes, self._netfilter, self._accepted = {}, {}, []
-        self._cut, self._route = set(), None
+        self._cut = set()
+        self.paths: dict[int, tuple[str, str]] = {}
+        """By the port of each accepted connection: the node whose kube-proxy has picked the Pod, and the Pod's node."""
         for name, node in self.named.items():
+            node.child.hang_up()  # Each play runs its own process, under its clock.
             with node.entered():
                 self._netfilter[name] = Netfilter()
                 self.probes[name] = {version: ProbeSocket(version) for version in VERSIONS}
@@ -52,29 +65,32 @@ class Site(Network):
         self.client.nft(
             "table inet own_tcp { chain out { type filter hook output priority 0; tcp flags rst drop; }; }"
         )
-        # With one CPU, all packets pass one backlog in order. The relay's processes have started, and keep theirs.
+        # With one CPU, all packets pass one backlog in order.
         os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})
         self._marker = self.client.socket(4, socket.SOCK_DGRAM)
         self._marker.bind(("127.0.0.1", 1000))  # below the flows' ports
         self._marker.connect(self._marker.getsockname())
 
-    def prepare(self, situation: Situation, firewalled: str) -> None:
-        """Remove what the last play left, and set up the nodes of this one."""
-        self._forward_chain = self.named[firewalled] if situation.firewall == "forward" else None
+    def prepare(self, setting: Setting, firewall: str) -> None:
+        """Remove what the last play left, and set up the nodes of this one. One of them gets the firewall."""
+        self._setting, names = setting, list(self.named)[: len(setting.pods)]
+        firewalled = setting.choose("firewall", names) if firewall else ""
+        self._forward_chain = self.named[firewalled] if firewall == "forward" else None
         self.forget_connections()
+        self.paths.clear()
         for name in list(self._cut):
             self.set_cut(name, cut=False)
         for name in self.named:
-            self.lose_entries(name, situation.version)
-        for name, node in list(self.named.items())[: len(situation.pods)]:
-            firewall = _firewall(situation) if name == firewalled else ""
-            node.nft(
-                f"{self._proxy(situation, node)}\nadd table inet host\ndelete table inet host\n{firewall}"
-            )
-            # These have timeouts by the real clock.
-            for each in ("answering", "oif_unfiltered", "oif_filtered"):
-                with suppress(FileNotFoundError):
-                    nftables.write(self._netfilter[name], situation.version, [Change(each, True, [], [])], {})
+            self.lose_entries(name, setting.version)
+        removed = "".join(f"add table {each}\ndelete table {each}\n" for each in _TABLES)
+        for name in names:
+            own = _firewall(setting.version, firewall) if name == firewalled else ""
+            self.named[name].nft(f"{removed}{_NETWORK_PLUGIN}\n{self._proxy(self.named[name])}\n{own}")
+
+    def set_proxy(self, name: str, *, running: bool) -> None:
+        """Without kube-proxy's rules, the kernel still translates the connections that it has."""
+        node, ip = self.named[name], IP[self._setting.version]
+        node.nft(self._proxy(node) if running else f"flush table {ip} kube-proxy")
 
     def refused_ports(self) -> set[int]:
         """The clients' ports of which the firewall's forward chain has dropped a packet."""
@@ -88,13 +104,12 @@ class Site(Network):
         return set(map(int, re.findall(rf"dst={ip_address(VIP[version]).exploded} sport=(\d+)", entries)))
 
     def route_to(self, name: str) -> None:
-        if name != self._route:
-            self._route = name
-            self.move(self.named[name])
+        self.move(self.named[name])
 
     def set_cut(self, name: str, *, cut: bool) -> None:
-        self.router.ip(f"link set to{self.named[name].number} {'nomaster' if cut else 'master br0'}")
-        self._cut = self._cut | {name} if cut else self._cut - {name}
+        if cut != (name in self._cut):
+            self.router.ip(f"link set to{self.named[name].number} {'nomaster' if cut else 'master br0'}")
+            self._cut ^= {name}
 
     def lose_entries(self, name: str, version: int) -> None:
         self._netfilter[name].ask(Request(_FLUSH_CONNTRACK, version))
@@ -113,7 +128,9 @@ class Site(Network):
         for name, node in self.named.items():
             with suppress(BlockingIOError):
                 while True:
-                    self._accepted.append(node.listener.accept()[0])
+                    accepted, (source, port, *_) = node.listener.accept()
+                    self._accepted.append(accepted)
+                    self.paths[port] = self._masquerading.get(source.removeprefix("::ffff:"), name), name
             with suppress(BlockingIOError):
                 while True:
                     node.datagrams.sendto(name.encode(), node.datagrams.recvfrom(16)[1])
@@ -130,6 +147,7 @@ class Site(Network):
             node.number: node.run("ip", "-brief", "link", "show", "eth0").split()[2] for node in self.nodes
         }
         macs[ROUTER] = "02:00:00:00:00:99"
+        macs |= dict.fromkeys(ABSENT, "02:00:00:00:00:98")
         for host, link in [(self.router, "br0"), *((node, "eth0") for node in self.nodes)]:
             host.ip(
                 *(
@@ -139,12 +157,13 @@ class Site(Network):
                 )
             )
 
-    def _proxy(self, situation: Situation, node: Node) -> str:
+    def _proxy(self, node: Node) -> str:
         """As kube-proxy, but its choice is a hash that is the same on all nodes. Only a second choice hashes the TTL too."""
-        version, ip = situation.version, IP[situation.version]
-        states = dict(zip(self.nodes, situation.pods, strict=False))
+        setting = self._setting
+        version, ip = setting.version, IP[setting.version]
+        states = dict(zip(self.nodes, setting.pods, strict=False))
         for_service = f"{ip} daddr {VIP[version]} meta l4proto {{ tcp, udp }} th dport 80"
-        if not situation.local:
+        if not setting.local:
             ready = [each.endpoint[version] for each, state in states.items() if state == "ready"]
             ttl = "ip ttl" if version == 4 else "ip6 hoplimit"
 
@@ -163,14 +182,16 @@ class Site(Network):
             services = f"{for_service} dnat to {node.endpoint[version]} : 8080"
         else:
             services = f"{for_service} drop"
+        pods = ", ".join(f"{each.number}: {each.endpoint[version]}" for each in states)
+        node_port = f"{ip} daddr {node.address[version]} tcp dport {NODE_PORT} dnat to {ip} dscp map {{ {pods} }} : 8080"
         # kube-proxy takes a random port, so a connection that it picks up gets another. This has the same effect.
         picked_up = "ct status dnat tcp flags & syn == 0 masquerade to :1-1000;"
-        masquerade = "" if situation.local else f"{picked_up} ct status dnat masquerade;"
+        masquerade = "" if setting.local else f"{picked_up} ct status dnat masquerade;"
         return f"""
-        flush table {ip} kube-proxy
         table {ip} kube-proxy {{
             chain services {{
                 {services}
+                {node_port}
             }}
             chain prerouting {{ type nat hook prerouting priority -100; jump services; }}
             chain forward {{ type filter hook forward priority -110; ct state invalid drop; }}
@@ -178,8 +199,8 @@ class Site(Network):
         }}"""
 
 
-def _firewall(situation: Situation) -> str:
-    version, ip = situation.version, IP[situation.version]
+def _firewall(version: int, kind: str) -> str:
+    ip = IP[version]
     own = (
         f"{address(version, SEGMENT, 1)}-{address(version, SEGMENT, ROUTER)}",
         f"{address(version, PODS, 1)}-{address(version, PODS + MAX_NODES, ROUTER)}",
@@ -192,7 +213,7 @@ def _firewall(situation: Situation) -> str:
         ),
         "output-to-nodes": ("output", f"{_ND}; {replies}; {ip} daddr {cluster} accept"),
         "forward": ("forward", f"{replies}; {ip} saddr {cluster} accept; add @refused {{ th sport }}"),
-    }[situation.firewall]
+    }[kind]
     return f"""table inet host {{
         set refused {{ type inet_service; size 1024; flags dynamic; }}
         chain only {{ type filter hook {hook} priority 0; policy drop; {rules}; }}

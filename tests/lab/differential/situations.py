@@ -28,7 +28,9 @@ class Outcome(IntEnum):
     GOES_ON = 2
 
 
-class Situation(NamedTuple):
+class Setting(NamedTuple):
+    """The cluster and its Service."""
+
     seed: int
     version: int
     bgp: bool
@@ -36,13 +38,20 @@ class Situation(NamedTuple):
     spread: bool
     pods: tuple[str, ...]
     """The state of each node's Pod."""
+
+    def random(self, purpose: str) -> random.Random:
+        """The same numbers in each play, whatever else it has drawn."""
+        return random.Random(f"{self.seed}/{purpose}")
+
+    def choose(self, purpose: str, nodes):
+        return self.random(purpose).choice(sorted(nodes))
+
+
+class Situation(NamedTuple):
+    setting: Setting
     firewall: str
     events: tuple[str, ...]
     cut_s: float
-
-    def choose(self, purpose: str, nodes):
-        """The same choice in both plays."""
-        return random.Random(f"{self.seed}/{purpose}").choice(sorted(nodes))
 
 
 def situation_of(seed: int) -> Situation:
@@ -53,13 +62,16 @@ def situation_of(seed: int) -> Situation:
 
     pods = ["ready", *draw(PODS, rng.choice([1, 2, 2, 2, 3, 4, 5, MAX_NODES - 1]))]
     rng.shuffle(pods)
-    return Situation(
+    setting = Setting(
         seed,
         version=rng.choice([4, 6]),
         bgp=rng.random() < 0.25,
         local=rng.random() < 0.5,
         spread=rng.random() < 0.4,
         pods=tuple(pods),
+    )
+    return Situation(
+        setting,
         firewall=draw(FIREWALLS, 1)[0],
         events=tuple(draw(EVENTS, rng.choice([1, 1, 2]))),
         cut_s=rng.choice([1.0, 2.0, 3.0]),

@@ -1,0 +1,132 @@
+"""The faults that a seed makes happen, and which connections they may break."""
+
+import random
+from typing import NamedTuple
+
+from tests.lab.differential.situations import PODS, Setting
+
+DEFAULT_GRACE_S = 5.0
+GRACE_PERIODS_S = {DEFAULT_GRACE_S: 6, 3.0: 2, 10.0: 1, 30.0: 1}
+ANSWERING = "answering"
+WITHOUT_SPEAKER = {(): 4, (ANSWERING,): 1, ("silent", "silent"): 1}
+EPISODES = {"pause": 4, "cut": 2, "link": 2, "switch": 3, "proxy": 2}
+"""With their weights."""
+RESET_WITHIN_S = 2.0
+"""After the grace period, a dead node's clients get their resets within this time."""
+OWNER = "owner"
+
+
+class Fault(NamedTuple):
+    """`node` is a name, or OWNER for the node that has the address at that moment.
+
+    | Kind | The node |
+    |---|---|
+    | pause | runs no timer, and passes no packet |
+    | cut | runs, but passes no packet |
+    | link | also notices that, and claims no address until some seconds after its return |
+    | proxy | has no rules of kube-proxy |
+    | maintenance | hands its address over, and takes it back afterwards |
+    | death | is gone for good |
+    """
+
+    at_s: float
+    kind: str
+    node: str
+    seconds: float
+
+    def __str__(self) -> str:
+        length = "" if self.kind == "death" else f" for {self.seconds:.1f} s"
+        return f"{self.at_s:6.1f} s  {self.kind} of {self.node}{length}"
+
+
+class Schedule(NamedTuple):
+    setting: Setting
+    grace_s: float
+    without_speaker: tuple[str, ...]
+    """Further Nodes, and whether they answer pings."""
+    faults: tuple[Fault, ...]
+
+    def __str__(self) -> str:
+        others = ", ".join(self.without_speaker) or "none"
+        heading = f"{self.setting}, grace period {self.grace_s:g} s, Nodes without a speaker: {others}"
+        return "\n".join([heading, *map(str, self.faults)])
+
+
+def schedule_of(seed: int) -> Schedule:
+    """One to three episodes, which may overlap. Planned moves follow most of them, and a death ends half of the schedules."""
+    rng = random.Random(f"schedule {seed}")
+    # With a second ready Pod, the Service outlives any one node.
+    pods = ["ready", "ready", *(_draw(rng, PODS) for _ in range(rng.choice([1, 1, 1, 2, 3, 4])))]
+    rng.shuffle(pods)
+    setting = Setting(
+        seed,
+        version=rng.choice([4, 6]),
+        bgp=rng.random() < 0.15,
+        local=rng.random() < 0.5,
+        spread=rng.random() < 0.35,
+        pods=tuple(pods),
+    )
+    grace_s = _draw(rng, GRACE_PERIODS_S)
+    nodes = [f"n{number}" for number in range(1, len(pods) + 1)]
+    faults, at_s = [], 1.0
+    for _ in range(rng.choice([1, 2, 2, 3])):
+        faults += _episode(rng, at_s + rng.uniform(0, 4), nodes, grace_s)
+        at_s = faults[-1].at_s if rng.random() < 0.25 else _end(faults)
+        if rng.random() < 0.6:
+            moves_at_s = _end(faults) + rng.choice([0.5, 3, 8, 20])
+            faults.append(Fault(moves_at_s, "maintenance", OWNER, rng.uniform(1, 4)))
+            at_s = _end(faults)
+    if rng.random() < 0.5:
+        faults.append(Fault(_end(faults) + rng.uniform(3, 8), "death", _victim(rng, nodes), 0))
+    rounded = (each._replace(at_s=round(each.at_s, 1), seconds=round(each.seconds, 1)) for each in faults)
+    return Schedule(setting, grace_s, _draw(rng, WITHOUT_SPEAKER), tuple(sorted(rounded)))
+
+
+def _episode(rng: random.Random, at_s: float, nodes: list[str], grace_s: float) -> list[Fault]:
+    kind = _draw(rng, EPISODES)
+    if kind == "switch":
+        # All ports go down together, and return one by one.
+        kind, down_s = rng.choice(["cut", "link"]), rng.uniform(1, grace_s + 10)
+        apart_s = rng.choice([0.3, 2, grace_s - 1])
+        return [Fault(at_s, kind, node, down_s + rng.uniform(0, apart_s)) for node in nodes]
+    if kind == "proxy":
+        return [Fault(at_s, kind, _victim(rng, nodes), rng.uniform(0.2, 3))]
+    seconds = rng.choice([rng.uniform(0.2, 2), rng.uniform(1, grace_s - 1), grace_s - rng.uniform(0.1, 1)])
+    return [Fault(at_s, kind, _victim(rng, nodes), seconds)]
+
+
+def _victim(rng: random.Random, nodes: list[str]) -> str:
+    return rng.choice([OWNER, rng.choice(nodes)])
+
+
+def _draw(rng: random.Random, weights: dict):
+    return rng.choices(list(weights), list(weights.values()))[0]
+
+
+def _end(faults: list[Fault]) -> float:
+    return max(each.at_s + each.seconds for each in faults)
+
+
+class Silences:
+    """Finds the nodes that were silent beyond the grace period while at least half of all nodes reached each other."""
+
+    NOTICED_S = 0.6
+    """A silent node is probed twice a second, so a shorter return can go unnoticed. So can a shorter loss of the majority."""
+
+    def __init__(self, nodes, grace_s: float) -> None:
+        self._nodes, self._grace_s = set(nodes), grace_s
+        self._since: dict[str, float] = {}
+        self._seen: dict[str, float] = {}
+        """When each node was last seen silent beside a majority."""
+        self.too_long: dict[str, float] = {}
+        """When that first held for a node."""
+
+    def observe(self, silent: set[str], now: float) -> None:
+        if 2 * len(self._nodes - silent) < len(self._nodes):
+            return
+        for node in silent:
+            if node not in self._seen or now - self._seen[node] > self.NOTICED_S:
+                self._since[node] = now
+            self._seen[node] = now
+            if now - self._since[node] > self._grace_s - 0.15:
+                self.too_long.setdefault(node, now)
