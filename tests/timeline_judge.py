@@ -83,8 +83,26 @@ class Judge:
                 yield f"wrong owner in the end: {shown} for {address}"
         if self.truth.troubles:
             yield from self._invented_gaps()
+            yield from self._invented_interruptions()
             for move in self.timeline["moves"]:
                 yield from (f"{kind}: {move}" for kind in self._unexplained(move, periods[move["address"]]))
+
+    def _invented_interruptions(self):
+        """A pause needs a stall. A cut needs a lost link, unless no other node was left to answer."""
+        nodes = {each.node for each in self.truth.troubles}
+        for told in self.timeline["interruptions"]:
+            start, end = told["at"] - BACK_S, told["at"] + told["seconds"]
+            during = [each for each in self.truth.troubles if each.start < end and start < each.end]
+            for node in told["nodes"]:
+                own = {each.kind for each in during if each.node == node}
+                alone = {each.node for each in during} >= nodes - {node}
+                supported = {
+                    "paused": "stall" in own,
+                    "cutOff": own & {"cut", "deaf"} or alone,
+                    "unreachable": during,
+                }
+                if not supported.get(told["kind"]):
+                    yield f"invented interruption: {told}"
 
     def _invented_gaps(self):
         """A period without a witness needs a lost journal, and a reason why each node was no witness."""

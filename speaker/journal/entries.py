@@ -39,7 +39,8 @@ class NodeEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
 
     The log `members` has joined, suspect, alive, dead, left, limited and restored. The log `local` has sessionUp,
     sessionDown, sessionFailed, stalled, and lastHeard: the last sign of life of a member that was then declared dead.
-    Between its entries deaf and hearing, this node may have missed other nodes' announcements.
+    Between its entries deaf and hearing, this node may have missed other nodes' announcements. It also repeats this
+    node's own limited and restored, because a reader fetches `members` from only a few speakers.
 
     The `detail` of lastHeard has the failure detector's reasons for a late verdict, separated by spaces. That of waiting
     is what keeps this node from announcing until the next such entry: a reason of `WaitStatus`, relay, or empty for nothing.

@@ -134,7 +134,8 @@ class Journal:
     def eligibility(self, name: str, now: float, *, full: bool) -> None:
         """Whether a live member may own every address."""
         if self._causes.eligibility(name, full=full):
-            self._note("members", now, "restored" if full else "limited", name)
+            for log in ("members", "local") if name == self._node else ("members",):
+                self._note(log, now, "restored" if full else "limited", name)
 
     def session(self, peer: str, event: str, error: str, now: float) -> None:
         """A BGP session's event, by its name in the log."""

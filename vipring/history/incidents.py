@@ -11,14 +11,17 @@ from rich.console import Console
 
 from reporter.status import Ending
 from speaker.journal.causes import Cause, in_words
+from vipring.history.folding import consequences
 from vipring.history.merge import GROUP_S
 from vipring.history.model import (
     DeathReport,
     DeathResets,
     Gap,
+    Interruption,
     MemberEvent,
     Move,
     SessionEvent,
+    Silence,
     Timeline,
     Wait,
 )
@@ -32,6 +35,8 @@ CLOCK_OFF_S: Final = 1.0
 UNCERTAIN_S: Final = 0.05
 UNCERTAIN_MOVE_S: Final = 0.25
 """Less than this is usually a slow connection, which gets one note instead of a remark on each line."""
+STAGGERED_S: Final = 1.0
+"""An interruption gets a range of lengths if its nodes return further apart."""
 
 _MEMBERS: Final = {
     "started": "speaker started",
@@ -75,6 +80,7 @@ _REASONS: Final = {
     "strangerAnswers": "a machine outside the ring answered for the address",
     "linkNotProven": "no host answered on the segment of {owner}",
     "linkDown": "the link of {owner} was down",
+    "cutOff": "{owner} was cut off",
 }
 _ENDINGS: Final[dict[str, str]] = {
     Ending.RETURNED: "the node answered again",
@@ -89,13 +95,19 @@ _TARGETS: Final = {
     "loadBalancer": "through LoadBalancers",
     "throughNode": "that it carried for LoadBalancers",
 }
-_STYLES: Final = {"outage": "red", "gap": "yellow", "member": "dim"}
+_SILENCES: Final[dict[str, tuple[str, str]]] = {
+    Silence.PAUSED: ("paused", "{its} speaker{s} did not run, and the others got no answer"),
+    Silence.NO_CARRIER: ("lost {its} link{s}", "the carrier dropped"),
+    Silence.CUT_OFF: ("cut off", "{its} speaker{s} ran, but no other host answered"),
+    Silence.UNREACHABLE: ("unreachable", "the journals cannot tell a pause from a cut"),
+}
+_STYLES: Final = {"outage": "red", "interruption": "bold", "gap": "yellow", "member": "dim"}
 
 
 class Incident(NamedTuple):
-    """One line. `kind` is move, outage (a move with time without an owner), member, report, resets, session or gap.
+    """One line. `kind` is move, outage (a move with time without an owner), interruption, member, report, resets, session or gap.
 
-    `waits` has a line for each step that made a move slow.
+    `waits` has a line for each step that made a move slow. `nodes` are those of an interruption.
     """
 
     at: float
@@ -104,16 +116,21 @@ class Incident(NamedTuple):
     detail: str = ""
     moves: tuple[Move, ...] = ()
     waits: tuple[str, ...] = ()
+    nodes: tuple[str, ...] = ()
 
 
 def incidents(timeline: Timeline) -> list[Incident]:
-    """The moves by group, the events of members and sessions, reports, resets, and unwitnessed periods, in order."""
+    """The moves by group, interruptions, the events of members and sessions, reports, resets, and unwitnessed periods, in order."""
+    folded = {each: consequences(each, timeline) for each in timeline.interruptions}
+    told = {each for events, moves in folded.values() for each in (*events, *moves)}
     groups: dict[int, list[Move]] = {}
     for move in timeline.moves:
-        groups.setdefault(move.group, []).append(move)
+        if move not in told:
+            groups.setdefault(move.group, []).append(move)
     # A suspicion ends in a refutation or a death, which has its own line.
-    members = [each for each in timeline.members if each.event != "suspect"]
+    members = [each for each in timeline.members if each.event != "suspect" and each not in told]
     found = [
+        *(_of_interruption(each, moves, len(timeline.speakers)) for each, (_, moves) in folded.items()),
         *(_of_gap(gap) for gap in timeline.unwitnessed if gap.node is None),
         *map(_of_members, _alike(members, lambda each: (each.event,))),
         *map(_of_sessions, _alike(timeline.sessions, lambda each: (each.peer, each.event, each.detail))),
@@ -136,6 +153,58 @@ def _alike(events: Iterable[Event], key: Callable[[Event], tuple[str, ...]]) -> 
             found.append(group)
         group.append(event)
     return found
+
+
+def _of_interruption(interruption: Interruption, moves: Sequence[Move], speakers: int) -> Incident:
+    at, nodes = interruption.at, interruption.nodes
+    words = {"its": "their", "s": "s"} if len(nodes) > 1 else {"its": "its", "s": ""}
+    what, why = (each.format_map(words) for each in _SILENCES[interruption.kind])
+    subject = f"{_nodes(nodes)}: {what}"
+    # Of two nodes, the one that keeps its link may hear nobody either.
+    if interruption.all_nodes and len(nodes) == speakers > 2:
+        subject = f"all {len(nodes)} nodes lost their links"
+    length = _roughly(interruption.seconds)
+    if interruption.kind == Silence.UNREACHABLE:
+        length = f"at least {length}"
+    elif interruption.ended_at is None:
+        length += " so far"
+    elif interruption.ended_at - (first_back := interruption.first_back_at or at) > STAGGERED_S:
+        length = f"{_roughly(first_back - at)} to {length}"
+    details = list(_addresses_after(at, moves))
+    if interruption.declared_dead_at is not None and not interruption.all_nodes:
+        details.append(f"declared dead after {_roughly(interruption.declared_dead_at - at)}")
+    if interruption.taken_for_dead:
+        details.append(
+            f"{words['its']} speaker{words['s']} took {_nodes(interruption.taken_for_dead)} for dead"
+        )
+    if interruption.ended_at is not None:
+        details.append("no speaker restarted" if len(nodes) > 1 else "back without a restart")
+    kind = "outage" if moves else "interruption"
+    return Incident(at, kind, f"{subject} for {length}: {why}", "; ".join(details), tuple(moves), nodes=nodes)
+
+
+def _addresses_after(start: float, moves: Sequence[Move]) -> Iterator[str]:
+    """What became of the addresses in a loss of all links."""
+    before = {move.address: move.previous for move in reversed(moves)}
+    last = {move.address: move for move in moves}.values()
+    if back := [move for move in last if move.owner is not None]:
+        arrivals = [move for move in moves if move.owner is not None]
+        again = max((move.at for move in arrivals if move.ownerless_s != 0), default=arrivals[0].at)
+        text = f"{_addresses(back)} announced again after {_roughly(again - start)}"
+        if arrivals[-1].at - again > STAGGERED_S:
+            text += f", last move after {_roughly(arrivals[-1].at - start)}"
+        yield text
+    if elsewhere := [move for move in back if move.owner != before[move.address]]:
+        yield f"{_addresses(elsewhere)} ended up on {_nodes(move.owner for move in elsewhere)}"
+    if vacant := [move for move in last if move.owner is None]:
+        yield f"{_addresses(vacant)} left without an owner"
+
+
+def _addresses(moves: Sequence[Move]) -> str:
+    first = moves[0]
+    if len(moves) > 1:
+        return f"{len(moves)} addresses"
+    return f"{first.address} ({some(first.services, ', ')})" if first.services else first.address
 
 
 def _of_members(events: Sequence[MemberEvent]) -> Incident:
@@ -199,9 +268,6 @@ def _of_gap(gap: Gap) -> Incident:
 
 def _of_moves(moves: Sequence[Move]) -> Incident:
     first = moves[0]
-    what = f"{first.address} ({some(first.services, ', ')})" if first.services else first.address
-    if len(moves) > 1:
-        what = f"{len(moves)} addresses"
     before, after = _nodes(move.previous for move in moves), _nodes(move.owner for move in moves)
     if not after:
         verb = f"withdrawn from {before}" if first.cause == Cause.RELEASED else f"left {before} for no node"
@@ -209,7 +275,7 @@ def _of_moves(moves: Sequence[Move]) -> Incident:
         verb = f"announced{' again' if before else ''} by {after}"
     else:
         verb = f"moved from {before} to {after}"
-    text = f"{what} {verb}: {in_words(first.cause, first.previous, first.owner)}"
+    text = f"{_addresses(moves)} {verb}: {in_words(first.cause, first.previous, first.owner)}"
     times = sorted(move.ownerless_s for move in moves if move.ownerless_s is not None)
     if times and times[-1]:
         text += f"; {' to '.join(dict.fromkeys(map(_seconds, (times[0], times[-1]))))} without an owner"
@@ -269,6 +335,10 @@ def _seconds(seconds: float) -> str:
     if seconds < 120:
         return f"{seconds:.0f} s"
     return f"{seconds / 60:.0f} min" if seconds < 7200 else f"{seconds / 3600:.0f} h"
+
+
+def _roughly(seconds: float) -> str:
+    return f"{seconds:.1f} s" if seconds < 60 else _seconds(seconds)
 
 
 def show(console: Console, timeline: Timeline, zone: tzinfo | None = None, *, past: bool = False) -> None:

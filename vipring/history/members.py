@@ -41,7 +41,7 @@ def member_events(sources: Iterable[Source]) -> list[MemberEvent]:
             for entry in run.local.entries
             if entry.event == "stalled"
         )
-        reports += ((started + entry.at, run.node, entry) for entry in _news(run))
+        reports += ((started + entry.at, run.node, entry) for entry in news(run))
     last: dict[tuple[str, str], tuple[int, set[str]]] = {}
     for at, witness, entry in sorted(reports, key=lambda report: report[0]):
         index, seen_by = last.get((entry.name, entry.event), (0, {witness}))
@@ -55,7 +55,7 @@ def member_events(sources: Iterable[Source]) -> list[MemberEvent]:
     return sorted(events, key=lambda event: event.at)
 
 
-def _news(run: Run) -> Iterator[NodeEntry]:
+def news(run: Run) -> Iterator[NodeEntry]:
     """A witness's reports. A speaker that has just joined sees the others join, which is no event of theirs."""
     known: set[str] = set()
     for entry in run.members.entries:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from speaker.decide.diagnosis import parse
 from speaker.journal.causes import Cause, in_words
+from vipring.history.interruptions import interruptions
 from vipring.history.journals import Journals
 from vipring.history.members import departures, member_events, session_events
 from vipring.history.model import AddressHistory, Move, Timeline
@@ -36,7 +37,8 @@ def merge(journals: Journals, since: float) -> Timeline:
     covered: dict[str, list[Span]] = {}
     for source in sources:
         covered.setdefault(source.run.node, []).append(source.covers(source.run.claims))
-    waits = Waits(sources)
+    interrupted = interruptions(sources, gone, period.end)
+    waits = Waits(sources, interrupted)
     moves: list[Move] = []
     addresses = []
     for address, known in sorted(evidence(sources).items(), key=lambda item: _order(item[0])):
@@ -69,6 +71,7 @@ def merge(journals: Journals, since: float) -> Timeline:
         ),
         reporters=reporters,
         resets=tuple(each for each in resets(sources, members, grouped) if each.at >= period.start),
+        interruptions=tuple(each for each in interrupted if (each.ended_at or inf) >= period.start),
     )
 
 

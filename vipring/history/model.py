@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
+
 import msgspec
 
 
@@ -122,6 +124,37 @@ class DeathResets(msgspec.Struct, frozen=True, kw_only=True):
     unanswered: int = 0
 
 
+class Silence(StrEnum):
+    """What the journals show of an interruption."""
+
+    PAUSED = "paused"
+    """The node's speaker did not run."""
+    NO_CARRIER = "noCarrier"
+    CUT_OFF = "cutOff"
+    """Its speaker ran, but no other host answered it."""
+    UNREACHABLE = "unreachable"
+    """Only the others have noticed it."""
+
+
+class Interruption(msgspec.Struct, frozen=True, kw_only=True):
+    """From `at` on, `nodes` were silent for `seconds`, and their speakers did not restart. `kind` is a `Silence`.
+
+    `all_nodes`: every node whose journal covers that time has lost its link. The first node was back at `first_back_at`,
+    and the last at `ended_at`. Each is None until then. `declared_dead_at` is the ring's first verdict on any of them.
+    `taken_for_dead` are the other nodes, on which only these have passed a verdict.
+    """
+
+    at: float
+    kind: str
+    nodes: tuple[str, ...]
+    seconds: float
+    all_nodes: bool = False
+    first_back_at: float | None = None
+    ended_at: float | None = None
+    declared_dead_at: float | None = None
+    taken_for_dead: tuple[str, ...] = ()
+
+
 class Gap(msgspec.Struct, frozen=True, kw_only=True):
     """A period for which the journal of `node` is missing. None stands for all nodes: nobody witnessed the period.
 
@@ -162,3 +195,4 @@ class Timeline(msgspec.Struct, frozen=True, kw_only=True):
     reports: tuple[DeathReport, ...] = ()
     reporters: tuple[Witness, ...] = ()
     resets: tuple[DeathResets, ...] = ()
+    interruptions: tuple[Interruption, ...] = ()

@@ -103,7 +103,7 @@ def gaps(journals: Journals, sources: list[Source], events: Iterable[MemberEvent
             ),
             (
                 Span(start, end + REPEATED_S)
-                for start, end in (*cut_off.get(each.run.node, ()), *deaf(each), *_limited(each))
+                for start, end in (*cut_off.get(each.run.node, ()), *deaf(each), *limited(each))
             ),
         )
     ]
@@ -126,9 +126,13 @@ def stalls(source: Source) -> list[Span]:
     return [Span(at, end) for start, end in deaf(source) for at in starts if start <= at < end]
 
 
-def _limited(source: Source) -> list[Span]:
-    """The periods in which a witness does not trust a link. If that link fails again meanwhile, there is no entry."""
-    return _own_spans(source, source.run.members, "limited", "restored")
+def limited(source: Source) -> list[Span]:
+    """The periods in which a speaker does not trust a link. If that link fails again meanwhile, there is no entry.
+
+    Only witnesses are asked for `members`, and only speakers from 0.6.0 on have these entries in `local` too.
+    """
+    run = source.run
+    return _own_spans(source, run.members if run.members.until else run.local, "limited", "restored")
 
 
 def _own_spans(source: Source, log: Copy[NodeEntry], begins: str, ends: str) -> list[Span]:

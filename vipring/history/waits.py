@@ -8,7 +8,7 @@ from math import inf
 from typing import Final, NamedTuple
 
 from speaker.journal.causes import OF_PREVIOUS, Cause
-from vipring.history.model import Move, Wait
+from vipring.history.model import Interruption, Move, Silence, Wait
 from vipring.history.sources import Source, Span
 from vipring.history.tenures import SAME_S
 
@@ -35,7 +35,7 @@ class _Reason(NamedTuple):
 class Waits:
     """The journals' reasons for delays. Speakers before 0.3.0 record only stalls."""
 
-    def __init__(self, sources: Iterable[Source]) -> None:
+    def __init__(self, sources: Iterable[Source], interruptions: Iterable[Interruption] = ()) -> None:
         self._of_watchers: defaultdict[str, list[_Reason]] = defaultdict(list)
         """By the dead node."""
         self._of_speakers: defaultdict[str, list[_Reason]] = defaultdict(list)
@@ -43,6 +43,10 @@ class Waits:
         """By node and address."""
         for source in sources:
             self._add(source)
+        for each in interruptions:
+            if each.kind in (Silence.NO_CARRIER, Silence.CUT_OFF):
+                for node in each.nodes:
+                    self._of_speakers[node].append(_Reason("cutOff", Span(each.at, each.at + each.seconds)))
 
     def _add(self, source: Source) -> None:
         run, started = source.run, source.started

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from speaker.decide.diagnosis import parse
-from vipring.history.model import Timeline
+from vipring.history.model import Interruption, Timeline
 
 DEFAULT_S: Final = 3600.0
 
@@ -54,9 +54,23 @@ def until(timeline: Timeline, end: float) -> Timeline:
             if each.at <= end
         ),
         resets=tuple(each for each in timeline.resets if each.at <= end),
+        interruptions=tuple(_so_far(each, end) for each in timeline.interruptions if each.at <= end),
         unwitnessed=tuple(
             replace(gap, end=min(gap.end, end)) for gap in timeline.unwitnessed if gap.start < end
         ),
+    )
+
+
+def _so_far(interruption: Interruption, end: float) -> Interruption:
+    def reached(at: float | None) -> float | None:
+        return at if at is not None and at <= end else None
+
+    return replace(
+        interruption,
+        seconds=min(interruption.seconds, round(end - interruption.at, 3)),
+        first_back_at=reached(interruption.first_back_at),
+        ended_at=reached(interruption.ended_at),
+        declared_dead_at=reached(interruption.declared_dead_at),
     )
 
 
@@ -114,5 +128,10 @@ def _events_of(timeline: Timeline, nodes: Collection[str]) -> Timeline:
         timeline,
         members=tuple(each for each in timeline.members if each.node in nodes),
         sessions=tuple(each for each in timeline.sessions if each.node in nodes),
+        interruptions=tuple(
+            each
+            for each in timeline.interruptions
+            if any(node in nodes for node in (*each.nodes, *each.taken_for_dead))
+        ),
         unwitnessed=tuple(gap for gap in timeline.unwitnessed if gap.node is None or gap.node in nodes),
     )

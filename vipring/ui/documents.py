@@ -68,7 +68,7 @@ def history(timeline: Timeline, services: Collection[str] | None = None) -> Hist
 
 
 def _row(incident: Incident) -> TimelineRow:
-    names = {word.strip(",:;()") for word in incident.text.split()}
+    names = {word.strip(",:;()") for word in incident.text.split()} | set(incident.nodes)
     for move in incident.moves:
         names.update(filter(None, (move.address, *move.services, move.previous, move.owner)))
     return TimelineRow(

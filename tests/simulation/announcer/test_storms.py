@@ -12,7 +12,7 @@ from speaker.journal.journal import Journal
 from tests.seed import chosen_seed
 from tests.simulation.announcer.storm import EPOCH, Storm
 from tests.timeline_judge import Judge
-from vipring.history import merge, moves, sources, tenures
+from vipring.history import interruptions, merge, moves, sources, tenures
 from vipring.history.model import Gap, Move
 
 STORMS = int(os.environ.get("VIPRING_STORMS", "12"))
@@ -82,6 +82,7 @@ BREAKS = {
     "not called contested": (tenures, "CONTESTED_S", 0.0),
     "wrongly called contested": (tenures, "CONTESTED_S", 2.0),
     "invented gap": (merge, "gaps", lambda *arguments: [*sources.gaps(*arguments), GAP]),
+    "invented interruption": (interruptions, "stalls", lambda _: []),
     "wrong cause": (moves.History, "_cause", lambda *_: "released"),
     "invented outage": (moves.History, "_loss", loss),
     "wrong period": (moves.History, "_owners", lambda *_: ()),

@@ -1,0 +1,82 @@
+"""Which events and moves only follow from an interruption, and need no line of their own. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from math import inf
+from typing import Final, NamedTuple
+
+from speaker.journal.causes import Cause
+from vipring.history.interruptions import EDGE_S
+from vipring.history.model import Interruption, MemberEvent, Move, Silence, Timeline
+
+LATE_S: Final = 1.5
+"""A verdict on a node may come so long after its return."""
+RECOVERY_S: Final = 10.0
+"""For so long, nodes that have returned spread their suspicions, and wait for the usual hold-down of their links."""
+
+_UNDONE: Final = {"dead": ("joined", RECOVERY_S), "limited": ("restored", 60.0 + RECOVERY_S)}
+"""The event that undoes another, and how long after the interruption. A flapping link is held down for up to 60 s."""
+_OF_LINKS: Final = frozenset(
+    {
+        Cause.NODE_DEAD,
+        Cause.SPEAKER_JOINED,
+        Cause.LINK_LOST,
+        Cause.LINK_RESTORED,
+        Cause.TWO_OWNERS,
+        Cause.UNKNOWN,
+    }
+)
+
+
+class Consequences(NamedTuple):
+    """`moves` is empty unless all nodes lost their links. Where other nodes took over, the moves keep their lines."""
+
+    events: set[MemberEvent]
+    moves: list[Move]
+
+
+def consequences(interruption: Interruption, timeline: Timeline) -> Consequences:
+    """What the interruption's line stands for. A node that dies or restarts during the recovery keeps its lines."""
+    start, end = interruption.at - EDGE_S, interruption.ended_at or inf
+    following = (each.at - EDGE_S for each in timeline.interruptions if each.at > end)
+    recovered = min([end + RECOVERY_S, *following])
+    later = [each for each in timeline.members if each.at >= start]
+    events = set(_events(interruption, later, recovered))
+    if not interruption.all_nodes:
+        return Consequences(events, [])
+    others = (each for each in later if each.at < recovered and each not in events)
+    until = min(
+        [recovered, *(each.at - EDGE_S for each in others if each.event in ("dead", "left", "started"))]
+    )
+    moves = [each for each in timeline.moves if start <= each.at < until and each.cause in _OF_LINKS]
+    return Consequences(events, moves)
+
+
+def _events(
+    interruption: Interruption, later: Sequence[MemberEvent], recovered: float
+) -> Iterator[MemberEvent]:
+    """The verdicts and lost links that were undone, and the events that undid them."""
+    end = interruption.ended_at or inf
+    until = recovered if interruption.all_nodes else end + LATE_S
+    for index, event in enumerate(later):
+        if event.at >= recovered:
+            return
+        own = event.node in interruption.nodes
+        mistaken = event.node in interruption.taken_for_dead and event.event in ("dead", "joined")
+        if event.event == "alive":
+            yield event
+        elif not (own or mistaken) or event.at >= until:
+            continue
+        elif event.event in _UNDONE:
+            undoing, within_s = _UNDONE[event.event]
+            same = (each for each in later[index:] if each.node == event.node and each.at < end + within_s)
+            undone = next((each for each in same if each.event in (undoing, "started")), None)
+            if undone is not None and undone.event == undoing:
+                yield from (event, undone)
+            elif end == inf:
+                yield event
+        elif event.event in ("joined", "restored") or (
+            event.event == "stalled" and interruption.kind == Silence.PAUSED
+        ):
+            yield event
