@@ -30,6 +30,11 @@ def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, 
             counters.second_choices,
         ),
         ("unknown_packets", "Relayed TCP packets whose connection no node had.", counters.unknown),
+        (
+            "held_packets",
+            "TCP packets of unknown connections that were dropped instead of causing a reset.",
+            counters.held,
+        ),
         ("dropped_packets", "First packets that were dropped to avoid an endpoint.", counters.dropped),
         ("spread_packets", "Packets that were handed to the node of their bucket.", counters.spread),
     ):

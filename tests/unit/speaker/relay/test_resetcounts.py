@@ -44,3 +44,11 @@ def test_one_summary_spans_a_long_grace_period():
     counts.withhold("n3", Withheld.NO_MAJORITY)
     (summary,) = summaries(counts, counts.next_deadline())
     assert (summary.counts[Target.API_SERVER], summary.withheld) == (2, {Withheld.NO_MAJORITY})
+
+
+def test_held_packets_have_their_own_metric():
+    found = samples(ResetCounts(), unknown=2, held=3)
+    assert (found["vipring_relay_unknown_packets_total",], found["vipring_relay_held_packets_total",]) == (
+        2,
+        3,
+    )
