@@ -28,8 +28,8 @@ _DUP: Final = "dup"
 _TARGET: Final = name(1, "TEE")
 _PREFIX: Final = "tee_to_"
 """The gateway follows in hex, so that all these chains have names of one length."""
-_COPY_PREFIX: Final = "tee_copy_to_"
-"""The same for the chains that do not drop the original."""
+_COPY_PREFIX: Final = "notify_"
+"""The same for the chains that do not drop the original. A longer name would not fit a full message of elements."""
 _COPIED: Final = "iif_next_hops"
 """The only map from which a `dup` without a drop takes its gateway."""
 _LOOPBACK: Final = {4: bytes([127, 0, 0, 1]), 6: (1).to_bytes(16)}
