@@ -78,8 +78,10 @@ def compare(
     fresh = services.fresh_facts()
     found = Comparison(fresh.kubernetes, metallb.version if metallb else "", [])
     labs = [product for product in products if metallb or product is not Product.METALLB] * rounds
-    print("building the image unless it is up to date", flush=True)
-    ours = {install.image_name(): anyio.run(build_image)}
+    ours = {}
+    if set(labs) != {Product.METALLB}:
+        print("building the image unless it is up to date", flush=True)
+        ours = {install.image_name(): anyio.run(build_image)}
     with tempfile.TemporaryDirectory(prefix="vipring-compare-") as scratch:
         theirs = metallb.archives(Path(scratch)) if metallb else {}
         for number, product in enumerate(labs, 1):
