@@ -519,6 +519,8 @@ def service_object(
         "ports": [
             {"name": what, "port": port, "targetPort": target, "protocol": protocol}
             for what, port, target, protocol in ports
+            # `Site.kube_proxy_follows` takes every rule for that port as one of the default namespace.
+            if namespace == "default" or target != backend.BULK_PORT
         ],
     }
     if name == CLOSED:
