@@ -4,7 +4,7 @@ import contextlib
 import io
 import re
 
-from tests.lab.differential.__main__ import compare
+from tests.lab.differential.compare import compare
 from tests.lab.differential.faults import RESET_IN_TIME
 from tests.lab.differential.schedules import schedule_of
 from tests.lab.differential.situations import situation_of

@@ -11,8 +11,8 @@ from chaos import released
 from tests.lab.differential.faults import BROKEN, KEPT, NO_RESET
 from tests.seed import chosen_seed
 
-SITUATIONS = 8
-SCHEDULES = 4
+SITUATIONS = 7
+SCHEDULES = 3
 FAULTS_OF_THE_RELEASE = {
     "a stale connection hangs beside an unready Pod": (
         2602,
