@@ -52,9 +52,9 @@ from speaker.relay.core import RelayCore
 from speaker.relay.draining import Draining
 from speaker.relay.gaps import Gaps
 from speaker.relay.grace import DEFAULT_S
-from speaker.relay.neighbours import NeighbourChanged
 from speaker.relay.resetcounts import DeathSummary
 from speaker.relay.resets import ApiServerDead, ResetOptions
+from speaker.relay.verdicts import NeighbourChanged
 from speaker.status import RelayStatus, SpeakerStatus, Unready
 
 if TYPE_CHECKING:

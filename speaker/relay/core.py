@@ -19,13 +19,14 @@ from speaker.relay.avoidance import AvoidedEndpoint
 from speaker.relay.grace import DEFAULT_S
 from speaker.relay.heldpackets import HeldPackets
 from speaker.relay.idleclients import IdleClients
-from speaker.relay.neighbours import NeighbourChanged, Neighbours, ProbedNeighbour
+from speaker.relay.neighbours import Neighbours
 from speaker.relay.origins import node_numbers
 from speaker.relay.planner import Group, Planner
 from speaker.relay.proxywait import KubeProxyWait
 from speaker.relay.resetcounts import DeathSummary, ResetCounts, Target
 from speaker.relay.resets import ApiServerDead, ResetOptions, Resets
 from speaker.relay.topology import Link, NodeAddresses, link_of, node_segments
+from speaker.relay.verdicts import NeighbourChanged, ProbedNeighbour
 from speaker.relay.witnesses import Witnesses
 
 Output: TypeAlias = Probe | Command | NeighbourChanged | DeathSummary | ApiServerDead

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Iterator
 
 from cluster.address import Address
 from speaker.relay.core import RelayCore, SecondNetwork
-from speaker.relay.neighbours import ProbedNeighbour, State
+from speaker.relay.verdicts import ProbedNeighbour, State
 from speaker.status import Gap, UnprotectedStatus
 
 

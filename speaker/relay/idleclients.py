@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from announcer.relay.messages import ProbeClients
-from speaker.relay.neighbours import Verdicts
 from speaker.relay.resetcounts import ResetCounts, Target
+from speaker.relay.verdicts import Verdicts
 
 
 class IdleClients:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from announcer.relay.messages import FlowsDeleted, Restored
 from speaker.logevents import Line
-from speaker.relay.neighbours import NeighbourChanged
 from speaker.relay.resetcounts import DeathSummary
+from speaker.relay.verdicts import NeighbourChanged
 
 
 def neighbour_line(change: NeighbourChanged) -> Line:

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from announcer.relay.messages import Counters
-from speaker.relay.neighbours import State
+from speaker.relay.verdicts import State
 from speaker.status import RelayStatus
 
 

@@ -37,11 +37,11 @@ from speaker.relay.avoidance import AvoidedEndpoint
 from speaker.relay.clientlists import ClientLists
 from speaker.relay.formerowners import FormerOwners
 from speaker.relay.namespaces import Namespaces
-from speaker.relay.neighbours import Verdicts
 from speaker.relay.networks import Networks
 from speaker.relay.origins import Origins
 from speaker.relay.spreading import SpreadPlanner
 from speaker.relay.topology import Link
+from speaker.relay.verdicts import Verdicts
 
 WORK_A_SLICE: Final = 10_000
 """In units of one hash, which takes about a microsecond.

@@ -28,8 +28,9 @@ from announcer.relay.probes import EndpointAddress, Kind, Probe, version_of
 from cluster.markedpods import MarkedNode
 from cluster.objects import Node
 from speaker.relay.endpoints import pod_address
-from speaker.relay.neighbours import LATE_S, Neighbours, Verdicts
+from speaker.relay.neighbours import LATE_S, Neighbours
 from speaker.relay.resetcounts import ResetCounts, Target, Withheld
+from speaker.relay.verdicts import Verdicts
 
 SYN_GAP_S: Final = 0.05
 MISSES: Final = 3

@@ -25,8 +25,8 @@ from speaker.relay.neighbours import (
     SILENT_S,
     WATCH_S,
     Neighbours,
-    Verdicts,
 )
+from speaker.relay.verdicts import Verdicts
 
 ENDPOINT_MISSES: Final = 3
 """Packets are dropped only after so many SYNs to endpoints. They begin with the second ping, so it is below QUICK_MISSES."""

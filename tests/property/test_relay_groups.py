@@ -12,7 +12,7 @@ from election import relay
 from election.relay import LARGE, SMALL, GroupRule, Shortlist
 from speaker.decide.views import EXCLUDE_LABEL
 from speaker.relay import formerowners, planner
-from speaker.relay.neighbours import State
+from speaker.relay.verdicts import State
 from tests.property.relay_histories import SEED, VIPS, change
 from tests.unit.speaker.relay.simulated import ALIVE, Cluster, addresses_of, endpoint, pod_ip
 

@@ -6,7 +6,8 @@ import pytest
 
 from announcer.relay.probes import Kind, Probe
 from speaker.relay.avoidance import PROXY_LAG_S
-from speaker.relay.neighbours import BOOT_S, BURST, DELETED_S, State
+from speaker.relay.neighbours import BOOT_S, BURST, DELETED_S
+from speaker.relay.verdicts import State
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.relay.common import ALL, ROUTED, VIP, VIP6, commits, members, started, to
 from tests.unit.speaker.relay.simulated import (
