@@ -345,6 +345,8 @@ class RelayStatus(msgspec.Struct, frozen=True):
     """By `RelayPart`. Empty unless the state is `active`, and from earlier releases."""
     resets: RelayPartStatus | None = None
     """Whether connections to a dead node's API server and marked Pods are reset. Null without --reset-connections."""
+    reset_limits: dict[str, str] = {}
+    """Why some connections to a dead node get no reset, by `ResetLimit` (announcer/relay/messages.py)."""
 
 
 class Gap(StrEnum):

@@ -88,6 +88,15 @@ class Listing:
                     yield Connection._make(fields)
 
 
+def is_readable(kernel: Netfilter) -> bool:
+    """Whether the kernel answers a question for one entry. That needs the module nf_conntrack_netlink."""
+    try:
+        kernel.ask(Request(_GET, 4, _tuple_of(bytes(16), 4)))
+    except OSError as error:
+        return isinstance(error, FileNotFoundError)
+    return True
+
+
 def count_connections(
     serial: int, addresses: Mapping[int, Container[bytes]]
 ) -> Generator[None, None, Connections]:
@@ -154,7 +163,10 @@ def delete_flows(
 
 
 def list_connections(versions: Iterable[int]) -> Generator[None, None, Listing]:
-    """All TCP entries whose handshake is complete. After an error, those that were read until then."""
+    """All TCP entries whose handshake is complete. After an error, those that were read until then.
+
+    announcer/relay/resetlimits.py reports a table that cannot be read.
+    """
     listing = Listing()
     for version in versions:
         with suppress(OSError):

@@ -335,6 +335,17 @@ IPVS_MODE: Final = "ipvs"
 """IPVS picks a backend after the rules have seen the packet. So only the second chance works in this `proxy_mode`."""
 
 
+class ResetLimit(StrEnum):
+    """Why some connections to a dead node get no reset, although the rules work."""
+
+    NO_CONNTRACK = "ConntrackUnreadable"
+    """No connection that this node forwards to a dead node is found."""
+    FLOWTABLE = "Flowtable"
+    """An offloaded connection skips the forward hook, where its reset is made."""
+    CILIUM = "CiliumDatapath"
+    """The connections between Pods may have no conntrack entry."""
+
+
 class Available(NamedTuple):
     """The rules of this IP version are in the kernel, so proofs can be sent. Sent at the start and after Unavailable."""
 
@@ -347,6 +358,7 @@ class Available(NamedTuple):
     """The kernel lacks `dup`, so the rules use the xtables target TEE."""
     proxy_missing: bool = False
     """kube-proxy's rules have just gone, as when it changes its mode. The relay's stay for a while."""
+    reset_limits: tuple[ResetLimit, ...] = ()
 
 
 class Unavailable(NamedTuple):

@@ -258,6 +258,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             reason_code=self._availability.reason_code,
             parts=self._availability.parts,
             resets=self._availability.resets(ring=self._ring) if self._resets else None,
+            reset_limits=self._availability.reset_limits(ring=self._ring, marked_pods=self._resets),
         )
 
     # Tasks

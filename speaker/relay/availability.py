@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from announcer.relay.messages import IPVS_MODE, Available, Reason, Unavailable
+from announcer.relay.messages import IPVS_MODE, Available, Reason, ResetLimit, Unavailable
+from announcer.relay.refusals import missing
 from speaker.logevents import Line
 from speaker.status import RelayPart, RelayPartStatus
 
@@ -22,6 +23,11 @@ _WHY: Final = {
     Reason.CALICO: "Calico's eBPF mode forwards the Services' packets instead of kube-proxy",
     Reason.RELAY_OFF: "the speaker runs with --relay=off",
     Reason.NO_RING: "the speaker runs without a ring, so it declares no node dead",
+}
+_LIMITS: Final = {
+    ResetLimit.NO_CONNTRACK: f"conntrack cannot be read ({missing('nf_conntrack_netlink')})",
+    ResetLimit.FLOWTABLE: "an nftables flowtable forwards packets past the relay's rules",
+    ResetLimit.CILIUM: "Cilium can forward the Pods' packets past conntrack",
 }
 _ON: Final = RelayPartStatus(on=True)
 
@@ -97,8 +103,18 @@ class Availability:
         if self.mode == "off" or not ring:
             reason = Reason.RELAY_OFF if self.mode == "off" else Reason.NO_RING
             return RelayPartStatus(False, _WHY[reason], reason)
+        if (limit := ResetLimit.NO_CONNTRACK) in self._limits():
+            return RelayPartStatus(False, _LIMITS[limit], limit)
         found = (self._part(RelayPart.SECOND_CHOICE, version) for version in self._versions())
         return next((part for part in found if not part.on), _ON)
+
+    def reset_limits(self, *, ring: bool, marked_pods: bool) -> dict[str, str]:
+        """Each `ResetLimit` that applies, with its reason. `marked_pods` is --reset-connections.
+
+        Cilium counts only with that flag, because the connections to a LoadBalancer pass kube-proxy.
+        """
+        limits = self._limits() if ring else ()
+        return {each.value: _LIMITS[each] for each in limits if marked_pods or each is not ResetLimit.CILIUM}
 
     def cannot_spread(self, version: int) -> str:
         """Why addresses of an IP version are not spread. Empty if they are, or the kernel has not been asked to."""
@@ -131,6 +147,14 @@ class Availability:
             why = f"the nftables rules for spreading cannot be loaded ({report.cannot_spread})"
             return RelayPartStatus(False, why, Reason.KERNEL)
         return _ON
+
+    def _limits(self) -> list[ResetLimit]:
+        """In IPVS mode, there are no such resets to limit."""
+        reports = (
+            self._reports.get(each) for each in self._versions() if each not in self.second_chance_only
+        )
+        found = {limit for each in reports if isinstance(each, Available) for limit in each.reset_limits}
+        return [each for each in ResetLimit if each in found]
 
     def _versions(self) -> list[int]:
         return sorted(self.needed or self.working or VERSIONS)

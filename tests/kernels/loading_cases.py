@@ -8,7 +8,7 @@ from pathlib import Path
 
 from announcer.child import privileges
 from announcer.relay import nftables, spreadrules
-from announcer.relay.messages import Available, SpreadAddress, Unavailable
+from announcer.relay.messages import Available, ResetLimit, SpreadAddress, Unavailable
 from announcer.relay.netlink import Netfilter
 from announcer.relay.rules import TABLE
 from announcer.relay.table import Table
@@ -52,7 +52,7 @@ def missing_modules():
     begin()
     with without("nft_dup_ipv4", "xt_TEE"):
         refused = load(4, spreading=False)
-    with without("nft_hash"):
+    with without("nft_hash", "nf_conntrack_netlink"):
         partly = load(6, spreading=True)
     assert isinstance(refused, Unavailable), refused
     assert "nft_dup_ipv4" in refused.detail, refused
@@ -60,6 +60,7 @@ def missing_modules():
     # Only spreading needs nft_hash.
     assert isinstance(partly, Available), partly
     assert "nft_hash" in partly.cannot_spread, partly
+    assert partly.reset_limits == (ResetLimit.NO_CONNTRACK,), partly
 
 
 @case

@@ -6,12 +6,20 @@ from functools import lru_cache
 
 import pytest
 
-from tests.kernels import differential_cases, ipvs_cases, link_cases, loading_cases, speaker_cases
+from tests.kernels import (
+    differential_cases,
+    flowtable_cases,
+    ipvs_cases,
+    link_cases,
+    loading_cases,
+    speaker_cases,
+)
 from tests.kernels.guest import WITHOUT_DUP, Guest, booted
 from tests.kernels.packages import SUITES
 from tests.lab.support import echo_cases
 from tests.lab.support.relay import (
     bucket_cases,
+    client_cases,
     relay_cases,
     relay_host_cases,
     relay_process_cases,
@@ -32,6 +40,8 @@ MODULES = (
     relay_cases,
     search_cases,
     reset_cases,
+    client_cases,
+    flowtable_cases,
     second_network_cases,
     relay_process_cases,
     relay_host_cases,
@@ -64,6 +74,7 @@ CASES += [
         link_cases,
         relay_cases,
         search_cases,
+        client_cases,
         second_network_cases,
         relay_process_cases,
         relay_host_cases,

@@ -147,6 +147,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "ResetsUnavailable": Kind(
         "note", subject=_RING, caveat="connections to a dead node can hang", mention=NO_RESETS
     ),
+    "ResetsLimited": Kind("note", subject=_RING, caveat="connections to a dead node can hang"),
     "AddressUnprotected": Kind("note", caveat=NO_RELAY),
     "ReporterOff": Kind("note"),
     "ResetsOff": Kind("note"),

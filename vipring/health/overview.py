@@ -31,6 +31,7 @@ class SpeakerRow(msgspec.Struct, frozen=True, kw_only=True):
     `ring` is its state as the others see it: alive, suspect, dead, left, absent, off, or empty if unknown. `watchers` send it
     heartbeats. `addresses` counts those that it announces on layer 2. `since` is its start.
     `resets` is on or an `announcer.relay.messages.Reason`, and empty without --reset-connections.
+    `reset_limits` has each `ResetLimit` of that module that applies. `resets` can also be ConntrackUnreadable.
     """
 
     node: str
@@ -46,6 +47,7 @@ class SpeakerRow(msgspec.Struct, frozen=True, kw_only=True):
     addresses: int = 0
     relay: str = ""
     resets: str = ""
+    reset_limits: tuple[str, ...] = ()
 
 
 class ControllerRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -227,6 +229,9 @@ def _speakers(snapshot: Snapshot) -> Iterator[SpeakerRow]:
             addresses=sum(vip.announcing for vip in status.vips) if status is not None else 0,
             relay=status.relay.state if status is not None and status.relay is not None else "",
             resets=resets_code(status),
+            reset_limits=tuple(status.relay.reset_limits)
+            if status is not None and status.relay is not None
+            else (),
         )
     # The only speaker that was asked knows of the others from the ring.
     for member in members.values() if snapshot.by_url else ():

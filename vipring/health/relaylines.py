@@ -52,6 +52,15 @@ def part_line(part: RelayPartStatus) -> str:
     return "on" if part.on else f"off, because {part.reason}"
 
 
+def resets_line(relay: RelayStatus) -> str:
+    """Whether the resets work, and what limits them. Empty without --reset-connections, unless there is a limit."""
+    if relay.resets is not None and not relay.resets.on:
+        return part_line(relay.resets)
+    if relay.reset_limits:
+        return f"limited, because {' and '.join(relay.reset_limits.values())}"
+    return "" if relay.resets is None else "on"
+
+
 def _view(node: str, relay: RelayStatus) -> Iterator[str]:
     if relay.state != "active" or not all(each.on for each in relay.parts.values()):
         yield f"relay on {node}: {state_line(relay)}"

@@ -12,7 +12,7 @@ from vipring.health.announcements import announcement, metallb_nodes, routing
 from vipring.health.catalog import Finding
 from vipring.health.explanation import owner_lines, ranking, why, without_route
 from vipring.health.overview import AddressRow, Overview, SpeakerRow
-from vipring.health.relaylines import part_line, relay_lines, spread_lines, state_line
+from vipring.health.relaylines import relay_lines, resets_line, spread_lines, state_line
 from vipring.health.snapshot import Snapshot
 from vipring.health.subjects import about_services
 
@@ -141,7 +141,7 @@ def of_node(row: SpeakerRow, snapshot: Snapshot, overview: Overview) -> Details:
         "Monitored by": ", ".join(row.watchers),
         "Interfaces": ", ".join(status.responder.interfaces) if status is not None else "",
         "Relay": state_line(relay) if relay is not None else "",
-        "Resets": part_line(relay.resets) if relay is not None and relay.resets is not None else "",
+        "Resets": resets_line(relay) if relay is not None else "",
     }
     owned = (
         (each.address, ", ".join(each.services), each.state)

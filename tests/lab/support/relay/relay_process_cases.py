@@ -22,6 +22,7 @@ from announcer.relay.messages import (
     NextHop,
     Reason,
     Remove,
+    ResetLimit,
     Restored,
     Unavailable,
 )
@@ -293,7 +294,7 @@ def other_proxies_are_detected():
         turns_the_relay_off(Reason.CILIUM)
         Path(symbols.name).write_text(_CILIUM.format("cil_sock4_connect"))
         a.ip("link del cilium_host", "link add cilium_host type bridge")
-        assert changes() == works
+        assert changes() == [each._replace(reset_limits=(ResetLimit.CILIUM,)) for each in works]
 
 
 @case

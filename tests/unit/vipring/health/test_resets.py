@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from announcer.relay.messages import IPVS_MODE, Available, Reason, Unavailable
+from announcer.relay.messages import IPVS_MODE, Available, Reason, ResetLimit, Unavailable
 from speaker.relay.availability import VERSIONS, Availability
 from speaker.status import RelayPartStatus, RelayStatus, Unready
 from tests.clusters import snapshot
@@ -16,11 +16,15 @@ from vipring.health.overview import overview
 from vipring.ui.details import of_node
 
 
-def relay(report="nftables", *, mode="auto", asked=True, ring=True, versions=VERSIONS):
+def relay(report="nftables", *, mode="auto", asked=True, ring=True, versions=VERSIONS, limits=()):
     """What a speaker says whose relay has found this mode of kube-proxy, or this Reason."""
     known = Availability(mode)
     for each in versions:
-        known.report(Unavailable(each, report) if isinstance(report, Reason) else Available(each, report))
+        known.report(
+            Unavailable(each, report)
+            if isinstance(report, Reason)
+            else Available(each, report, reset_limits=limits)
+        )
     return RelayStatus(
         mode,
         known.state,
@@ -28,6 +32,7 @@ def relay(report="nftables", *, mode="auto", asked=True, ring=True, versions=VER
         reason_code=known.reason_code,
         parts=known.parts,
         resets=known.resets(ring=ring) if asked else None,
+        reset_limits=known.reset_limits(ring=ring, marked_pods=asked),
     )
 
 
@@ -95,6 +100,47 @@ def test_no_word_of_what_passes_or_cannot_matter(known):
     assert [each for each in findings(known) if NO_RESETS in each.cause] == []
 
 
+@pytest.mark.parametrize(
+    ("limit", "asked", "named", "state"),
+    [
+        (ResetLimit.NO_CONNTRACK, True, "nf_conntrack_netlink", "ConntrackUnreadable"),
+        (ResetLimit.NO_CONNTRACK, False, "nf_conntrack_netlink", ""),
+        (ResetLimit.FLOWTABLE, True, "flowtable", "on"),
+        (ResetLimit.FLOWTABLE, False, "flowtable", ""),
+        (ResetLimit.CILIUM, True, "Cilium", "on"),
+    ],
+)
+def test_a_limit_is_one_note_that_casts_doubt(limit, asked, named, state):
+    known = says(WELL, "n2", "n3", relay=relay(asked=asked, limits=(limit,)))
+    assert told(known) == [("note", "ResetsLimited", "n2", "n3")]
+    assert named in findings(known)[0].cause
+    shown = overview(known)
+    assert "connections to a dead node can hang" in shown.summary
+    assert (shown.speakers[1].resets, shown.speakers[1].reset_limits) == (state, (limit.value,))
+    assert named in dict(of_node(shown.speakers[1], known, shown).facts)["Resets"]
+
+
+def test_each_limit_has_its_own_note_also_one_of_a_later_release():
+    later = replace(relay(), reset_limits={"OfALaterVersion": "a cause of its own"})
+    known = says(WELL, "n1", "n2", relay=relay(limits=(ResetLimit.FLOWTABLE, ResetLimit.CILIUM)))
+    found = findings(says(known, "n3", relay=later))
+    assert [each.nodes for each in found] == [("n1", "n2"), ("n1", "n2"), ("n3",)]
+    assert len({each.cause for each in found}) == 3
+
+
+@pytest.mark.parametrize(
+    "status",
+    [
+        relay(asked=False, limits=(ResetLimit.CILIUM,)),
+        relay(IPVS_MODE, limits=tuple(ResetLimit)),
+        relay(ring=False, limits=tuple(ResetLimit)),
+    ],
+    ids=["Cilium without the flag", "IPVS", "no ring"],
+)
+def test_resets_that_are_off_anyway_have_no_limit(status):
+    assert status.reset_limits == {}
+
+
 def test_the_page_names_the_state():
     known = says(says(WELL, "n2", relay=relay()), "n3", relay=relay(IPVS_MODE))
     shown = overview(known)
@@ -117,6 +163,7 @@ def test_the_page_names_the_state():
         ({"relay": relay(IPVS_MODE, asked=False)}, ("n1", "n3")),
         ({"relay": relay(Reason.CILIUM, asked=False)}, ("n1", "n3")),
         ({"relay": relay(mode="off", asked=False)}, ("n1", "n3")),
+        ({"relay": relay(asked=False, limits=(ResetLimit.NO_CONNTRACK,))}, ("n1", "n3")),
         ({"ring": without_ring}, ("n1", "n3")),
     ],
 )

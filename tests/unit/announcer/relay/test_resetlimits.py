@@ -1,0 +1,25 @@
+"""How often conntrack is asked. tests/kernels has a real flowtable, and a kernel without the module."""
+
+import errno
+from types import SimpleNamespace
+
+from announcer.relay import resetlimits
+from announcer.relay.messages import ResetLimit
+
+
+def test_a_missing_module_is_asked_for_rarely_and_noticed_once_it_is_loaded(monkeypatch, tmp_path):
+    module, asked = tmp_path / "module", []
+    monkeypatch.setattr(resetlimits, "_MODULE", str(module))
+    monkeypatch.setattr(resetlimits, "_has_cilium", lambda: False)
+
+    def ask(request):
+        asked.append(request)
+        raise OSError(errno.ENOENT if module.exists() else errno.EINVAL, "")
+
+    kernel, limits = SimpleNamespace(ask=ask, dump=lambda _: []), resetlimits.ResetLimits()
+    pause = int(resetlimits.CONNTRACK_PAUSE_S)
+    assert {limits.find(kernel, now) for now in range(2 * pause - 10)} == {(ResetLimit.NO_CONNTRACK,)}
+    assert len(asked) == 2
+    module.mkdir()
+    assert {limits.find(kernel, now) for now in range(2 * pause - 10, 2 * pause)} == {()}
+    assert len(asked) == 3
