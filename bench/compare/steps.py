@@ -148,7 +148,8 @@ class _Steps:
         async with self._step(step):
             self._fault = await fault()
             await anyio.sleep(_AFTERWARDS_S)
-            await self._until_announced(by_owner=True)
+            # The client's ARP cache may not lead to OWNER again: MetalLB's speaker does not announce after its pause.
+            await self._at_rest()
 
     async def _move(self) -> None:
         async with self._step(Step.MOVE):

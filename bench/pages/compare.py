@@ -200,6 +200,7 @@ def measured(found: Comparison) -> list[str]:
         for component in COMPONENTS
         for name, how in figures.items()
     }
+    costs["commit"] = commits(attrgetter("costs"))
     loads = [run.load for run in found.runs]
     failures = [
         f"* Lab {number} ({run.product}) ended early: `{run.error.splitlines()[0]}`"
@@ -208,7 +209,7 @@ def measured(found: Comparison) -> list[str]:
     ]
     return [
         *lines,
-        *section("Idle", "mean of the Pods", costs | {"commit": commits(attrgetter("costs"))}),
+        *(section("Idle", "mean of the Pods", costs) if any(run.costs for run in found.runs) else []),
         f"Kubernetes {found.kubernetes}. {busy(loads)}",
         *([""] if failures else []),
         *failures,
