@@ -8,7 +8,16 @@ import pytest
 
 from announcer.child.channel import Channel
 from announcer.relay.handle import attach
-from announcer.relay.messages import Applied, Available, Commit, Connections, Counters, Reason, Unavailable
+from announcer.relay.messages import (
+    Applied,
+    Available,
+    Commit,
+    Connections,
+    Counters,
+    Reason,
+    ResetLimit,
+    Unavailable,
+)
 from announcer.relay.protocol import COMMANDS, EVENTS
 from announcer.relay.segments import Listing
 from election.order import Order
@@ -100,6 +109,15 @@ async def test_an_unavailable_relay_delays_nothing(monkeypatch):
         await bench.send(Unavailable(4, Reason.LIBRARY_CRASHED), Unavailable(6, Reason.LIBRARY_CRASHED))
         assert bench.relay.is_prepared()
         assert sentence(bench.relay.why_not_ready()) == "the relay is unavailable: libnftables crashed"
+
+
+async def test_the_status_has_the_limits_of_the_resets_while_the_process_reports_them(monkeypatch):
+    limits = ResetLimit.FLOWTABLE, ResetLimit.CILIUM
+    async with started(monkeypatch) as bench:
+        await bench.send(Available(4, "nftables", reset_limits=limits), Available(6, "nftables"))
+        assert list(bench.relay._status().reset_limits) == ["Flowtable"]
+        await bench.send(Available(4, "nftables"))
+        assert bench.relay._status().reset_limits == {}
 
 
 async def test_in_ipvs_mode_the_speaker_is_ready_but_tells_the_ring_of_no_neighbour_to_spread_to(monkeypatch):
