@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import closing, suppress
 from typing import Final
 
-from announcer.relay import clientrules, keepalives, nftables
+from announcer.relay import clientrules, conntrack, keepalives, nftables
 from announcer.relay.elements import Change
 from announcer.relay.jobs import Job, Jobs
 from announcer.relay.messages import ConnectionsReset, ProbeClients
@@ -34,7 +34,10 @@ class ClientProber:
     def obey(self, command: ProbeClients, lists: Mapping[int, Collection[int]]) -> None:
         """Queue the work of a command. `lists` has the numbers of each IP version's lists."""
         self._orders[command.node] = command
-        for version, numbers in () if command.stop else lists.items():
+        if command.stop:
+            return
+        self._jobs.start(_delete_stale_entries([*lists]), WAIT_S / 2)
+        for version, numbers in lists.items():
             for number in numbers:
                 self._jobs.start(self._while_wanted(command, version, clientrules.name(number)))
 
@@ -75,6 +78,13 @@ class ClientProber:
             else:
                 keys += key
         yield from _forget(kernel, version, list_name, keys)
+
+
+def _delete_stale_entries(versions: Collection[int]) -> Job:
+    """A client's answer gets no reset while it meets an earlier entry with its ports. The first answers show which those are."""
+    for _ in range(ATTEMPTS - 2):
+        yield from conntrack.delete_closed(versions)
+        yield WAIT_S
 
 
 def _forget(kernel: Netfilter, version: int, list_name: str, keys: bytearray) -> Job:

@@ -214,7 +214,7 @@ def delete(kernel: Netfilter, connection: Connection, *, if_unanswered: bool = F
 
 
 def delete_closed(versions: Iterable[int]) -> Generator[None, None, FlowsDeleted]:
-    """Delete the closed TCP entries that packets did not fit. Until they expire, such packets get no reset.
+    """Delete the closed or unanswered TCP entries that packets did not fit. Until they expire, such packets get no reset.
 
     Other closed entries stay, because they keep SNAT from reusing a port that a Pod still has in TIME_WAIT.
     """
@@ -227,7 +227,7 @@ def delete_closed(versions: Iterable[int]) -> Generator[None, None, FlowsDeleted
                     yield
                 with suppress(FileNotFoundError):
                     fields = attributes(kernel.ask(Request(_GET, version, _tuple_of(key, version)))[0])
-                    if _tcp_state(fields) in _CLOSED:
+                    if not _is_open(fields):
                         _delete(kernel, version, fields)
                         deleted += 1
     return FlowsDeleted(deleted, 0)

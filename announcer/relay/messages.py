@@ -211,7 +211,7 @@ class DeleteFlows(NamedTuple):
 
 
 class DeleteClosed(NamedTuple):
-    """Delete the entries of closed TCP connections that a later connection's packets have met. The answer is FlowsDeleted."""
+    """Delete the entries of closed or unanswered TCP connections that a later connection's packets have met. The answer is FlowsDeleted."""
 
     serial: int = 0
 

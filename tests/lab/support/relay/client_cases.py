@@ -122,6 +122,27 @@ def idle_clients_of_a_dead_node_get_a_reset_and_no_other_does():
 
 
 @case
+def an_unanswered_syn_on_another_node_does_not_keep_a_client_from_its_reset():
+    net = with_lists(3)
+    a, b, c = net.nodes
+    a.proxy(a)
+    b.pod.nft(DEAF)
+    net.move(b)
+    for version in VERSIONS:
+        net.dial(version, port=10_000 + version).close()
+    assert not readable([b.listener], QUIET_S)
+    net.move(a)
+    doomed = [net.connect(version, port=10_000 + version) for version in VERSIONS]
+    b.pod.nft("delete table inet deaf")
+    a.nft(DEAF)
+    c.commit(*c.state(b))
+    net.move(b)
+    assert b.run("cat", "/proc/self/net/nf_conntrack").count("SYN_SENT") == 2
+    b.child.send(ProbeClients(a.number))
+    assert [is_reset(each) for each in doomed] == [True, True]
+
+
+@case
 def the_lists_outlive_a_restart_and_go_with_the_last_entry():
     net = with_lists()
     a, b = net.nodes
