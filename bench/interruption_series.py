@@ -18,14 +18,14 @@ _UNPROMISED: Final = (RELEASE, Variant(nodes=2), Variant(nodes=3, announce="bgp"
 """Their figures are only shown."""
 _PAUSES: Final = tuple(f"pause-{seconds}" for seconds in PAUSES_S)
 _DEATH: Final = ("power-cut",)
-_MODES: Final = ("mode-changes", "slow-mode-changes")
 
 SHORT: Final[Mapping[str, Series]] = {
     "pauses": Series(MAIN, (*_PAUSES, *_DEATH)),
     "pauses-release": Series(RELEASE, (*_PAUSES, *_DEATH)),
     "switch": Series(MAIN, ("switch-restarts",)),
     "switch-no-carrier": Series(MAIN, ("switch-restarts-no-carrier",)),
-    "flood-and-modes": Series(MAIN, ("syn-flood", *_MODES)),
+    "modes": Series(MAIN, ("mode-changes", "slow-mode-changes")),
+    "flood": Series(MAIN, ("syn-flood",)),
     "long-grace": Series(Variant(nodes=3, grace_s=LONG_GRACE_S), ("pause-20", f"power-cut-{LONG_GRACE_S}")),
 }
 SERIES: Final[Mapping[str, Series]] = {

@@ -117,7 +117,7 @@ async def play(site: Site, case: Case) -> Result:
             await _whole(requests, time.monotonic(), case.clean_s)
         idle_until = math.inf
         if case.resets_within_s is not None:
-            await anyio.sleep(fault + case.resets_within_s + _LATE_S - time.monotonic())
+            await anyio.sleep(max(fault + case.resets_within_s + _LATE_S - time.monotonic(), 0))
             idle_until = time.monotonic()
         async with anyio.create_task_group() as tasks:
             for client in clients.values():

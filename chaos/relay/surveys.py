@@ -28,6 +28,8 @@ SMALL_MTU: Final = 1300
 GROWTH_KB: Final = 500
 """What Python's allocator may add at rest. A full client list would take more, even at 8 bytes for each client."""
 _FULL_LIST: Final = 65_000
+_FLOOD_S: Final = 90.0
+"""A starved flood takes longer than its minute. The client that opens connections meanwhile has ports for 100 s."""
 _DOWNLOADS: Final = 64
 _CLIENTS: Final = 32
 _CLIENT_NETWORKS: Final[Mapping[Family, IPv4Network | IPv6Network]] = {
@@ -179,6 +181,7 @@ class Growth(msgspec.Struct, frozen=True, tag="growth"):
     """By how much a flood of SYNs raised the resident memory of the speakers' processes."""
 
     syns: int
+    seconds: float
     processes: int
     most_kb: int
     listed: int
@@ -186,13 +189,13 @@ class Growth(msgspec.Struct, frozen=True, tag="growth"):
 
     @property
     def kept(self) -> bool:
-        """Whether the flood filled a list, and no process grew."""
-        return self.listed >= _FULL_LIST and self.most_kb <= GROWTH_KB
+        """Whether the flood filled a list in time, and no process grew."""
+        return self.seconds <= _FLOOD_S and self.listed >= _FULL_LIST and self.most_kb <= GROWTH_KB
 
     @override
     def __str__(self) -> str:
         return (
-            f"{self.syns} SYNs left {self.listed} clients in one list, "
+            f"{self.syns} SYNs in {self.seconds:.0f} s left {self.listed} clients in one list, "
             f"and {self.processes} processes grew by {self.most_kb} kB at most"
         )
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import re
 import sys
+import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Final
@@ -55,7 +56,7 @@ def _resident_kb(pid: int) -> int:
 
 
 async def _listed(site: Site, node: str) -> int:
-    _, table = await site.lab.run(node, ["nft", "list table ip vipring_relay"])
+    _, table = await site.lab.run(node, ["nft", "--numeric", "--stateless", "list table ip vipring_relay"])
     lists = re.findall(r"set clients_\d+ \{.*?elements = \{(.*?)\}", table, re.DOTALL)
     return max((elements.count(",") + 1 for elements in lists), default=0)
 
@@ -64,8 +65,12 @@ async def flood(site: Site) -> Growth:
     """Send one flood. Raises ChaosError, and OSError if a process has ended meanwhile."""
     before = {pid: _resident_kb(pid) for node in site.up for pid in speaker_processes(site, node)}
     command = [sys.executable, "-I", "-S", synflood.__file__, site.addresses[SPARE], str(_PORT)]
+    began = time.monotonic()
     code, output = await site.lab.run(site.client.name, command)
     if code != 0:
         raise ChaosError(f"the flood failed: {output.strip()}")
+    seconds = time.monotonic() - began
     most_kb = max(_resident_kb(pid) - kb for pid, kb in before.items())
-    return Growth(synflood.SYNS, len(before), most_kb, max([await _listed(site, node) for node in site.up]))
+    return Growth(
+        synflood.SYNS, seconds, len(before), most_kb, max([await _listed(site, node) for node in site.up])
+    )

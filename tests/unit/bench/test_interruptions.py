@@ -43,9 +43,9 @@ def found(name, *, last_s=0.5, broken=0, surveys=()):
         ("switch", {"broken": 1}, "switch-restarts: connections to local: 1 of 100 failed"),
         ("pauses", {"last_s": 0.7}, "0.70 s at the median, and for 0.50 s with the release"),
         ("pauses-spread", {"last_s": 21.0}, "the last after 21.00 s"),
-        ("flood-and-modes", {"surveys": (Growth(120_000, 9, 4, 65_535),)}, ""),
-        ("flood-and-modes", {"surveys": (Growth(120_000, 9, 900, 65_535),)}, "grew by 900 kB"),
-        ("flood-and-modes", {"surveys": (Growth(120_000, 9, 4, 100),)}, "left 100 clients"),
+        ("flood", {"surveys": (Growth(120_000, 60.0, 9, 4, 65_535),)}, ""),
+        ("flood", {"surveys": (Growth(120_000, 60.0, 9, 900, 65_535),)}, "grew by 900 kB"),
+        ("flood", {"surveys": (Growth(120_000, 60.0, 9, 4, 100),)}, "left 100 clients"),
     ],
 )
 def test_what_is_judged(name, figures, words):
