@@ -24,7 +24,7 @@ FAULTS_OF_THE_RELEASE = {
 }
 """For each fault a seed, and what is printed."""
 FAULTS_OF_0_5_0 = {
-    "a short cut of the owner resets its connections": (12, BROKEN),
+    "a pause of the owner resets its connections": (9, BROKEN),
     "a dead owner's idle clients hang": (6, NO_RESET),
 }
 

@@ -31,6 +31,7 @@ KEPT = "kept"
 RESET_IN_TIME = "reset in time after a death"
 LONG_SILENCE = "broken by a silence beyond the grace period"
 UNLISTED = "reset late after a death, because no neighbour could list it when it began"
+STAND_IN = "broken, because its node had only stood in for members of the relay group"
 CONTROL_BROKE = "broken, like its control"
 BROKEN = "BROKEN, unlike its control"
 NO_RESET = "NOT RESET in time after a death"
@@ -45,6 +46,8 @@ class Connection(NamedTuple):
     opened_at: float
     listed: bool
     """Whether the first node had a next hop then, which was not silent."""
+    stands_in: bool
+    """Whether the first node is in no relay group of the healthy cluster, and had to stand in for others."""
 
     def __str__(self) -> str:
         flow = self.flow
@@ -85,6 +88,7 @@ class FaultPlay(Speakers):
         """The connections, by what became of them."""
         with self:
             self.set_up()
+            self._group = self[self.ingress].core.groups(self.address)[0].members
             self._add_other_nodes()
             self._open(FLOWS)
             last = max(self.schedule.faults, key=lambda each: each.at_s + each.seconds)
@@ -121,6 +125,8 @@ class FaultPlay(Speakers):
             return KEPT
         if any(self._silences.too_long.get(node, math.inf) <= ended_at for node in connection.nodes):
             return LONG_SILENCE
+        if connection.stands_in:
+            return STAND_IN
         control_ended_at = connection.control.ended_at
         return CONTROL_BROKE if control_ended_at is not None and control_ended_at <= ended_at else BROKEN
 
@@ -199,7 +205,7 @@ class FaultPlay(Speakers):
         return held | {name for name, loss in self._losses.items() if loss.unproven}
 
     def route(self) -> None:
-        """On layer 2, the router believes the latest claim that it can hear."""
+        """On layer 2, the router follows a new claim. It hears one of a minority only if its own node has stopped claiming."""
         if self.setting.bgp:
             down = (each for each in self._begun if each.kind in _SILENT and each.at_s + BFD_S <= self.now)
             away = {
@@ -212,7 +218,9 @@ class FaultPlay(Speakers):
         heard = self.machines.keys() - self._silent()
         before = self._claiming
         self._claiming = {name for name in heard if self[name].decider.owner(self.address) == name}
-        if candidates := self._claiming - before or (self.ingress not in self._claiming and self._claiming):
+        members = self._ring.members
+        candidates = {name for name in self._claiming - before if 2 * len(members[name]) > len(members)}
+        if candidates := candidates if self.ingress in self._claiming else self._claiming:
             self.route_to(self.setting.choose(f"claim {self.now:.1f}", candidates))
 
     # Connections
@@ -233,11 +241,19 @@ class FaultPlay(Speakers):
             control.use(self.now)
             next_hops = {each.next_hop for each in self[entry].core.groups(self.address)}
             listed = bool(next_hops - {None} - self._silent())
-            self._connections.append(Connection(flow, control, (entry, pod), self.now, listed))
+            self._connections.append(
+                Connection(flow, control, (entry, pod), self.now, listed, self._stands_in(entry))
+            )
             self._plan_use(flow)
             # So kube-proxy picks another Pod for a packet that has lost its way.
             flow.epoch = 1 + flow.port % (EPOCHS - 1)
             super().exchange()
+
+    def _stands_in(self, name: str) -> bool:
+        """A group needs another node if only one of its members is left, or if the wait for one is over."""
+        away = self._silent() | self.machines.keys() - self._ring.members[self.ingress]
+        needed = len(set(self._group) - away) <= 1 or not away.isdisjoint(self._silences.too_long)
+        return needed and name not in self._group and not self.setting.spread
 
     def _use_due(self) -> None:
         for flow, control, *_ in self._connections:

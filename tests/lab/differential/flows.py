@@ -77,17 +77,13 @@ class Tcp(Flow):
         if flags & _RST:
             if self.ack in (None, seq):
                 self.end(Outcome.RESET, now)
-        elif flags & _SYN:
-            if self.ack is None and self.due is not None:
+        elif self.ack is None:
+            if flags & _SYN and self.due is not None:
                 # A new connection counts only once its first byte has arrived too.
                 self.seq, self.ack, self._wait_s, self.due = self.seq + 1, (seq + 1) % 2**32, 0.0, now
-        elif seq != self.ack:
-            # The Pods send no data, so this is a keepalive probe.
-            if (
-                self.ack is not None
-                and self.outcome is not Outcome.RESET
-                and now >= self._probed_at + _PROBE_GAP_S
-            ):
+        elif flags & _SYN or seq != self.ack:
+            # The Pods send no data, so this is a probe.
+            if self.outcome is not Outcome.RESET and now >= self._probed_at + _PROBE_GAP_S:
                 self._probed_at = now
                 self._segment(_ACK, sent=self.due is not None)
         elif ack == self.seq + 1 and self.due is not None:

@@ -87,11 +87,12 @@ def _episode(rng: random.Random, at_s: float, nodes: list[str], grace_s: float) 
     if kind == "switch":
         # All ports go down together, and return one by one.
         kind, down_s = rng.choice(["cut", "link"]), rng.uniform(1, grace_s + 10)
-        apart_s = rng.choice([0.3, 2, grace_s - 1])
+        apart_s = rng.choice([0.3, 2, grace_s, 2 * grace_s])
         return [Fault(at_s, kind, node, down_s + rng.uniform(0, apart_s)) for node in nodes]
     if kind == "proxy":
         return [Fault(at_s, kind, _victim(rng, nodes), rng.uniform(0.2, 3))]
-    seconds = rng.choice([rng.uniform(0.2, 2), rng.uniform(1, grace_s - 1), grace_s - rng.uniform(0.1, 1)])
+    lengths_s = {(0.2, 2): 3, (1, grace_s - 1): 3, (grace_s - 1, grace_s - 0.1): 3, (grace_s, grace_s + 5): 1}
+    seconds = rng.uniform(*_draw(rng, lengths_s))
     return [Fault(at_s, kind, _victim(rng, nodes), seconds)]
 
 
@@ -108,25 +109,33 @@ def _end(faults: list[Fault]) -> float:
 
 
 class Silences:
-    """Finds the nodes that were silent beyond the grace period while at least half of all nodes reached each other."""
+    """Finds the nodes that were silent beyond the grace period.
+
+    The period runs while clients reach some other node. It starts again when those become at least half of all, or fewer.
+    """
 
     NOTICED_S = 0.6
-    """A silent node is probed twice a second, so a shorter return can go unnoticed. So can a shorter loss of the majority."""
+    """A silent node is probed twice a second, so a shorter return can go unnoticed. So can a shorter change of the majority."""
+    DETECTION_S = 0.5
+    """The period includes this time to detect the silence. One that starts again needs none."""
 
     def __init__(self, nodes, grace_s: float) -> None:
         self._nodes, self._grace_s = set(nodes), grace_s
-        self._since: dict[str, float] = {}
-        self._seen: dict[str, float] = {}
-        """When each node was last seen silent beside a majority."""
+        self._began: dict[str, float] = {}
+        self._spans: dict[tuple[str, bool], tuple[float, float]] = {}
+        """The start and end of each node's latest silence, beside a majority and beside a minority."""
         self.too_long: dict[str, float] = {}
-        """When that first held for a node."""
+        """When each node's silence first reached the grace period."""
 
     def observe(self, silent: set[str], now: float) -> None:
-        if 2 * len(self._nodes - silent) < len(self._nodes):
-            return
-        for node in silent:
-            if node not in self._seen or now - self._seen[node] > self.NOTICED_S:
-                self._since[node] = now
-            self._seen[node] = now
-            if now - self._since[node] > self._grace_s - 0.15:
+        """Call it every 0.1 s. A silence lasts until the next call."""
+        self._began = {node: self._began.get(node, now) for node in silent}
+        others = len(self._nodes - silent)
+        for node in silent if others else ():
+            key = node, 2 * others >= len(self._nodes)
+            start, end = self._spans.get(key, (now, now))
+            start = now if now - end > self.NOTICED_S else start
+            self._spans[key] = start, now
+            began_again = start > self._began[node]
+            if round(now - start + 0.1, 1) >= self._grace_s - self.DETECTION_S * began_again:
                 self.too_long.setdefault(node, now)
