@@ -52,7 +52,7 @@ def entries(words: Words, tag: int) -> Entries:
     """
     relayed = "@iif_addresses meta pkttype @live"
     return Entries(
-        prerouting=f"tcp flags & (rst | urg) == rst ct status confirmed iifname . {words.ip} daddr {relayed} jump copy_reset",
+        prerouting=f"tcp flags & (rst | urg) == rst tcp urgptr < {_NOTE} ct status confirmed iifname . {words.ip} daddr {relayed} jump copy_reset",
         output=f"ct state untracked tcp urgptr {_NOTE} {words.ttl} set 1 tcp ackseq set 0x{key_prefix(tag - TAGS.start).hex()}",
         postrouting="tcp flags & (syn | fin | rst) != 0 tcp urgptr 0 ct direction reply "
         f"oifname . {words.ip} saddr {relayed} goto copy_reply",
@@ -87,6 +87,8 @@ def text(words: Words, lists: Collection[int]) -> str:
         type filter hook prerouting priority -455;
         {ttl} 1 tcp urgptr {_NOTE} {FROM_SEGMENT} goto take_note
     }}
+    # The connections whose SYN-ACK was retransmitted. The timeout outlasts the longest gap between two.
+    set repeated_notes {{ type {_key_type(words)}; flags dynamic, timeout; timeout 20s; }}
     # The acknowledgement number names the sender. The mark gives it a type that a set's key can have.
     chain take_note {{
         meta mark set tcp ackseq
@@ -96,15 +98,21 @@ def text(words: Words, lists: Collection[int]) -> str:
     """
 
 
+def _key_type(words: Words) -> str:
+    return f"mark . {words.address} . inet_service . {words.address} . inet_service"
+
+
 def _list(words: Words, list_name: str) -> str:
     """The kernel gives the set room for 65,535 elements. With an explicit size, it would allocate their table at once."""
-    end = f"{words.address} . inet_service"
     key = f"meta mark . {words.ip} saddr . tcp sport . {words.ip} daddr . tcp dport"
     return f"""
     # The open connections that other nodes carry for one namespace.
-    set {list_name} {{ type mark . {end} . {end}; flags dynamic, timeout; timeout {TIMEOUT}; }}
+    set {list_name} {{ type {_key_type(words)}; flags dynamic, timeout; timeout {TIMEOUT}; }}
     # A SYN-ACK adds its connection, and a FIN or reset removes it.
     chain {list_name} {{
-        tcp flags & syn != 0 update @{list_name} {{ {key} }}
-        tcp flags & syn == 0 delete @{list_name} {{ {key} }}
+        tcp flags & syn == 0 delete @{list_name} {{ {key} }} return
+        # After a third SYN-ACK, the client has most likely abandoned the handshake. No FIN would remove it.
+        {key} @repeated_notes update @repeated_notes {{ {key} }} delete @{list_name} {{ {key} }} return
+        {key} @{list_name} update @repeated_notes {{ {key} }}
+        update @{list_name} {{ {key} }}
     }}"""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from announcer.relay.probes import Kind, Probe
@@ -32,8 +32,8 @@ WATCH_S: Final = 0.1
 WATCHED_AT_FULL_RATE: Final = 10
 SILENT_S: Final = 0.5
 """The interval for a silent node. It grows to STEADY_S."""
-GRACE_S: Final = DEFAULT_S - DETECTION_S
-"""How long a silent node's open flows are spared by default."""
+SLOW_REPLY_S: Final = 0.4
+"""A majority that returns within this time was never away. Its replies only took longer than three quick pings."""
 STEADY_S: Final = 10.0
 """The interval for ring members, and for proofs.
 With a higher value, a neighbour that can no longer relay is noticed later. A lower one costs probes at rest."""
@@ -92,6 +92,15 @@ class _Target:
         return self.answered_at > -math.inf
 
 
+def _new_target(place: Place, before: _Target | None, now: float) -> _Target:
+    """This node may lose its own address with the carrier. The others then change their links, but stay awaited."""
+    if before is None or before.place.node != place.node:
+        return _Target(place, due=now, failing_since=now)
+    if before.state is State.SILENT:
+        return replace(before, place=place, due=now)
+    return _Target(place, due=now, failing_since=now, answered_at=before.answered_at, grace=before.grace)
+
+
 class Neighbours:
     """Probes the other Nodes. Until `set_members` is called the ring counts as off, and no node is avoided.
 
@@ -126,6 +135,7 @@ class Neighbours:
         self._left: set[str] = set()
         """Those of them whose speaker has shut down in order."""
         self._majority, self._recount = True, False
+        self._minority_at = -math.inf
         self._pinged_all = -math.inf
         self._clients_since = math.inf
         """Since when clients reach this node, although it has no majority."""
@@ -217,7 +227,7 @@ class Neighbours:
                     self.doubt(name, now)
 
     def clients_arrive(self, now: float) -> None:
-        """Packets of clients have waited for a node. If that goes on without a majority, this node is the last survivor."""
+        """Packets of clients have waited for a node. If no majority follows in a grace period, this node is the last survivor."""
         if not self._majority:
             self._clients_since = min(self._clients_since, now)
 
@@ -415,18 +425,19 @@ class Neighbours:
             if place.address.version in self._versions:
                 target = known.get(place.address.packed)
                 if target is None or target.place != place:
-                    target = _Target(place, due=now, failing_since=now)
+                    target = _new_target(place, target, now)
                 target.paths.set_links(
                     [link for link, carrier in self._paths.items() if carrier == place.link]
                 )
                 self._targets[place.address.packed] = target
                 self._by_node.setdefault(place.node, []).append(target)
 
+    def _has_speaker(self, name: str) -> bool:
+        """Whether a node should run a speaker. Former members stand in for the speakers' Pods if none is known."""
+        return name in self._present or name in (self._speakers or self._lost)
+
     def _voters(self) -> list[str]:
-        """The other Nodes that should run a speaker. Former members stand in for the speakers' Pods if none is known."""
-        expected = self._speakers or self._lost
-        others = (name for name in self._by_node if name in self._nodes)
-        return [name for name in others if name in expected or name in self._present]
+        return [name for name in self._by_node if name in self._nodes and self._has_speaker(name)]
 
     def _follow_majority(self, now: float) -> None:
         """When this node's network returns, the others answer one after the other. The later ones need a grace period then."""
@@ -434,8 +445,10 @@ class Neighbours:
         if not recount or self.has_majority() == self._majority:
             return
         self._majority, self._verdicts, self._clients_since = not self._majority, None, math.inf
-        for target in self._targets.values():
-            if self._majority and target.state is State.SILENT:
+        if not self._majority:
+            self._minority_at = now
+        for target in self._targets.values() if now > self._minority_at + SLOW_REPLY_S else ():
+            if target.state is State.SILENT:
                 self._begin_grace(target, now, awaited=target.grace is not None and target.grace.awaited)
                 target.due = min(target.due, now + RETRY_S)
 
@@ -455,6 +468,8 @@ class Neighbours:
             return
         elif self._majority:
             ends = self.has_majority(grace.last_pings_at - RETRY_S)
+        elif now <= self._minority_at + SLOW_REPLY_S:
+            return
         else:
             ends, grace.overdue, self._verdicts = not grace.awaited, True, None
         if ends:
@@ -498,7 +513,10 @@ class Neighbours:
         quick = target.answered and target.place.node in self._lost and not target.outlives_speaker
         if target.state is not State.SILENT and target.misses >= (QUICK_MISSES if quick else PATIENT_MISSES):
             target.failing_since, target.booting_until = now, None
-            self._begin_grace(target, now, awaited=target.answered and target.place.node not in self._left)
+            node = target.place.node
+            self._begin_grace(
+                target, now, awaited=target.answered and self._has_speaker(node) and node not in self._left
+            )
             self._set_state(target, State.SILENT)
 
     def _send(self, target: _Target, now: float) -> None:

@@ -387,6 +387,7 @@ class Planner:
         address, before = planned.address, planned.rule
         if rule is None:
             self._former_owners.forget(address)
+            planned.rule = None
             return
         owner, edited = self._view.owner(address), rule != before
         local = rule.candidates is not None
@@ -437,8 +438,8 @@ class Planner:
 
     def _regroup(self, planned: _Planned, *, spread: bool) -> int:
         work = _VISIT_WORK
-        awaited = planned.awaited and planned.awaited & self.verdicts.awaited if planned.hops else _NOBODY
-        if self._unproven and planned.hops and planned.rule is not None:
+        awaited = planned.awaited and planned.awaited & self.verdicts.awaited
+        if self._unproven and planned.rule is not None:
             awaited |= planned.rule.candidates_among(self._unproven)
         for hop in planned.hops:
             # A link that has gone is removed by `_read`.
@@ -462,6 +463,8 @@ class Planner:
             large = via is not None and len(group) > SMALL_GROUP
             if via != hop.via or large != hop.large:
                 self._write(planned, hop, via, large=large)
+        if planned.rule is None:
+            awaited = _NOBODY
         if (not awaited) != (not planned.awaited):
             self._commands.append(InGrace(planned.packed, bool(awaited)))
         planned.awaited = awaited or _NOBODY

@@ -5,6 +5,7 @@ Each needs namespaces of its own: `python -m tests.lab.support.relay.client_case
 
 import socket
 import struct
+from collections.abc import Iterable
 from ipaddress import ip_address
 
 from announcer.relay import clientrules, nftables
@@ -64,6 +65,19 @@ def abort(end: socket.socket) -> None:
     end.close()
 
 
+def send_notes(sender: Node, to: Node, vip: str, clients: Iterable[int]) -> None:
+    """Send the note of a SYN-ACK for each of these clients, which do not exist."""
+    sender.ip(f"route replace {vip} via {to.address[4]}")
+    with sender.socket(4, socket.SOCK_RAW, socket.IPPROTO_RAW) as raw:
+        for number in clients:
+            client, node = (
+                packed(address(4, CLIENTS, 10 + (number >> 16))),
+                clientrules.key_prefix(sender.number),
+            )
+            note = struct.pack("!HH4x4sBB4xH", number & 0xFFFF, 80, node, 5 << 4, SYN_ACK, 0x8000)
+            raw.sendto(ip_packet(client, packed(vip), socket.IPPROTO_TCP, 1, note), (vip, 0))
+
+
 def probed(node: Node, total: int) -> None:
     count = 0
     while count < total:
@@ -95,6 +109,11 @@ def a_connection_is_listed_until_it_ends():
     assert all(readable([net.dial(version)], PATIENCE_S) for version in VERSIONS)
     assert listed(b) == 2, "no Pod has accepted those"
     assert net.total().unknown == 0
+    counts = []
+    for _ in range(6):
+        send_notes(a, b, VIP[4], [1])
+        counts.append(listed(b) - 2)
+    assert counts == [1, 1, 0, 0, 0, 0], "an abandoned handshake"
 
 
 @case
@@ -173,13 +192,7 @@ def a_full_list_costs_another_namespace_nothing():
     others = [ClientList(flooded.packed, LIST + 1), ClientList((ip_address(VIP[6]) + 1).packed, LIST + 1)]
     b.commit(ServiceAddress(flooded.packed), *others)
     assert {b.event(Available).version for _ in VERSIONS} == set(VERSIONS)
-    a.ip(f"route add {flooded} via {b.address[4]}")
-    with a.socket(4, socket.SOCK_RAW, socket.IPPROTO_RAW) as raw:
-        for number in range(FULL + 1000):
-            client = packed(address(4, CLIENTS, 10 + (number >> 16)))
-            sender = clientrules.key_prefix(a.number)
-            note = struct.pack("!HH4x4sBB4xH", number & 0xFFFF, 80, sender, 5 << 4, SYN_ACK, 0x8000)
-            raw.sendto(ip_packet(client, flooded.packed, socket.IPPROTO_TCP, 1, note), (str(flooded), 0))
+    send_notes(a, b, str(flooded), range(FULL + 1000))
     assert listed(b, LIST + 1) == FULL
     doomed = connections(net)
     a.nft(DEAF)

@@ -7,9 +7,9 @@ from announcer.relay.messages import NODE_NUMBERS, BucketMap, InGrace, Origin, O
 from announcer.relay.probes import Kind
 from announcer.relay.shell import CHECK_S
 from speaker.relay.grace import RETURN_S
-from speaker.relay.neighbours import GRACE_S, SILENT_S
+from speaker.relay.neighbours import SILENT_S
 from speaker.relay.origins import Origins, node_numbers
-from tests.unit.speaker.relay.common import ROUTED, VIP, members, started
+from tests.unit.speaker.relay.common import GRACE_S, ROUTED, VIP, members, started
 from tests.unit.speaker.relay.simulated import ALIVE, DEAD, Cluster, addresses_of, pod_ip
 
 

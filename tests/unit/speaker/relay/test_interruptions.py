@@ -9,7 +9,7 @@ from speaker.relay.grace import DEFAULT_S, RETURN_S
 from speaker.relay.origins import node_numbers
 from tests.unit.speaker.relay.common import VIP, members
 from tests.unit.speaker.relay.partitioned import Partitioned, node_ip
-from tests.unit.speaker.relay.simulated import LEFT, Cluster, addresses_of, node_object, pod_ip
+from tests.unit.speaker.relay.simulated import DEAD, LEFT, Cluster, addresses_of, node_object, pod_ip
 
 
 def serving(cluster):
@@ -144,6 +144,53 @@ def test_the_last_survivor_holds_packets_for_one_grace_period_after_clients_have
     assert holds(cluster, "n1")
     cluster.wait(2)
     assert (holds(cluster, "n1"), ended_by(cluster, "n1")) == (False, [])
+
+
+def test_clients_are_probed_only_when_no_other_nodes_grace_period_drops_their_answers():
+    cluster = serving(Partitioned(5, resets=False))
+    owner, heir, paused, _ = members(cluster)
+    cluster.die(owner)
+    cluster.wait(4)
+    cluster.sides = {paused: 1}
+    cluster.wait(2)
+    cluster.sides = {}
+    while holds(cluster, heir):
+        assert not cluster[heir].kernel.client_probes
+        cluster.wait(0.1)
+    assert cluster[heir].kernel.client_probes == [probes_for(owner)]
+
+
+@pytest.mark.parametrize("after_s", [0, 3])
+def test_a_node_that_loses_its_address_with_the_carrier_still_awaits_the_others(after_s):
+    cluster = serving(Partitioned(3, resets=False))
+    cluster.sides = {name: name for name in cluster.machines}
+    cluster.wait(after_s)
+    cluster["n1"].core.set_segments([], cluster.now)
+    cluster.wait(10)
+    cluster["n1"].core.set_segments(cluster["n1"].segments, cluster.now)
+    cluster.wait(3)
+    assert holds(cluster, "n1")
+    cluster.sides = {}
+    cluster.wait(10)
+    assert (holds(cluster, "n1"), ended_by(cluster, "n1"), len(members(cluster))) == (False, [], 3)
+
+
+@pytest.mark.parametrize("round_trip_s", [0.05, 0.07, 0.1, 0.25])
+def test_slow_replies_do_not_prolong_a_grace_period(round_trip_s):
+    cluster, delayed = serving(Partitioned(3, resets=False)), []
+    unreachable = cluster.lost
+    cluster.lost = lambda sender, probe: (
+        unreachable(sender, probe) or not delayed.append((cluster.now + round_trip_s, sender, probe))
+    )
+    cluster.die("n3")
+    cluster.report("n3", DEAD)
+    for _ in range(600):
+        cluster.run(0.01)
+        while delayed and delayed[0][0] <= cluster.now:
+            _, sender, probe = delayed.pop(0)
+            cluster[sender].replies.append(probe)
+    assert not holds(cluster, "n1")
+    assert probes_for("n3") in ended_by(cluster, "n1")
 
 
 class BesideOtherNodes(Partitioned):

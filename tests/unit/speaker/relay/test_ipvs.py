@@ -4,8 +4,7 @@ import pytest
 
 from announcer.relay.messages import ClientList, InGrace, NextHop, Origin, OwnNumber, Segment, ServiceAddress
 from speaker.relay import status
-from speaker.relay.neighbours import GRACE_S
-from tests.unit.speaker.relay.common import ALL, VIP, VIP6, members
+from tests.unit.speaker.relay.common import ALL, GRACE_S, VIP, VIP6, members
 from tests.unit.speaker.relay.simulated import Cluster
 
 SECOND_CHANCE = {ClientList, Segment, ServiceAddress, NextHop, Origin, OwnNumber}

@@ -7,10 +7,10 @@ import pytest
 from announcer.relay.messages import Avoided, Rejected
 from speaker.boot.podnetwork import targets
 from speaker.relay.endpoints import MAX_ENDPOINTS
-from speaker.relay.neighbours import GRACE_S, RETRY_S
+from speaker.relay.neighbours import RETRY_S
 from speaker.relay.verdicts import State
 from speaker.relay.witnesses import SYNS_A_ROUND
-from tests.unit.speaker.relay.common import VIP
+from tests.unit.speaker.relay.common import GRACE_S, VIP
 from tests.unit.speaker.relay.simulated import DEAD, Cluster, endpoint, pod_ip
 
 POD, OTHER_VIP, FOREIGN = pod_ip("n2"), VIP + 1, ip_address("198.19.96.1")

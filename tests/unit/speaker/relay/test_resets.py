@@ -9,11 +9,11 @@ from announcer.relay.messages import StopResets
 from cluster.markedpods import MarkedAddress, MarkedNode
 from cluster.objects import ConfigMap, Endpoint, EndpointPort, EndpointSlice, ObjectMeta
 from speaker.relay import neighbours, resets
-from speaker.relay.neighbours import GRACE_S, Neighbours
+from speaker.relay.neighbours import Neighbours
 from speaker.relay.resetcounts import Withheld
 from speaker.resettargets import api_servers, marked_nodes
 from tests.seed import chosen_seed
-from tests.unit.speaker.relay.common import VIP
+from tests.unit.speaker.relay.common import GRACE_S, VIP
 from tests.unit.speaker.relay.partitioned import API_PORT, OWN_PORT, Partitioned, node_ip
 from tests.unit.speaker.relay.simulated import ALIVE, pod_ip
 

@@ -6,8 +6,8 @@ import pytest
 
 from announcer.relay.messages import Rejected
 from cluster.objects import Endpoint, EndpointConditions
-from speaker.relay.neighbours import BOOT_S, GRACE_S, SILENT_S
-from tests.unit.speaker.relay.common import VIP
+from speaker.relay.neighbours import BOOT_S, SILENT_S
+from tests.unit.speaker.relay.common import GRACE_S, VIP
 from tests.unit.speaker.relay.simulated import DEAD, LEFT, Cluster, endpoint
 
 OLD, NEW = ip_address("198.19.96.1"), ip_address("198.19.96.101")
