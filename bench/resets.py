@@ -31,7 +31,8 @@ from chaos.lab import kernel
 from chaos.results import to_json
 from cluster import markedpods
 from cluster.api.client import ApiClient
-from speaker.relay.grace import DEFAULT_S, DETECTION_S
+from speaker.options import DEFAULT_GRACE_S
+from speaker.relay.grace import DETECTION_S
 
 ENTRIES: Final = 100_000
 DOOMED: Final = 5000
@@ -147,7 +148,7 @@ def measure(yard: Yard, stack: ExitStack, entries: int, doomed: int) -> Run:
         for line in _lines(yard, busy.name)
         if (line.get("neighbour"), line.get("state")) == (dying.name, "silent")
     ]
-    grace_end = datetime.fromisoformat(silent[-1]["ts"]).timestamp() + DEFAULT_S - DETECTION_S
+    grace_end = datetime.fromisoformat(silent[-1]["ts"]).timestamp() + DEFAULT_GRACE_S - DETECTION_S
     events = [(line["event"], line.get("member")) for line in _lines(yard, living.name)[known:]]
     if ("memberDead", dying.name) not in events:
         raise SystemExit(f"bench.resets: the log of {living.name} lacks the death of {dying.name}")

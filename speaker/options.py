@@ -24,6 +24,8 @@ RESET_VARIABLE = "VIPRING_RESET_CONNECTIONS"
 GRACE_FLAG = "connection-grace-period"
 GRACE_VARIABLE = "VIPRING_CONNECTION_GRACE_PERIOD"
 DEFAULT_GRACE_S = 5.0
+"""With a lower value, a pause resets connections that would have survived it.
+With a much higher one, the reset misses TCP's fifth retransmission, which comes after 6.2 s."""
 GRACE_ALLOWED_S = (3.0, 30.0)
 IDLE_CLIENTS_FLAG = "reset-idle-clients"
 IDLE_CLIENTS_VARIABLE = "VIPRING_RESET_IDLE_CLIENTS"

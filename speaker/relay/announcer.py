@@ -46,12 +46,12 @@ from speaker.announcer import (
 )
 from speaker.decide.changes import Decisions
 from speaker.decide.readonly import DecisionView
+from speaker.options import DEFAULT_GRACE_S
 from speaker.relay import logevents, status
 from speaker.relay.availability import VERSIONS, Availability
 from speaker.relay.core import RelayCore
 from speaker.relay.draining import Draining
 from speaker.relay.gaps import Gaps
-from speaker.relay.grace import DEFAULT_S
 from speaker.relay.resetcounts import DeathSummary
 from speaker.relay.resets import ApiServerDead, ResetOptions
 from speaker.relay.verdicts import NeighbourChanged
@@ -88,7 +88,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         resets: bool = False,
         ring: bool = True,
         rng: random.Random | None = None,
-        grace_s: float = DEFAULT_S,
+        grace_s: float = DEFAULT_GRACE_S,
         idle_clients: bool = True,
     ) -> None:
         self._resets, self._ring = resets, ring

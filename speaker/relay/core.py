@@ -15,8 +15,8 @@ from election.model import NodeView
 from gossip.member import MemberView
 from speaker.decide.changes import Decisions
 from speaker.decide.readonly import DecisionView
+from speaker.options import DEFAULT_GRACE_S
 from speaker.relay.avoidance import AvoidedEndpoint
-from speaker.relay.grace import DEFAULT_S
 from speaker.relay.heldpackets import HeldPackets
 from speaker.relay.idleclients import IdleClients
 from speaker.relay.neighbours import Neighbours
@@ -57,7 +57,7 @@ class RelayCore:
         view: DecisionView,
         resets: ResetOptions | None = None,
         *,
-        grace_s: float = DEFAULT_S,
+        grace_s: float = DEFAULT_GRACE_S,
         idle_clients: bool = True,
     ) -> None:
         self._view = view

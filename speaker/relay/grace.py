@@ -10,14 +10,8 @@ import math
 from dataclasses import dataclass
 from typing import Final
 
-DEFAULT_S: Final = 5.0
-"""The default of --connection-grace-period, which counts from the node's last answer.
-
-A node that pauses for a few seconds cannot be told from a dead one, so a lower value resets connections that would have
-survived. With a much higher one, the reset misses TCP's fifth retransmission, which comes after 6.2 s.
-"""
 DETECTION_S: Final = 0.5
-"""About this much of the period has passed when a node is found silent."""
+"""About this much of --connection-grace-period has passed when a node is found silent."""
 RETURN_S: Final = 2.0
 """The period ends this long after the node is proven again, when all other nodes have proven it too.
 With a lower value, it may end while another node cannot yet relay to that one."""

@@ -14,8 +14,9 @@ from typing import Final
 from announcer.relay.probes import Kind, Probe
 from announcer.relay.segments import LocalSegment
 from gossip.member import MemberState
+from speaker.options import DEFAULT_GRACE_S
 from speaker.relay import majority
-from speaker.relay.grace import DEFAULT_S, DETECTION_S, LAST_MISSES, Grace
+from speaker.relay.grace import DETECTION_S, LAST_MISSES, Grace
 from speaker.relay.pathproofs import PathProofs
 from speaker.relay.topology import Link, NodeAddresses, Place, places
 from speaker.relay.verdicts import NeighbourChanged, ProbedNeighbour, State, Verdicts
@@ -114,7 +115,7 @@ class Neighbours:
         node: str,
         service_on: Callable[[Link], bytes | None] = lambda _: None,
         client_of: Callable[[Link], bytes] = lambda _: b"",
-        grace_s: float = DEFAULT_S,
+        grace_s: float = DEFAULT_GRACE_S,
     ) -> None:
         self.spared_s: Final = grace_s - DETECTION_S
         """What is left of the grace period when a node is found silent."""

@@ -438,7 +438,7 @@ class Planner:
 
     def _regroup(self, planned: _Planned, *, spread: bool) -> int:
         work = _VISIT_WORK
-        awaited = planned.awaited and planned.awaited & self.verdicts.awaited
+        awaited = planned.awaited and planned.awaited & self.verdicts.awaited if planned.rule else _NOBODY
         if self._unproven and planned.rule is not None:
             awaited |= planned.rule.candidates_among(self._unproven)
         for hop in planned.hops:
@@ -463,8 +463,6 @@ class Planner:
             large = via is not None and len(group) > SMALL_GROUP
             if via != hop.via or large != hop.large:
                 self._write(planned, hop, via, large=large)
-        if planned.rule is None:
-            awaited = _NOBODY
         if (not awaited) != (not planned.awaited):
             self._commands.append(InGrace(planned.packed, bool(awaited)))
         planned.awaited = awaited or _NOBODY

@@ -4,8 +4,9 @@ import pytest
 
 from announcer.relay.messages import CLIENT_LISTS, ClientList, ConnectionsReset, InGrace, ProbeClients
 from announcer.relay.probes import Kind
+from speaker.options import DEFAULT_GRACE_S
 from speaker.relay.clientlists import ClientLists
-from speaker.relay.grace import DEFAULT_S, RETURN_S
+from speaker.relay.grace import RETURN_S
 from speaker.relay.origins import node_numbers
 from tests.unit.speaker.relay.common import VIP, members
 from tests.unit.speaker.relay.partitioned import Partitioned, node_ip
@@ -33,7 +34,9 @@ def probes_for(node):
     return ProbeClients(node_numbers([node])[node])
 
 
-@pytest.mark.parametrize(("grace_s", "silent_s"), [(3, 2.7), (DEFAULT_S, 1), (DEFAULT_S, 4.7), (30, 29.7)])
+@pytest.mark.parametrize(
+    ("grace_s", "silent_s"), [(3, 2.7), (DEFAULT_GRACE_S, 1), (DEFAULT_GRACE_S, 4.7), (30, 29.7)]
+)
 def test_an_owner_that_returns_within_the_grace_period_is_awaited_until_it_is_proven(grace_s, silent_s):
     cluster = serving(Partitioned(3, resets=False, grace_s=grace_s))
     owner, heir, _ = members(cluster)
@@ -50,7 +53,7 @@ def test_an_owner_that_returns_within_the_grace_period_is_awaited_until_it_is_pr
     assert not any(holds(cluster, name) or ended_by(cluster, name) for name in cluster.machines)
 
 
-@pytest.mark.parametrize("grace_s", [3, DEFAULT_S, 30])
+@pytest.mark.parametrize("grace_s", [3, DEFAULT_GRACE_S, 30])
 def test_after_the_grace_period_all_connections_of_a_dead_node_end_together(grace_s):
     cluster = serving(Partitioned(3, grace_s=grace_s))
     owner, heir, _ = members(cluster)
@@ -75,7 +78,7 @@ def test_no_node_stands_in_for_an_awaited_member_since_it_would_leave_the_group_
     cluster = serving(Partitioned(6, resets=False))
     owner, paused, *others = members(cluster)
     cluster.sides = {paused: 1}
-    cluster.wait(DEFAULT_S - 1)
+    cluster.wait(DEFAULT_GRACE_S - 1)
     assert cluster.path(VIP, owner) == [owner, *others]
     cluster.wait(2)
     assert len(cluster.path(VIP, owner)) == 4
@@ -90,7 +93,7 @@ def test_nothing_waits_for_a_node_that_shuts_down_in_order():
     cluster[owner].powered = False
     cluster.run(2)
     assert (owner in members(cluster, on=heir), holds(cluster, heir)) == (False, False)
-    cluster.run(DEFAULT_S)
+    cluster.run(DEFAULT_GRACE_S)
     assert probes_for(owner) in ended_by(cluster, heir)
 
 
@@ -103,7 +106,7 @@ def test_connections_wait_for_a_node_to_which_nothing_can_be_relayed():
     cluster.sides = {"n3": 1}
     cluster.wait(2)
     assert holds(cluster, "n1")
-    cluster.wait(DEFAULT_S)
+    cluster.wait(DEFAULT_GRACE_S)
     assert not holds(cluster, "n1")
 
 
@@ -128,7 +131,7 @@ def test_a_restart_of_the_switch_ends_nothing_although_the_rings_verdicts_and_th
 def test_a_node_that_loses_its_network_in_anothers_grace_period_ends_nothing_although_nobody_doubts_a_member():
     cluster = serving(Partitioned(3, resets=False))
     cluster.sides = {"n2": 1}
-    cluster.wait(DEFAULT_S - 0.3)
+    cluster.wait(DEFAULT_GRACE_S - 0.3)
     cluster.sides, cluster.ring_s = {"n2": 1, "n1": 2}, {("n1", "n3"): 60}
     cluster.wait(10)
     assert (holds(cluster, "n1"), ended_by(cluster, "n1")) == (True, [])
@@ -140,7 +143,7 @@ def test_the_last_survivor_holds_packets_for_one_grace_period_after_clients_have
     cluster.die("n3")
     cluster.wait(60)
     cluster["n1"].kernel.clients_send = True
-    cluster.wait(DEFAULT_S - 1)
+    cluster.wait(DEFAULT_GRACE_S - 1)
     assert holds(cluster, "n1")
     cluster.wait(2)
     assert (holds(cluster, "n1"), ended_by(cluster, "n1")) == (False, [])
