@@ -12,7 +12,7 @@ from tests.lab.differential.faults import BROKEN, KEPT, NO_RESET
 from tests.seed import chosen_seed
 
 SITUATIONS = 7
-SCHEDULES = 3
+SCHEDULES = 2
 FAULTS_OF_THE_RELEASE = {
     "a stale connection hangs beside an unready Pod": (
         2602,

@@ -47,7 +47,7 @@ class Connection(NamedTuple):
     listed: bool
     """Whether the first node had a next hop then, which was not silent."""
     stands_in: bool
-    """Whether the first node is in no relay group of the healthy cluster, and had to stand in for others."""
+    """Whether the first node is outside the relay group, and had to stand in for its members."""
 
     def __str__(self) -> str:
         flow = self.flow
@@ -74,6 +74,8 @@ class FaultPlay(Speakers):
         self._held_until: dict[str, float] = {}
         self._eligible: dict[str, set[str]] = {}
         self._claiming: set[str] = set()
+        self._group: set[str] = set()
+        """The members of the relay group on which all nodes agree before the first fault."""
         self._opens_at: list[float] = []
         self._opening: list[Tcp] = []
         self._connections: list[Connection] = []
@@ -88,7 +90,8 @@ class FaultPlay(Speakers):
         """The connections, by what became of them."""
         with self:
             self.set_up()
-            self._group = self[self.ingress].core.groups(self.address)[0].members
+            groups = (set(each.core.groups(self.address)[0].members) for each in self.running())
+            self._group = set.intersection(*groups)
             self._add_other_nodes()
             self._open(FLOWS)
             last = max(self.schedule.faults, key=lambda each: each.at_s + each.seconds)
@@ -188,10 +191,8 @@ class FaultPlay(Speakers):
             else:
                 self[one].core.member_changed(view(other, "", ALIVE if change == BACK else DEAD), self.now)
         for name in awake:
-            loss, missing = (
-                self._losses[name],
-                self[name].core.kube_proxy.missing_rules([self.setting.version]),
-            )
+            loss = self._losses[name]
+            missing = self[name].core.kube_proxy.missing_rules([self.setting.version])
             loss.set_missing(missing, self.now, can_probe=False)
             loss.update(self.now, starting=False, others=self._ring.members[name] - {name})
         for name in awake:
@@ -252,7 +253,7 @@ class FaultPlay(Speakers):
     def _stands_in(self, name: str) -> bool:
         """A group needs another node if only one of its members is left, or if the wait for one is over."""
         away = self._silent() | self.machines.keys() - self._ring.members[self.ingress]
-        needed = len(set(self._group) - away) <= 1 or not away.isdisjoint(self._silences.too_long)
+        needed = len(self._group - away) <= 1 or not away.isdisjoint(self._silences.too_long)
         return needed and name not in self._group and not self.setting.spread
 
     def _use_due(self) -> None:

@@ -92,10 +92,8 @@ class Process:
         changes = list(changes)
         _write(kernel, version, changes, dict.fromkeys(timeouts, _FOR_EVER_S))
         added = {each.name for each in changes if isinstance(each, Change) and each.add}
-        for name, seconds in [
-            *timeouts.items(),
-            *(each for each in self._timeouts.items() if each[0] in added),
-        ]:
+        of_rules = {name: seconds for name, seconds in self._timeouts.items() if name in added}
+        for name, seconds in {**timeouts, **of_rules}.items():
             self._expiry[version, name] = self.clock() + seconds
 
 
