@@ -210,7 +210,6 @@ async def start_traffic(
     ports: range,
     *,
     http: bool = False,
-    all_busy: bool = False,
     hang_s: float = traffic_script.HANG_S,
 ) -> Traffic:
     """Start using a Service from the client, with source ports out of `ports`."""
@@ -222,7 +221,6 @@ async def start_traffic(
         str(ports.start),
         str(ports.stop),
         *(["--http"] if http else []),
-        *(["--all-busy"] if all_busy else []),
         f"--hang-s={hang_s}",
     )
     return Traffic(f"{mode} client", await run(_writing(path, traffic_script.__file__, *words)), path)

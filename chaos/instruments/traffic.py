@@ -7,7 +7,7 @@ It runs as a script in the client's network namespace, with the standard library
 * `requests` opens 50 connections a second and exchanges one line on each. It takes the source ports in turn.
 * `queries` does the same with one datagram each, as a resolver does. It records them as requests.
 * `connections` keeps 100 connections open. Every second one sends four lines a second. The others send only at the
-  end, but notice a reset at once. With `--all-busy` they all send all the time.
+  end, but notice a reset at once.
 * `downloads` keeps ten connections open, and reads 1 MB a second from each. It records them as connections.
 * `arrivals` opens five such connections a second, and keeps them all. One that cannot be opened is not recorded.
 * `flows` starts 20 UDP flows a second, each with 100 datagrams in a second.
@@ -80,18 +80,9 @@ class Client:
     _open_within_s = HANG_S
     _receive_buffer = 0
 
-    def __init__(
-        self,
-        target: tuple[str, int],
-        ports: range,
-        out: TextIO,
-        *,
-        all_busy: bool = False,
-        hang_s: float = HANG_S,
-    ) -> None:
+    def __init__(self, target: tuple[str, int], ports: range, out: TextIO, *, hang_s: float = HANG_S) -> None:
         self._target = target
         self._hang_s = hang_s
-        self._all_busy = all_busy
         self._ports = itertools.cycle(ports)
         self._numbers = itertools.count()
         self._out = out
@@ -115,12 +106,12 @@ class Client:
         """New UDP flows at a steady rate."""
         await self._repeat(self._flow, FLOWS_PER_S)
 
-    async def connections(self, count: int = CONNECTIONS) -> None:
+    async def connections(self, count: int = CONNECTIONS, *, all_busy: bool = False) -> None:
         """Open connections, busy and idle ones."""
         async with asyncio.TaskGroup() as tasks:
             all_opened = [asyncio.Event() for _ in range(count)]
             for number, opened in enumerate(all_opened):
-                tasks.create_task(self._connection(opened, busy=self._all_busy or number % 2 == 0))
+                tasks.create_task(self._connection(opened, busy=all_busy or number % 2 == 0))
             for opened in all_opened:
                 await opened.wait()
             self.record("ready", time.monotonic())
@@ -294,8 +285,7 @@ class DownloadClient(Client):
 
     async def downloads(self) -> None:
         """Open connections on which only the server sends."""
-        self._all_busy = True
-        await self.connections(DOWNLOADS)
+        await self.connections(DOWNLOADS, all_busy=True)
 
     async def _exchange(self, sock: socket.socket) -> list[str]:  # type: ignore[explicit-override]
         block = b""
@@ -308,9 +298,7 @@ class DownloadClient(Client):
 
 async def _run(args: argparse.Namespace, out: TextIO) -> None:
     kind = HttpClient if args.http else DownloadClient if args.mode == "downloads" else Client
-    client = kind(
-        (args.address, args.port), range(*args.ports), out, all_busy=args.all_busy, hang_s=args.hang_s
-    )
+    client = kind((args.address, args.port), range(*args.ports), out, hang_s=args.hang_s)
     await getattr(client, args.mode)()
     client.record("end", time.monotonic())
 
@@ -335,7 +323,6 @@ def main() -> None:
     parser.add_argument("port", type=int)
     parser.add_argument("--ports", type=int, nargs=2, required=True, help="source ports: first, last + 1")
     parser.add_argument("--http", action="store_true", help="the server is a web server")
-    parser.add_argument("--all-busy", action="store_true", help="no open connection is idle")
     parser.add_argument("--hang-s", type=float, default=HANG_S, help="how long an answer may take")
     parser.add_argument("--out", required=True, help="file for the record")
     args = parser.parse_args()
