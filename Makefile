@@ -151,7 +151,7 @@ test-kube: setup kube-programs kube-tools $(if $(filter all,$(SLOW)),node-progra
 test-kernels: tools kernel-tools $(STAMP)  ## the relay and the responders on Debian's Linux 5.10, 6.1 and 6.12 in QEMU (up to 90 minutes; ARGS="-k 5.10")
 	$(BIN)/python -m pytest -m kernels tests/kernels $(ARGS)
 
-test-differential: setup  ## 500 situations with the relay and without, on the real rules, as root (10 minutes; ARGS=--help)
+test-differential: setup  ## 500 situations and 500 schedules of faults, on the real rules of the relay, as root (about half an hour; ARGS=--help)
 	$(BIN)/python -m tests.lab.differential $(ARGS)
 
 test-relay: setup kube-programs  ## failed requests and broken connections with real kube-proxy, and docs/figures/relay.md (50 minutes; ARGS=--short 11 minutes; ARGS=--help)
