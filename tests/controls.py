@@ -116,7 +116,7 @@ CONTROLS = {
             rf"pause: connections to {policy}: [1-9]\d* of 100 failed.* ECONNRESET \(busy\)"
             for policy in ("cluster", "local")
         ),
-        slow_s=115,
+        slow_s=90,
     ),
     "stalled": Control(
         "Detecting a recently stalled node's death takes up to 2 s.",
