@@ -1,6 +1,6 @@
 """Open connections through pauses, restarts of the switch and deaths, with Kubernetes' own kube-proxy.
 
-`python -m bench.interruptions [--again] [SERIES ...]`, about 30 minutes. Each series has a lab of its own. The facts go to
+`python -m bench.interruptions [--again] [SERIES ...]`, about 25 minutes. Each series has a lab of its own. The facts go to
 bench/results/interruptions/, and from there to docs/figures/relay.md. Exits with 1 if a promise was broken.
 """
 
