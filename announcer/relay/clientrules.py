@@ -72,6 +72,8 @@ def text(words: Words, lists: Collection[int]) -> str:
     return f"""
     # A SYN-ACK, FIN or reset on its way to a client. The copy is addressed like a packet of that client.
     chain copy_reply {{
+        # A Pod's answer to a stray packet ends no listed connection, and a flood must not cost more.
+        tcp flags & syn == 0 ct status & assured == 0 return
         {addressed(client, server)} tcp urgptr set {_NOTE}
         dup to oifname . {ip} daddr map @iif_next_hops
         {addressed(server, client)} tcp urgptr set 0
