@@ -25,8 +25,9 @@ LONG_GRACE_S: Final = 30
 _MOVE_AFTER_S: Final = 20
 _ROUNDS: Final = 10
 _SWITCH_S: Final = 10
-_AFTERMATH_S: Final = 8
-"""By then TCP has retransmitted after a restart of the switch, and a grace period that began at its end is over."""
+_AFTERMATH_S: Final = 19
+"""By then TCP has retransmitted twice after a restart of the switch. A connection that loses the first shows as a long wait.
+With a lower value, the second falls into the next restart, so that such a connection cannot be told from a broken one."""
 _CHECK_S: Final = 4.5
 """A speaker looks for kube-proxy's rules at least once in this time."""
 _POLICIES: Final = (CLUSTER, LOCAL)
