@@ -27,6 +27,7 @@ def flood(address: str, port: int) -> None:
     began = time.monotonic()
     for number, source in enumerate(itertools.product(map(str, SOURCES), _PORTS)):
         if not number % _BURST:
+            # The pause keeps the flood at its rate.
             time.sleep(max(began + SECONDS * number / SYNS - time.monotonic(), 0))
         with socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as sock:
             sock.setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1)

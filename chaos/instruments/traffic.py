@@ -287,6 +287,7 @@ class DownloadClient(Client):
         """Open connections on which only the server sends."""
         await self.connections(DOWNLOADS, all_busy=True)
 
+    # The standard library has @override only from Python 3.12 on.
     async def _exchange(self, sock: socket.socket) -> list[str]:  # type: ignore[explicit-override]
         block = b""
         while len(block) < len(_BLOCK):
