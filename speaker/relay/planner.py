@@ -83,8 +83,7 @@ class _Hop(msgspec.Struct, gc=False):
     def group(self) -> tuple[str, ...]:
         """No node stands in for an awaited one, unless it is needed for the second choice. Its connections would be lost at the return."""
         members = self.shortlist.group()
-        kept = self.before_loss and tuple(filter(self.before_loss.__contains__, members))
-        return kept if len(kept) > 1 else members
+        return _without_stand_ins(members, self.before_loss) if self.before_loss else members
 
 
 class _Planned(msgspec.Struct, eq=False, gc=False):
@@ -473,6 +472,13 @@ class Planner:
             hop.via, hop.large = via, large
             entry = NextHop(hop.link.interface, planned.packed, via or planned.packed, large, via is not None)
             self._commands.append(entry)
+
+
+@lru_cache(maxsize=256)
+def _without_stand_ins(members: tuple[str, ...], before_loss: tuple[str, ...]) -> tuple[str, ...]:
+    """A small cluster has few different groups, and there a death changes that of every address."""
+    kept = tuple(filter(before_loss.__contains__, members))
+    return kept if len(kept) > 1 else members
 
 
 @lru_cache(maxsize=256)
