@@ -9,6 +9,7 @@ from typing import Final
 from rich.console import Console
 from rich.text import Text
 
+from gossip.wire.address import Endpoint
 from speaker.status import SpeakerStatus
 from vipring.health.explanation import clock as clock  # noqa: PLC0414 - released under this name
 from vipring.query.ringhistory import Phase, Sighting, Timeline
@@ -40,7 +41,7 @@ def members(console: Console, status: SpeakerStatus, now: datetime) -> None:
             f"{member.name} *" if member.is_self else member.name,
             state(member.state),
             str(member.incarnation),
-            f"{member.address}:{member.port}",
+            Endpoint(member.address, member.port).text,
             member.version or "-",
             f"{member.rtt_ms:.1f}ms" if member.rtt_ms is not None else "-",
             " ".join(member.watchers) or "-",

@@ -11,6 +11,7 @@ import pytest
 from rich.console import Console
 
 from speaker.status import MemberStatus, OutsiderStatus, RingStatus, ServiceDiagnosis, SpeakerStatus
+from tests.clusters import Cluster
 from tests.unit.vipring.query.answers import line
 from vipring import tables
 from vipring.plan import render as renderplan
@@ -218,3 +219,11 @@ def test_speakers_that_cannot_be_reached_are_named_but_not_all_of_a_large_one():
     assert lines[0] == f"cannot talk to the speaker on {NODES[0]} (198.18.0.11): port 7946 is closed, for 9s"
     assert lines[-1] == "cannot talk to 190 other speakers either"
     assert len(lines) == 11
+
+
+def test_an_ipv6_member_has_its_address_in_brackets() -> None:
+    member = MemberStatus("n1", "2001:2:0:1::b", 7946, "alive", 1, "", Cluster().ago())
+    status = msgspec.structs.replace(Cluster().status("n1"), ring=RingStatus(True, (member,)))
+    console, out = printed(200)
+    rendermembers.members(console, status, Cluster().now)
+    assert "[2001:2:0:1::b]:7946" in out.getvalue().split()
