@@ -180,6 +180,10 @@ class SwimNode:
         """The watched members that get only signed heartbeats, because echoes are lost or cannot be sent."""
         return self._lane.without_echoes() if self._lane is not None else []
 
+    def loss_percent(self, now: float) -> dict[str, int]:
+        """The watched members whose signed heartbeats often get lost, each with the recent share of those."""
+        return self._lane.loss_percent(now) if self._lane is not None else {}
+
     def health_score(self) -> int:
         """0 for a healthy node, up to one less than `awareness_max_multiplier`."""
         return self._awareness.score

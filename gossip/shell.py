@@ -259,6 +259,10 @@ class Ring:
         """As `SwimNode.without_echoes`."""
         return self._running().without_echoes()
 
+    def loss_percent(self) -> dict[str, int]:
+        """As `SwimNode.loss_percent`."""
+        return self._running().loss_percent(time.monotonic())
+
     def tick_near(self, at: float, within_s: float) -> float:
         """When the ring wakes the process, next to a moment (see `SwimNode.tick_near`)."""
         return self._running().tick_near(at, within_s)

@@ -205,6 +205,7 @@ class Speaker:
             watchers=keeper.watchers if keeper is not None else lambda _: (),
             doubts=keeper.doubts if keeper is not None else dict,
             without_echoes=keeper.without_echoes if keeper is not None else list,
+            loss_percent=keeper.loss_percent if keeper is not None else dict,
             node_gone=keeper.node_gone if keeper is not None else lambda _: None,
             ring_queue=keeper.queue_depth if keeper is not None else None,
             last_turn=started,

@@ -105,6 +105,7 @@ class SpeakerState:
     watchers: Final[Callable[[str], tuple[str, ...]]] = lambda _: ()
     doubts: Final[Callable[[], Mapping[str, float]]] = dict
     without_echoes: Final[Callable[[], Sequence[str]]] = list
+    loss_percent: Final[Callable[[], dict[str, int]]] = dict
     node_gone: Final[Callable[[str], None]] = lambda _: None
     ring_queue: Final[Callable[[], int] | None] = None
     ring_counters: RingCounters | None = None
@@ -261,6 +262,7 @@ class SpeakerState:
             missing=tuple(sorted(expected - alive - {""})),
             doubts=tuple(DoubtStatus(name, self.wall(at)) for name, at in sorted(self.doubts().items())),
             without_echoes=tuple(self.without_echoes()),
+            loss_percent=self.loss_percent(),
         )
 
     def config_status(self) -> ConfigStatus:

@@ -111,6 +111,8 @@ class RingStatus(msgspec.Struct, frozen=True):
     doubts: tuple[DoubtStatus, ...] = ()
     without_echoes: tuple[str, ...] = ()
     """The watched members that get only signed heartbeats, because ICMP echoes are lost or cannot be sent."""
+    loss_percent: dict[str, int] = {}
+    """The watched members whose signed heartbeats often get lost, each with the share of the last 30 s."""
 
 
 class ClaimStatus(msgspec.Struct, frozen=True):

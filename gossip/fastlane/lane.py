@@ -225,6 +225,10 @@ class FastLane:
         watched = (self._watches[name] for name in sorted(self._targets & self._watches.keys()))
         return [each.name for each in watched if each.echoes.filtered or self._entropy is None]
 
+    def loss_percent(self, now: float) -> dict[str, int]:
+        """As `SwimNode.loss_percent`."""
+        return {name: percent for name, each in self._watches.items() if (percent := each.loss.percent(now))}
+
     def acked(self, sequence: int, now: float) -> bool:
         """An ack has arrived. False if it answers no probe of the detector."""
         probe = self._probes.answer(sequence)
@@ -234,11 +238,9 @@ class FastLane:
         if way is Way.HEAL:
             self._healing.acked(name, now)
             return True
-        if way is Way.BY_RELAY:
-            if (watch := self._watches.get(name)) is not None:
-                self._vouch(watch)
-        else:
-            self._answered(name, now)
+        if (watch := self._watches.get(name)) is not None:
+            watch.loss.answered(sequence)
+        self.probed(name, now, direct=way is not Way.BY_RELAY)
         return True
 
     def tcp_answered(self, sequence: int) -> bool:
@@ -252,7 +254,7 @@ class FastLane:
         return True
 
     def probed(self, name: str, now: float, *, direct: bool) -> None:
-        """One of memberlist's probes was answered.
+        """A ping was answered, such as one of memberlist's probes.
 
         A direct answer counts like that to a heartbeat. A relayed one only resets the misses, and proves no link.
         """
@@ -401,6 +403,7 @@ class FastLane:
 
     def _send_ping(self, watch: Watch, member: Member, now: float) -> None:
         ping = self._ping(member, Way.DIRECT, now)
+        watch.loss.sent(ping.seq, now)
         if watch.accused:
             # The accusation goes with the ping, so that the member can refute it at once.
             accusation = Suspect(member.incarnation, member.name, self._me.name)

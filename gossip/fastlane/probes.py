@@ -7,7 +7,7 @@ import msgspec
 
 from gossip.context import Context
 
-_LIFETIME_S: Final = 3.0
+LIFETIME_S: Final = 3.0
 """A margin: how long an answer is accepted. It exceeds the 2 s that a silence may last."""
 
 
@@ -41,7 +41,7 @@ class PendingProbes:
         """The sequence number for a ping to a member."""
         while self._open:
             oldest = next(iter(self._open))
-            if now - self._open[oldest].at < _LIFETIME_S:
+            if now - self._open[oldest].at < LIFETIME_S:
                 break
             del self._open[oldest]
         sequence = self._context.next_sequence()

@@ -4,6 +4,7 @@ from enum import StrEnum
 from typing import Final
 
 from gossip.fastlane.echoes import Echoes
+from gossip.fastlane.loss import PacketLoss
 from gossip.fastlane.quick import QuickRetries
 
 _NEVER = float("-inf")
@@ -26,6 +27,7 @@ class Watch:
     def __init__(self, name: str) -> None:
         self.name: Final = name
         self.echoes: Final = Echoes()
+        self.loss: Final = PacketLoss()
         self._asked_at = self._heard_at = self._silent_since = _NEVER
         self._echo_only = False
         """Whether the latest heartbeat was an echo without a signed ping."""

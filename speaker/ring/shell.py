@@ -259,6 +259,10 @@ class RingKeeper:
         """The watched members that get only signed heartbeats."""
         return self.ring.without_echoes() if self.ring is not None else []
 
+    def loss_percent(self) -> dict[str, int]:
+        """The share of lost heartbeats, for each watched member that loses many."""
+        return self.ring.loss_percent() if self.ring is not None else {}
+
     def queue_depth(self) -> int:
         """Messages waiting to be gossiped."""
         return self.ring.queue_depth if self.ring is not None else 0

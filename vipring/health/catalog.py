@@ -96,6 +96,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "ConfigMissing": Kind("error", subject=_CONFIG | _ALLOCATION, caveat="there is no pool"),
     "LinkCheckFailed": Kind("warning", ("AddressNotAnnounced", "InterfaceMissing"), subject=_RING),
     "InterfaceMissing": Kind("error", ("AddressNotAnnounced",)),
+    "PacketLoss": Kind("warning", ("PingBlocked",), subject=_RING),
     "SpeakerSilent": Kind("warning", subject=_SPEAKER),
     "StrictArpOff": Kind("error", ("AddressConflict",)),
     "OtherLoadBalancer": Kind("warning"),

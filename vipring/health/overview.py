@@ -16,7 +16,7 @@ from vipring.health.findings import findings
 from vipring.health.reporters import marked_pods, reporter_conditions
 from vipring.health.resets import resets_code
 from vipring.health.snapshot import Snapshot
-from vipring.health.speakers import conditions
+from vipring.health.speakers import conditions, down_by_url
 from vipring.health.words import counted
 from vipring.kube import codes
 
@@ -192,6 +192,8 @@ def _summary(
     elif not addresses and uninformed:
         served = "no address is announced"
     figures = f"{served}, {ready} of {counted(asked, 'speaker')} ready"
+    if asked < len(speakers):
+        figures += f", {len(speakers) - asked} more not asked"
     if unknown := sum(each.state == "unknown" for each in addresses):
         figures += f", {counted(unknown, 'address')} not confirmed"
     # A single node has no moves.
@@ -234,11 +236,14 @@ def _speakers(snapshot: Snapshot) -> Iterator[SpeakerRow]:
             else (),
         )
     # The only speaker that was asked knows of the others from the ring.
-    for member in members.values() if snapshot.by_url else ():
+    down = down_by_url(snapshot)
+    for node in sorted(members.keys() | down.keys()) if snapshot.by_url else ():
+        member = members.get(node) or MemberStatus(node, "", 0, "absent", 0, "", "")
         if not member.is_self:
             yield SpeakerRow(
-                node=member.name,
-                state="notAsked",
+                node=node,
+                state="down" if node in down else "notAsked",
+                reason=down.get(node, ""),
                 address=member.address,
                 version=member.version,
                 ring=member.state,

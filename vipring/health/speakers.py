@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator
 from typing import Final, Literal, NamedTuple, TypeAlias
 
@@ -155,18 +154,35 @@ def _unheard(snapshot: Snapshot, speaker: Speaker, in_ring: str, *, lost: bool) 
         return Condition("starting", "its Pod is ending" if pod.terminating else "its Pod is starting")
     if why := stands_still(pod):
         return Condition("absent", why)
-    if in_ring == "left":
-        # The list of Pods may be a moment older than the ring's news.
-        if _left_s(snapshot, speaker.node) < FIRST_S:
-            return Condition("starting", "it has left the ring")
-        return Condition("down", "it has left the ring")
     if in_ring:
-        return Condition(
-            "down", "it is no member of the ring" if in_ring == "absent" else f"it is {in_ring} in the ring"
-        )
+        return _missed(snapshot, speaker.node, in_ring)
     if not speaker.silence:
         return Condition("starting", "it has not answered yet")
     return Condition("silent", speaker.silence)
+
+
+def _missed(snapshot: Snapshot, node: str, in_ring: str) -> Condition:
+    if in_ring == "left":
+        # The list of Pods may be a moment older than the ring's news.
+        return Condition("starting" if _left_s(snapshot, node) < FIRST_S else "down", "it has left the ring")
+    return Condition(
+        "down", "it is no member of the ring" if in_ring == "absent" else f"it is {in_ring} in the ring"
+    )
+
+
+def down_by_url(snapshot: Snapshot) -> dict[str, str]:
+    """With --url, the nodes that the one speaker misses, each with the reason. It remembers their Pods without an API server."""
+    table = snapshot.table
+    if not snapshot.by_url or table is None:
+        return {}
+    known = {
+        node: _missed(snapshot, node, in_ring)
+        for node, in_ring in snapshot.missed().items()
+        if node in table.ring.missing and node != table.node
+        # A new speaker may not have met the others yet.
+        if in_ring != "absent" or not has_just_started(table)
+    }
+    return {node: each.reason for node, each in known.items() if each.state == "down"}
 
 
 def _is_alive(snapshot: Snapshot, node: str, in_ring: str) -> bool:
@@ -209,6 +225,9 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
             f"the speaker does not answer, and {known[down[0]].reason}",
             f"check the machine and its network; if it runs, {look(down)}",
         )
+    for why, missed in grouped((why, node) for node, why in down_by_url(snapshot).items()):
+        remedy = "check the machine and its network; if it runs, ask its speaker with --url"
+        yield of_nodes("NodeDown", missed, f"the speaker on {few(speakers)} reports that {why}", remedy)
     for why, absent in grouped((known[node].reason, node) for node in nodes("absent")):
         yield of_nodes("SpeakerAbsent", absent, f"the speaker's Pod does not run: {why}", look(absent))
     if silent := [node for node in nodes("silent") if not speakers[node].refused]:
@@ -338,23 +357,6 @@ def check_ring(snapshot: Snapshot) -> Iterator[Finding]:
         )
 
 
-def check_echoes(snapshot: Snapshot) -> Iterator[Finding]:
-    """Heartbeats that are all signed. Either end of a pair may be at fault, so it names the nodes in most pairs."""
-    heard = snapshot.heard()
-    pairs = (
-        (node, other) for node, each in heard.items() for other in each.ring.without_echoes if other in heard
-    )
-    counts = Counter(node for pair in pairs for node in pair)
-    most = max(counts.values(), default=0)
-    if nodes := sorted(node for node, count in counts.items() if 2 * count > most):
-        yield of_nodes(
-            "PingBlocked",
-            nodes,
-            "pings to or from other nodes fail, so heartbeats take more CPU time, and a short stall may count as a death",
-            "allow ICMP echo between the nodes without a rate limit, and keep the speakers' capability NET_RAW",
-        )
-
-
 def without_relay(snapshot: Snapshot) -> str:
     """What a move and a death cost where no relay runs. kube-proxy resets unknown connections, and eBPF proxies drop them."""
     how_long = (
@@ -397,14 +399,16 @@ def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def without_second_choice(snapshot: Snapshot) -> list[str]:
-    """The nodes on which no relay avoids a dead node's Pods. Of two nodes, the survivor has no neighbour to relay to."""
+    """The nodes on which no relay avoids a dead node's Pods. A last survivor has no neighbour to relay to."""
+    nodes = {each.node for each in snapshot.speakers}
+    alone = len(nodes) == 2 or len(nodes - down_nodes(snapshot)) == 1 < len(nodes)
     return [
         node
         for node, each in snapshot.heard().items()
         if (relay := each.relay) is not None
         and (
             relay.state in {"off", "unavailable"}
-            or len(snapshot.speakers) == 2
+            or alone
             or ((part := relay.parts.get(RelayPart.SECOND_CHOICE)) is not None and not part.on)
         )
     ]

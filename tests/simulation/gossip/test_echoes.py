@@ -7,6 +7,7 @@ import pytest
 
 from gossip.config import SwimConfig
 from gossip.fastconfig import FastLaneConfig
+from gossip.fastlane.loss import WINDOW_S
 from gossip.outputs import MemberDoubtful
 from tests.simulation.gossip.rings import FAST, crash, dead, ring
 
@@ -192,3 +193,34 @@ def test_where_echoes_get_lost_signed_pings_take_over(seed, config, share):
     simulation.run(10)
     assert not dead(simulation)
     assert crash(simulation, names, ["n1"], 3) < 0.52
+
+
+def lossy_pairs(simulation, names):
+    return {
+        frozenset((name, other))
+        for name in names
+        for other in simulation.node(name).loss_percent(simulation.now)
+    }
+
+
+def test_packet_loss_is_reported_for_the_pairs_of_its_node_while_it_lasts(seed):
+    simulation, names = ring(3, seed, loss=0.0)
+    simulation.set_loss("n1", loss_in=0.2, loss_out=0.2)
+    simulation.run(WINDOW_S)
+    expected = {frozenset(("n1", other)) for other in names if other != "n1"}
+    # A false death begins the count again.
+    assert simulation.run_until(lambda: lossy_pairs(simulation, names) == expected, within_s=WINDOW_S)
+    simulation.set_loss("n1", loss_in=0.0, loss_out=0.0)
+    simulation.run(WINDOW_S + 1)
+    assert not lossy_pairs(simulation, names)
+
+
+def test_stalls_a_cut_and_a_filter_for_ping_are_no_packet_loss(seed):
+    simulation, names = ring(3, seed, loss=0.0)
+    for _ in range(8):
+        simulation.stall("n1", 0.5, whole=True)
+        simulation.run(1)
+    cut(simulation, "n1", 0.3)
+    simulation.host("n1").icmp_loss = 0.6
+    simulation.run(5)
+    assert not lossy_pairs(simulation, names)

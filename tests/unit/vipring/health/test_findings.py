@@ -312,6 +312,20 @@ def test_what_cannot_be_told(known, kind) -> None:
     assert (overview(known).verdict, told(known)) == ("unknown", [("error", kind)])
 
 
+@pytest.mark.parametrize(
+    ("forgotten", "uptime_s", "named"), [(False, 7200, True), (True, 7200, True), (True, 5, False)]
+)
+def test_by_url_a_dead_node_is_named_also_after_the_ring_has_forgotten_it(forgotten, uptime_s, named) -> None:
+    table = snapshot(dead=["n3"]).table
+    members = tuple(each for each in table.ring.members if not (forgotten and each.name == "n3"))
+    table = replace(table, since=ago(uptime_s), ring=replace(table.ring, members=members))
+    one = Speaker(node=table.node, status=as_brief(table), answered=ago())
+    known = Snapshot(taken=ago(), by_url=True, speakers=(one,), table=table, table_answered=ago())
+    assert told(known) == [("warning", "NodeDown", "n3")] * named + [("note", "NotChecked")]
+    assert [each.state for each in overview(known).speakers] == ["ready", "notAsked", *["down"] * named]
+    assert ("1 of 2 speakers ready, 1 more not asked" in overview(known).summary) == named
+
+
 def test_a_speaker_of_the_first_release_is_shown_with_what_it_cannot_tell() -> None:
     old = msgspec.json.decode((Path(__file__).parents[1] / "status.json").read_bytes(), type=SpeakerStatus)
     one = Speaker(node=old.node, status=as_brief(old), answered=ago())

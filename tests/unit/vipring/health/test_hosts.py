@@ -139,3 +139,13 @@ def test_blocked_pings_name_the_node_at_fault():
     for snapshot in (cannot_send, does_not_answer):
         (found,) = findings(snapshot)
         assert (found.id, found.severity, found.nodes) == ("PingBlocked", "note", (first,))
+
+
+def test_packet_loss_names_the_node_at_fault_and_blames_no_firewall():
+    def losing(snapshot, node, **percent):
+        ring = replace(HEALTHY.heard()[node].ring, loss_percent=percent, without_echoes=tuple(percent))
+        return says(snapshot, node, ring=ring)
+
+    (found,) = findings(losing(losing(HEALTHY, "n1", n2=31, n3=38), "n2", n1=35))
+    assert (found.id, found.severity, found.nodes) == ("PacketLoss", "warning", ("n1",))
+    assert "38 %" in found.cause

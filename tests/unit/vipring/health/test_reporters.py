@@ -231,6 +231,15 @@ def test_a_working_relay_avoids_nothing_with_affinity_two_nodes_or_no_neighbour(
     assert errors(two) == [("DeadEndpoints", ("n2",), (WEB,))]
 
 
+def test_the_last_survivor_of_three_avoids_nothing():
+    dead = ("n2", "n3")
+    endpoints = (
+        EndpointFacts(service=WEB, suspect=tuple((each, f"{WEB}-{each}") for each in dead), others=1),
+    )
+    known = replace(says(snapshot(dead=dead), "n1", relay=ON), endpoints=endpoints, endpoints_listed=ago())
+    assert errors(known) == [("DeadEndpoints", dead, (WEB,))]
+
+
 @pytest.mark.parametrize(
     ("port", "protocol", "expected"),
     [(53, "UDP", set()), (443, "UDP", {"FirstDatagramsLost"}), (53, "SCTP", {"DeadEndpoints"})],
