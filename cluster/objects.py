@@ -89,6 +89,7 @@ class ServiceSpec(Object, frozen=True):
     ip_family_policy: str | None = None
     session_affinity: str = "None"
     external_ips: tuple[str, ...] = ()
+    health_check_node_port: int = 0
 
 
 class LoadBalancerIngress(Object, frozen=True):

@@ -64,6 +64,7 @@ from speaker.decide.decider import Decider
 from speaker.decide.diagnosis import Diagnosis
 from speaker.decide.lastaddresses import overwritten
 from speaker.decide.protocols import ANYCAST
+from speaker.healthcheck import HealthChecks
 from speaker.journal.journal import Arrival
 from speaker.layer2.announcer import Layer2
 from speaker.liveness import Liveness
@@ -214,6 +215,7 @@ class Speaker:
         liveness = Liveness(node, boot_id(), resets=options.resets)
         self.members: Final = MembersPage(liveness, self.state.members or dict, self._probe)
         self._boot = BootKeeper(self.state, keeper, self._write_line, booted=booted)
+        self._health_checks = HealthChecks(decider, self._put)
         self._startup = StartupCheck(self.state, lambda: self._bgp.routers, skip=options.ready_without_bgp)
         self._session_events = SessionEvents(self._events.record_on_node)
         self._ring_events: RingEventHandler = RingEventHandler(options, self.state, _write, keeper)
@@ -294,6 +296,7 @@ class Speaker:
                 )
                 for announcer in self.state.announcers:
                     tasks.start_soon(announcer.run)
+                tasks.start_soon(self._health_checks.run)
                 tasks.start_soon(self._decide)
                 if self._ring is not None:
                     tasks.start_soon(self._ring.run, self._watches.looked)
@@ -473,6 +476,7 @@ class Speaker:
                 self._ring_events.tick(now)
                 self._watches.retry_config()
                 self.state.decider.tick(now)
+                self._health_checks.tick()
                 self.state.journal.tick(now)
                 gate = "relay" if self._gate.holds_back else ""
                 self.state.journal.waiting(self.state.wait.reason if self.state.wait else gate, now)

@@ -76,8 +76,8 @@ class Decider(DecisionState):
         self._default_local_pref = default_local_pref
         self._rules = _Rules(order)
         self._recalled: dict[str, tuple[Address, ...]] = {}
-        self._warmup = EndpointWarmup(settle_s)
-        self._newly_spread = self._warmup.newly_spread.keys()
+        self.warmup: Final = EndpointWarmup(settle_s, node)
+        self._newly_spread = self.warmup.newly_spread.keys()
         self._now = 0.0
         self._reborn: set[str] = set()
         self._ignore_exclude_label = ignore_exclude_label
@@ -257,7 +257,7 @@ class Decider(DecisionState):
 
     def tick(self, now: float) -> None:
         """Mark the Services whose warm-up has ended, so that `pending` is true. `now` is monotonic seconds."""
-        for key in self._warmup.due(now):
+        for key in self.warmup.due(now):
             self._dirty.setdefault(key, "endpointsChanged")
 
     look = tick
@@ -276,6 +276,8 @@ class Decider(DecisionState):
         before = self._offered(touched)
         there = self._there(touched)
         changes = tuple(change for address in touched if (change := self._change(address, now)) is not None)
+        for key in self.warmup.moved(key for each in changes for key in each.services):
+            self._dirty.setdefault(key, "endpointsChanged")
         for address in touched:
             self._offer(address)
         after = self._offered(touched)
@@ -410,7 +412,7 @@ class Decider(DecisionState):
         )
         if view is None:
             self._last.forget(key)
-            self._warmup.forget(key)
+            self.warmup.forget(key)
         if view == old:
             for address in view.addresses if view is not None else ():
                 self._touch(address, cause)
@@ -473,7 +475,7 @@ class Decider(DecisionState):
         if not announced:
             return None
         view = dataclasses.replace(view, addresses=announced)
-        return self._warmup.apply(view, self._views.get(key), self._now) if self._rules.extensions else view
+        return self.warmup.apply(view, self._views.get(key), self._now) if self._rules.extensions else view
 
     def _change(self, address: Address, now: float) -> OwnerChange | None:
         previous = self._before[address]

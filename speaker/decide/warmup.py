@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Iterable
 from itertools import chain
 from typing import Final
 
 from election.model import ServiceView
+
+LAG_S: Final = 15.0
+"""The longest warm-up while this node's kube-proxy lags. It also answers so when it is only unhealthy, and its rules work."""
 
 
 class EndpointWarmup:
@@ -16,6 +20,9 @@ class EndpointWarmup:
     they therefore rank like nodes with terminating endpoints, and announce only if no other node can. If all of a
     Service's nodes are new, the earliest ones count at once.
 
+    The own `node` also asks its kube-proxy, and waits for up to LAG_S while that lags. The other speakers elect it
+    earlier, but the owner answers until its successor takes over.
+
     A Service whose policy changes to Cluster counts as Local for the same time. Until kube-proxy has seen that change,
     it drops the traffic on nodes without an endpoint.
 
@@ -23,8 +30,11 @@ class EndpointWarmup:
     holders of their next hops may not have the relay's rules yet.
     """
 
-    def __init__(self, settle_s: float) -> None:
+    def __init__(self, settle_s: float, node: str = "") -> None:
         self._settle_s = settle_s
+        self._node = node
+        self._lags: dict[str, bool] = {}
+        """The Services about which kube-proxy is asked, and whether it has been found to lag."""
         self._since: dict[str, dict[str, float]] = {}
         self._newly_cluster: dict[str, float] = {}
         self.newly_spread: Final[dict[str, float]] = {}
@@ -32,6 +42,7 @@ class EndpointWarmup:
     def apply(self, view: ServiceView, before: ServiceView | None, now: float) -> ServiceView:
         """The view to elect with. `before` is the previous result, or None if the Service had no address."""
         since = self._since.pop(view.key, {})
+        lags = self._lags.pop(view.key, None if self._node in since else False)
         spread_at = self.newly_spread.pop(view.key, None)
         cluster_at = self._newly_cluster.pop(view.key, now)
         if not self._settle_s or before is None:
@@ -47,7 +58,7 @@ class EndpointWarmup:
             self.newly_spread[view.key] = spread_at
         ready = _ready(view)
         fresh = {node: since.get(node, now) for node in ready - _ready(before)}
-        fresh = {node: at for node, at in fresh.items() if now - at < self._settle_s}
+        fresh = {node: at for node, at in fresh.items() if now - at < self._wait_s(node, lags=lags)}
         if fresh.keys() == ready:
             # In a rolling update, the previous node's kube-proxy has seen its endpoint by now.
             first = min(fresh.values(), default=now)
@@ -55,6 +66,8 @@ class EndpointWarmup:
         if not fresh:
             return view
         self._since[view.key] = fresh
+        if self._node in fresh and lags is not None:
+            self._lags[view.key] = lags
         endpoints = tuple(
             dataclasses.replace(each, ready=False, serving=True)
             if each.ready and each.node in fresh
@@ -63,20 +76,38 @@ class EndpointWarmup:
         )
         return dataclasses.replace(view, endpoints=endpoints)
 
+    def questions(self) -> list[str]:
+        """The Services about which to ask this node's kube-proxy. Those without an answer come first."""
+        return sorted(self._lags, key=self._lags.__getitem__)
+
+    def answered(self, key: str, *, lags: bool) -> None:
+        """This node's kube-proxy has been asked whether it uses the Service's new endpoint."""
+        if self._lags.pop(key, None) is not None and lags:
+            self._lags[key] = True
+
+    def moved(self, keys: Iterable[str]) -> list[str]:
+        """These Services have another owner, so the former one may no longer answer. Returns those that stop waiting."""
+        return [key for key in keys if self._lags.pop(key, False)] if self._lags else []
+
     def forget(self, key: str) -> None:
         """The Service has no address any more."""
         self._since.pop(key, None)
+        self._lags.pop(key, None)
         self._newly_cluster.pop(key, None)
         self.newly_spread.pop(key, None)
 
     def due(self, now: float) -> list[str]:
         """The Services for which a warm-up has ended."""
-        began = chain(
-            ((key, min(since.values())) for key, since in self._since.items()),
-            self._newly_cluster.items(),
-            self.newly_spread.items(),
-        )
-        return [key for key, at in began if now - at >= self._settle_s]
+        warm = [
+            key
+            for key, since in self._since.items()
+            if any(now - at >= self._wait_s(node, lags=self._lags.get(key)) for node, at in since.items())
+        ]
+        edits = chain(self._newly_cluster.items(), self.newly_spread.items())
+        return warm + [key for key, at in edits if now - at >= self._settle_s]
+
+    def _wait_s(self, node: str, *, lags: bool | None) -> float:
+        return LAG_S if lags and node == self._node else self._settle_s
 
 
 def _ready(view: ServiceView) -> set[str]:

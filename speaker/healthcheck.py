@@ -1,0 +1,63 @@
+"""Asks this node's kube-proxy on a Service's healthCheckNodePort whether it uses a new endpoint yet."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from http import HTTPStatus
+from typing import Final
+
+import anyio
+import httpx2
+
+from cluster.api.tls import client_context
+from speaker.decide.decider import Decider
+
+_TIMEOUT_S: Final = 0.5
+"""The first result must come before the endpoint warm-up ends."""
+_AT_ONCE: Final = 8
+"""With many more requests at once, the heartbeats would be late."""
+
+
+class HealthChecks:
+    """The shell of the questions of speaker/decide/warmup.py. `put` queues a call for the main loop."""
+
+    def __init__(self, decider: Decider, put: Callable[[Callable[[], None]], None]) -> None:
+        self._decider = decider
+        self._put = put
+        self._due = anyio.Event()
+
+    def tick(self) -> None:
+        """Begin a round of requests, if there are questions."""
+        if self._decider.warmup.questions():
+            self._due.set()
+
+    async def run(self) -> None:
+        """Run until cancelled."""
+        while True:
+            await self._due.wait()
+            keys = iter(self._decider.warmup.questions())
+            # Without a context httpx2 would load every CA of the system.
+            client = httpx2.AsyncClient(timeout=_TIMEOUT_S, trust_env=False, verify=client_context())
+            async with client, anyio.create_task_group() as tasks:
+                for _ in range(_AT_ONCE):
+                    tasks.start_soon(self._ask, client, keys)
+            self._due = anyio.Event()
+
+    async def _ask(self, client: httpx2.AsyncClient, keys: Iterator[str]) -> None:
+        decider = self._decider
+        for key in keys:
+            host, service = decider.node_object(decider.node).host_ip, decider.services.get(key)
+            port = service.spec.health_check_node_port if service is not None else 0
+            lags = bool(host and port) and await _lags(client, host, port)
+            self._put(partial(decider.warmup.answered, key, lags=lags))
+
+
+async def _lags(client: httpx2.AsyncClient, host: str, port: int) -> bool:
+    """kube-proxy answers 503 until its rules have a local endpoint. Where nothing listens, nothing is known."""
+    try:
+        url = httpx2.URL(scheme="http", host=host, port=port, path="/healthz")
+        async with client.stream("GET", url) as response:
+            return response.status_code == HTTPStatus.SERVICE_UNAVAILABLE
+    except (httpx2.HTTPError, httpx2.InvalidURL) as error:
+        return isinstance(error, httpx2.ReadTimeout)

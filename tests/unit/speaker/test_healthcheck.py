@@ -1,0 +1,131 @@
+"""Under policy Local, a node with a new Pod takes the address only when its kube-proxy is ready for it."""
+
+import socket
+
+import anyio
+import pytest
+from anyio.abc import SocketAttribute
+from msgspec.structs import replace
+
+from cluster.objects import NodeAddress, NodeStatus
+from election.order import Order
+from speaker.decide.decider import Decider
+from speaker.decide.warmup import LAG_S
+from speaker.healthcheck import HealthChecks
+from tests.unit.speaker.builders import CONFIG, VIP, node, piece, service
+from tests.unit.speaker.decide.builders import NODES
+
+WEB = "default/web"
+
+
+def decider_of(name, *endpoints, port=0):
+    made = Decider(node=name, order=Order.CURRENT, settle_s=2.0)
+    for each in NODES:
+        made.set_node(node(each))
+    made.set_node(replace(node(name), status=NodeStatus(addresses=[NodeAddress("InternalIP", "127.0.0.1")])))
+    made.set_config(CONFIG)
+    made.set_members(NODES, "joined")
+    web = service("web", str(VIP), policy="Local")
+    made.set_service(replace(web, spec=replace(web.spec, health_check_node_port=port)))
+    made.set_slice(piece("web", *endpoints))
+    made.take(-10.0)
+    return made
+
+
+NEW, OLD, THIRD = decider_of(NODES[0], *NODES).ranking(VIP).nodes
+
+
+def with_new_pod(name=NEW, port=0):
+    made = decider_of(name, OLD, THIRD, port=port)
+    made.set_slice(piece("web", *NODES))
+    made.take(0.0)
+    return made
+
+
+def owner_at(made, now):
+    made.tick(now)
+    while made.pending:
+        made.take(now)
+    return made.owner(VIP)
+
+
+def lagging():
+    made = with_new_pod()
+    made.warmup.answered(WEB, lags=True)
+    assert owner_at(made, 5.0) == OLD
+    return made
+
+
+def test_only_the_node_with_the_new_pod_asks():
+    assert [with_new_pod(each).warmup.questions() for each in (NEW, OLD)] == [[WEB], []]
+
+
+def test_the_wait_has_a_limit():
+    made = lagging()
+    assert (owner_at(made, LAG_S - 0.1), owner_at(made, LAG_S)) == (OLD, NEW)
+    made.warmup.answered(WEB, lags=True)
+    assert not made.warmup.questions()
+
+
+@pytest.mark.parametrize(
+    "event",
+    [
+        lambda made: made.warmup.answered(WEB, lags=False),
+        lambda made: made.set_members([NEW, THIRD], "memberDead"),
+        lambda made: made.set_slice(piece("web", NEW, THIRD)),
+    ],
+    ids=["kube-proxy is ready", "the owner dies", "the owner's Pod ends"],
+)
+def test_what_ends_the_wait_at_once(event):
+    made = lagging()
+    event(made)
+    assert (owner_at(made, 5.0), made.warmup.questions()) == (NEW, [])
+
+
+def test_the_end_of_another_pod_does_not():
+    made = lagging()
+    made.set_slice(piece("web", NEW, OLD))
+    assert owner_at(made, 6.0) == OLD
+
+
+async def owners_after_asking(port):
+    made, answered = with_new_pod(port=port), anyio.Event()
+    checks = HealthChecks(made, lambda call: (call(), answered.set()))
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(checks.run)
+        checks.tick()
+        await answered.wait()
+        tasks.cancel_scope.cancel()
+    return owner_at(made, 1.9), owner_at(made, 2.0)
+
+
+@pytest.mark.system
+@pytest.mark.anyio
+@pytest.mark.parametrize(
+    ("answer", "owner"), [(b"HTTP/1.1 200 OK", NEW), (b"HTTP/1.1 503 No", OLD), (b"SSH-2.0", NEW)]
+)
+async def test_the_answer_decides(answer, owner, monkeypatch):
+    async def serve(stream):
+        async with stream:
+            await stream.receive()
+            await stream.send(answer + b"\r\n\r\n")
+
+    monkeypatch.setattr("speaker.healthcheck._TIMEOUT_S", None)
+    async with (
+        await anyio.create_tcp_listener(local_host="127.0.0.1") as listener,
+        anyio.create_task_group() as tasks,
+    ):
+        tasks.start_soon(listener.serve, serve)
+        assert await owners_after_asking(listener.extra(SocketAttribute.local_port)) == (OLD, owner)
+        tasks.cancel_scope.cancel()
+
+
+@pytest.mark.system
+@pytest.mark.alone
+@pytest.mark.anyio
+async def test_a_stalled_kube_proxy_is_awaited_and_a_closed_port_is_not():
+    with socket.socket() as sock:
+        sock.bind(("127.0.0.1", 0))
+        assert await owners_after_asking(sock.getsockname()[1]) == (OLD, NEW)
+        sock.listen()
+        assert await owners_after_asking(sock.getsockname()[1]) == (OLD, OLD)
