@@ -16,6 +16,8 @@ FROM_POOL: Final = "metallb.io/ip-allocated-from-pool"
 """The annotation of a Service that has its address from an IPAddressPool."""
 RESERVED: Final = "vipring.io/reserved-ips"
 """Written by the controller: the addresses of a Service whose status another controller overwrites."""
+FORMER: Final = "vipring.io/former-ips"
+"""Written by the controller: the addresses that a Service has lost with their pool, and gets back with it."""
 SPREAD: Final = "vipring.io/spread"
 """On a Service or a pool: new connections are spread over the nodes (docs/spread.md)."""
 SINGLE_DATAGRAMS: Final = "vipring.io/single-datagram-ports"
@@ -59,8 +61,12 @@ def is_on(annotations: Mapping[str, str], key: str, last_good: bool = False) -> 
 
 
 def reserved_addresses(service: Service) -> tuple[Address, ...]:
-    """The addresses in RESERVED, one of a family at most; none if it holds anything else."""
-    text = service.metadata.annotations.get(RESERVED)
+    """The addresses in RESERVED."""
+    return listed_addresses(service.metadata.annotations.get(RESERVED))
+
+
+def listed_addresses(text: str | None) -> tuple[Address, ...]:
+    """The addresses in one of the controller's annotations, one of a family at most; none if it holds anything else."""
     try:
         found = tuple(map(ip_address, text.split(","))) if text and "%" not in text else ()
     except ValueError:

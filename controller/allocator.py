@@ -66,6 +66,7 @@ class Allocator:
         self._shows: dict[str, frozenset[Address]] = {}
         self._deleted: dict[str, tuple[str, ...]] = {}
         """The finalizers of each Service that is being deleted."""
+        self._spared: frozenset[Address] = frozenset()
         self.external_uses = ExternalUses()
         self.releases = 0
         self.source: Source = "configmap"
@@ -151,6 +152,12 @@ class Allocator:
             state.external_uses[address.version][address] = None
         else:
             state.external_uses[address.version].pop(address, None)
+
+    def spare(self, addresses: Iterable[Address]) -> None:
+        """Set the addresses for which Services wait. Others get one of them only if its pool has no other left."""
+        before, self._spared = self._spared, frozenset(addresses)
+        for address in before - self._spared:
+            self._give_back(address)
 
     def set_finalizers(self, service: str, finalizers: tuple[str, ...]) -> bool:
         """Set the finalizers that delay a Service's deletion; empty if there are none. Returns whether they changed."""
@@ -475,7 +482,12 @@ class Allocator:
             if address.version == version and self._pools.find(address) is state:
                 return address
         space = state.spaces[version]
-        best = space.first_free(self._taken)
+        best = space.first_free(Taken(self._taken, self._spared, ()) if self._spared else self._taken)
+        if best is None:
+            free = (each for each in self._spared if each.version == version and each not in self._taken)
+            best = min(
+                (each for each in free if self._pools.find(each) is state), key=by_number, default=None
+            )
         if best is None:
             self._pools.full[version].add(state.pool.name)
         limit = None if best is None else space.position(best)

@@ -47,6 +47,7 @@ class Outcome:
     `pool` is the pool of the address. `second` is a dual-stack Service's other address, and `lacks` says why that is
     missing. `error` says why a Service is pending, `obstacle` why it must have no address, and `lost` why it could not
     keep one. `reserved` is the new value of the annotation RESERVED: empty removes it, and None leaves it as it is.
+    `former` is the same for the annotation FORMER.
     """
 
     address: Address | None
@@ -60,6 +61,7 @@ class Outcome:
     lacks: str | None = None
     reserved: str | None = None
     error_code: PendingCode = PendingCode.OTHER
+    former: str | None = None
 
     @property
     def addresses(self) -> tuple[Address, ...]:

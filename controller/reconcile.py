@@ -1,13 +1,14 @@
 """The controller's decisions: it turns Kubernetes objects into statuses, Events and log lines. Pure.
 
 The shell passes in each change, and calls `step` to reconcile one Service at a time. Nothing is decided before the
-first full list of Services and a configuration have arrived. Services with an address in their status then come first,
+first full list of Services and a configuration have arrived. The addresses in all statuses are then held first,
 so that a restart keeps every address.
 """
 
 from __future__ import annotations
 
 import dataclasses
+from collections import deque
 from collections.abc import Iterator, Mapping
 
 from cluster.address import Address
@@ -24,6 +25,7 @@ from controller.grace import Grace
 from controller.notices import Notices
 from controller.outcome import EventFact, LogFact, Outcome, Pending, Step, ingress_of
 from controller.pools import Terms
+from controller.precedence import NONE, Precedence, former_addresses, precedence, with_former
 from controller.service import (
     annotations_for,
     awaited_pool,
@@ -84,6 +86,8 @@ class Reconciler:
         """Services with a status that appeared, or went back to an earlier version, after the start. Reconciling removes them."""
         self._recalled: dict[str, tuple[Address, ...]] = {}
         self._queue: dict[str, None] = {}
+        self._round: deque[tuple[str, Precedence]] = deque()
+        """The first part of the queue, sorted. What is queued meanwhile waits for the next round."""
 
     @property
     def ready(self) -> bool:
@@ -211,7 +215,8 @@ class Reconciler:
     def step(self) -> Step | None:
         """Reconcile the next Service in the queue; None if there is nothing to do."""
         while self.busy:
-            key = next(iter(self._queue))
+            if (key := self._next()) not in self._queue:
+                continue
             del self._queue[key]
             service = self._services[key]
             if self._expects_namespaces and self.allocator.reservations.lacks_labels(
@@ -225,6 +230,24 @@ class Reconciler:
             self.pending.pop(key, None)
         return None
 
+    def _next(self) -> str:
+        if not self._round:
+            found = ((key, self._precedence(self._services[key])) for key in self._queue)
+            self._round.extend(sorted(found, key=lambda each: each[1].order))
+            # A dual-stack Service that requests one address takes any of the other family.
+            self.allocator.spare(address for _, each in self._round for address in each.wanted)
+        key, place = self._round.popleft()
+        if not place.wanted:
+            self.allocator.spare(())
+        return key
+
+    def _precedence(self, service: Service) -> Precedence:
+        key = service.metadata.key
+        if not service.is_of_class(self._lb_class):
+            return NONE
+        former = former_addresses(service, self._writes.open.get(key))
+        return precedence(service, self.allocator.addresses_of(key), former, self.allocator.covers)
+
     def _look(self, service: Service) -> Step:
         key = service.metadata.key
         before, held = self.allocator.releases, self.allocator.addresses_of(key)
@@ -233,7 +256,7 @@ class Reconciler:
         if ours:
             current = self._current(service)
             self._reclaim(service, current)
-            outcome = self._in_grace(service, current) or converge(service, current, self.allocator)
+            outcome = self._decide(service, current)
             if not current and key not in self._writes.open:
                 unclear = unclear_status(service, outcome)
         else:
@@ -289,16 +312,19 @@ class Reconciler:
         given_since = holder.metadata.key in self._writes.last and predates(service, holder)
         return given_since or seniority(service) < seniority(holder)
 
-    def _in_grace(self, service: Service, current: tuple[Address, ...]) -> Outcome | None:
-        """Only an address that came from an IPAddressPool has a grace period, not one that another load balancer wrote."""
+    def _decide(self, service: Service, current: tuple[Address, ...]) -> Outcome:
+        """Only an address that came from an IPAddressPool has a grace period and is remembered, not one that another load balancer wrote."""
         key = service.metadata.key
         held = self.allocator.source == "resources" and (
             key in self._writes.open or self._writes.stood.get(key) == current
         )
         ours = held or FROM_POOL in service.metadata.annotations
-        return self.grace.outcome(
-            service, current, awaited_pool(service, current, self.allocator) if ours else ""
+        why = awaited_pool(service, current, self.allocator) if ours else ""
+        write = self._writes.open.get(key)
+        outcome = self.grace.outcome(service, current, why) or converge(
+            service, current, self.allocator, former_addresses(service, write)
         )
+        return with_former(service, write, outcome, current if why else ())
 
     def _wait(self, service: Service) -> Step:
         """The step for a pending Service while there is no configuration: an Event says so."""
@@ -424,6 +450,7 @@ class Reconciler:
 
     def _queue_all(self) -> None:
         """Queue every Service, those with an address first. Their addresses are held at once, the oldest Service's first."""
+        self._round.clear()
         if not self.ready:
             self._queue = dict.fromkeys(self._services)
             return

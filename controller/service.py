@@ -8,7 +8,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 
 from cluster.address import Address, parsed
-from cluster.annotations import ADDRESS_ANNOTATIONS, FROM_POOL, POOL_ANNOTATIONS, RESERVED, first_annotation
+from cluster.annotations import (
+    ADDRESS_ANNOTATIONS,
+    FORMER,
+    FROM_POOL,
+    POOL_ANNOTATIONS,
+    RESERVED,
+    first_annotation,
+)
 from cluster.objects import Service
 from cluster.services.families import missing_version, needs_both, version_in, versions_of
 from cluster.services.sharing import backend_key, sharing_key
@@ -115,10 +122,13 @@ def left_alone(service: Service, allocator: Allocator, lb_class: str = "") -> Ou
     return Outcome(None, events=(EventFact("Warning", "otherLoadBalancerClass", text),))
 
 
-def converge(service: Service, current: Sequence[Address], allocator: Allocator) -> Outcome:
+def converge(
+    service: Service, current: Sequence[Address], allocator: Allocator, former: Sequence[Address] = ()
+) -> Outcome:
     """Assign a Service the addresses that it should have. It changes only the allocator.
 
     `current` are the addresses in its status, or those about to be written there. Each that is still allowed stays.
+    For a family that it lacks, it gets its `former` address if that is allowed.
     Call `reassert` for all Services first, or an address in some status could be assigned to another Service.
     """
     key = service.metadata.key
@@ -134,19 +144,20 @@ def converge(service: Service, current: Sequence[Address], allocator: Allocator)
     if allocator.source == "resources" and needs_both(service) and len(versions_of(service)) < 2:
         found.too_few_cluster_ips(_not_enough(service))
     kept = _keep(service, current, terms, allocator, found)
+    former = _regainable(service, former, terms, allocator)
     if kept:
         allocator.hold(key, kept, terms)
     else:
         allocator.release(key)
         try:
-            addresses = _allocate(service, terms, allocator)
+            addresses = _allocate(service, terms, allocator, former)
         except AllocationError as error:
             found.failed(str(error), error.code)
             return found.outcome((), None)
         found.assigned(_in_order(service, addresses), allocator.pool_of(key))
     if not found.invalid:
         try:
-            added = _complete(service, terms, allocator)
+            added = _complete(service, terms, allocator, former)
         except AllocationError as error:
             found.one_only(allocator.addresses_of(key)[0], str(error), needs_both=needs_both(service))
         else:
@@ -175,7 +186,8 @@ def unclear_status(service: Service, outcome: Outcome) -> tuple[LogFact, ...]:
 def annotations_for(outcome: Outcome, allocator: Allocator) -> dict[str, str | None]:
     """The annotations that are written with the status; None removes one."""
     found = {FROM_POOL: outcome.pool} if allocator.source == "resources" else {}
-    return found if outcome.reserved is None else found | {RESERVED: outcome.reserved or None}
+    own = {RESERVED: outcome.reserved, FORMER: outcome.former}
+    return found | {name: text or None for name, text in own.items() if text is not None}
 
 
 def with_reservation(service: Service, outcome: Outcome, *, contested: bool) -> Outcome:
@@ -259,6 +271,16 @@ def _keep(
     return kept
 
 
+def _regainable(
+    service: Service, former: Sequence[Address], terms: Terms, allocator: Allocator
+) -> list[Address]:
+    """Those of its former addresses that the Service could keep, if it had them."""
+    try:
+        return [each for each in former if _unfit(service, each, terms, allocator) is None]
+    except RequestError:
+        return []
+
+
 def _pool_to_follow(service: Service, kept: Address, terms: Terms, allocator: Allocator) -> str | None:
     """The other pool from which a service asks for its second address, if it can have both there."""
     try:
@@ -313,12 +335,23 @@ def _asked_pool(service: Service, requested: Sequence[Address], allocator: Alloc
     )
 
 
-def _allocate(service: Service, terms: Terms, allocator: Allocator) -> tuple[Address, ...]:
+def _allocate(
+    service: Service, terms: Terms, allocator: Allocator, former: Sequence[Address]
+) -> tuple[Address, ...]:
     """Assign addresses to a Service that has none. If it requests an address, it gets no other of that family."""
-    key = service.metadata.key
     if needs_both(service) and len(versions_of(service)) < 2:
         raise AllocationError(_not_enough(service))
     requested = requested_addresses(service)
+    if former:
+        with contextlib.suppress(AllocationError):
+            return _allocate_with(service, [*dict.fromkeys((*requested, *former))], terms, allocator)
+    return _allocate_with(service, requested, terms, allocator)
+
+
+def _allocate_with(
+    service: Service, requested: Sequence[Address], terms: Terms, allocator: Allocator
+) -> tuple[Address, ...]:
+    key = service.metadata.key
     for address in requested:
         allocator.check(key, address, terms)
     _check_pools(requested, allocator)
@@ -338,7 +371,9 @@ def _allocate(service: Service, terms: Terms, allocator: Allocator) -> tuple[Add
     return allocator.choose(key, choices, terms, pool, requested)
 
 
-def _complete(service: Service, terms: Terms, allocator: Allocator) -> Address | None:
+def _complete(
+    service: Service, terms: Terms, allocator: Allocator, former: Sequence[Address]
+) -> Address | None:
     """Give the service an address of the family that it lacks, from the pool of the other; None if it lacks none.
 
     Raises AllocationError if it cannot have one.
@@ -350,7 +385,8 @@ def _complete(service: Service, terms: Terms, allocator: Allocator) -> Address |
         return None
     if missing not in versions_of(service):
         raise AllocationError(_not_enough(service))
-    for address in requested_addresses(service):
+    same_pool = (each for each in former if allocator.pool_at(each) == allocator.pool_of(key))
+    for address in (*requested_addresses(service), *same_pool):
         if address.version == missing:
             _check_pools((*held, address), allocator)
             allocator.hold(key, (*held, address), terms)

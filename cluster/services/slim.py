@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from cluster.address import lenient_address
 from cluster.annotations import (
     ADDRESS_ANNOTATIONS,
+    FORMER,
     FROM_POOL,
     POOL_ANNOTATIONS,
     RESERVED,
@@ -51,6 +52,7 @@ _READ: Final = (
     *ADDRESS_ANNOTATIONS,
     *POOL_ANNOTATIONS,
     *SHARING_ANNOTATIONS,
+    FORMER,
     FROM_POOL,
     RESERVED,
     SPREAD,

@@ -69,7 +69,7 @@ async def test_from_a_config_map_to_resources_and_through_their_changes():
         assert "lladdr" not in await cluster.asked(address)
 
 
-@pytest.mark.slow(seconds=35)
+@pytest.mark.slow(seconds=55)
 async def test_objects_arrive_one_by_one_while_processes_restart():
     async with Lab(2, settings=LabSettings(kubernetes="real")) as lab:
         stage, cluster = Stage(lab), Cluster(lab)
@@ -128,3 +128,21 @@ async def test_objects_arrive_one_by_one_while_processes_restart():
         print(f"renumbered {time.monotonic() - began:.1f} s after the controller was started")
         assert time.monotonic() - began > GRACE_S
         await cluster.web("keeps its reservation", lambda each: RESERVED not in each.metadata.annotations)
+
+        # All pools leave, and theirs returns after both controllers have restarted.
+        await cluster.controllers(2)
+        for name in ("mqtt", "dns", "api"):
+            await lab.apply([stage.echo_service(name)])
+            await stage.external_ips([name], SOON_S)
+        former = await stage.services()
+        for name in ("z", "a"):
+            await lab.api.delete(f"{POOL.path(NAMESPACE)}/{name}")
+
+        async def emptied():
+            return not await stage.services()
+
+        await until("the Services keep their addresses", emptied, GRACE_S + SOON_S)
+        await cluster.controllers(0)
+        await cluster.controllers(2)
+        await lab.apply(pool(addresses="198.18.1.8/29"))
+        assert await stage.external_ips([*former], SOON_S) == former

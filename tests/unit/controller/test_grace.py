@@ -10,52 +10,12 @@ from cluster.config.model import Config
 from cluster.config.orphans import GRACE_S
 from cluster.config.reading import Refusal
 from cluster.objects import LoadBalancerIngress
-from controller.reconcile import Reconciler
 from tests.unit.controller.builders import dual, kept, patched, pool, resources, service
+from tests.unit.controller.simulated import Cluster
 
 A0, A1, B0, SIX, FOREIGN = "198.18.1.0", "198.18.1.1", "198.18.2.0", "2001:2::100", "198.18.0.11"
 A, B = pool("a", f"{A0}/31"), pool("b", f"{B0}/31")
 POOL, FROM, KEY = "metallb.io/address-pool", "metallb.io/ip-allocated-from-pool", "metallb.io/allow-shared-ip"
-
-
-class Cluster:
-    """A controller whose writes arrive at once."""
-
-    def __init__(self, config, *services):
-        self.core, self.now, self.services, self.events = Reconciler(grace_s=GRACE_S), 0.0, {}, []
-        for each in services:
-            self.put(each)
-        self.core.set_synced()
-        self.apply(config)
-
-    def put(self, each):
-        self.services[each.metadata.name] = each
-        self.core.set_service(each)
-
-    def apply(self, config):
-        self.config = config
-        self.core.take_config(config)
-        return self.after(0)
-
-    def after(self, seconds):
-        """The addresses of Service web then."""
-        self.now += seconds
-        self.core.handle_timer(self.now)
-        while (step := self.core.step()) is not None:
-            self.events += [(event.type, event.reason) for event in step.events]
-            if step.write:
-                key = step.service.metadata.key
-                write = *self.core.wanted(key), self.core.annotations(key)
-                self.core.written(*write)
-                self.put(patched(*write))
-        self.core.handle_timer(self.now)
-        return self.ips()
-
-    def ips(self, name="web"):
-        return [entry.ip for entry in self.services[name].status.load_balancer.ingress]
-
-    def restarted(self):
-        return Cluster(self.config, *self.services.values())
 
 
 @pytest.mark.parametrize("restart", [False, True])

@@ -117,7 +117,9 @@ def test_a_service_that_is_no_load_balancer_any_more_serves_who_waits() -> None:
 
 
 def test_an_address_is_kept_back_until_no_status_shows_it() -> None:
-    core = running(SMALL, service("a"), service("b"), service("c", loadBalancerIP="198.18.1.0"))
+    core = running(
+        SMALL, service("a", ingress=["198.18.1.0"]), service("b"), service("c", loadBalancerIP="198.18.1.0")
+    )
     assert set(core.pending) == {"default/c"}
     core.remove_service("default/b")
     core.set_service(service("a", ingress=["198.18.1.0"], loadBalancerIP="198.18.1.1"))
@@ -134,7 +136,7 @@ def test_an_address_is_kept_back_until_no_status_shows_it() -> None:
 
 
 def test_an_address_on_its_way_to_a_status_is_kept_back_too() -> None:
-    core = running(SMALL, service("a"), service("c", loadBalancerIP="198.18.1.0"))
+    core = running(SMALL, service("a", ingress=["198.18.1.0"]), service("c", loadBalancerIP="198.18.1.0"))
     wiped = service("a", version="2")
     core.set_service(wiped)
     settle(core)

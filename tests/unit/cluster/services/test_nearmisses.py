@@ -48,6 +48,7 @@ def test_what_is_right_or_another_products_is_left_alone():
         "metallb.io/ip-allocated-from-pool",
         "metallb.universe.tf/ip-allocated-from-pool",
         "vipring.io/reserved-ips",
+        "vipring.io/former-ips",
     ]
     others = [
         "purelb.io/allow-shared-ip",
