@@ -218,7 +218,9 @@ class RelayCore:
             commands = self._planner.step(may_commit=self._may_commit())
             self._expect_resets(commands, now)
             self._commands += commands
-            self._commands += self._idle_clients.follow(self._planner.verdicts, now)
+            self._commands += self._idle_clients.follow(
+                self._planner.verdicts, now, behind=self._planner.behind
+            )
             self._witnesses.touch(self._namespaces.take_touched(self._witnesses.nodes), now)
             self._prove_paths(now)
             if first and self.complete:

@@ -222,6 +222,11 @@ class Planner:
         return self._pending(maps=self.committed and not self.maps_wait)
 
     @property
+    def behind(self) -> bool:
+        """Whether the rules still lack a part of the latest verdicts."""
+        return bool(self._to_regroup) or self.namespaces.pending
+
+    @property
     def committed(self) -> bool:
         """Whether the first state is complete and committed."""
         return self._serial > 0
@@ -251,7 +256,7 @@ class Planner:
         may_commit &= self.committed or paths == self.networks.paths
         if self.committed:
             urgent |= not self.maps_wait and self._spreading.step(WORK_A_SLICE) and not self._to_regroup
-        elif may_commit and not (self._to_regroup or self.namespaces.pending or self._to_read):
+        elif may_commit and not (self.behind or self._to_read):
             self._spreading.step(WORK_A_SLICE)
             self._start_slices += 1
             urgent = self._start_slices >= START_SLICES
@@ -316,7 +321,7 @@ class Planner:
     # Internals
 
     def _pending(self, *, maps: bool) -> bool:
-        work = self._to_read or self._to_regroup or self.namespaces.pending or self._commands
+        work = self._to_read or self.behind or self._commands
         return bool(work) or (maps and self._spreading.pending)
 
     def _settle_links(self) -> None:

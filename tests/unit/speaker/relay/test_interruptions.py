@@ -74,6 +74,20 @@ def test_after_the_grace_period_all_connections_of_a_dead_node_end_together(grac
     assert cluster[heir].kernel.client_probes[1:] == [probes_for(owner)._replace(stop=True)]
 
 
+def test_clients_are_probed_only_once_the_rules_no_longer_hold_their_answers(monkeypatch):
+    cluster = serving(Partitioned(3, resets=False))
+    cluster.set_service("other", VIP + 1, on=cluster.machines)
+    cluster.wait(1)
+    monkeypatch.setattr("speaker.relay.planner.WORK_A_SLICE", 1)
+    owner, heir, _ = members(cluster)
+    kernel, probed_before = cluster[heir].kernel, {}
+    cluster.after_commit = lambda: probed_before.setdefault(kernel.commits, bool(kernel.client_probes))
+    cluster.die(owner)
+    cluster.wait(DEFAULT_GRACE_S + 1)
+    assert set(probed_before.values()) == {False}
+    assert kernel.client_probes == [probes_for(owner)]
+
+
 def test_no_node_stands_in_for_an_awaited_member_since_it_would_leave_the_group_with_its_connections():
     cluster = serving(Partitioned(6, resets=False))
     owner, paused, *others = members(cluster)
