@@ -26,8 +26,8 @@ _MOVE_AFTER_S: Final = 20
 _ROUNDS: Final = 10
 _SWITCH_S: Final = 10
 _AFTERMATH_S: Final = 19
-"""By then TCP has retransmitted twice after a restart of the switch. A connection that loses the first shows as a long wait.
-With a lower value, the second falls into the next restart, so that such a connection cannot be told from a broken one."""
+"""TCP may take a restart of the switch for one long round trip. By this time, its retransmission timeout is back to normal.
+With 8 s it is still over 2 s, and all retransmissions can fall into the next restarts, also without a load balancer."""
 _CHECK_S: Final = 4.5
 """A speaker looks for kube-proxy's rules at least once in this time."""
 _POLICIES: Final = (CLUSTER, LOCAL)
