@@ -90,6 +90,7 @@ class Baseline:
     `lacking` was missing at the start. It is expected only of nodes that an earlier run of this move has replaced.
     `excused` may be missing. `services` names a Service for each address.
     Where only some of a node's sessions with a router were up, `partial` has their number.
+    `vrfs` says in how many VRFs a node has a session with a router's address.
     """
 
     expected: frozenset[Item] = frozenset()
@@ -98,6 +99,7 @@ class Baseline:
     skipped_peers: frozenset[str] = frozenset()
     services: Mapping[str, str] = field(default_factory=dict)
     partial: Mapping[Item, int] = field(default_factory=dict)
+    vrfs: Mapping[Item, int] = field(default_factory=dict)
 
     @cached_property
     def _by_node(self) -> dict[str, list[Item]]:
@@ -115,6 +117,10 @@ class Baseline:
         """Whether a session with this router may be down while `up` others with it are established."""
         item = Item(SESSION, node, router)
         return router in self.skipped_peers or item in self.excused or 0 < self.partial.get(item, 0) <= up
+
+    def fewest(self, session: Item) -> int:
+        """The least number of established sessions with this router."""
+        return self.partial.get(session) or self.vrfs.get(session, 1)
 
     def of_node(self, node: str) -> list[Item]:
         """What is expected of one node."""
@@ -196,7 +202,9 @@ def baseline_of(
     excused = frozenset(item for item in lacking.union(down) if item.node not in replaced)
     partial = {item: up for item, up in _partial(reports).items() if item.node not in replaced}
     services = {address: key for key, each in planned.allocations.items() for address in each.ips}
-    baseline = Baseline(frozenset(), lacking, excused, frozenset(skipped_peers), services, partial)
+    baseline = Baseline(
+        frozenset(), lacking, excused, frozenset(skipped_peers), services, partial, _vrfs(planned)
+    )
     # A route that goes only to routers without a session is not announced.
     sent = {item for item, router in _routes(planned) if not baseline.excuses(item.node, router)}
     expected = frozenset(item for item in wanted - excused if item.kind != BGP or item in sent)
@@ -403,6 +411,16 @@ def _partial(reports: Mapping[str, SpeakerReport]) -> dict[Item, int]:
         for node, each in reports.items()
         for router, up in each.partial.items()
     }
+
+
+def _vrfs(planned: PlanResult) -> Counter[Item]:
+    """FRR has one session with an address in each VRF, whatever the BGPPeers' ports and sources."""
+    found = {
+        (Item(SESSION, node, router_named(name)), name.partition(" ")[0].partition("@")[2])
+        for node, peers in planned.routes.items()
+        for name in peers
+    }
+    return Counter(item for item, _ in found)
 
 
 @lru_cache(maxsize=1 << 16)

@@ -5,6 +5,7 @@ Its metrics need a login, which the API server's proxy does not pass on. So a mo
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from typing import Final
 
@@ -28,10 +29,15 @@ def sessions(baseline: Baseline, node: str) -> dict[str, Item]:
 
 
 def lacking(baseline: Baseline, node: str, states: Iterable[Tree]) -> list[Item]:
-    """Those that the node's BGPSessionState objects do not show as established."""
+    """Those that the node's BGPSessionState objects do not show as established. Each VRF has its own object."""
     statuses = [at(state, "status") for state in states]
-    up = {status.get("peer") for status in statuses if status.get("bgpStatus") == ESTABLISHED}
-    return [item for name, item in sessions(baseline, node).items() if name not in up]
+    up = Counter(status.get("peer") for status in statuses if status.get("bgpStatus") == ESTABLISHED)
+    down = {status.get("peer") for status in statuses if status.get("bgpStatus") != ESTABLISHED}
+    return [
+        item
+        for name, item in sessions(baseline, node).items()
+        if up[name] < baseline.fewest(item) or (name in down and item not in baseline.partial)
+    ]
 
 
 def _name(router: str) -> str:

@@ -129,8 +129,9 @@ class Script:
             for change in (f"{frrk8s.REFRESH}=now", f"{frrk8s.REFRESH}-")
         )
         waits = [
-            f"until {shown} | tr ' ' '\\n' | grep -qxF {shlex.quote(router)}; do {refresh}; sleep 1; done"
-            for router in frrk8s.sessions(self.baseline, wanted.node)
+            f"until [ $({shown} | tr ' ' '\\n' | grep -cxF {shlex.quote(router)}) -ge {self.baseline.fewest(item)} ]; "
+            f"do {refresh}; sleep 1; done"
+            for router, item in frrk8s.sessions(self.baseline, wanted.node).items()
         ]
         return "\n".join([*waits, f"sleep {STEADY_S:g}"] if waits else ["true"])
 

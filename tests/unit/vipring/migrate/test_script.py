@@ -71,11 +71,15 @@ def test_with_files_the_commands_hold_no_address_and_nodes_share_a_list(tmp_path
 
 
 @pytest.mark.system
-def test_the_way_back_asks_frr_k8s_until_each_session_is_established(tmp_path):
+@pytest.mark.parametrize("vrfs", [1, 2])
+def test_the_way_back_asks_frr_k8s_until_each_session_is_established(tmp_path, vrfs):
     routers = frozenset(Item(SESSION, "n1", name) for name in ("198.18.0.1", "2001:2::1"))
     kubectl = 'sleep() { :; }; kubectl() { case "$*" in get*) head -n "$(wc -l <asked)" up | xargs;; *-) echo >>asked;; esac; }'
-    (tmp_path / "up").write_text("198.18.0.10\n198.18.0.1\n2001-0002-0000-0000-0000-0000-0000-0001\n")
+    (tmp_path / "up").write_text(
+        "198.18.0.10\n198.18.0.1\n2001-0002-0000-0000-0000-0000-0000-0001\n198.18.0.1\n"
+    )
     (tmp_path / "asked").touch()
-    commands = f"{kubectl}\n{Script(baseline=Baseline(routers)).command(Established('lb', 'n1'))}"
+    script = Script(baseline=Baseline(routers, vrfs={TWICE: vrfs}))
+    commands = f"{kubectl}\n{script.command(Established('lb', 'n1'))}"
     subprocess.run(["sh", "-e"], input=commands, cwd=tmp_path, text=True, check=True, timeout=20)
-    assert (tmp_path / "asked").read_text() == "\n" * 3
+    assert (tmp_path / "asked").read_text() == "\n" * (2 + vrfs)

@@ -9,12 +9,13 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from tests.unit.vipring.migrate.installations import Installation
+from tests.unit.vipring.migrate.announcing import BGP, PEER, ROUTER, SPACE, WORKING, planned
+from tests.unit.vipring.migrate.installations import Installation, thing
 from tests.unit.vipring.migrate.paper import NODES, SHIPPED, Paper
 from vipring.cli import app
 from vipring.kube.objects import CRD, REVISION, Ref, at, of_kind
 from vipring.migrate import frrk8s, planner, rendered, shell
-from vipring.migrate.announcements import SESSION, Baseline, Item
+from vipring.migrate.announcements import SESSION, Baseline, Item, baseline_of
 from vipring.migrate.errors import MigrateError
 from vipring.migrate.steps import Delete, End, Established, Move, Put, Ready, Step
 from vipring.migrate.workloads import Workload
@@ -214,3 +215,21 @@ def test_the_move_asks_frr_k8s_to_look_again(monkeypatch, comes_up):
         with pytest.raises(MigrateError, match=r"n1 has no BGP session with 2001:2::1\. .*--skip-peer"):
             anyio.run(cluster.take, move, [])
     assert api.annotations == {frrk8s.REFRESH: None}
+
+
+@pytest.mark.parametrize(
+    ("states", "partial", "waits"),
+    [
+        (("Established", "Established"), {}, False),
+        (("Established", "Active"), {}, True),
+        (("Established",), {}, True),
+        (("Established", "Active"), {ROUTER: 1}, False),
+        (("Active", "Active"), {ROUTER: 1}, True),
+    ],
+    ids=["both", "one is down", "one is not listed yet", "one was down before", "both are down"],
+)
+def test_a_router_is_awaited_in_every_vrf(states, partial, waits):
+    red = thing("BGPPeer", SPACE, "red", spec=PEER["spec"] | {"vrf": "red"})
+    baseline = baseline_of(planned(BGP, PEER, red), WORKING | {"n1": WORKING["n1"]._replace(partial=partial)})
+    found = [{"status": {"peer": ROUTER, "bgpStatus": state}} for state in states]
+    assert frrk8s.lacking(baseline, "n1", found) == [Item(SESSION, "n1", ROUTER)] * waits
