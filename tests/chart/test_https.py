@@ -117,7 +117,7 @@ def test_one_value_moves_the_monitors_to_the_login(helm, monitor):
         assert (endpoint["port"], endpoint["scheme"]) == ("metricshttps", "https")
         assert endpoint["tlsConfig"] == {"insecureSkipVerify": True}
         assert f"Secret/{endpoint['authorization']['credentials']['name']}" in found
-    (ingress,) = found["NetworkPolicy/controller"]["spec"]["ingress"]
+    ingress = found["NetworkPolicy/controller"]["spec"]["ingress"][0]
     assert {"protocol": "TCP", "port": "metricshttps"} in ingress["ports"]
 
 

@@ -327,6 +327,13 @@ def test_network_policies_let_the_controller_work(helm: Helm) -> None:
     assert policy["egress"] == [{"ports": [{"protocol": "TCP", "port": 8443}]}]
 
 
+def test_the_controllers_policy_admits_metallbs_webhook_on_the_way_back(helm: Helm) -> None:
+    found = helm.render({"networkpolicies": {"enabled": True}})
+    webhook = {"ports": [{"protocol": "TCP", "port": "webhook-server"}]}
+    assert webhook in found["NetworkPolicy/controller"]["spec"]["ingress"]
+    assert "webhook-server" not in [port["name"] for port in container(found, "controller")["ports"]]
+
+
 @pytest.mark.parametrize(
     ("values", "way_out"),
     [

@@ -19,6 +19,8 @@ spec:
   policyTypes: [Ingress, Egress]
   ingress:
   - ports: [{protocol: TCP, port: monitoring}{{ if $v.prometheus.secureMetricsPort }}, {protocol: TCP, port: metricshttps}{{ end }}]
+  # Only MetalLB's controller has this port. On the way back, it runs under this policy until Helm's last step.
+  - ports: [{protocol: TCP, port: webhook-server}]
   egress:
   - ports: [{protocol: TCP, port: {{ $v.networkpolicies.apiPort }}}]
 {{- if $v.reporter.enabled }}
