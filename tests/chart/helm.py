@@ -39,6 +39,11 @@ def workload(found: dict[str, dict], part: str) -> dict:
     return only
 
 
+def hook_job(found: dict[str, dict]) -> dict:
+    (only,) = of_kind(found, "Job").values()
+    return only
+
+
 def pod(found: dict[str, dict], part: str) -> dict:
     return workload(found, part)["spec"]["template"]["spec"]
 

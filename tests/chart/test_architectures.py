@@ -5,7 +5,7 @@ import re
 import msgspec
 import yaml
 
-from tests.chart.helm import CHART, MANIFESTS, Helm, objects
+from tests.chart.helm import CHART, MANIFESTS, Helm, hook_job, objects
 from tests.unit.vipring.migrate.installations import Installation
 from tests.unit.vipring.migrate.paper import Paper
 from vipring.kube.objects import Ref, stored
@@ -19,7 +19,7 @@ REQUIRED = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerm
 def rendered(helm: Helm, values: dict) -> tuple[dict[str, dict], dict, Chart]:
     """All objects, the hook's Pod, and what that is told."""
     found = objects(helm("template", "metallb", CHART, "--kube-version=1.34.0", values=values))
-    pod = found["Job/metallb-hook"]["spec"]["template"]["spec"]
+    pod = hook_job(found)["spec"]["template"]["spec"]
     return found, pod, msgspec.json.decode(pod["containers"][0]["env"][0]["value"], type=Chart)
 
 

@@ -16,7 +16,7 @@ import yaml
 from anyio.from_thread import start_blocking_portal
 
 from speaker.decide.views import EXCLUDE_LABEL
-from tests.chart.helm import CHART, GITOPS, MANIFESTS, NAMESPACE, Helm, container, objects
+from tests.chart.helm import CHART, GITOPS, MANIFESTS, NAMESPACE, Helm, container, hook_job, objects
 from tests.chart.rendered import speaker_options
 from tests.kube.registry import registry
 from tests.unit.vipring.migrate.installations import Installation
@@ -106,7 +106,7 @@ def hook(helm: Helm, chart: Path, metallb: Installation, values: dict) -> Move:
     cluster = Paper(metallb).objects
     cluster[Ref("Node", "", "n1")]["metadata"]["labels"] = {EXCLUDE_LABEL: ""}
     cluster[metallb.ref("Secret", "memberlist")]["data"] = {"secretkey": "a2V5"}
-    job = objects(helm("template", "metallb", chart, values=values))["Job/metallb-hook"]
+    job = hook_job(objects(helm("template", "metallb", chart, values=values)))
     (variable,) = job["spec"]["template"]["spec"]["containers"][0]["env"]
     return prepare(cluster, msgspec.json.decode(variable["value"], type=Chart), "")
 
@@ -132,6 +132,17 @@ def test_the_hook_refuses_where_owners_would_change_and_names_a_misspelt_key(
     assert "set speaker.ignoreExcludeLB=true" in refusal
     assert move.notes == ["the chart ignores these values: speaker.ignoreExcludeLb"]
     assert not hook(helm, chart, metallb, {"speaker": {"ignoreExcludeLB": True}}).refusals
+
+
+def test_only_a_rendered_job_is_named_after_the_values(each_helm: Helm) -> None:
+    def name(*flags: str) -> str:
+        return hook_job(objects(each_helm("template", "metallb", CHART, *flags)))["metadata"]["name"]
+
+    changes = ("speaker.logLevel=debug", "hook.args={--skip-node=n1}")
+    first, second = (name(f"--set=fullnameOverride={'a' * 52}", f"--set={change}") for change in changes)
+    assert first != second
+    assert len(first) <= 63
+    assert name("--is-upgrade") == "metallb-hook"
 
 
 def test_no_hook_asks_for_its_log_because_that_crashes_flux(helm: Helm) -> None:

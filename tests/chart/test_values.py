@@ -10,7 +10,18 @@ import yaml
 
 from speaker.layer2 import excluded
 from speaker.options import DEFAULT_GRACE_S, GRACE_ALLOWED_S
-from tests.chart.helm import CHART, NAMESPACE, VALUES, Helm, container, objects, of_kind, pod, workload
+from tests.chart.helm import (
+    CHART,
+    NAMESPACE,
+    VALUES,
+    Helm,
+    container,
+    hook_job,
+    objects,
+    of_kind,
+    pod,
+    workload,
+)
 from tests.chart.rendered import speaker_options
 from vipring.daemon.flags import parse_controller
 
@@ -166,8 +177,8 @@ def test_the_settings_of_a_pod_are_carried_over(helm: Helm) -> None:
 def test_a_security_context_of_null_leaves_the_user_to_openshift(each_helm: Helm) -> None:
     values = {"controller": {"securityContext": None}}
     found = objects(each_helm("template", "metallb", CHART, values=values))
-    for name in ("Deployment/metallb-controller", "Job/metallb-hook"):
-        assert "securityContext" not in found[name]["spec"]["template"]["spec"]
+    for tree in (workload(found, "controller"), hook_job(found)):
+        assert "securityContext" not in tree["spec"]["template"]["spec"]
 
 
 def test_the_speaker_has_the_runtimes_seccomp_profile_unless_the_values_name_one(

@@ -78,11 +78,11 @@ def sync(release, chart, *flags):
         return {"stdin": "\n".join(map(json.dumps, trees))}
 
     if hooks:
-        release.kubectl("create", "-f", "-", **given(sorted(hooks, key=lambda tree: tree["kind"] == "Job")))
-        release.kubectl(
-            "wait", "job/metallb-hook", "--for=jsonpath={.status.conditions[0].status}=True", "--timeout=120s"
-        )
-        passed = release.kubectl.json("job/metallb-hook")["status"].get("succeeded")
+        hooks.sort(key=lambda tree: tree["kind"] == "Job")
+        job = f"job/{hooks[-1]['metadata']['name']}"
+        release.kubectl("create", "--field-manager=argocd-controller", "-f", "-", **given(hooks))
+        release.kubectl("wait", job, "--for=jsonpath={.status.conditions[0].status}=True", "--timeout=120s")
+        passed = release.kubectl.json(job)["status"].get("succeeded")
         release.kubectl("delete", "-f", "-", **given(hooks))
         if not passed:
             return False

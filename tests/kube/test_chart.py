@@ -7,10 +7,10 @@ import anyio
 import pytest
 
 from chaos.lab.kubernetes.audit import AuditLog
-from chaos.lab.kubernetes.plane import ControlPlane
+from chaos.lab.kubernetes.plane import HOUSEKEEPING, ControlPlane
 from chaos.lab.lab import Lab
 from chaos.lab.settings import LabSettings
-from tests.chart.helm import CHART, MANIFESTS, NAMESPACE, VERSIONS, Helm, objects
+from tests.chart.helm import CHART, MANIFESTS, NAMESPACE, VERSIONS, Helm, hook_job, objects
 from tests.contract.kubectl import Kubectl
 from tests.kube.metallb_chart import crd, sync
 from tests.unit.vipring.migrate.installations import thing
@@ -78,7 +78,9 @@ class Cluster:
 @pytest.fixture
 def plane(tmp_path_factory):
     """One for each test, because deleted CRDs can linger for minutes."""
-    with ControlPlane(tmp_path_factory.mktemp("plane")) as found:
+    with ControlPlane(
+        tmp_path_factory.mktemp("plane"), controllers=(*HOUSEKEEPING, "ttl-after-finished")
+    ) as found:
         yield found
 
 
@@ -92,6 +94,7 @@ def test_install_upgrade_rollback_and_uninstall(cluster, version):
     new = cluster(version)
     notes = new.helm("install", "metallb", CHART)
     assert "create an IPAddressPool" in notes
+    assert "Job/metallb-hook" in objects(new.helm("get", "hooks", "metallb"))
     new.create(POOL)
     first, lasting = new.released(), new.lasting()
     assert {"pool", "metallb-memberlist", "ipaddresspools.metallb.io"} <= lasting.keys()
@@ -134,6 +137,37 @@ def test_the_same_as_template_server_side_apply_and_prune(cluster, version):
 
     new.prune(plain, {})
     assert (new.released(), new.lasting()) == ({}, lasting)
+
+
+@pytest.mark.slow(seconds=30)
+@pytest.mark.parametrize(("version", "side"), [("helm3", "--server-side=false"), ("helm4", "--server-side")])
+def test_kubectl_applies_the_rendered_chart_again_and_the_hook_keeps_no_right(cluster, jobs, version, side):
+    new = cluster(version)
+    account = f"--as=system:serviceaccount:{new.helm.namespace}:metallb-hook"
+
+    def apply(*flags):
+        text = new.helm("template", "metallb", CHART, *flags)
+        new.kubectl("apply", side, "-f", "-", stdin=text)
+        return f"job/{hook_job(objects(text))['metadata']['name']}"
+
+    def ends_without_rights(job, end):
+        new.kubectl("wait", job, f"--for={end}", "--timeout=120s")
+        for resource in ("secrets", "nodes"):
+            new.kubectl("auth", "can-i", "list", resource, account, fails=True)
+
+    new.kubectl.deadline_s = 120
+    # This Job stays under the name that it has in charts up to 0.5.0.
+    new.kubectl("wait", apply("--is-upgrade"), "--for=condition=Complete", "--timeout=120s")
+    lasting = new.lasting()
+    apply("--set=image.repository=missing")
+    for _ in range(2):
+        ends_without_rights(apply(*CHANGES), "delete")
+    assert len(jobs.logs) == 3
+    assert new.lasting() == lasting
+
+    new.kubectl("create", "secret", "generic", "empty")
+    ends_without_rights(apply("--set=speaker.secretName=empty"), "condition=Failed")
+    assert "has no key secretkey" in jobs.logs[-1]
 
 
 @pytest.mark.parametrize("version", ["helm4", pytest.param("helm3", marks=pytest.mark.slow(seconds=10))])

@@ -32,6 +32,7 @@ class Chart(msgspec.Struct):
     """What Helm is about to write. `daemon_set` is empty where the values turn the speakers off.
 
     `placements` has the nodeSelector, affinity and tolerations of the controller and the reporter, if they are on.
+    `job` and `account` name the hook's own objects, if `helm template` has rendered them with their roles.
     """
 
     namespace: str
@@ -39,6 +40,8 @@ class Chart(msgspec.Struct):
     crds: bool
     daemon_set: Tree
     placements: dict[str, Tree] = {}
+    job: str = ""
+    account: str = ""
 
     @property
     def speaker(self) -> Workload:

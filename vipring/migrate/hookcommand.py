@@ -40,6 +40,7 @@ def helm_hook(
     from cluster.api.client import ApiClient
     from cluster.errors import ClusterError
     from vipring.migrate.hook import Chart
+    from vipring.migrate.hookcleanup import cleaning_up
     from vipring.migrate.shell import Cluster
 
     try:
@@ -51,18 +52,21 @@ def helm_hook(
         fail(refused)
     way_out = "nothing was touched"
 
-    async def run() -> None:
+    async def prepare(client: ApiClient) -> None:
         nonlocal way_out
-        async with ApiClient.from_env() as client:
-            cluster = Cluster(client, chart.namespace, _TIMEOUT_S, tell)
-            move = await cluster.look_before(chart, random_key(), skips)
-            for line in findings(move):
-                typer.echo(line, err=True)
-            if move.refusals:
-                flags = any("--skip-" in line for line in move.refusals)
-                raise MigrateError("refused" + ". Flags such as --skip-… go in the value hook.args" * flags)
-            way_out = "stopped halfway, perhaps without a controller. Upgrade again, or see docs/helm.md"
-            await cluster.take(move, [])
+        cluster = Cluster(client, chart.namespace, _TIMEOUT_S, tell)
+        move = await cluster.look_before(chart, random_key(), skips)
+        for line in findings(move):
+            typer.echo(line, err=True)
+        if move.refusals:
+            flags = any("--skip-" in line for line in move.refusals)
+            raise MigrateError("refused" + ". Flags such as --skip-… go in the value hook.args" * flags)
+        way_out = "stopped halfway, perhaps without a controller. Upgrade again, or see docs/helm.md"
+        await cluster.take(move, [])
+
+    async def run() -> None:
+        async with ApiClient.from_env() as client, cleaning_up(client, chart, tell):
+            await prepare(client)
 
     try:
         anyio.run(run)

@@ -1,6 +1,7 @@
 {{- /*
 The Job that checks and prepares the cluster before every installation and upgrade (docs/helm.md).
 Its account and rights are hooks too, and go when it ends. A Job that has failed stays, with its log.
+kubectl knows no hooks, so a Job that it has applied cleans up by itself (docs/decisions/050-helm-hook.md).
 It has no helm.sh/hook-output-log-policy, with which a failed hook crashes Flux's helm-controller (seen with 1.6.2).
 */}}
 {{- $v := include "vipring.values" . | fromJson }}
@@ -19,6 +20,14 @@ It has no helm.sh/hook-output-log-policy, with which a failed hook crashes Flux'
 {{- $_ := set $chart.placements $part (pick $pod "nodeSelector" "affinity" "tolerations") }}
 {{- end }}
 {{- end }}
+{{- /* A Job cannot be changed. Under `helm template`, where `lookup` finds no list, other values therefore give another Job. */}}
+{{- $rendered := and (not .Release.IsUpgrade) (not (lookup "v1" "ServiceAccount" .Release.Namespace "")) }}
+{{- $jobName := $name }}
+{{- if $rendered }}
+{{- $hash := list $v $chart .Chart.Version .Chart.AppVersion | toJson | sha256sum | trunc 8 }}
+{{- $jobName = printf "%s-hook-%s" (trunc 49 $fullname | trimSuffix "-") $hash }}
+{{- if $v.rbac.create }}{{ $_ := set $chart "job" $jobName }}{{ $_ := set $chart "account" $name }}{{ end }}
+{{- end }}
 {{- /* Only preferred, so that a user's own image also runs on another architecture. It replaces the controller's preferences, which could outweigh it. */}}
 {{- $withImage := dict "key" "kubernetes.io/arch" "operator" "In" "values" (list "amd64" "arm64") }}
 {{- $nodes := $v.controller.affinity.nodeAffinity | default dict }}
@@ -34,6 +43,18 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $kind }}
 metadata: {{- toYaml $own | nindent 2 }}
 rules:
+{{- if $rendered }}
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [{{ lower $kind }}bindings]    # to give up these rights
+  resourceNames: [{{ quote $own.name }}]
+  verbs: [delete]
+{{- if eq $kind "Role" }}
+- apiGroups: [batch]
+  resources: [jobs]    # to have it deleted when it ends
+  resourceNames: [{{ quote $jobName }}]
+  verbs: [get, patch]
+{{- end }}
+{{- end }}
 {{- if eq $kind "ClusterRole" }}
 - apiGroups: [""]
   resources: [nodes, namespaces, services]
@@ -121,8 +142,12 @@ spec:
 ---
 apiVersion: batch/v1
 kind: Job
-metadata: {{- include "vipring.metadata" (list . "hook" $name nil $job) | nindent 2 }}
+metadata: {{- include "vipring.metadata" (list . "hook" $jobName nil $job) | nindent 2 }}
 spec:
+  {{- if $rendered }}
+  # The next Job may have another name, so nothing else deletes one that has failed.
+  ttlSecondsAfterFinished: 86400
+  {{- end }}
   backoffLimit: 0
   # Less than Helm's default timeout. A Pod whose image cannot be pulled would wait for ever.
   activeDeadlineSeconds: 240
