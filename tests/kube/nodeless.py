@@ -14,13 +14,13 @@ def identity(tree):
 
 
 def migrate(plane, namespace, *flags):
-    """`vipring migrate`, while the controller's Pods are reported ready."""
+    """`vipring migrate`, while the Pods of Deployments are reported ready."""
     words = "migrate", "--yes", f"--kubeconfig={plane.kubeconfig}", "-n", namespace, *flags
     pods = f"/api/v1/namespaces/{namespace}/pods"
     ready = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
     with subprocess.Popen([sys.executable, "-m", "vipring", *words]) as process, plane.client() as http:
         while process.poll() is None:
-            for pod in http.get(pods, params={"labelSelector": "component=controller"}).json()["items"]:
+            for pod in http.get(pods, params={"labelSelector": "pod-template-hash"}).json()["items"]:
                 path = f"{pods}/{pod['metadata']['name']}/status"
                 http.patch(path, json=ready, headers={"content-type": "application/merge-patch+json"})
             with suppress(subprocess.TimeoutExpired):

@@ -205,6 +205,25 @@ def test_frr_k8s_without_peers_goes_with_the_release(release):
     old.rolls_back(before)
 
 
+@pytest.mark.slow(seconds=40)
+def test_a_corrected_file_leaves_helm_no_pod_template_to_change(plane, release, tmp_path):
+    old = release("helm4", 16, "frr-k8s").install(without=["BGPPeer"])
+    before, right = old.state(), old.helm("get", "manifest", "metallb")
+    old.upgrade()
+
+    def back_to(text):
+        (tmp_path / "metallb.yaml").write_text(text)
+        migrate(plane, old.helm.namespace, "--back", f"--to={tmp_path / 'metallb.yaml'}")
+        return old.kubectl.json("daemonsets,deployments")["items"]
+
+    back_to(right.replace("      containers:", "      nodeSelector: {rack: wrong}\n      containers:"))
+    workloads = back_to(right)
+    for tree in workloads:
+        assert tree["spec"] == before[str(ref_of(tree))]["spec"]
+    assert [*map(identity, back_to(right))] == [*map(identity, workloads)]
+    old.rolls_back(before)
+
+
 @SLOW
 def test_an_umbrella_chart_changes_its_pool_in_the_same_upgrade(release, tmp_path):
     old = release("helm4").install()

@@ -86,11 +86,13 @@ class HelmUser(User):
         await self.helm("rollback", "metallb", "2")
         await self.rolled()
 
-    async def go_back_node_by_node(self, version):
+    async def go_back_node_by_node(self, version, wrong_first):
         """Helm then finds MetalLB's objects as it wants them, and replaces no Pod."""
         manifest = self.lab.run_dir / "metallb.yaml"
-        manifest.write_text(await self.helm("get", "manifest", "metallb", "--revision=2"))
-        await self.migrate("--back", f"--to={manifest}", "--yes")
+        right = await self.helm("get", "manifest", "metallb", "--revision=2")
+        for text in [right.replace("--log-level=info", "--log-level=warn")] * wrong_first + [right]:
+            manifest.write_text(text)
+            await self.migrate("--back", f"--to={manifest}", "--yes")
         pods = await self.kubectl("get pods -o name")
         if version == "helm3":
             await self.helm("upgrade", "metallb", self.lab.run_dir / "metallb", "--reset-values")
@@ -134,10 +136,15 @@ async def test_upgrade_and_rollback_with_layer_2_and_bgp(version):
         await user.roll_back()
 
 
-@pytest.mark.slow(seconds=90)
-@pytest.mark.parametrize("version", ["helm4", "helm3"])
-async def test_the_way_back_node_by_node(version):
+@pytest.mark.parametrize(
+    ("version", "wrong_first"),
+    [
+        pytest.param("helm4", False, marks=pytest.mark.slow(seconds=90)),
+        pytest.param("helm3", True, marks=pytest.mark.slow(seconds=150)),
+    ],
+)
+async def test_the_way_back_node_by_node(version, wrong_first):
     metallb = Installation(15, True, "native", "lb", IGNORING)
     async with there_and_back(metallb, partial(HelmUser, version), ("frr",)) as user, user.routed_by(3):
         await user.upgrade()
-        await user.go_back_node_by_node(version)
+        await user.go_back_node_by_node(version, wrong_first)

@@ -19,7 +19,7 @@ from vipring.kube.objects import (
     stored,
 )
 from vipring.migrate import checks, frrk8s, pruning, routers
-from vipring.migrate.metallb import SAVED, MetalLB
+from vipring.migrate.metallb import FRR_K8S, SAVED, MetalLB
 from vipring.migrate.steps import (
     Action,
     Delete,
@@ -48,9 +48,14 @@ _UNKNOWN: Final = "unknown"
 
 
 class Draft:
-    """The steps so far, and the cluster as they leave it. A method that returns actions counts them as taken."""
+    """The steps so far, and the cluster as they leave it. A method that returns actions counts them as taken.
 
-    def __init__(self, cluster: Store, metallb: MetalLB) -> None:
+    With `from_file`, an earlier run may have had another file. Pod templates are then compared whole,
+    so those of `metallb` must have the API server's defaults.
+    """
+
+    def __init__(self, cluster: Store, metallb: MetalLB, *, from_file: bool = False) -> None:
+        self._from_file = from_file
         self.cluster = dict(cluster)
         self._metallb = metallb
         pods = metallb.speaker.pods(cluster)
@@ -91,12 +96,17 @@ class Draft:
     def label(self, wanted: Workload, program_in: Callable[[Tree], Workload]) -> None:
         """A way back takes Pods without a label for its own. Label those of vipring's chart, or of another MetalLB."""
         live = Workload(self.cluster.get(wanted.ref, wanted.tree))
-        another = not live.ours and live.image != wanted.image
+        another = not live.ours and (live.image != wanted.image or self._differs(wanted))
         actions: list[Action] = []
         for ref, pod in wanted.pods(self.cluster).items():
             if (another or program_in(pod).ours) and revision_of(pod) is None:
                 actions.append(self._labelled(ref, {REVISION: _UNKNOWN}))
         self.step(f"Label the Pods of {wanted.ref} that are to be replaced", actions)
+
+    def _differs(self, wanted: Workload) -> bool:
+        """Whether the file has another Pod template than the cluster."""
+        live = self.cluster.get(wanted.ref, wanted.tree)
+        return self._from_file and at(live, "spec", "template") != at(wanted.tree, "spec", "template")
 
     def _labelled(self, ref: Ref, labels: dict[str, str]) -> Patch:
         tree = self.cluster[ref]
@@ -139,6 +149,18 @@ class Draft:
 
     def controller(self, wanted: Workload) -> None:
         """Two controllers must never give out addresses at once: hence Recreate, unless all of them require the Lease."""
+        self.step(f"Replace the controller by {wanted.image}", self._deployment(wanted))
+
+    def webhook_server(self, wanted: Workload) -> None:
+        """Until it is ready, the API server refuses the FRRConfigurations of the speakers."""
+        title = f"Wait for the webhook in {wanted.ref}"
+        if self._from_file and FRR_K8S in wanted.ref.name:
+            self.label(wanted, controller_in)
+            self.step(f"Replace {wanted.ref}" if self._differs(wanted) else title, self._deployment(wanted))
+        elif not any(map(is_ready, wanted.pods(self.cluster).values())):
+            self.step(title, [Ready(Pods(wanted.ref.namespace, wanted.selector))])
+
+    def _deployment(self, wanted: Workload) -> list[Action]:
         pods = wanted.pods(self.cluster).values()
         live = Workload(self.cluster.get(wanted.ref, wanted.tree))
         shared = all(each.requires_lease for each in (wanted, live, *map(controller_in, pods)))
@@ -148,8 +170,27 @@ class Draft:
             self.move.refusals += checks.of_controllers(self.cluster, wanted)
         if actions or not any(revision_of(pod) == wanted.revision and is_ready(pod) for pod in pods):
             actions.append(Ready(_pods(wanted)))
-        actions += self._strategy(wanted.ref, "strategy", strategy)
-        self.step(f"Replace the controller by {wanted.image}", actions)
+        return actions + self._strategy(wanted.ref, "strategy", strategy)
+
+    def speakers_back(self, skipped: Collection[str], troubled: Collection[str]) -> None:
+        """MetalLB's speakers. The frr-k8s of another file may hold sessions, so each of its Pods stays until its node's turn."""
+        daemons = [*map(Workload, self._metallb.frr_daemons)] if self._from_file else []
+        for daemon in filter(self._differs, daemons):
+            self.label(daemon, speaker_in)
+            observed = Observed(daemon.ref, spared=len(of_kind(self.cluster, "Node")))
+            self.step(
+                f"Correct {daemon.ref}; no Pod is replaced yet",
+                [*self._template(daemon, "updateStrategy", _BY_HAND), observed],
+            )
+        self.label(self._metallb.speaker, speaker_in)
+        self.speakers(self._metallb.speaker, skipped, troubled)
+        for daemon in daemons:
+            self.step(
+                f"Give {daemon.ref} its update strategy back",
+                self._strategy(daemon.ref, "updateStrategy", at(daemon.tree, "spec", "updateStrategy")),
+            )
+        left = [ref for node in of_kind(self.cluster, "Node") for ref in self._surplus_frr(node.name)]
+        self.step("Remove frr-k8s from the remaining nodes", self.delete(left, wait=False))
 
     def speakers(self, wanted: Workload, skipped: Collection[str], troubled: Collection[str]) -> None:
         """One node after the other. Those that are already replaced come first, then those that do not work anyway."""
@@ -169,6 +210,7 @@ class Draft:
             # The user's own strategy is that of a move, so only the Pods tell of one that has stopped.
             broken = any(node_of(pod) in (up - working) | (up & set(troubled)) for pod in pods.values())
             unfinished |= any_old or (broken and wanted.ours)
+        unfinished |= any(map(revision_of, self._frr_pods()))
 
         def turn(ref: Ref) -> tuple[bool, bool, str]:
             pod, node = pods[ref], node_of(pods[ref])
@@ -187,7 +229,7 @@ class Draft:
                 self.move.refusals += checks.of_taints(self.cluster[Ref("Node", "", node)], wanted)
                 self.step(f"Replace the speaker on {node}", [Delete(ref), *self._frr(wanted, node), *ready])
             elif unfinished and node in up:
-                frr = self._frr(wanted, node) if wanted.ours or not self._frr_is_ready(node) else []
+                frr = self._frr(wanted, node) if wanted.ours or not self._frr_is_right(node) else []
                 self.step(f"Check the speaker on {node}", [*frr, *ready])
         self.step(
             f"Give {wanted.ref} its update strategy back",
@@ -210,19 +252,30 @@ class Draft:
         elif live.lacking > observed.spared:
             self.step("Wait until every node has a speaker", [observed])
 
-    def _frr_is_ready(self, node: str) -> bool:
-        """It is not if its BFD daemon has started beside vipring's."""
+    def _frr_pods(self) -> list[Tree]:
         daemons = map(Workload, self._metallb.frr_daemons)
-        return all(
-            is_ready(pod)
-            for daemon in daemons
-            for pod in daemon.pods(self.cluster).values()
-            if node_of(pod) == node
-        )
+        return [pod for daemon in daemons for pod in daemon.pods(self.cluster).values()]
+
+    def _frr_is_right(self, node: str) -> bool:
+        """It is not if it comes from another file, or if its BFD daemon has started beside vipring's."""
+        pods = (pod for pod in self._frr_pods() if node_of(pod) == node)
+        return all(is_ready(pod) and not revision_of(pod) for pod in pods) and not self._surplus_frr(node)
+
+    def _surplus_frr(self, node: str) -> list[Ref]:
+        """What another file has left on a node where this one has no frr-k8s: the configuration, and orphaned Pods."""
+        if not self._from_file or self._metallb.mode == FRR_K8S:
+            return []
+        refs = [self._metallb.frr_configuration(node)]
+        if not any(FRR_K8S in ref.name for ref in of_kind(self.cluster, "DaemonSet")):
+            pods = of_kind(self.cluster, "Pod")
+            refs += [ref for ref in pods if FRR_K8S in ref.name and node_of(pods[ref]) == node]
+        return [ref for ref in refs if ref in self.cluster]
 
     def _frr(self, wanted: Workload, node: str) -> list[Action]:
         """frr-k8s would go on with the node's sessions, and it holds the ports of BFD. On the way back it starts again to get them."""
-        actions = self.delete([self._metallb.frr_configuration(node)]) if wanted.ours else []
+        actions = self.delete(
+            [self._metallb.frr_configuration(node)] if wanted.ours else self._surplus_frr(node)
+        )
         for daemon in map(Workload, self._metallb.frr_daemons):
             if wanted.ours:
                 actions += self.delete(
@@ -235,11 +288,8 @@ class Draft:
 
     def _template(self, wanted: Workload, key: str, strategy: Tree) -> list[Action]:
         live = Workload(self.cluster.get(wanted.ref, {}))
-        if live.tree and (live.revision, live.ours, live.image) == (
-            wanted.revision,
-            wanted.ours,
-            wanted.image,
-        ):
+        program = wanted.revision, wanted.ours, wanted.image
+        if live.tree and (live.revision, live.ours, live.image) == program and not self._differs(wanted):
             return []
         return self.put([wanted.tree | {"spec": wanted.tree["spec"] | {key: strategy}}])
 

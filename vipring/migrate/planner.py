@@ -33,14 +33,11 @@ from vipring.migrate.steps import (
     Clear,
     HandOver,
     Move,
-    Pods,
-    Ready,
 )
 from vipring.migrate.workloads import (
     Workload,
     controller_in,
     converted,
-    is_ready,
     speaker_in,
 )
 
@@ -170,7 +167,7 @@ def back(
 ) -> Move:
     """The way to the MetalLB that was saved, or else `to` an earlier revision of the release. Raises MigrateError."""
     metallb = _destination(cluster, namespace, to)
-    draft = Draft(cluster, metallb)
+    draft = Draft(cluster, metallb, from_file=bool(to))
     draft.move.refusals += to.refusals(cluster, namespace) if to else checks.of_saved(cluster, metallb)
     if to:
         draft.move.notes.append(
@@ -183,14 +180,13 @@ def back(
             "this MetalLB does not show its BGP sessions to this command: watch them at the routers"
         )
     draft.step("Give the service accounts the rights of both programs", draft.unite(metallb.rbac))
+    if to:
+        _undo_other_file(draft, metallb, to)
     missing = [tree for tree in (*metallb.leftovers, *metallb.frr_daemons) if ref_of(tree) not in cluster]
     draft.step(f"Bring back {few(map(str, reversed(stored(missing))))}", draft.put(missing))
     for server in map(Workload, of_kind(stored(metallb.leftovers), "Deployment").values()):
-        if not any(map(is_ready, server.pods(cluster).values())):
-            # Until then, the API server refuses the FRRConfigurations of the speakers.
-            draft.step(f"Wait for the webhook in {server.ref}", [Ready(Pods(namespace, server.selector))])
-    draft.label(metallb.speaker, speaker_in)
-    draft.speakers(metallb.speaker, skipped, troubled)
+        draft.webhook_server(server)
+    draft.speakers_back(skipped, troubled)
     if Ref(CRD, "", Ref(L2_STATUS.name).resource) in stored(metallb.crds).keys() & cluster.keys():
         # MetalLB 0.14 takes over another node's object, whose field `node` cannot be changed.
         draft.step(
@@ -214,6 +210,16 @@ def back(
     heir = release.applier(workloads(cluster, namespace)[0].tree) if to else ""
     draft.give_back([HandOver(ref, heir) for ref in to.objects] if to else [])
     return draft.move
+
+
+def _undo_other_file(draft: Draft, metallb: MetalLB, to: rendered.Rendered) -> None:
+    """Remove or correct what an earlier run has created from another file."""
+    for ref in to.surplus(draft.cluster, metallb):
+        # Each Pod of frr-k8s keeps its sessions until its node's turn.
+        orphan = ref.kind == "DaemonSet" and not metallb.frr_daemons
+        draft.step(f"Remove {ref}, which {to.name} does not have", draft.delete([ref], orphan=orphan))
+    outdated = stored(rendered.outdated(draft.cluster, metallb))
+    draft.step(f"Correct {few(map(str, outdated))}", draft.put(outdated.values()))
 
 
 def _destination(cluster: Store, namespace: str, to: rendered.Rendered | None) -> MetalLB:

@@ -5,11 +5,13 @@ Decision 084 has the reasons.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 import yaml
 
+from cluster.config.resources.kinds import GROUP
 from cluster.text import shown
 from cluster.yamlerrors import yaml_problem
 from cluster.yamlfiles import FileLoader
@@ -40,6 +42,7 @@ from vipring.migrate.metallb import (
     status_protocols,
     workloads,
 )
+from vipring.migrate.workloads import STRATEGIES
 from vipring.plan.objectfiles import text_of
 
 HOW: Final = "`helm get manifest RELEASE --revision NUMBER`"
@@ -50,7 +53,8 @@ _KINDS: Final = (
     *("Service", "Deployment", WEBHOOKS, "DaemonSet"),
 )
 """What MetalLB needs to run, in the order of its creation. Monitors, alerts and policies are left to Helm."""
-_STRATEGIES: Final = {"DaemonSet": "updateStrategy", "Deployment": "strategy"}
+_OF_METALLB: Final = re.compile(r"frr-?k8s|frr-startup|metallb-excludel2|metallb-webhook")
+"""Tells MetalLB's objects by name from the others of an umbrella chart."""
 
 
 class Rendered(NamedTuple):
@@ -90,6 +94,25 @@ class Rendered(NamedTuple):
         found.frr_daemons = take(*(ref for ref in of_kind(rest, "DaemonSet") if FRR_K8S in ref.name))
         found.leftovers = list(rest.values())
         return found
+
+    def surplus(self, cluster: Store, metallb: MetalLB) -> list[Ref]:
+        """The webhooks and the frr-k8s that only another file has. They are in no revision, so Helm would leave them."""
+        refs = webhooks(cluster, metallb.namespace)
+        external = metallb.mode == FRR_K8S and not metallb.frr_daemons
+        if not (external or metallb.users_frr(cluster)):
+            refs += webhooks(cluster, metallb.namespace, f"frrk8s.{GROUP}")
+            refs += [ref for ref in of_kind(cluster, "Service", *STRATEGIES) if FRR_K8S in ref.name]
+        owner = release.release_of(metallb.daemon_set)
+        return [ref for ref in refs if ref not in self.objects and release.release_of(cluster[ref]) == owner]
+
+
+def outdated(cluster: Store, metallb: MetalLB) -> Iterator[Tree]:
+    """The leftovers that another file has created with other content. Secrets stay, because programs fill them."""
+    for ref, tree in of_kind(stored(metallb.leftovers), CRD, "ConfigMap", "Service", WEBHOOKS).items():
+        if ref in cluster and _OF_METALLB.search(ref.name):
+            live = cluster[ref]
+            if not covers(live, tree | {"metadata": {}}) or at(live, "data") != at(tree, "data"):
+                yield tree
 
 
 def read(name: str, data: bytes, namespace: str) -> Rendered:
@@ -138,7 +161,7 @@ def _completed(tree: Tree, namespace: str) -> Tree:
         tree["metadata"].pop("namespace", None)
     else:
         tree["metadata"].setdefault("namespace", namespace)
-    if key := _STRATEGIES.get(tree["kind"]):
+    if key := STRATEGIES.get(tree["kind"]):
         tree["spec"].setdefault(key, {}).setdefault("type", "RollingUpdate")
     return tree
 

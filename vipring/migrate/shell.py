@@ -61,7 +61,7 @@ from vipring.migrate.steps import (
     Skipped,
     rights,
 )
-from vipring.migrate.workloads import Workload, is_ready, node_of, speaker_in
+from vipring.migrate.workloads import STRATEGIES, Workload, is_ready, node_of, speaker_in
 from vipring.plan.clusterobjects import cluster_document
 from vipring.plan.objectfiles import load
 from vipring.plan.planner import PlanResult, plan
@@ -124,6 +124,7 @@ class Cluster:
         for ref in {frrk8s.SESSION_CRD, *of_kind(to.objects if to else {}, CRD)} - cluster.keys():
             if back and (tree := await self._get(ref)):
                 cluster[ref] = tree
+        to = await self._with_defaults(to, cluster) if to else None
 
         def planned_with(troubled: Collection[str]) -> Move:
             if back:
@@ -143,6 +144,21 @@ class Cluster:
         lacking = await self._lacking(right for action in move.actions for right in rights(action))
         move.refusals += lacking or await self._rehearse(move)
         return move
+
+    async def _with_defaults(self, to: Rendered, cluster: Store) -> Rendered:
+        """The file with its Pod templates as the API server would store them, so that they compare with the live ones."""
+        objects = dict(to.objects)
+        for ref in of_kind(objects, *STRATEGIES).keys() & cluster.keys():
+            tree = objects[ref]
+            try:
+                answer = await self._client.replace(ref.path, tree, Tree, dryRun="All")
+            except ApiError as error:
+                # The rehearsal names a refusal.
+                if error.transient:
+                    raise
+            else:
+                objects[ref] = tree | {"spec": tree["spec"] | {"template": answer["spec"]["template"]}}
+        return to._replace(objects=objects)
 
     async def look_before(self, chart: Chart, key: str, skipped: Skipped) -> Move:
         """What the chart's hook has to do, with all reasons against it. Changes nothing. `key` is as for `prepare`."""
@@ -294,7 +310,9 @@ class Cluster:
             if is_ready(pod) or is_ready(objects.get(Ref("Node", "", node_of(pod)), {}))
         }
         found = load([(name, msgspec.json.encode(document).decode())])
-        lb_class = next((speaker_in(pod).setting("lb-class") for pod in pods), None)
+        # On the way back, MetalLB's speakers may have the class of a wrong file.
+        speakers = sorted(map(speaker_in, pods), key=lambda speaker: not speaker.ours)
+        lb_class = speakers[0].setting("lb-class") if speakers else None
         return plan(found, sorted(up) or None, namespace=self._namespace, lb_class=lb_class)
 
     async def _samples(self, lists: Iterable[Ref]) -> Store:

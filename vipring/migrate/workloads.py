@@ -36,6 +36,8 @@ from vipring.migrate.errors import MigrateError
 
 RECREATE: Final = {"type": "Recreate"}
 """The strategy under which no new controller starts before all old ones have ended."""
+STRATEGIES: Final = {"DaemonSet": "updateStrategy", "Deployment": "strategy"}
+"""The field that says how each kind replaces its Pods."""
 FRR_LOCAL_PREF: Final = 100
 """What FRR sends for an advertisement without localPref."""
 

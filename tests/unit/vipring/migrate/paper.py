@@ -4,11 +4,11 @@ from copy import deepcopy
 
 from chaos.lab.apiserver.patch import merge_patch
 from tests.unit.vipring.migrate.installations import thing
-from vipring.kube.objects import of_kind, ref_of, stored
+from vipring.kube.objects import labelled, of_kind, ref_of, stored
 from vipring.migrate import planner
 from vipring.migrate.command import shipped
-from vipring.migrate.steps import Delete, Patch, Put
-from vipring.migrate.workloads import Workload
+from vipring.migrate.steps import Delete, End, Patch, Put
+from vipring.migrate.workloads import Workload, node_of
 
 NODES = ("n1", "n2", "n3")
 SHIPPED = shipped()
@@ -62,6 +62,14 @@ class Paper:
                     self.objects[ref_of(tree)] = tree
                 case Patch(ref, body):
                     self.objects[ref] = merge_patch(self.objects[ref], body)
+                case End(pods):
+                    labels = dict(pair.split("=") for pair in pods.labels.split(","))
+                    for ref, pod in of_kind(self.objects, "Pod").items():
+                        if labelled(pod, labels) and node_of(pod) == pods.node:
+                            del self.objects[ref]
+                case Delete(ref) if ref.kind == "Pod":
+                    # It may have gone with its Deployment.
+                    self.objects.pop(ref, None)
                 case Delete(ref, orphan):
                     tree = self.objects.pop(ref)
                     if ref.kind in ("DaemonSet", "Deployment") and not orphan:

@@ -1,6 +1,7 @@
 """The way back to frr-k8s, and from a release of vipring's chart. `make test-move` tries both with the real programs."""
 
 import codecs
+import json
 from copy import deepcopy
 from types import SimpleNamespace
 
@@ -13,12 +14,12 @@ from tests.unit.vipring.migrate.announcing import BGP, PEER, ROUTER, SPACE, WORK
 from tests.unit.vipring.migrate.installations import Installation, thing
 from tests.unit.vipring.migrate.paper import NODES, SHIPPED, Paper
 from vipring.cli import app
-from vipring.kube.objects import CRD, REVISION, Ref, at, of_kind
+from vipring.kube.objects import CRD, REVISION, Ref, at, of_kind, stored
 from vipring.migrate import frrk8s, planner, rendered, shell
 from vipring.migrate.announcements import SESSION, Baseline, Item, baseline_of
 from vipring.migrate.errors import MigrateError
-from vipring.migrate.steps import Delete, End, Established, Move, Put, Ready, Step
-from vipring.migrate.workloads import Workload
+from vipring.migrate.steps import Delete, End, Established, Move, Patch, Put, Ready, Step
+from vipring.migrate.workloads import Workload, speaker_in
 
 DEFAULT = Installation(16, True, "frr-k8s", "lb")
 RELEASE = {"meta.helm.sh/release-name": "metallb"}
@@ -110,11 +111,103 @@ def test_a_run_that_stopped_before_the_restart_of_frr_k8s_makes_up_for_it():
     assert [action.pods.node for action in back(paper).actions if isinstance(action, End)] == [*NODES]
 
 
-def test_the_right_file_replaces_what_a_wrong_one_has_begun():
+def state(paper):
+    """The objects, and the Pods without their names."""
+    pods = of_kind(paper.objects, "Pod").values()
+    return paper.lasting(), sorted(json.dumps([pod["metadata"]["labels"], pod["spec"]]) for pod in pods)
+
+
+@pytest.mark.parametrize(
+    ("right", "wrong"),
+    [
+        ("metallb/speaker", "wrong/speaker"),
+        ("metallb/frr-k8s", "wrong/frr-k8s"),
+        ("--log-level=info", "--lb-class=wrong"),
+        ("      containers:", "      nodeSelector: {rack: wrong}\n      containers:"),
+        ("^veth.*", "^wrong.*"),
+        ("targetPort: 9443", "targetPort: 1"),
+        ("timeoutSeconds: 1", "timeoutSeconds: 2"),
+        ("statuscleaner", "webhook-server"),
+    ],
+    ids=["speaker", "frr-k8s", "flag", "further field", "ConfigMap", "Service", "webhook", "name"],
+)
+def test_the_right_file_replaces_what_a_wrong_one_has_made(right, wrong):
+    assert right in manifest()
+    start = upgraded()
+    del start.objects[Ref("ConfigMap", "lb", "metallb-excludel2")]
+    wanted = state(deepcopy(start).take(back(start).actions))
+    actions = back(start, manifest().replace(right, wrong)).actions
+    kinds = [*map(type, actions)]
+    for taken in (kinds.index(Ready), kinds.index(Established), len(actions)):
+        paper = deepcopy(start).take(actions[:taken])
+        assert state(paper.take(back(paper).actions)) == wanted, taken
+
+
+def test_a_wrong_frr_k8s_is_replaced_node_by_node_also_after_an_interruption():
+    start = upgraded()
+    wanted = state(deepcopy(start).take(back(start).actions))
+    start.take(back(start, manifest().replace("metallb/frr-k8s", "wrong/frr-k8s")).actions)
+    actions = back(start).actions
+    (put,) = (each for each in actions if isinstance(each, Put) and each.tree["kind"] == "DaemonSet")
+    assert put.tree["spec"]["updateStrategy"] == {"type": "OnDelete"}
+    turns = [type(each) for each in actions if isinstance(each, End | Established | Delete)]
+    assert turns == [End, Established] * len(NODES)
+    for taken, action in enumerate(actions):
+        if isinstance(action, Put | Patch | End):
+            paper = deepcopy(start).take(actions[:taken])
+            assert state(paper.take(back(paper).actions)) == wanted, taken
+
+
+def with_a_wrong_frr_k8s():
+    paper = upgraded(Installation(16, True, "native", "lb"))
+    paper.take(back(paper, manifest()).actions)
+    paper.objects |= stored(DEFAULT.configuration(NODES))
+    return paper
+
+
+def test_an_frr_k8s_that_only_the_wrong_file_has_goes_node_by_node():
+    paper = with_a_wrong_frr_k8s()
+    for step in back(paper).steps:
+        paper.take(step.actions)
+        images = paper.images()
+        served = [
+            pod for pod in paper.speaker.pods(paper.objects).values() if speaker_in(pod).mode == "frr-k8s"
+        ]
+        assert images.count(DEFAULT.image("frr-k8s")) >= len(served)
+        assert len(of_kind(paper.objects, "FRRConfiguration")) == len(served)
+    assert not [ref for ref in paper.objects if "frr-k8s" in ref.name]
+
+
+@pytest.mark.parametrize("why", ["another release", "the user's configuration"])
+def test_an_frr_k8s_that_others_need_stays(why):
+    paper = with_a_wrong_frr_k8s()
+    before = {ref: tree for ref, tree in paper.objects.items() if "frr-k8s" in ref.name}
+    if why == "another release":
+        for tree in before.values():
+            tree["metadata"]["annotations"] = dict.fromkeys(RELEASE, "frr")
+    else:
+        paper.add("FRRConfiguration", "mine")
+    assert before.keys() <= paper.take(back(paper).actions).objects.keys()
+
+
+def test_certificates_and_the_other_objects_of_an_umbrella_chart_stay():
     paper = upgraded()
-    actions = back(paper, manifest().replace("metallb/speaker", "wrong/speaker")).actions
-    paper.take(actions[: next(place for place, action in enumerate(actions) if isinstance(action, End))])
-    assert paper.take(back(paper).actions).images() == Paper(DEFAULT).images()
+    paper.take(back(paper).actions)
+    paper.add("Secret", "metallb-webhook-cert", data={"tls.crt": "Y2VydA=="})
+    paper.add("ConfigMap", "ingress", data={"a": "new"})
+    text = f"{manifest()}---\n{json.dumps(thing('ConfigMap', 'lb', 'ingress', data={'a': 'old'}))}"
+    assert not any(isinstance(action, Put) for action in back(paper, text).actions)
+
+
+def test_the_class_of_a_wrong_file_does_not_decide_what_is_awaited(monkeypatch):
+    async def document(*_):
+        return "cluster", '{"kind": "List", "items": []}'
+
+    monkeypatch.setattr(shell, "cluster_document", document)
+    monkeypatch.setattr(shell, "plan", lambda *_, lb_class, **__: lb_class)
+    papers = Paper(Installation(flags=("--lb-class=wrong",))), upgraded()
+    pods = [pod for paper in papers for pod in paper.speaker.pods(paper.objects).values()]
+    assert anyio.run(shell.Cluster(None, "lb", 1, print)._plan, pods) == ""
 
 
 def test_roles_outside_the_release_stay():
