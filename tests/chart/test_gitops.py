@@ -134,7 +134,7 @@ def test_the_hook_refuses_where_owners_would_change_and_names_a_misspelt_key(
     assert not hook(helm, chart, metallb, {"speaker": {"ignoreExcludeLB": True}}).refusals
 
 
-def test_only_a_rendered_job_is_named_after_the_values(each_helm: Helm) -> None:
+def test_only_a_rendered_job_is_named_after_its_pod(each_helm: Helm) -> None:
     def name(*flags: str) -> str:
         return hook_job(objects(each_helm("template", "metallb", CHART, *flags)))["metadata"]["name"]
 
@@ -142,6 +142,7 @@ def test_only_a_rendered_job_is_named_after_the_values(each_helm: Helm) -> None:
     first, second = (name(f"--set=fullnameOverride={'a' * 52}", f"--set={change}") for change in changes)
     assert first != second
     assert len(first) <= 63
+    assert name("--set=controller.replicas=3") == name()
     assert name("--is-upgrade") == "metallb-hook"
 
 

@@ -20,18 +20,15 @@ It has no helm.sh/hook-output-log-policy, with which a failed hook crashes Flux'
 {{- $_ := set $chart.placements $part (pick $pod "nodeSelector" "affinity" "tolerations") }}
 {{- end }}
 {{- end }}
-{{- /* A Job cannot be changed. Under `helm template`, where `lookup` finds no list, other values therefore give another Job. */}}
+{{- /* A Job cannot be changed. Under `helm template`, where `lookup` finds no list, another Pod therefore gives another Job. */}}
 {{- $rendered := and (not .Release.IsUpgrade) (not (lookup "v1" "ServiceAccount" .Release.Namespace "")) }}
 {{- $jobName := $name }}
 {{- if $rendered }}
-{{- $hash := list $v $chart .Chart.Version .Chart.AppVersion | toJson | sha256sum | trunc 8 }}
+{{- if $v.rbac.create }}{{ $_ := set $chart "account" $name }}{{ end }}
+{{- $hash := include "vipring.hookPod" (list . $name $chart) | sha256sum | trunc 8 }}
 {{- $jobName = printf "%s-hook-%s" (trunc 49 $fullname | trimSuffix "-") $hash }}
-{{- if $v.rbac.create }}{{ $_ := set $chart "job" $jobName }}{{ $_ := set $chart "account" $name }}{{ end }}
+{{- if $v.rbac.create }}{{ $_ := set $chart "job" $jobName }}{{ end }}
 {{- end }}
-{{- /* Only preferred, so that a user's own image also runs on another architecture. It replaces the controller's preferences, which could outweigh it. */}}
-{{- $withImage := dict "key" "kubernetes.io/arch" "operator" "In" "values" (list "amd64" "arm64") }}
-{{- $nodes := $v.controller.affinity.nodeAffinity | default dict }}
-{{- $_ := set $nodes "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "preference" (dict "matchExpressions" (list $withImage)))) }}
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{- toYaml $metadata | nindent 2 }}
@@ -151,33 +148,4 @@ spec:
   backoffLimit: 0
   # Less than Helm's default timeout. A Pod whose image cannot be pulled would wait for ever.
   activeDeadlineSeconds: 240
-  template:
-    metadata:
-      labels:
-        {{- include "vipring.selector" (list . "hook") | nindent 8 }}
-        # With a proxy beside it, the Pod would never end.
-        sidecar.istio.io/inject: "false"
-      annotations:
-        linkerd.io/inject: disabled
-    spec:
-      serviceAccountName: {{ quote $name }}
-      restartPolicy: Never
-      {{- include "vipring.podSettings" (list . "controller") | nindent 6 }}
-      affinity: {{ dict "nodeAffinity" $nodes | toJson }}
-      containers:
-      - name: hook
-        image: {{ include "vipring.image" . | quote }}
-        imagePullPolicy: {{ $v.image.pullPolicy }}
-        args: {{ prepend $v.hook.args "helm-hook" | toJson }}
-        env:
-        - name: VIPRING_CHART
-          value: {{ toJson $chart | replace "$" "$$" | quote }}
-        terminationMessagePolicy: FallbackToLogsOnError
-        resources:
-          requests: {cpu: 50m, memory: 128Mi}
-          limits: {memory: 1Gi}
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
+  template: {{- include "vipring.hookPod" (list . $name $chart) | nindent 4 }}
