@@ -232,6 +232,8 @@ class Decider(DecisionState):
         changed = (name for name in due.keys() | before.keys() if due.get(name) != before.get(name))
         self._member_causes.update(dict.fromkeys(changed, cause))
         self._members_due = due
+        if before.keys() - due.keys():
+            self._stop_waiting(self.warmup.questions())
 
     def leave_to(self, nodes: frozenset[str]) -> None:
         """Announce no anycast address that one of these nodes announces. For elected addresses, the ring says the same."""
@@ -276,8 +278,7 @@ class Decider(DecisionState):
         before = self._offered(touched)
         there = self._there(touched)
         changes = tuple(change for address in touched if (change := self._change(address, now)) is not None)
-        for key in self.warmup.moved(key for each in changes for key in each.services):
-            self._dirty.setdefault(key, "endpointsChanged")
+        self._stop_waiting(key for each in changes for key in each.services)
         for address in touched:
             self._offer(address)
         after = self._offered(touched)
@@ -313,6 +314,10 @@ class Decider(DecisionState):
     def _moved(self, addresses: Iterable[Address], cause: str) -> None:
         for address in addresses:
             self._touch(address, cause)
+
+    def _stop_waiting(self, keys: Iterable[str]) -> None:
+        for key in self.warmup.stop_waiting(keys):
+            self._dirty.setdefault(key, "endpointsChanged")
 
     def _look_again(self, node: str | None, cause: str) -> None:
         """Queue the Services whose anycast addresses depend on a node that has changed."""

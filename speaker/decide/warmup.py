@@ -58,7 +58,7 @@ class EndpointWarmup:
             self.newly_spread[view.key] = spread_at
         ready = _ready(view)
         fresh = {node: since.get(node, now) for node in ready - _ready(before)}
-        fresh = {node: at for node, at in fresh.items() if now - at < self._wait_s(node, lags=lags)}
+        fresh = {node: at for node, at in fresh.items() if now - at < self._wait_s(lags=lags)}
         if fresh.keys() == ready:
             # In a rolling update, the previous node's kube-proxy has seen its endpoint by now.
             first = min(fresh.values(), default=now)
@@ -85,9 +85,9 @@ class EndpointWarmup:
         if self._lags.pop(key, None) is not None and lags:
             self._lags[key] = True
 
-    def moved(self, keys: Iterable[str]) -> list[str]:
-        """These Services have another owner, so the former one may no longer answer. Returns those that stop waiting."""
-        return [key for key in keys if self._lags.pop(key, False)] if self._lags else []
+    def stop_waiting(self, keys: Iterable[str]) -> list[str]:
+        """The owners of these Services may no longer answer. Returns those that have waited for kube-proxy."""
+        return [key for key in keys if self._lags.get(key) and self._lags.pop(key)] if self._lags else []
 
     def forget(self, key: str) -> None:
         """The Service has no address any more."""
@@ -101,13 +101,14 @@ class EndpointWarmup:
         warm = [
             key
             for key, since in self._since.items()
-            if any(now - at >= self._wait_s(node, lags=self._lags.get(key)) for node, at in since.items())
+            if now - min(since.values()) >= self._wait_s(lags=self._lags.get(key))
         ]
         edits = chain(self._newly_cluster.items(), self.newly_spread.items())
         return warm + [key for key, at in edits if now - at >= self._settle_s]
 
-    def _wait_s(self, node: str, *, lags: bool | None) -> float:
-        return LAG_S if lags and node == self._node else self._settle_s
+    def _wait_s(self, *, lags: bool | None) -> float:
+        """Other new nodes wait as long, so that the owner in this node's view changes only if it can no longer serve."""
+        return LAG_S if lags else self._settle_s
 
 
 def _ready(view: ServiceView) -> set[str]:

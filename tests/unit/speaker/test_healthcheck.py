@@ -88,6 +88,16 @@ def test_the_end_of_another_pod_does_not():
     assert owner_at(made, 6.0) == OLD
 
 
+def test_a_second_new_pod_does_not_but_the_death_of_its_node_does():
+    made = decider_of(NEW, THIRD)
+    made.set_slice(piece("web", *NODES))
+    made.take(0.0)
+    made.warmup.answered(WEB, lags=True)
+    assert owner_at(made, 5.0) != NEW
+    made.set_members([NEW, THIRD], "memberDead")
+    assert owner_at(made, 5.0) == NEW
+
+
 async def owners_after_asking(port):
     made, answered = with_new_pod(port=port), anyio.Event()
     checks = HealthChecks(made, lambda call: (call(), answered.set()))
