@@ -19,11 +19,12 @@ def check_packet_loss(snapshot: Snapshot) -> Iterator[Finding]:
     ]
     if nodes := _in_most_pairs({pair for pair, _ in reports}):
         worst = max(percent for pair, percent in reports if not pair.isdisjoint(nodes))
+        remedy = "check the cable, the switch port and the errors in `ip -s link`"
         yield of_nodes(
             "PacketLoss",
             nodes,
             f"up to {worst} % of the heartbeats to or from other nodes are lost, so requests on that network are slow or fail",
-            "check the cable, the switch port and the errors in `ip -s link`; until then, drain the node and put it into maintenance",
+            remedy if len(nodes) == 1 else f"{remedy} on each; only one of them may be at fault",
         )
 
 
