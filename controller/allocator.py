@@ -171,6 +171,10 @@ class Allocator:
         assignment = self._assignments.get(address)
         return {} if assignment is None else assignment.holders
 
+    def is_taken(self, address: Address) -> bool:
+        """Whether a Service holds, shows or uses the address."""
+        return address in self._taken
+
     def covers(self, address: Address) -> bool:
         """Whether some pool may hand out the address."""
         return self._pools.find(address) is not None

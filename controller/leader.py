@@ -188,6 +188,7 @@ class Leader:
         """Watch Namespaces once a pool selects them by labels. Without the right to them the other pools go on working."""
 
         def changed(change: Change[Namespace]) -> None:
+            self._changes += 1
             match change:
                 case Upserted():
                     self.core.set_namespace(change.obj)
@@ -304,9 +305,9 @@ class Leader:
             await self._lease.until(self._may_write)
 
     async def _rest_of_list(self) -> None:
-        """Let the other tasks run until they deliver no further change of a Service.
+        """Let the other tasks run until they deliver no further change of a Service or a Namespace.
 
-        A new list arrives in parts, and a later part may show the address that would be assigned now.
+        A new list arrives in parts, and a later part may show or request the address that would be assigned now.
         """
         seen, deadline = -1, time.monotonic() + LIST_S
         while seen != self._changes and time.monotonic() < deadline:

@@ -1,85 +1,99 @@
-"""Which of several waiting Services is served first, and the former addresses that a Service gets back. Pure.
-
-docs/decisions/091-requests-first.md has the reasons.
-"""
+"""Which of several waiting Services is served first: docs/decisions/091-requests-first.md. Pure."""
 
 from __future__ import annotations
 
-import dataclasses
-from collections.abc import Callable, Iterable, Sequence
-from enum import IntEnum
-from typing import Final, NamedTuple
+from collections import deque
+from collections.abc import Callable, Collection, Iterable
+from typing import NamedTuple
 
 from cluster.address import Address
-from cluster.annotations import FORMER, POOL_ANNOTATIONS, first_annotation, listed_addresses
+from cluster.annotations import POOL_ANNOTATIONS, first_annotation
 from cluster.objects import Service
+from controller.allocator import Allocator
 from controller.clashes import seniority
 from controller.errors import AllocationError
-from controller.outcome import Outcome
 from controller.request import requested_addresses
-from controller.write import Write
 
 
-class Rank(IntEnum):
-    """What a Service waits for. The lowest is served first."""
+class Request(NamedTuple):
+    """What a Service waits for: `former` addresses, `new` ones, or else any address of one pool."""
 
-    FORMER_ADDRESS = 0
-    ADDRESS = 1
-    POOL = 2
-    OTHER = 3
+    age: tuple[bool, str]
+    key: str
+    former: frozenset[Address]
+    new: frozenset[Address]
 
-
-class Precedence(NamedTuple):
-    """`order` is a sort key. `wanted` are the particular addresses that the Service waits for."""
-
-    order: tuple[Rank, tuple[bool, str], str]
-    wanted: frozenset[Address] = frozenset()
+    @property
+    def addresses(self) -> frozenset[Address]:
+        """Both kinds."""
+        return self.former | self.new
 
 
-NONE: Final = Precedence((Rank.OTHER, (False, ""), ""))
-"""Such Services keep the order in which they were queued."""
-
-
-def precedence(
-    service: Service,
-    current: Sequence[Address],
-    former: Iterable[Address],
-    in_pool: Callable[[Address], bool],
-) -> Precedence:
-    """The place of a Service that holds the `current` addresses. Within a rank, the oldest Service is first."""
+def request_of(service: Service, former: Iterable[Address], allocator: Allocator) -> Request | None:
+    """None if the Service has what it asks for, or accepts any address. Its own request replaces a `former` address."""
+    key = service.metadata.key
+    held = allocator.addresses_of(key)
     try:
-        requested = frozenset(requested_addresses(service)).difference(current)
+        asked = {each.version: each for each in requested_addresses(service)}
     except AllocationError:
-        return NONE
-    back = frozenset(filter(in_pool, former))
-    if back or requested:
-        rank = Rank.FORMER_ADDRESS if requested <= back else Rank.ADDRESS
-    elif first_annotation(service, POOL_ANNOTATIONS)[1] and not current:
-        rank = Rank.POOL
-    else:
-        return NONE
-    return Precedence((rank, seniority(service), service.metadata.key), back | requested)
-
-
-def former_addresses(service: Service, write: Write | None) -> tuple[Address, ...]:
-    """The addresses that a Service has lost with their pool. `write` is its open one."""
-    return listed_addresses(_annotation(service, write))
-
-
-def with_former(service: Service, write: Write | None, outcome: Outcome, lost: Sequence[Address]) -> Outcome:
-    """Add the annotation FORMER. An address stays there until the Service has one of that family again."""
-    present = _annotation(service, write)
-    if present is None and not lost:
-        return outcome
-    by_version = (
-        {} if outcome.obstacle else {each.version: each for each in (*listed_addresses(present), *lost)}
+        return None
+    back = frozenset(
+        each for each in former if asked.get(each.version, each) == each and allocator.covers(each)
     )
-    for each in outcome.addresses:
-        by_version.pop(each.version, None)
-    text = ",".join(map(str, by_version.values()))
-    return dataclasses.replace(outcome, former=text) if text or present is not None else outcome
+    new = frozenset(asked.values()).difference(held, back)
+    if back or new or (not held and first_annotation(service, POOL_ANNOTATIONS)[1]):
+        return Request(seniority(service), key, back, new)
+    return None
 
 
-def _annotation(service: Service, write: Write | None) -> str | None:
-    sent = write.outcome.former if write is not None else None
-    return service.metadata.annotations.get(FORMER) if sent is None else sent
+def _in_order(requests: Collection[Request]) -> list[Request]:
+    """Former addresses, new ones, another Service's former ones, and pools. Within each, the oldest Service is first."""
+    former = frozenset[Address]().union(*(each.former for each in requests))
+    return sorted(
+        requests,
+        key=lambda each: (not each.addresses, bool(each.new), bool(each.new & former), each.age, each.key),
+    )
+
+
+class Rounds:
+    """Orders the queue. A round serves its requests first, and what is queued meanwhile waits for the next round."""
+
+    def __init__(self, allocator: Allocator, request_of: Callable[[str], Request | None]) -> None:
+        self._allocator = allocator
+        self._request_of = request_of
+        self.restart()
+
+    def restart(self) -> None:
+        """Drop the rest of this round."""
+        self._requests: deque[Request] = deque()
+        self._others: deque[str] = deque()
+        self._blocked: list[Request] = []
+        """The requests that had their turn while an address was taken. They get another if it becomes free in this round."""
+        self._releases = self._allocator.releases
+
+    def next(self, queue: Collection[str]) -> str:
+        """The key whose turn it is. It may have left the queue since the round began. The queue must not be empty."""
+        if not (self._requests or self._others):
+            self._begin(queue)
+        elif self._releases != self._allocator.releases:
+            self._releases = self._allocator.releases
+            self._requests.extendleft(each for each in reversed(self._blocked) if not self._is_blocked(each))
+            self._blocked = [*filter(self._is_blocked, self._blocked)]
+        if not self._requests:
+            self._allocator.spare(())
+            return self._others.popleft()
+        request = self._requests.popleft()
+        if self._is_blocked(request):
+            self._blocked.append(request)
+        return request.key
+
+    def _begin(self, queue: Collection[str]) -> None:
+        self.restart()
+        requests = {key: each for key in queue if (each := self._request_of(key))}
+        self._requests += _in_order(requests.values())
+        self._others += (key for key in queue if key not in requests)
+        # A dual-stack Service that requests one address takes any of the other family.
+        self._allocator.spare(address for each in self._requests for address in each.addresses)
+
+    def _is_blocked(self, request: Request) -> bool:
+        return any(map(self._allocator.is_taken, request.addresses))

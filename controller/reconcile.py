@@ -8,7 +8,6 @@ so that a restart keeps every address.
 from __future__ import annotations
 
 import dataclasses
-from collections import deque
 from collections.abc import Iterator, Mapping
 
 from cluster.address import Address
@@ -21,11 +20,12 @@ from cluster.services.uses import UseReader
 from controller.allocator import Allocator
 from controller.clashes import clash_warning, predates, seniority, set_uses, users_of_held
 from controller.configwords import no_config, stale_event, stale_pools, unused_event
+from controller.former import former_addresses, with_former
 from controller.grace import Grace
 from controller.notices import Notices
 from controller.outcome import EventFact, LogFact, Outcome, Pending, Step, ingress_of
 from controller.pools import Terms
-from controller.precedence import NONE, Precedence, former_addresses, precedence, with_former
+from controller.precedence import Request, Rounds, request_of
 from controller.service import (
     annotations_for,
     awaited_pool,
@@ -86,8 +86,7 @@ class Reconciler:
         """Services with a status that appeared, or went back to an earlier version, after the start. Reconciling removes them."""
         self._recalled: dict[str, tuple[Address, ...]] = {}
         self._queue: dict[str, None] = {}
-        self._round: deque[tuple[str, Precedence]] = deque()
-        """The first part of the queue, sorted. What is queued meanwhile waits for the next round."""
+        self._rounds = Rounds(self.allocator, self._request_of)
 
     @property
     def ready(self) -> bool:
@@ -215,7 +214,7 @@ class Reconciler:
     def step(self) -> Step | None:
         """Reconcile the next Service in the queue; None if there is nothing to do."""
         while self.busy:
-            if (key := self._next()) not in self._queue:
+            if (key := self._rounds.next(self._queue)) not in self._queue:
                 continue
             del self._queue[key]
             service = self._services[key]
@@ -230,23 +229,10 @@ class Reconciler:
             self.pending.pop(key, None)
         return None
 
-    def _next(self) -> str:
-        if not self._round:
-            found = ((key, self._precedence(self._services[key])) for key in self._queue)
-            self._round.extend(sorted(found, key=lambda each: each[1].order))
-            # A dual-stack Service that requests one address takes any of the other family.
-            self.allocator.spare(address for _, each in self._round for address in each.wanted)
-        key, place = self._round.popleft()
-        if not place.wanted:
-            self.allocator.spare(())
-        return key
-
-    def _precedence(self, service: Service) -> Precedence:
-        key = service.metadata.key
-        if not service.is_of_class(self._lb_class):
-            return NONE
+    def _request_of(self, key: str) -> Request | None:
+        service = self._services[key]
         former = former_addresses(service, self._writes.open.get(key))
-        return precedence(service, self.allocator.addresses_of(key), former, self.allocator.covers)
+        return request_of(service, former, self.allocator) if service.is_of_class(self._lb_class) else None
 
     def _look(self, service: Service) -> Step:
         key = service.metadata.key
@@ -450,7 +436,7 @@ class Reconciler:
 
     def _queue_all(self) -> None:
         """Queue every Service, those with an address first. Their addresses are held at once, the oldest Service's first."""
-        self._round.clear()
+        self._rounds.restart()
         if not self.ready:
             self._queue = dict.fromkeys(self._services)
             return

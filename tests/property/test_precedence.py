@@ -127,3 +127,20 @@ def test_a_released_address_goes_to_a_request_first(request_):
 def test_a_request_that_cannot_be_met_blocks_no_address():
     web, late = created(1, "web", FOURS[0], make=dual), created(2, "late", FOURS[0], SIXES[0], make=dual)
     assert Cluster(resources(pool("a", FOURS[0], SIXES[0])), web, late).ips() == [FOURS[0], SIXES[0]]
+
+
+def test_a_new_request_for_one_family_leaves_the_former_address_of_the_other():
+    cluster = without_pool(Cluster(resources(POOL), created(2, "web", make=dual)))
+    cluster.put(patched(cluster.services["web"], [], {IPS: SIXES[5]}))
+    cluster.put(created(1, "greedy", FOURS[0]))
+    assert cluster.apply(resources(POOL)) == [FOURS[0], SIXES[5]]
+
+
+def test_an_address_that_is_released_during_a_round_goes_to_its_request():
+    holders = [service(name, ingress=[address]) for name, address in zip("ab", FOURS, strict=False)]
+    waiting = created(1, "web", FOURS[1]), service("any"), service("other")
+    cluster = Cluster(resources(pool("a", "198.18.1.0/31")), *holders, *waiting)
+    cluster.core.remove_service("default/a")
+    assert cluster.core.step().outcome.error
+    cluster.core.remove_service("default/b")
+    assert cluster.after(0) == [FOURS[1]]

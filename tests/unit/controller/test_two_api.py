@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from ipaddress import ip_address
+
 import anyio
 import pytest
 from prometheus_client import generate_latest
@@ -213,3 +215,18 @@ async def test_crds_that_come_after_the_start_are_noticed(bench):
         await says(made, lambda said: said.ready and not said.api_errors)
         await pools(bench)
         await says(made, lambda said: len(said.pools) == 2 and not said.pending)
+
+
+async def test_a_request_comes_first_although_its_namespace_is_late_in_a_long_list(bench):
+    await pools(bench)
+    for name in (*(f"team-{number}" for number in range(650)), "z"):
+        await bench.admin.create(
+            "/api/v1/namespaces", {"metadata": {"name": name, "labels": {"team": "red"}}}, dict
+        )
+    await bench.service("any")
+    spec = {"type": "LoadBalancer", "ports": [{"port": 80}], "loadBalancerIP": RED}
+    await bench.admin.create(
+        "/api/v1/namespaces/z/services", {"metadata": {"name": "web"}, "spec": spec}, dict
+    )
+    async with controller(bench):
+        await bench.addresses_become({"any": [str(ip_address(RED) + 1)]})

@@ -1,0 +1,36 @@
+"""The addresses that a Service has lost with their pool, kept in its annotation FORMER. Pure."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Sequence
+
+from cluster.address import Address
+from cluster.annotations import FORMER, listed_addresses
+from cluster.objects import Service
+from controller.outcome import Outcome
+from controller.write import Write
+
+
+def former_addresses(service: Service, write: Write | None) -> tuple[Address, ...]:
+    """The addresses that a Service has lost with their pool. `write` is its open one."""
+    return listed_addresses(_annotation(service, write))
+
+
+def with_former(service: Service, write: Write | None, outcome: Outcome, lost: Sequence[Address]) -> Outcome:
+    """Add the annotation FORMER. An address stays there until the Service has one of that family again."""
+    present = _annotation(service, write)
+    if present is None and not lost:
+        return outcome
+    by_version = (
+        {} if outcome.obstacle else {each.version: each for each in (*listed_addresses(present), *lost)}
+    )
+    for each in outcome.addresses:
+        by_version.pop(each.version, None)
+    text = ",".join(map(str, by_version.values()))
+    return dataclasses.replace(outcome, former=text) if text or present is not None else outcome
+
+
+def _annotation(service: Service, write: Write | None) -> str | None:
+    sent = write.outcome.former if write is not None else None
+    return service.metadata.annotations.get(FORMER) if sent is None else sent
