@@ -22,7 +22,7 @@ def keep(monkeypatch: pytest.MonkeyPatch, leak: str) -> None:
         monkeypatch.setattr(Relay, "expired", lambda relay, sequence: None)
         monkeypatch.setattr(Relay, "acked", lambda relay, sequence: False)
     elif leak == "open questions":
-        monkeypatch.setattr("gossip.fastlane.probes._LIFETIME_S", 1e9)
+        monkeypatch.setattr("gossip.fastlane.probes.LIFETIME_S", 1e9)
     elif leak == "deadlines":
         add = Timers.set
         kinds = itertools.count()
