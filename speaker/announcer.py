@@ -283,12 +283,23 @@ class Links(NamedTuple):
     """The prefixes whose segments it has lost."""
 
 
+class Blocked(NamedTuple):
+    """The addresses whose clients this node's interfaces cut off. The `revision` grows when they may have changed."""
+
+    revision: int
+    addresses: Collection[Address]
+
+
 class LinkMonitor(ABC):
     """Limits the addresses that this node may own, and emits `LinksChanged`. The ring passes the limit on."""
 
     @abstractmethod
     def links(self) -> Links:
         """The current state of the links."""
+
+    def blocked(self) -> Blocked:
+        """The addresses that another node should announce, if one can."""
+        return Blocked(0, ())
 
 
 class GapFinder(Protocol):

@@ -11,7 +11,7 @@ from typing import Final
 
 import structlog
 
-from cluster.address import Network
+from cluster.address import Address, Network
 from election.order import Order
 from gossip.errors import RejectReason
 from gossip.member import MemberView
@@ -25,6 +25,7 @@ from gossip.outputs import (
     PeerRejected,
     Refuted,
 )
+from speaker.announcer import LinkMonitor
 from speaker.decide.relayreports import NO_RELAY, RelayReport, RelayReporter
 from speaker.logevents import Line, MemberEvent, event_name, member_line, rejected_line, unreachable_line
 from speaker.options import SpeakerOptions
@@ -32,6 +33,7 @@ from speaker.ring.compatibility import INHERITED, SpeakerGroup, compatibility_mo
 from speaker.ring.members import PeerComplaints, candidates, lost_by, seen
 from speaker.ring.reminders import Reminders
 from speaker.ring.shell import RingKeeper
+from speaker.ring.yielding import Yielding, pool_hash
 from speaker.state import SpeakerState
 
 log = structlog.get_logger()
@@ -64,6 +66,8 @@ class RingEventHandler:
         self._reminders = Reminders()
         self._reporter = RelayReporter(state.node)
         self._reports: dict[str, RelayReport | None] = {state.node: NO_RELAY}
+        self._yielding = Yielding()
+        self._blocked_revision = 0
 
     def joined(self) -> None:
         """Start acting on the ring's members. Called again whenever this speaker's eligibility changes."""
@@ -168,12 +172,29 @@ class RingEventHandler:
     def tick(self, now: float) -> None:
         """Keep the report on the relay and the journal current. Send reminders and log the unreachable speakers when due."""
         self._report_relay(now)
+        self._yield_blocked(now)
         self._end_doubts()
         self._remind(now)
         peers, reach = self._state.peers, self._state.reach
         due = self.ring is not None and not self.leaving and reach.is_due(now)
         if due and (found := reach.report(peers.running(), now)) is not None:
             self._write(unreachable_line(found, lambda at: peers.node_at(at) or at))
+
+    def _yield_blocked(self, now: float) -> None:
+        if self.ring is None or self.leaving:
+            return
+        decider = self._state.decider
+        reports = [each.blocked() for each in self._state.announcers if isinstance(each, LinkMonitor)]
+        if (revision := sum(each.revision for each in reports)) != self._blocked_revision:
+            self._blocked_revision = revision
+            blocked: dict[bytes, list[Address]] = {}
+            for address in (address for each in reports for address in each.addresses):
+                if (pool := decider.pool_of(address)) is not None:
+                    blocked.setdefault(pool_hash(pool.name, address.version), []).append(address)
+            self._yielding.set_blocked(blocked)
+        if revision:
+            self._yielding.tick(decider.election, now)
+            self.ring.set_blocked(self._yielding.segments, self._yielding.lost)
 
     def _remind(self, now: float) -> None:
         if self.leaving or self._reminders.due_at is None or now < self._reminders.due_at:
@@ -240,6 +261,7 @@ class RingEventHandler:
             node: self._reports[node]
         }
         self._state.decider.set_relay_reports(self._reports)
+        self._yielding.set_members(metas or {})
         before = self._state.dialect
         found = self._state.dialect = compatibility_mode(
             self._state.peers.pods(),

@@ -268,6 +268,18 @@ class SegmentStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     heard: tuple[str, ...] = ()
 
 
+class BlockedStatus(msgspec.Struct, frozen=True):
+    """An interface that cuts off the clients of these `addresses`. `reason` is down, lost, rpFilter or noReturnPath.
+
+    Unless it is `certain`, the clients may use another interface.
+    """
+
+    interface: str
+    reason: str
+    certain: bool
+    addresses: tuple[str, ...]
+
+
 class ResponderStatus(msgspec.Struct, frozen=True):
     """The process that answers ARP, or NDP; `pid` is 0 where there is none. `lease` is valid, expired, or none before the first table."""
 
@@ -282,6 +294,7 @@ class ResponderStatus(msgspec.Struct, frozen=True):
     """The kernel answers ARP for the addresses on kube-ipvs0, as without strictARP. Null for NDP, and if unknown."""
     segments: tuple[SegmentStatus, ...] = ()
     """One for each of `interfaces`. Empty before 0.4.0."""
+    blocked: tuple[BlockedStatus, ...] = ()
 
 
 class RelayNeighbourStatus(msgspec.Struct, frozen=True):

@@ -14,12 +14,16 @@ def effective(setting: str, interface: str) -> int:
 
 def strict_interfaces(names: Iterable[str]) -> frozenset[str]:
     """Those of these interfaces that drop a packet if the route to its source uses another. Never raises."""
-    found = set()
+    return frozenset(name for name, value in reverse_path_filters(names).items() if value == _STRICT)
+
+
+def reverse_path_filters(names: Iterable[str]) -> dict[str, int]:
+    """The effective `rp_filter` of those interfaces for which it can be read."""
+    found = {}
     for name in names:
         with suppress(OSError):
-            if effective("rp_filter", name) == _STRICT:
-                found.add(name)
-    return frozenset(found)
+            found[name] = effective("rp_filter", name)
+    return found
 
 
 def _read(setting: str, interface: str) -> int:

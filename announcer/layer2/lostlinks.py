@@ -1,13 +1,12 @@
 """Which links the speaker is told are lost: those that carry nothing, and those without which an address has no home. Sans-IO.
 
-A link that is down is not reported to the ring if the addresses are outside every prefix. With two nodes and no
-gateway, the other node then cannot explain the silence. A new address has no owner until 100 s after the last
-hello, and after a stall no address has.
+`LinkProven` covers the addresses in a link's prefixes. For all others, the speaker decides by `PortsChanged`.
 """
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Mapping
 
-from announcer.layer2.messages import LinkProven
+from announcer.layer2.messages import LinkProven, PortsChanged
+from announcer.layer2.segment.carriers import Port, PortState
 from announcer.layer2.segment.membertable import MemberTable
 from announcer.layer2.segment.selection import InterfaceSelection
 from announcer.layer2.wire.frame import Network
@@ -24,6 +23,9 @@ class LostLinks:
         """Those told as lost, with the prefixes that are missed with them."""
         self.left: frozenset[str] = frozenset()
         """Interfaces that are gone, and on which members were heard that have lived since."""
+        self.unusable: Mapping[str, PortState] = {}
+        """The kernel's links that cannot be used."""
+        self._ports: tuple[Port, ...] = ()
 
     def look(self) -> None:
         """Other interfaces are in use, or members are back, as `neighbours` knows by now."""
@@ -52,3 +54,13 @@ class LostLinks:
     def forget(self, *, but: Collection[str]) -> list[LinkProven]:
         """Links that nothing waits for are lost no more."""
         return self.tell(*sorted(self._told.keys() - but), proven=True)
+
+    def tell_ports(self, is_silent: Callable[[int], bool]) -> list[PortsChanged]:
+        """The states of the interfaces, if they have changed. `is_silent` takes the index of one in use."""
+        silent = [view.name for index, view in self._selection.interfaces.items() if is_silent(index)]
+        states = dict(self.unusable)
+        for name in sorted(self.left.union(silent)):
+            if states.get(name, PortState.DOWN) is PortState.DOWN:
+                states[name] = PortState.LOST
+        before, self._ports = self._ports, tuple(self._selection.ports(states)) if states else ()
+        return [PortsChanged(self._ports)] if self._ports != before else []

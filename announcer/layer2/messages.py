@@ -12,6 +12,7 @@ from typing import Annotated, NamedTuple, TypeAlias
 from announcer.layer2.claims.states import Reason, State
 from announcer.layer2.conflicts import Contest, Who
 from announcer.layer2.priority import LAST_TURN
+from announcer.layer2.segment.carriers import Port
 from announcer.layer2.segment.evidence import Answer
 from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.wire.frame import Address, DropReason, Network
@@ -231,6 +232,12 @@ class InterfacesChanged(NamedTuple):
     interfaces: tuple[InterfaceView, ...]
 
 
+class PortsChanged(NamedTuple):
+    """All interfaces with their states, or none while all are up."""
+
+    ports: tuple[Port, ...]
+
+
 class InterfaceFailed(NamedTuple):
     """An interface that should carry announcements cannot be used; it is tried again every second."""
 
@@ -327,4 +334,5 @@ ResponderEvent: TypeAlias = (
     | Sighted
     | MembersHeard
     | Exited
+    | PortsChanged
 )

@@ -58,6 +58,7 @@ from announcer.layer2.messages import (
 from announcer.layer2.periodic import PeriodicAnnouncements
 from announcer.layer2.pings import Pings
 from announcer.layer2.priority import Priorities
+from announcer.layer2.segment.carriers import PortState
 from announcer.layer2.segment.evidence import MemberQuestions
 from announcer.layer2.segment.gateways import Gateway
 from announcer.layer2.segment.groups import Groups
@@ -272,6 +273,7 @@ class ResponderCore:
             self._neighbours.hellos.meet(command.names, now)
             self._lost.look()
             self._report_vanished_links()
+            self._outputs += self._lost.tell_ports(self._link.is_lost)
             if self._heal_probes.back(command.names, now):
                 self._claims.cut_ended(now)
         else:
@@ -321,6 +323,9 @@ class ResponderCore:
         self._interfaces_reported = True
         self._count_requests(now)
         before, self._interfaces = self._interfaces, wanted
+        if any(self._neighbours.members.members_on(index) for index in before.keys() - wanted.keys()):
+            # Clients may have learnt the MAC of the interface that is gone, and another may be on their segment.
+            self._claims.repeat(self._table, now)
         # This comes first, because it selects the interfaces for each address.
         self._neighbours.set_interfaces(wanted, now)
         self._lost.look()
@@ -340,8 +345,10 @@ class ResponderCore:
         self._link.watch(self._claims.sole_homes(), now)
         self._drain_outputs(now)
 
-    def set_links(self, names: Iterable[str], *, now: float) -> None:
-        """Set the names of all the kernel's links, in use or not.
+    def set_links(
+        self, names: Iterable[str], *, now: float, unusable: Mapping[str, PortState] = MappingProxyType({})
+    ) -> None:
+        """Set the names of all the kernel's links, in use or not, and why some are `unusable`.
 
         No address waits for a deleted link, unless members were heard on it. Those members can announce the
         address.
@@ -351,6 +358,8 @@ class ResponderCore:
         if self._neighbours.selection.forget_prefixes(but=kept):
             self._claims.interfaces_changed(now)
             self._drain_outputs(now)
+        self._lost.unusable = unusable
+        self._outputs += self._lost.tell_ports(self._link.is_lost)
 
     def set_gateways(self, gateways: Mapping[int, Gateway], *, now: float) -> None:
         """Set the default gateway of each interface that has one."""
@@ -568,6 +577,7 @@ class ResponderCore:
             else:
                 self._claims.link_lost(index, now)
             self._outputs += self._lost.tell(self._interfaces[index].name, proven=proven)
+            self._outputs += self._lost.tell_ports(self._link.is_lost)
 
     def _report_vanished_links(self) -> None:
         """Report a vanished interface as lost if members were heard on it.

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from announcer.host.watch import Subject
 from announcer.layer2.process import netlink
+from announcer.layer2.process.routetable import read_assessment
 from announcer.layer2.segment.interfaces import (
     DEFAULT_EXCLUDE,
     IFF_BROADCAST,
@@ -15,9 +16,11 @@ from announcer.layer2.segment.interfaces import (
     IFF_NOARP,
     IFF_UP,
     Link,
+    LinkTable,
     carries_announcements,
     compile_exclude,
 )
+from announcer.layer2.segment.routing import Assessment
 
 _TIMEOUT_S: Final = 1.0
 _RECEIVE_BYTES: Final = 65_536
@@ -39,6 +42,16 @@ class Listing(NamedTuple):
     addresses: frozenset[netlink.AddressSet]
     interfaces: Mapping[int, str] = MappingProxyType({})
     """The name of each interface on which clients may arrive, with or without an address."""
+    table: LinkTable | None = None
+    assessed: Mapping[int, Assessment] = MappingProxyType({})
+    """By IP version."""
+
+    def routes_have_changed(self) -> bool:
+        """Read the routes again if the segments depend on them. No notice tells of such a change."""
+        return self.table is not None and any(
+            found.by_routes and read_assessment(self.table, version) != found
+            for version, found in self.assessed.items()
+        )
 
     def is_outdated_by(self, datagram: bytes) -> bool:
         """Whether the kernel's notices may change the segments. Those about a Pod's interface do not."""
@@ -51,7 +64,7 @@ class Listing(NamedTuple):
                         each.interface == index for each in self.addresses
                     )
                 case netlink.AddressSet():
-                    matters = _has_prefix(notice) and notice not in self.addresses
+                    matters = _matters(notice, self.interfaces) and notice not in self.addresses
                 case netlink.AddressGone(index, address):
                     matters = netlink.AddressSet(index, address) in self.addresses
                 case _:
@@ -78,23 +91,46 @@ def listing() -> Listing:
             for notice in _dump(route, netlink.dump_request("links", sequence=1))
             if isinstance(notice, netlink.LinkSet)
         ]
-        addresses = [
-            notice
-            for notice in _dump(route, netlink.dump_request("addresses", sequence=2))
-            if isinstance(notice, netlink.AddressSet) and _has_prefix(notice)
-        ]
+        notices = _dump(route, netlink.dump_request("addresses", sequence=2))
+    every = [notice for notice in notices if isinstance(notice, netlink.AddressSet)]
+    table = LinkTable(_OF_PODS)
+    for link in links:
+        table.set_link(link)
+    for index, address in every:
+        table.add_address(index, address)
+    assessed = {version: read_assessment(table, version) for version in (4, 6)}
+    on_link = {
+        (view.index, address.ip): address
+        for version, found in assessed.items()
+        for view in found.usable
+        for address in view.addresses
+        if address.version == version
+    }
     names = {link.index: link.name for link in links if _has_neighbours(link)}
-    segments = [LocalSegment(index, names[index], address) for index, address in addresses if index in names]
-    interfaces = {link.index: link.name for link in links if carries_announcements(link, _OF_PODS)}
-    return Listing(segments, frozenset(addresses), interfaces)
+    segments = [
+        LocalSegment(index, names[index], address)
+        for index, own in every
+        if index in names
+        and _has_prefix(address := own if _has_prefix(own) else on_link.get((index, own.ip), own))
+    ]
+    interfaces = {view.index: view.name for view in table.views()}
+    addresses = frozenset(each for each in every if _matters(each, interfaces))
+    return Listing(segments, addresses, interfaces, table, assessed)
 
 
 SEGMENTS: Final = Subject(listing, lambda last, datagram: last is None or last.is_outdated_by(datagram))
 """For `announcer.host.watch.subscribe`."""
 
 
-def _has_prefix(notice: netlink.AddressSet) -> bool:
-    return notice.address.network.num_addresses > 1 and not notice.address.is_link_local
+def _has_prefix(address: IPv4Interface | IPv6Interface) -> bool:
+    return address.network.num_addresses > 1 and not address.is_link_local
+
+
+def _matters(notice: netlink.AddressSet, interfaces: Mapping[int, str]) -> bool:
+    """A host address may have an on-link route."""
+    return _has_prefix(notice.address) or (
+        notice.interface in interfaces and not notice.address.is_link_local
+    )
 
 
 def _has_neighbours(link: Link) -> bool:

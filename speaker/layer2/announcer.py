@@ -30,12 +30,14 @@ from announcer.layer2.messages import (
     LinkProven,
     MemberEvidence,
     MembersHeard,
+    PortsChanged,
     ResponderEvent,
     Sighted,
     Stalled,
     Withdrawn,
 )
 from announcer.layer2.process.handle import Responder
+from announcer.layer2.segment.carriers import PortState
 from cluster.address import Address
 from cluster.config.model import Config
 from gossip.member import MemberView
@@ -44,6 +46,7 @@ from speaker.announcer import (
     AddressClaimed,
     Advertiser,
     Announcer,
+    Blocked,
     Failed,
     Handover,
     LinkMonitor,
@@ -61,12 +64,14 @@ from speaker.announcer import (
 from speaker.decide.changes import Decisions
 from speaker.decide.protocols import LAYER2
 from speaker.decide.readonly import DecisionView
+from speaker.layer2.blocked import BlockedAddresses
 from speaker.layer2.claims import WIRE_ANSWERS, Claims
 from speaker.layer2.conflicts import ConflictEvents
 from speaker.layer2.facts import ALL, ResponderFacts
 from speaker.layer2.idle import IdleResponder
 from speaker.layer2.interfaces import InterfaceRestrictions
 from speaker.layer2.journaling import Journaling
+from speaker.layer2.nodelink import NodeLink
 from speaker.layer2.resumption import Resumption
 from speaker.layer2.unused import UnusedAddresses
 from speaker.layer2.watchdog import Watchdog, unread
@@ -83,6 +88,7 @@ A router stops resolving a next hop that had no owner for a while, so a higher v
 longer."""
 SWEEP_S: Final = 60.0
 """The interval at which deleted Nodes are forgotten. Each sweep looks at every Node."""
+_SKIPPED: Final = (PortState.FILTERED, PortState.NO_RETURN)
 
 
 class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, LinkMonitor, ProcessOwner):
@@ -119,6 +125,9 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         self._journaling = Journaling(self.claims, self.announced)
         self._conflicts = ConflictEvents(loop.record)
         self._restrictions = InterfaceRestrictions(decider)
+        self._blocked = BlockedAddresses(decider, version)
+        self._node_link = NodeLink(version)
+        self._ring_address = ""
         self._resumption = Resumption(self.announced)
         self._unused = UnusedAddresses(decider)
         self._repeat_at = 0.0
@@ -136,6 +145,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         if decisions.table:
             self._wake()
         self._forget_unused(decisions.touched, time.monotonic())
+        self._blocked.touch(decisions.touched)
         notices = self._resumption.end(offer.ip for offer in decisions.withdrawn)
         for names, addresses in self._restrictions.changed(decisions.touched).items():
             self._responder.confine(addresses, names)
@@ -228,7 +238,10 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
 
     @override
     def set_members(self, views: Iterable[MemberView]) -> None:
-        self.claims.set_members(views)
+        members = list(views)
+        self._ring_address = next((each.address for each in members if each.name == self._decider.node), "")
+        self._node_link.update(self._ring_address, self.facts.views)
+        self.claims.set_members(members)
 
     @override
     def member_changed(self, view: MemberView) -> None:
@@ -264,7 +277,14 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         if self.version != 4 and facts.told and not facts.interfaces:
             return Links(usable=True, lost={whole} if self._decider.has_address_in((whole,)) else ())
         usable = bool(facts.interfaces) or self.version != 4
-        return Links(usable=usable, lost=facts.lost(self._decider.has_address_in))
+        lost = facts.lost(self._decider.has_address_in)
+        if self._node_link.cut_off and len(self._decider.node_views()) > 1:
+            lost = lost.union(self._node_link.cut_off)
+        return Links(usable=usable, lost=lost)
+
+    @override
+    def blocked(self) -> Blocked:
+        return Blocked(self._blocked.revision, self._blocked.found)
 
     @override
     def why_not_ready(self) -> NotReady | None:
@@ -310,6 +330,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
             missing_interfaces=self._restrictions.missing(),
             kernel_answers=answers_for_ipvs(facts.interfaces) if self.version == 4 else None,
             segments=facts.segments(),
+            blocked=self._blocked.status(facts.missed(self._decider.has_address_in)),
         )
         return replace(document, responder=process) if self.version == 4 else replace(document, ndp=process)
 
@@ -369,6 +390,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
                     self._handed_over.set()
             case InterfacesChanged():
                 facts.told, facts.views = True, event.interfaces
+                self._node_link.update(self._ring_address, event.interfaces)
                 facts.interfaces = tuple(interface.name for interface in event.interfaces)
                 own = (address for interface in event.interfaces for address in interface.addresses)
                 facts.networks = tuple(dict.fromkeys(str(address.network) for address in own))
@@ -394,7 +416,15 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
             case MemberEvidence():
                 name = self._responder.name_of(event.name)
                 emit([MemberProbed(name, WIRE_ANSWERS[event.answer], event.proven)])
-            case Counters() | Exited() | LeaseExpired() | Stalled() | Sighted() | MembersHeard():
+            case (
+                Counters()
+                | Exited()
+                | LeaseExpired()
+                | Stalled()
+                | Sighted()
+                | MembersHeard()
+                | PortsChanged()
+            ):
                 self._process(event)
             case _:
                 assert_never(event)
@@ -406,7 +436,9 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         notices = self._resumption.reported(event.address, event.interface, time.monotonic())
         self._loop.emit([AddressClaimed(event.address, event.at), *notices])
 
-    def _process(self, event: Counters | Exited | LeaseExpired | Stalled | Sighted | MembersHeard) -> None:
+    def _process(
+        self, event: Counters | Exited | LeaseExpired | Stalled | Sighted | MembersHeard | PortsChanged
+    ) -> None:
         """Handle a report that changes no claim."""
         facts = self.facts
         match event:
@@ -430,6 +462,12 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
                 log.warning("responderStalled", seconds=round(event.seconds, 3))
             case MembersHeard():
                 facts.heard = event.senders
+            case PortsChanged():
+                self._blocked.set_ports(event.ports)
+                if unusable := {
+                    each.name: each.state.value for each in event.ports if each.state in _SKIPPED
+                }:
+                    log.info("interfacesSkipped", reasons=unusable)
             case Sighted():
                 pass  # Only the journal needs it.
 

@@ -75,6 +75,7 @@ def meta(
     waiting: bool = False,
     gave_up: bool = False,
     heeds_cordon: bool = False,
+    segments: tuple[bytes, ...] = (),
 ) -> bytes:
     """What this speaker says of itself in the ring; `instance` tells one start of it from the next. With more lost prefixes than there
     is room for it may own no addresses. Who reads `eligible` alone announces no IPv6 address, and need not hear of lost ones."""
@@ -96,6 +97,7 @@ def meta(
         waiting=waiting,
         gave_up=gave_up,
         heeds_cordon=heeds_cordon,
+        segments=segments,
     )
     try:
         return made.encode()
@@ -158,6 +160,8 @@ class RingKeeper:
         self._looked = False
         self._met = False
         self._eligibility = Eligibility(timing.able_again_s, others)
+        self._blocked: tuple[bytes, ...] = ()
+        self._yielded: frozenset[Network] = frozenset()
         self._order = str(Order.CURRENT)
         self._order_given = False
         self._ignores_label = ignores_label
@@ -229,6 +233,14 @@ class RingKeeper:
         """Tell the ring whether this node may be unable to forward, and which prefixes it leaves to others; None for all."""
         if (waiting, withheld, gave_up) != (self._waiting, self._withheld, self._gave_up):
             self._waiting, self._withheld, self._gave_up = waiting, withheld, gave_up
+            self._say_able(urgent=True)
+
+    def set_blocked(self, segments: tuple[bytes, ...], yielded: frozenset[Network]) -> None:
+        """Tell the ring the results of speaker/ring/yielding.py. A prefix within a lost segment would add nothing."""
+        lost = self._eligibility.lost
+        yielded = frozenset(one for one in yielded if not any(one[0] in to and one[-1] in to for to in lost))
+        if (segments, yielded) != (self._blocked, self._yielded):
+            self._blocked, self._yielded = segments, yielded
             self._say_able(urgent=True)
 
     def _say_able(self, *, urgent: bool = False) -> None:
@@ -373,7 +385,8 @@ class RingKeeper:
             ignores_label=self._ignores_label,
             always_ignores_label=self._always_ignores_label,
             label_inherited=self._label_inherited,
-            lost=self._eligibility.lost.union(self._withheld or ()),
+            lost=self._eligibility.lost.union(self._withheld or (), self._yielded),
+            segments=self._blocked,
             relays=self._relays,
             unproven=self._unproven,
             kube_proxy=self._kube_proxy,

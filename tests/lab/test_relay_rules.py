@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.support import echo_cases
+from tests.lab.support import echo_cases, route_cases
 from tests.lab.support.relay import (
     bucket_cases,
     client_cases,
@@ -115,3 +115,9 @@ def run_case(module, name: str) -> None:
         env=os.environ | {"PATH": os.environ["PATH"] + ":/usr/sbin"},
     )
     assert done.returncode == 0, f"{done.stderr}\n{NEEDS}"
+
+
+@pytest.mark.slow(seconds=10)
+@pytest.mark.parametrize("name", route_cases.CASES)
+def test_routes_and_filters(name: str) -> None:
+    run_case(route_cases, name)

@@ -95,6 +95,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "ConfigRefused": Kind("warning", subject=_ALL),
     "ConfigMissing": Kind("error", subject=_CONFIG | _ALLOCATION, caveat="there is no pool"),
     "LinkCheckFailed": Kind("warning", ("AddressNotAnnounced", "InterfaceMissing"), subject=_RING),
+    "InterfaceUnusable": Kind("warning", ("AddressNotAnnounced", "InterfaceMissing"), by_service=True),
     "InterfaceMissing": Kind("error", ("AddressNotAnnounced",)),
     "PacketLoss": Kind("warning", ("PingBlocked",), subject=_RING),
     "SpeakerSilent": Kind("warning", subject=_SPEAKER),

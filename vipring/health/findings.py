@@ -72,6 +72,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     protection.check_other_proxies,
     protection.check_protection,
     interfaces.check_interfaces,
+    interfaces.check_unusable,
     handovers.check_handovers,
     remoteowners.check_remote_owners,
     ipmode.check_ip_modes,

@@ -9,6 +9,7 @@ from cluster.address import Network
 from cluster.text import few, shown
 from speaker.decide.diagnosis import parse
 from vipring.health.catalog import Finding, finding
+from vipring.health.interfaces import blocked
 from vipring.health.snapshot import ResourceFacts, Snapshot
 from vipring.health.speakers import FIRST_S
 from vipring.health.subnets import subnets_of, without_layer2
@@ -33,6 +34,9 @@ def check_subnets(snapshot: Snapshot) -> Iterator[Finding]:
         return
     subnets = subnets_of(snapshot.heard().values())
     by_version = {version: [each for each in subnets if each.version == version] for version in (4, 6)}
+    explained = {
+        one for status in snapshot.heard().values() for each in blocked(status) for one in each.addresses
+    }
     outside: dict[tuple[str, int], list[tuple[str, tuple[str, ...]]]] = {}
     inside: dict[tuple[str, Network], list[str]] = {}
     for row in table.addresses:
@@ -41,7 +45,7 @@ def check_subnets(snapshot: Snapshot) -> Iterator[Finding]:
         subnet = next((each for each in by_version[address.version] if address in each), None)
         if row.routed and subnet is not None:
             inside.setdefault((row.pool, subnet), []).extend(row.services)
-        elif row.elected and subnet is None and by_version[address.version]:
+        elif row.elected and subnet is None and by_version[address.version] and row.address not in explained:
             outside.setdefault((row.pool, address.version), []).append((row.address, row.services))
     for (pool, version), rows in outside.items():
         yield finding(

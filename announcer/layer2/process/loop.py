@@ -18,8 +18,10 @@ from announcer.layer2.messages import Exited
 from announcer.layer2.process.netlink import RouteSocket
 from announcer.layer2.process.pingsockets import PingSockets
 from announcer.layer2.process.protocol import COMMANDS, EVENTS, fit
+from announcer.layer2.process.routetable import read_assessment
 from announcer.layer2.process.sockets import FRAME_BYTES, is_deleted, open_socket
 from announcer.layer2.responder import ResponderCore
+from announcer.layer2.segment.carriers import PortState
 from announcer.layer2.segment.gateways import read_gateways
 from announcer.layer2.segment.interfaces import DEFAULT_EXCLUDE, InterfaceView, compile_exclude, has_ipv6
 from announcer.layer2.wire import arp, ndp
@@ -29,6 +31,8 @@ _MAX_SLEEP_S = 0.11
 _RETRY_S = 1.0
 """The pause after a socket or the list of interfaces has failed. A higher value leaves an interface unused for
 longer."""
+_ROUTES_S = 5.0
+"""The interval between two readings of the routes, where an interface depends on them. A lower value costs CPU time."""
 _COMMANDS_A_PASS = 4
 """With a higher value, requests wait longer behind the speaker's commands."""
 _FRAMES_A_PASS = 32
@@ -199,7 +203,14 @@ class _Loop:
         if self._routes is None or not self._routes.monitor.settled:
             return
         table = self._routes.monitor.table
-        wanted = {view.index: view for view in table.views() if self._version == 4 or has_ipv6(view)}
+        found = read_assessment(table, self._version)
+        if found.by_routes and self._retry_at is None:
+            self._retry_at = now + _ROUTES_S
+        # On a node with IPv6 alone, rp_filter drops IPv4 everywhere. Without any interface, it would be ineligible.
+        views = found.usable or [
+            one for one in table.views() if found.unusable[one.name] is PortState.FILTERED
+        ]
+        wanted = {view.index: view for view in views if self._version == 4 or has_ipv6(view)}
         for index, opened in list(self._sockets.items()):
             # A socket is unbound when its interface is deleted, even if a new interface gets the same index.
             if index not in wanted or not opened.getsockname()[0]:
@@ -211,7 +222,7 @@ class _Loop:
         used = [view for view in wanted.values() if view.index in self._sockets]
         self._core.set_interfaces(used, now=now, successors=table.successors())
         names = table.names()
-        self._core.set_links(names, now=now)
+        self._core.set_links(names, now=now, unusable=found.unusable)
         self._failed = {name: detail for name, detail in self._failed.items() if name in names}
 
     def _open_socket(self, view: InterfaceView) -> bool:

@@ -19,6 +19,7 @@ from announcer.layer2.messages import (
     LinkProven,
     Mac,
     Ping,
+    PortsChanged,
     ResponderEvent,
 )
 from announcer.layer2.segment import interfaces
@@ -92,6 +93,10 @@ def fit(events: Iterable[ResponderEvent]) -> Iterator[ResponderEvent]:
             yield event._replace(holder=b"")
         elif type(event) is LinkProven and len(event.prefixes) > _MAX_EVENT_PREFIXES:
             yield event._replace(prefixes=())  # which means all addresses
+        elif (
+            type(event) is PortsChanged and sum(1 + len(p.subnets) for p in event.ports) > _MAX_EVENT_PREFIXES
+        ):
+            yield PortsChanged(())  # a part of them could block the wrong addresses
         elif type(event) is Exited or type(event) is InterfaceFailed:
             yield event._replace(detail=event.detail[:_MAX_DETAIL])
         elif type(event) is Counters and len(event.addresses) > _MAX_COUNTERS:

@@ -214,6 +214,16 @@ class LinkTable:
             if carries_announcements(link, self._exclude)
         )
 
+    def down_views(self) -> tuple[InterfaceView, ...]:
+        """Return the interfaces that would carry announcements if they were up and had a carrier."""
+        working = IFF_UP | IFF_LOWER_UP
+        return tuple(
+            InterfaceView(link.index, link.name, link.mac, self._sorted_addresses(link.index))
+            for link in sorted(self._links.values())
+            if link.flags & working != working
+            and carries_announcements(link._replace(flags=link.flags | working), self._exclude)
+        )
+
     def _sorted_addresses(self, index: int) -> tuple[Address, ...]:
         return tuple(
             sorted(self._addresses.get(index, ()), key=lambda address: (address.version, int(address)))

@@ -56,6 +56,8 @@ class MemberTable:
     def __init__(self, ring: RingMembers) -> None:
         self._ring = ring
         self._heard: dict[int, dict[bytes, SegmentMember]] = {}
+        self._second_ports: dict[int, dict[bytes, SegmentMember]] = {}
+        """For a member with two ports on a segment, the one whose hello was not the last."""
         self._unsigned: dict[tuple[int, bytes], bytes] = {}
         """By interface and MAC, the members whose signatures do not arrive, or once did not."""
         self._heard_before: dict[str, dict[bytes, SegmentMember]] = {}
@@ -89,6 +91,10 @@ class MemberTable:
             }
             if len(members) >= MAX_NEIGHBOURS:
                 return None
+        if known is not None and known.mac != member.mac and known.address != member.address:
+            second = self._second_ports.setdefault(interface, {})
+            if name in second or len(second) < MAX_NEIGHBOURS:
+                second[name] = known
         members[name] = member
         if member.signs:
             self._unsigned.pop((interface, member.mac), None)
@@ -100,6 +106,7 @@ class MemberTable:
         """An interface is no longer in use. Its neighbours are kept under its name, or its successor's."""
         self._set_aside(self._successors.get(interface_name, interface_name), self._heard.pop(index, {}))
         self._expected.pop(index, None)
+        self._second_ports.pop(index, None)
 
     def interface_used(self, index: int, interface_name: str, now: float) -> None:
         """An interface is in use. If it has come back, its earlier neighbours are expected."""
@@ -141,7 +148,7 @@ class MemberTable:
     def forget_members(self, names: AbstractSet[bytes]) -> None:
         """These members are gone for good. Forget where they were heard, on the interfaces in use."""
         self._unsigned = {place: name for place, name in self._unsigned.items() if name not in names}
-        for members in self._heard.values():
+        for members in (*self._heard.values(), *self._second_ports.values()):
             for name in names:
                 members.pop(name, None)
 
@@ -153,7 +160,14 @@ class MemberTable:
         If the member uses `ring_address` on an interface, only that interface is returned.
         """
         places = [(index, members[name]) for index, members in self._heard.items() if name in members]
-        return [place for place in places if place[1].address == ring_address] or places
+        ports = [
+            (
+                index,
+                last if last.address == ring_address else self._second_ports.get(index, {}).get(name, last),
+            )
+            for index, last in places
+        ]
+        return [port for port in ports if port[1].address == ring_address] or places
 
     def find_signing(self, name: bytes, ring_address: bytes | None = None) -> list[tuple[int, SegmentMember]]:
         """Like `find`, but only where the member's signatures arrive.

@@ -3,6 +3,7 @@
 from collections.abc import Container, Iterable, Mapping
 from typing import Final
 
+from announcer.layer2.segment.carriers import Port, PortState, carriers
 from announcer.layer2.segment.interfaces import MAX_INTERFACES, Address, InterfaceView
 from announcer.layer2.wire.frame import Network, unpacked
 
@@ -22,6 +23,7 @@ class InterfaceSelection:
         self.homes_revision = 0
         """It grows whenever `home` may give another result for some address."""
         self._prefixes: dict[str, tuple[Network, ...]] = {}
+        self._ports: list[Port] = []
         self._homes: dict[bytes, tuple[int, ...]] = {}
         self._same_homes: dict[tuple[int, ...], tuple[int, ...]] = {}
 
@@ -57,6 +59,7 @@ class InterfaceSelection:
 
     def _forget_homes(self) -> None:
         self._homes.clear()
+        self._ports = []
         self.homes_revision += 1
 
     def allows(self, interface: int, address: bytes) -> bool:
@@ -87,12 +90,17 @@ class InterfaceSelection:
         return interface in (self._homes.get(address) or self._compute_home(address))
 
     def _compute_home(self, address: bytes) -> tuple[int, ...]:
-        known = unpacked(address)
-        names = {name for name, prefixes in self._prefixes.items() if any(known in p for p in prefixes)}
-        if (allowed := self.confined.get(address)) is not None:
-            names = names & allowed or set(allowed)
+        self._ports = self._ports or self.ports({})
+        names = carriers(unpacked(address), self._ports, self.confined.get(address, ())).home
         # Built from a list: each tuple from a generator leaves one of another size behind, thousands of times.
-        return tuple([i for i, view in self.interfaces.items() if view.name in names or not names])
+        return tuple([i for i, view in self.interfaces.items() if view.name in names])
+
+    def ports(self, states: Mapping[str, PortState]) -> list[Port]:
+        """The interfaces in use, those with former prefixes, and those in `states`, which overrides their state."""
+        used = {view.name: PortState.UP for view in self.interfaces.values()}
+        former = {name: PortState.DOWN for name in self._prefixes if name not in used}
+        known = {**used, **former, **states}
+        return [Port(name, self._prefixes.get(name, ()), state) for name, state in known.items()]
 
     def succeed(self, successors: Mapping[str, str]) -> bool:
         """Move the prefixes of replaced interfaces to their `successors`. True if there were any."""
@@ -136,16 +144,17 @@ class InterfaceSelection:
     def is_in(self, interface: int, prefixes: Iterable[Network]) -> bool:
         """Whether an interface in use has a prefix that shares addresses with one of these.
 
-        A whole family includes an interface that has a link-local address alone, and so no prefix.
+        An interface without a prefix may have any addresses that no other interface has.
         """
         view = self.interfaces.get(interface)
         if view is None:
             return False
         own = self._prefixes.get(view.name, ())
+        if own:
+            return any(_covers(one, two) or _covers(two, one) for one in own for two in prefixes)
+        known = [one for each in self._prefixes.values() for one in each]
         return any(
-            (two.version == self._version and two.prefixlen == 0)
-            or any(_covers(one, two) or _covers(two, one) for one in own)
-            for two in prefixes
+            two.version == self._version and not any(_covers(one, two) for one in known) for two in prefixes
         )
 
     def missing(self, name: str) -> tuple[Network, ...]:

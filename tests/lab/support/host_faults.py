@@ -43,6 +43,16 @@ async def wrong_interface(lab):
         assert ("names ens18" in said, "linkDown" in said) == (True, False), said
 
 
+@fault("InterfaceUnusable", slow=15)
+async def reverse_path_filter_without_an_address(lab):
+    async with AsyncExitStack() as stack:
+        for node in lab.nodes:
+            await stack.enter_async_context(link(lab, node, "vlan9", "veth9"))
+            await run(lab, node, ["sysctl", "net.ipv4.conf.vlan9.rp_filter=2"])
+        await stack.enter_async_context(only_on(lab, "vlan9"))
+        yield WEB, "rp_filter on vlan9", "net/ipv4/conf/vlan9/rp_filter"
+
+
 @fault("AddressUnprotected", slow=20)
 async def second_network_behind_a_strict_reverse_path_filter(lab):
     async with only_on(lab, "mgmt0"), AsyncExitStack() as stack:

@@ -14,7 +14,9 @@ from announcer.layer2.messages import Add, LeaseExpired, Remove, Renew
 from announcer.layer2.process import loop
 from announcer.layer2.process.protocol import COMMANDS, EVENTS
 from announcer.layer2.responder import LEASE_S
+from announcer.layer2.segment.carriers import PortState
 from announcer.layer2.segment.interfaces import InterfaceView
+from announcer.layer2.segment.routing import Assessment
 from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import Said
 
@@ -60,7 +62,9 @@ class Bench:
         self.speaker, self._link = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self.speaker.setblocking(False)
         self._link.setblocking(False)
-        table = SimpleNamespace(views=lambda: [VIEW], names=lambda: {VIEW.name}, successors=dict)
+        table = SimpleNamespace(
+            views=lambda: [VIEW], names=lambda: {VIEW.name}, down_views=tuple, successors=dict
+        )
         nothing = os.eventfd(0)
         routes = SimpleNamespace(
             fileno=lambda: nothing, monitor=SimpleNamespace(settled=True, table=table), close=lambda: None
@@ -165,3 +169,12 @@ def test_the_failure_of_an_interface_is_forgotten_when_the_interface_is_deleted(
         bench.loop._report_failure(name, "no packet socket")
     bench.loop._apply_interfaces(bench.now)
     assert list(bench.loop._failed) == [VIEW.name]
+
+
+@pytest.mark.parametrize("others", [(), (VIEW._replace(index=3, name="eth1"),)], ids=["alone", "spare"])
+def test_a_filtered_port_is_skipped_unless_no_other_is_left(bench, monkeypatch, others) -> None:
+    found = Assessment(others, {VIEW.name: PortState.FILTERED}, by_routes=True)
+    monkeypatch.setattr(loop, "read_assessment", lambda *_: found)
+    monkeypatch.setattr(bench.loop, "_open_socket", lambda _view: False)
+    bench.loop._apply_interfaces(bench.now)
+    assert (bench.loop._core.receive_frame(VIEW.index, REQUEST, bench.now) is None) == bool(others)

@@ -5,7 +5,17 @@ from ipaddress import IPv4Interface, IPv4Network
 
 import pytest
 
-from announcer.layer2.messages import Add, InterfacesChanged, Introduce, LinkProven, Members
+from announcer.layer2.messages import (
+    Add,
+    Ask,
+    Confine,
+    InterfacesChanged,
+    Introduce,
+    LinkProven,
+    Members,
+    PortsChanged,
+)
+from announcer.layer2.segment.carriers import Port, PortState
 from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import Said
@@ -230,3 +240,44 @@ def test_a_bridge_that_is_down_is_missed_in_the_place_of_its_port() -> None:
     bench.core.set_interfaces([ETH1, bridge._replace(addresses=(other,))], now=bench.now)
     bench.run(1.5)
     assert bench.take(LinkProven) == [], "nothing is remembered of the port"
+
+
+@pytest.mark.parametrize("heard", [False, True])
+def test_a_port_without_a_carrier_is_lost_only_if_members_were_there(heard: bool) -> None:
+    bench = among(HOME, ETH1, heard_on=[ETH1] * heard)
+    for interfaces, unusable in (([HOME], {"eth1": PortState.DOWN}), ([HOME, ETH1], {})):
+        bench.core.set_interfaces(interfaces, now=bench.now)
+        bench.core.set_links(["eth0", "eth1"], now=bench.now, unusable=unusable)
+        bench.step(0.0)
+    ports = Port("eth0", SEGMENT), Port("eth1", (), PortState.LOST if heard else PortState.DOWN)
+    assert bench.take(PortsChanged) == [PortsChanged(ports), PortsChanged(())]
+
+
+def test_a_silent_port_without_an_address_is_lost() -> None:
+    bench = among(HOME, ETH1, heard_on=[ETH1], members=(2, 3))
+    bench.core.receive_command(Confine(0, bench.now, (VIP,), frozenset({"eth1"})), now=bench.now)
+    bench.core.receive_command(Add(0, bench.now, (VIP,)), now=bench.now)
+    bench.run(4.0)
+    assert bench.take(PortsChanged) == [
+        PortsChanged((Port("eth0", SEGMENT), Port("eth1", (), PortState.LOST)))
+    ]
+
+
+def test_clients_of_a_port_that_goes_are_called_to_the_other() -> None:
+    bench = among(HOME, ETH1, heard_on=[ETH1])
+    bench.core.receive_command(Add(0, bench.now, (VIP,)), now=bench.now)
+    bench.run(25.0)
+    assert not bench.core.making_known()
+    bench.core.set_interfaces([HOME], now=bench.now)
+    bench.core.handle_timer(bench.now)
+    assert {due.interface for due, _ in bench.core.take_frames(bench.now)} == {HOME.index}
+
+
+def test_a_member_with_two_ports_is_probed_at_the_one_of_the_ring() -> None:
+    bench, signer = among(HOME, heard_on=[HOME]), Signer("n2", [b"key"])
+    wifi, address = bytes([2, 0, 0, 0, 9, 2]), bytes([198, 18, 2, 12])
+    hello = Said(arp.BROADCAST, wifi, arp.REQUEST, wifi, address, bytes(6), address)
+    bench.core.receive_frame(HOME.index, signer.sign(hello, Kind.HELLO), now=bench.now)
+    bench.core.take_questions()
+    bench.core.receive_command(Ask(0, bench.now, signer.hash, bytes([198, 18, 0, 12])), now=bench.now)
+    assert [frame[:6] for _, frame in bench.core.take_questions()] == [bytes([2, 0, 0, 0, 1, 2])]

@@ -31,6 +31,7 @@ from announcer.layer2.messages import (
     Members,
     MembersHeard,
     Pace,
+    PortsChanged,
     Remove,
     Renew,
     Repeat,
@@ -42,6 +43,7 @@ from announcer.layer2.messages import (
 )
 from announcer.layer2.priority import LAST_TURN
 from announcer.layer2.process.protocol import COMMANDS, EVENTS, MAX_ADDRESSES, fit, split
+from announcer.layer2.segment.carriers import Port, PortState
 from announcer.layer2.segment.evidence import Answer
 from announcer.layer2.segment.interfaces import MAX_INTERFACES, InterfaceView
 from announcer.layer2.wire.arp import DropReason
@@ -88,6 +90,7 @@ def received(command):
         ForeignAnswer(VIP, ETH0.mac, b"", Who.OTHER_RING, Contest.GIVEN_UP),
         LinkProven("eth0", proven=False),
         LinkProven("eth0", proven=True),
+        PortsChanged((Port("eth0", (IPv4Network("198.18.0.0/16"),)), Port("eth1", (), PortState.FILTERED))),
         LinkProven("eth0", proven=False, prefixes=(IPv4Network("198.18.0.0/16"), IPv4Network("0.0.0.0/0"))),
         MemberEvidence(b"abcd", Answer.SILENT, proven=True),
         Sighted(VIP, b"abcd", 1.0),
@@ -147,6 +150,7 @@ def test_every_interface_with_every_address_fits_one_message() -> None:
 
 def test_what_is_too_long_for_a_frame_is_shortened() -> None:
     many = tuple(IPv6Network("2001:2::/48").subnets(new_prefix=61))
+    assert there_and_back([PortsChanged((Port("eth0", many),))]) == [PortsChanged(())]
     assert there_and_back([LinkProven("eth0", False, many)]) == [LinkProven("eth0", False, ())]
     assert there_and_back([Exited("é" * MAX_FRAME)]) == [Exited("é" * 200)]
     crowded = ETH0._replace(addresses=ETH0.addresses * MAX_ADDRESSES)

@@ -355,8 +355,8 @@ def bgp_and_relay_share_one_watch_of_the_addresses():
         a.ip("address add 198.19.7.1/24 dev eth0")
         assert "198.19.7.1/24" in str(await segments.get())
         assert "198.19.7.1" in str(addresses.get_nowait())
-        # A Pod's address is no segment, and a link is no address.
-        a.ip("address add 198.19.8.1/32 dev eth0")
+        # A host address on an excluded interface is no segment, and a link is no address.
+        a.ip("address add 198.19.8.1/32 dev lo")
         assert "198.19.8.1" in str(await addresses.get())
         assert segments.empty()
         a.ip("link set eth0 mtu 1400")

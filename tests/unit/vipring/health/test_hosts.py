@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from announcer.relay.messages import OTHER_PROXIES, Reason
-from speaker.status import ClaimStatus, Gap, RelayPartStatus, RelayStatus, UnprotectedStatus
+from speaker.status import BlockedStatus, ClaimStatus, Gap, RelayPartStatus, RelayStatus, UnprotectedStatus
 from tests.clusters import Cluster
 from tests.unit.vipring.health.snapshots import each_of, says, told
 from vipring.health.announcements import announcement
@@ -149,3 +149,17 @@ def test_packet_loss_names_the_node_at_fault_and_blames_no_firewall():
     (found,) = findings(losing(losing(HEALTHY, "n1", n2=31, n3=38), "n2", n1=35))
     assert (found.id, found.severity, found.nodes) == ("PacketLoss", "warning", ("n1",))
     assert "38 %" in found.cause
+
+
+@pytest.mark.parametrize("reason", ["down", "lost", "rpFilter", "noReturnPath", "ofALaterRelease"])
+def test_an_unusable_interface_is_an_error_only_where_clients_are_sure_to_suffer(reason):
+    for node, certain, severity in (
+        (OWNER, True, "error"),
+        (OWNER, False, "warning"),
+        (OTHER, True, "warning"),
+    ):
+        blocked = (BlockedStatus("eth0.9", reason, certain, (OWNED.address,)),)
+        (found,) = findings(says(HEALTHY, node, responder=responder(blocked=blocked)))
+        assert (found.id, found.severity, found.node) == ("InterfaceUnusable", severity, node)
+        assert ("eth0.9" in found.cause, "eth0.9" in found.remedy) == (True, True)
+        assert ("`interfaces`" in found.remedy) is not certain

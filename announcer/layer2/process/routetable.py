@@ -1,0 +1,84 @@
+"""Reads the routes and `rp_filter` for announcer/layer2/segment/routing.py: linux/rtnetlink.h. Needs no capability."""
+
+import _socket as socket
+import struct
+import sys
+from typing import Final
+
+from announcer import netlink
+from announcer.host.sysctls import reverse_path_filters
+from announcer.layer2.segment.interfaces import LinkTable
+from announcer.layer2.segment.routing import Assessment, Route, assess
+
+MAX_ROUTES: Final = 4_096
+"""A larger table counts as unknown. With a higher value, requests wait longer while the responder reads it."""
+
+_EBPF_LINKS: Final = frozenset({"cilium_host", "bpfin.cali"})
+"""The marks of proxies that may take a packet before `rp_filter` sees it."""
+_RTM_GETROUTE: Final = 26
+_RTN_UNICAST: Final = 1
+_SOL_NETLINK, _NETLINK_GET_STRICT_CHK = 270, 12
+_RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PRIORITY = 1, 4, 5, 6
+_RTA_MULTIPATH, _RTA_TABLE, _RTA_VIA = 9, 15, 18
+_UNUSED: Final = 0x1 | 0x200
+"""RTNH_F_DEAD and RTM_F_CLONED."""
+_LINK_LOCAL: Final = b"\xfe\x80" + bytes(14)
+_ROUTE: Final = struct.Struct("=BB5xBI")
+_NEXT_HOP: Final = struct.Struct("=H2xi")
+_RECEIVE_BYTES: Final = 65_536
+
+
+def read_assessment(table: LinkTable, version: int) -> Assessment:
+    """Assess the table's interfaces by the kernel's present settings. Never raises."""
+    up = table.views()
+    filtering = version == 4 and _EBPF_LINKS.isdisjoint(table.names())
+    filters = reverse_path_filters(view.name for view in up) if filtering else {}
+    return assess(up, table.down_views(), version, filters, lambda: read_routes(version))
+
+
+def read_routes(version: int) -> list[Route] | None:
+    """The unicast routes of all tables, in the kernel's order. None if they are too many, or cannot be read."""
+    try:
+        opened = socket.socket(
+            socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE
+        )
+        try:
+            return _dump(opened, version)
+        finally:
+            opened.close()
+    except (OSError, ValueError, struct.error):
+        return None
+
+
+def _dump(opened: socket.socket, version: int) -> list[Route] | None:
+    # With this option the kernel filters by type. IPVS mode has a local route for each Service.
+    opened.setsockopt(_SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
+    wanted = _ROUTE.pack(socket.AF_INET if version == 4 else socket.AF_INET6, 0, _RTN_UNICAST, 0)
+    opened.send(netlink.message(_RTM_GETROUTE, wanted, netlink.NLM_F_DUMP))
+    bodies: list[bytes] = []
+    while len(bodies) <= MAX_ROUTES:
+        for kind, _flags, _sequence, body in netlink.messages(opened.recv(_RECEIVE_BYTES)):
+            if kind in (netlink.NLMSG_DONE, netlink.NLMSG_ERROR):
+                return None if netlink.error_number(body) else list(filter(None, map(_route, bodies)))
+            bodies.append(body)
+    return None
+
+
+def _route(body: bytes) -> Route | None:
+    family, length, _kind, flags = _ROUTE.unpack_from(body)
+    fields = netlink.attributes(body[_ROUTE.size :])
+    destination = fields.get(_RTA_DST, bytes(4 if family == socket.AF_INET else 16))
+    if flags & _UNUSED or destination == _LINK_LOCAL:
+        return None
+    interface, metric, table = (
+        int.from_bytes(fields.get(each, b""), sys.byteorder) for each in (_RTA_OIF, _RTA_PRIORITY, _RTA_TABLE)
+    )
+    interfaces, hops = [interface] if interface else [], fields.get(_RTA_MULTIPATH, b"")
+    while hops:
+        size, interface = _NEXT_HOP.unpack_from(hops)
+        interfaces.append(interface)
+        hops = hops[max(size, _NEXT_HOP.size) :]
+    if not interfaces:
+        raise ValueError("a route names only a next hop object, which may use any interface")
+    on_link = fields.keys().isdisjoint((_RTA_GATEWAY, _RTA_VIA, _RTA_MULTIPATH))
+    return Route((destination, length), tuple(interfaces), metric, on_link, table)

@@ -1,0 +1,115 @@
+"""Leaves the addresses that this node's interfaces block to nodes that can serve them. Sans-IO.
+
+A node first tells the ring for which pools it is blocked. It reports an address as lost only while a candidate is not
+blocked, so that a wrong guess leaves no address without an owner (docs/decisions/092-interfaces-that-carry.md).
+"""
+
+from __future__ import annotations
+
+from bisect import bisect
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from ipaddress import ip_network
+from itertools import groupby
+from typing import Final
+from zlib import crc32
+
+from cluster.address import Address, Network
+from election.election import Election
+from gossip.meta import SEGMENT_SIZE, Meta
+from speaker.ring.eligibility import FlapDamper
+
+SETTLE_S: Final = 0.5
+"""How long other nodes get to say that they are blocked too. A higher value delays the failover.
+With a lower one, a fault of all nodes moves the addresses back and forth."""
+AGAIN_S: Final = 5.0
+"""The first hold-down time after a recovery."""
+MAX_POOLS: Final = 12
+MAX_PREFIXES: Final = {4: 14, 6: 5}
+"""The room in the ring's metadata. Further addresses stay with their owner."""
+
+
+def pool_hash(pool: str, version: int) -> bytes:
+    """How `Meta.segments` names the segment of a pool's addresses of one IP version."""
+    return crc32(f"{version}/{pool}".encode()).to_bytes(SEGMENT_SIZE)
+
+
+@dataclass(slots=True)
+class _Pool:
+    addresses: Collection[Address] = ()
+    damper: FlapDamper = field(default_factory=lambda: FlapDamper(AGAIN_S))
+    able_since: dict[str, float] = field(default_factory=dict)
+    """The other members that are not blocked."""
+
+
+class Yielding:
+    """`segments` and `lost` are for this node's metadata. Times are monotonic seconds."""
+
+    def __init__(self) -> None:
+        self.segments: tuple[bytes, ...] = ()
+        self.lost: frozenset[Network] = frozenset()
+        self._blocked: Mapping[bytes, Collection[Address]] = {}
+        self._members: Mapping[str, Meta] = {}
+        self._pools: dict[bytes, _Pool] = {}
+        self._takers: dict[bytes, set[str]] | None = None
+        """The nodes from which `lost` was computed. None if it is outdated."""
+
+    def set_blocked(self, blocked: Mapping[bytes, Collection[Address]]) -> None:
+        """Set the blocked addresses, by `pool_hash`. Call it also when their candidates may have changed."""
+        self._blocked = dict(sorted(blocked.items())[:MAX_POOLS])
+        self._takers = None
+
+    def set_members(self, metas: Mapping[str, Meta | None]) -> None:
+        """Set the other members. MetalLB and the first release read no prefixes, so beside them nothing is yielded."""
+        reading = {name: meta for name, meta in metas.items() if meta is not None and meta.lost is not None}
+        self._members = reading if len(reading) == len(metas) else {}
+        self._takers = None
+
+    def tick(self, election: Election, now: float) -> None:
+        """Bring `segments` and `lost` up to date."""
+        for key, addresses in self._blocked.items():
+            self._pools.setdefault(key, _Pool()).addresses = addresses
+        takers: dict[bytes, set[str]] = {}
+        for key, pool in sorted(self._pools.items()):
+            able = [
+                name
+                for name, meta in self._members.items()
+                if name in election.eligible and not meta.waiting and key not in meta.segments
+            ]
+            pool.damper.update(key not in self._blocked, now, others=bool(able))
+            pool.able_since = {name: pool.able_since.get(name, now) for name in able if not pool.damper.able}
+            if not pool.damper.able:
+                takers[key] = {name for name, since in pool.able_since.items() if now >= since + SETTLE_S}
+            elif pool.damper.settled(now):
+                del self._pools[key]
+        if takers != self._takers:
+            self._takers, self.segments = takers, tuple(takers)
+            elected = election.owners()
+            left = {
+                address
+                for key, nodes in takers.items()
+                for address in (self._pools[key].addresses if nodes else ())
+                if address in elected and election.can_serve(address, nodes)
+            }
+            self.lost = _prefixes(left, elected.keys() - left) if left else frozenset()
+
+
+def _prefixes(left: Collection[Address], kept: Collection[Address]) -> frozenset[Network]:
+    found: list[Network] = []
+    for version, most in MAX_PREFIXES.items():
+        ordered = sorted((each for each in left if each.version == version), key=int)
+        avoided = sorted(int(each) for each in kept if each.version == version)
+        found += list(_narrow_cover(ordered, avoided))[:most] if ordered else ()
+    return frozenset(found)
+
+
+def _narrow_cover(addresses: list[Address], avoided: list[int]) -> Iterable[Network]:
+    """The fewest prefixes with these sorted addresses and no avoided one. Each is as long as possible."""
+    first = addresses[0]
+    bits = (int(first) ^ int(addresses[-1])).bit_length()
+    prefix = ip_network((first, first.max_prefixlen - bits), strict=False)
+    if bisect(avoided, int(prefix[0]) - 1) == bisect(avoided, int(prefix[-1])):
+        yield prefix
+    else:
+        for _, half in groupby(addresses, lambda each: int(each) >> (bits - 1)):
+            yield from _narrow_cover(list(half), avoided)

@@ -1,0 +1,87 @@
+"""The reading of routes and rp_filter, against the kernel. Each case needs namespaces of its own."""
+
+import random
+import subprocess
+from ipaddress import ip_network
+
+from announcer.layer2.process.routetable import MAX_ROUTES
+from announcer.layer2.segment.carriers import PortState
+from announcer.relay.segments import listing
+from tests.generated_nodes import SUBNETS, generate
+from tests.lab.support.relay.relay_cases import Cases
+from tests.lab.support.relay.relay_hosts import Host
+from tests.seed import chosen_seed
+
+CASES = Cases()
+
+
+def host_with(filters: dict[str, int]) -> Host:
+    host = Host()
+    host.sysctl("ipv4/conf/all/rp_filter", 0)
+    for name, value in filters.items():
+        host.ip(f"link add {name} up type veth peer name veth-{name}", f"link set veth-{name} up")
+        host.sysctl(f"ipv4/conf/{name}/rp_filter", value)
+    return host
+
+
+def filtered(host: Host) -> set[str]:
+    with host.entered():
+        return {name for name, state in listing().assessed[4].unusable.items() if state is PortState.FILTERED}
+
+
+def accepts(host: Host, name: str) -> bool:
+    commands = (f"ip route get 198.19.0.2 from {each[99]} iif {name}".split() for each in SUBNETS[4])
+    with host.entered():
+        return any(not subprocess.run(each, capture_output=True, check=False).returncode for each in commands)
+
+
+@CASES.add
+def only_ports_that_the_kernel_filters_are_skipped():
+    first = chosen_seed()
+    for seed in range(first, first + 100):
+        print(f"VIPRING_SEED={seed}")
+        node = generate(random.Random(seed), 4)
+        host, views = host_with({**node.filters, "cni0": 0}), (*node.up, *node.down)
+        host.ip(
+            "address add 198.19.0.1/24 dev cni0",
+            *(f"address add {own} dev {view.name} noprefixroute" for view in views for own in view.addresses),
+            *(
+                f"route append {ip_network(each.destination)} dev eth{each.interfaces[0]} metric {each.metric}"
+                for each in node.routes
+            ),
+        )
+        dropping = {view.name for view in views if not accepts(host, view.name)}
+        assert (
+            dropping & {view.name for view in views if len(view.addresses) == 1} <= filtered(host) <= dropping
+        )
+
+
+@CASES.add
+def any_sign_of_a_way_keeps_a_port():
+    for lines in (
+        ["route add default via 198.18.0.1 dev eth1 onlink table 1000"],
+        ["route add default nexthop dev eth0 nexthop dev eth1"],
+        ["link add cilium_host type veth peer name cilium_net"],
+        [f"route add 198.19.{each >> 8}.{each & 255} dev eth0" for each in range(2 * MAX_ROUTES)],
+    ):
+        host = host_with({"eth0": 0, "eth1": 2})
+        host.ip("address add 198.18.9.1/24 dev eth0")
+        assert filtered(host) == {"eth1"}
+        host.ip(*lines)
+        assert not filtered(host), lines[0]
+
+
+@CASES.add
+def a_late_on_link_route_makes_a_segment():
+    host = host_with({"eth0": 0})
+    host.ip("address add 2001:2::b/128 dev eth0", "route add 2001:2::/56 via fe80::1 dev eth0")
+    with host.entered():
+        before = listing()
+        assert (before.segments, before.routes_have_changed()) == ([], False)
+        host.ip("route add 2001:2::/64 dev eth0 proto ra")
+        assert before.routes_have_changed()
+        assert [str(each.address) for each in listing().segments] == ["2001:2::b/64"]
+
+
+if __name__ == "__main__":
+    CASES.main()
