@@ -54,6 +54,7 @@ from speaker.relay.draining import Draining
 from speaker.relay.gaps import Gaps
 from speaker.relay.resetcounts import DeathSummary
 from speaker.relay.resets import ApiServerDead, ResetOptions
+from speaker.relay.topology import Link
 from speaker.relay.verdicts import NeighbourChanged
 from speaker.status import RelayStatus, SpeakerStatus, Unready
 
@@ -103,7 +104,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         self._draining = Draining(record)
         self._runs = child is not None and mode != "off"
         self._sockets: dict[int, ProbeSocket] = {}
-        self._segment_names: Collection[str] = ()
+        self._listing = Listing([], frozenset())
         self._counters = messages.Counters()
         self._counters_at = 0.0
         self._unanswered = 0
@@ -180,6 +181,8 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             self._counters_at = now + COUNTERS_S
             self._unanswered += 1
             self._child.send(messages.ReadCounters())
+            if self._listing.routes_have_changed():
+                watch.subscribe(SEGMENTS, self._segments_changed, at_once=True)
             if self._core.has_second_networks:
                 self._read_filters()
             if self._unanswered > MAX_UNANSWERED:
@@ -294,14 +297,24 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             self._child.stop()
 
     def _segments_changed(self, found: Listing) -> None:
-        self._segment_names = {each.name for each in found.segments}
+        self._listing = found
         self._read_filters()
         excluded, listed = self._excluded, found.interfaces.items()
         interfaces = {index: name for index, name in listed if excluded is None or not excluded.search(name)}
-        self._input(partial(self._core.set_segments, found.segments, interfaces=interfaces))
+        unusable = [
+            Link(index, version)
+            for version, assessed in found.assessed.items()
+            for index, name in listed
+            if name in assessed.unusable
+        ]
+        self._input(
+            partial(self._core.set_segments, found.segments, interfaces=interfaces, unusable=unusable)
+        )
 
     def _read_filters(self) -> None:
-        self._input(partial(self._core.set_strict, strict_interfaces(self._segment_names)))
+        self._input(
+            partial(self._core.set_strict, strict_interfaces(each.name for each in self._listing.segments))
+        )
 
     async def _run_timer(self, child: Child[Command, Event]) -> None:
         while True:

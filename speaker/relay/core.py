@@ -103,10 +103,12 @@ class RelayCore:
         segments: Iterable[LocalSegment],
         now: float,
         interfaces: Mapping[int, str] = MappingProxyType({}),
+        unusable: Collection[Link] = (),
     ) -> None:
         """Replace the list of this node's segments, and the interfaces on which clients may arrive. The same again costs nothing."""
-        found = list(segments)
-        if (found, interfaces) != (self._segments, self._interfaces):
+        found, networks = list(segments), self._planner.networks
+        if (found, interfaces, unusable) != (self._segments, self._interfaces, networks.unusable):
+            networks.unusable = unusable
             self._segments, self._interfaces, self._services = found, interfaces, {}
             self._neighbours.set_segments(found, now)
             self._plan_segments(now)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
+from announcer.layer2.segment.carriers import Port, carriers
 from announcer.relay.messages import Segment
 from announcer.relay.segments import LocalSegment
 from cluster.address import Address
@@ -23,6 +24,11 @@ class Networks:
         self.segments: Collection[LocalSegment] = ()
         self.names: Mapping[int, str] = {}
         """Of the interfaces, by index."""
+        self.unusable: Collection[Link] = ()
+        """The links that cannot serve clients. Call `set_segments` after a change."""
+        self._ports: dict[int, list[Port]] = {}
+        self._twins: Collection[Link] = ()
+        """Further interfaces in a subnet of the Nodes. The kernel answers ARP there too, so relayed packets may arrive."""
         self._used: Collection[LocalSegment] = ()
         self._node_links: list[Link] = []
         self._carriers: dict[Link, LocalSegment] = {}
@@ -42,23 +48,27 @@ class Networks:
         names = {each.interface: each.name for each in segments} | dict(interfaces)
         node_links = sorted(set(map(link_of, used)))
         largest = {each.address.version: each for each in reversed(list(used))}
-        carriers = {
-            link: carrier
+        twins = {
+            link_of(each): own for own in used for each in segments if each.address.ip in own.address.network
+        }
+        by_way_of = {
+            link: twins.get(link, carrier)
             for interface in sorted(interfaces)
             for version, carrier in largest.items()
-            if (link := Link(interface, version)) not in node_links
+            if (link := Link(interface, version)) not in node_links and link not in self.unusable
         }
-        if (segments, set(used), names, carriers) == (self.segments, self._used, self.names, self._carriers):
+        if (segments, set(used), names, by_way_of) == (self.segments, self._used, self.names, self._carriers):
             return False
-        self.segments, self._used, self.names, self._carriers = segments, set(used), names, carriers
-        self._node_links = node_links
-        self._users = {link: users for link, users in self._users.items() if link in carriers}
+        self.segments, self._used, self.names, self._carriers = segments, set(used), names, by_way_of
+        self._node_links, self._twins = node_links, twins
+        self._ports = {version: [self._port(Link(index, version)) for index in names] for version in largest}
+        self._users = {link: users for link, users in self._users.items() if link in by_way_of}
         return True
 
     def assign(self, address: Address, *, routed: bool, spread: bool) -> list[Link]:
         """The address's links: the Nodes' segments that contain it, or else all of them, and its second networks."""
         inside = {link_of(each) for each in self.segments if address in each.address.network}
-        second = self._second_networks(address, inside, routed=routed)
+        second = self._second_networks(address, routed=routed, spread=spread)
         self._set_users(address, second)
         own = [link for link in self._node_links if link.version == address.version]
         # A protected next hop may bring a spread address's packets to any link of a node without an endpoint.
@@ -109,16 +119,25 @@ class Networks:
             for peer in (config.peers if config is not None else ())
         )
 
-    def _second_networks(self, address: Address, inside: set[Link], *, routed: bool) -> list[Link]:
-        """Another subnet may be a bridge of containers, whose packets must stay here. So it needs a sign of clients."""
+    def _second_networks(self, address: Address, *, routed: bool, spread: bool) -> list[Link]:
+        """A spread address needs a map for each link, and those are few. So its spare ports are left out."""
         possible = [link for link in self._carriers if link.version == address.version]
-        found = {link for link in possible if routed and self.has_router(link)}
+        names: list[str] = []
         if possible and self._view.is_elected(address):
-            if named := self._view.interfaces(address):
-                found.update(link for link in possible if self.names[link.interface] in named)
-            else:
-                found.update(inside or (link for link in possible if not self._addresses_on(link)))
-        return [link for link in possible if link in found]
+            found = carriers(address, self._ports[address.version], self._view.interfaces(address))
+            names = found.clients if spread else found.clients + found.spare
+        return [
+            link
+            for link in possible
+            if self.names[link.interface] in names
+            or link in self._twins
+            or (routed and self.has_router(link))
+        ]
+
+    def _port(self, link: Link) -> Port:
+        return Port(
+            self.names[link.interface], tuple(each.address.network for each in self._addresses_on(link))
+        )
 
     def _addresses_on(self, link: Link) -> list[LocalSegment]:
         return [each for each in self.segments if link_of(each) == link]

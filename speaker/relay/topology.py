@@ -40,16 +40,29 @@ def link_of(segment: LocalSegment) -> Link:
 def node_segments(segments: Iterable[LocalSegment], nodes: Collection[NodeAddresses]) -> list[LocalSegment]:
     """The segments on which some Node has an address, this one included. That leaves out the bridges of Pods.
 
-    Those with the most such addresses come first.
+    Those with the most such addresses come first. Of several interfaces in one subnet, only the one of `places` counts.
     """
+    addresses = [address for node in nodes for address in node.addresses]
+    segments = list(segments)
+    ordered = _by_preference(segments, set(addresses))
+    links = {_link_to(address, ordered) for address in addresses}
     listed = Counter(
         segment
         for segment in segments
-        for node in nodes
-        for address in node.addresses
+        if link_of(segment) in links
+        for address in addresses
         if address in segment.address.network
     )
     return [segment for segment, _ in listed.most_common()]
+
+
+def _by_preference(segments: Iterable[LocalSegment], listed: Container[Address]) -> list[LocalSegment]:
+    """If two interfaces have the same prefix, the one with the Node's address counts."""
+    return sorted(segments, key=lambda segment: (segment.address.ip not in listed, segment.interface))
+
+
+def _link_to(address: Address, ordered: Iterable[LocalSegment]) -> Link | None:
+    return next((link_of(each) for each in ordered if address in each.address.network), None)
 
 
 def places(
@@ -61,17 +74,15 @@ def places(
     """
     mine = nodes[own].addresses if own in nodes else frozenset()
     local = mine | {segment.address.ip for segment in segments}
-    # If two interfaces have the same prefix, the one with the Node's address counts.
-    ordered = sorted(segments, key=lambda segment: (segment.address.ip not in mine, segment.interface))
+    ordered = _by_preference(segments, mine)
     claims = Counter(address for node in nodes.values() for address in node.addresses)
     found: dict[Address, Place] = {}
     for name, node in sorted(nodes.items()):
         usable = [each for each in node.addresses - local if claims[each] == 1 or name in members]
         links: dict[Link | None, Address] = {}
         for address in sorted(usable, key=by_number):
-            segment = next((each for each in ordered if address in each.address.network), None)
-            if segment is not None:
-                links.setdefault(link_of(segment), address)
+            if (link := _link_to(address, ordered)) is not None:
+                links.setdefault(link, address)
         if not links and node.main is not None and node.main in usable:
             links[None] = node.main
         for link, address in links.items():

@@ -11,6 +11,7 @@ from speaker.relay import pathproofs
 from speaker.relay.gaps import Gaps
 from speaker.relay.neighbours import STEADY_S
 from speaker.relay.status import of_address
+from speaker.relay.topology import Link
 from speaker.status import Gap, UnprotectedStatus
 from tests.resources import config, l2, peer, pool
 from tests.unit.speaker.relay.common import ALL, ROUTED, commits, to
@@ -69,9 +70,31 @@ def test_packets_go_by_way_of_the_nodes_segment(addressed):
 
 
 def test_an_address_of_the_nodes_subnet_uses_no_second_network():
-    cluster = cluster_with(ON_ETH0)
+    cluster = cluster_with(ON_ETH0, addressed=True)
     assert interfaces(cluster) == {ETH0}
     assert not cluster.probes[Kind.PATH]
+
+
+def test_a_spare_port_is_relayed_unless_it_drops_the_traffic():
+    cluster = cluster_with(ON_ETH0)
+    assert relaying(cluster, ON_ETH0) == ALL
+    first = cluster["n1"]
+    first.core.set_segments(first.segments, cluster.now, first.interfaces, [Link(VLAN, 4)])
+    cluster.run(1)
+    assert relaying(cluster, ON_ETH0) == ALL[1:]
+
+
+@pytest.mark.parametrize("advertised", ["", ", interfaces: [eth0]"])
+def test_a_second_interface_in_the_nodes_subnet_has_the_same_neighbours(advertised):
+    cluster = cluster_with(advertised=advertised)
+    cluster.set_service("inside", ON_ETH0, on=ALL)
+    for each in cluster.machines.values():
+        own = each.segments[0].address
+        twin = LocalSegment(VLAN, "vlan", ip_interface((own.ip + 100, own.network.prefixlen)))
+        each.core.set_segments([twin, *each.segments], cluster.now, each.interfaces)
+    cluster.run(1)
+    assert relaying(cluster, ON_ETH0) == relaying(cluster) == ALL
+    assert gaps(cluster) == []
 
 
 def test_an_interface_with_another_subnet_counts_only_if_it_is_named():
