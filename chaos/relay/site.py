@@ -16,7 +16,7 @@ from typing import Final, Literal
 import msgspec
 from typing_extensions import override
 
-from chaos import install, planned_owners, released
+from chaos import install, layouts, planned_owners, released
 from chaos.errors import ChaosError
 from chaos.family import Family
 from chaos.helm import SPEAKERS, Helm, HelmVersion, build_image
@@ -77,6 +77,7 @@ class Variant:
     nodes: int = 4
     second_network: Literal["unlisted", "unaddressed"] | None = None
     """The Nodes list only the management network. On that of the clients they have another address, or none."""
+    layout: layouts.Layout | None = None
     spread: bool = False
     """The Services have the annotation, unless a case removes it."""
     helm: HelmVersion | None = None
@@ -89,7 +90,7 @@ class Variant:
     @override
     def __str__(self) -> str:
         more = f"-{self.nodes}-nodes" * (self.nodes != 4) + "-spread" * self.spread
-        more += "".join(f"-{each}" for each in (self.helm, self.second_network) if each)
+        more += "".join(f"-{each}" for each in (self.helm, self.second_network, self.layout) if each)
         more += f"-{self.speakers}" * (self.speakers != "default")
         more += f"-grace-{self.grace_s}" * bool(self.grace_s)
         return f"{self.announce}-{self.family}-{self.proxy_mode}-{self.relay}{more}"
@@ -203,10 +204,17 @@ class Site:
         """Cut a node's power; returns when, in monotonic seconds."""
         self.off.add(node)
         self.patient = True
-        return await self.lab.power_off(node)
+        at = await self.lab.power_off(node)
+        await self._set_second_port(node, up=False)
+        return at
+
+    async def _set_second_port(self, node: str, *, up: bool) -> None:
+        if self.variant.layout in layouts.WITH_SECOND_PORT:
+            await layouts.set_carrier(self.lab, layouts.second_port(node), up=up)
 
     async def power_on(self, node: str) -> None:
         """Give a node its power back."""
+        await self._set_second_port(node, up=True)
         await self.lab.power_on(node)
         self.off.remove(node)
 
@@ -399,6 +407,8 @@ async def running_site(variant: Variant, *, api_in_client: bool = False) -> Asyn
     """
     routed = variant.announce != "layer2"
     async with await _lab(variant, api_in_client=api_in_client) as lab:
+        if variant.layout:
+            await layouts.arrange(lab, variant.layout)
         way, family, names = None, variant.family, (*SERVICES, SPARE)
         if routed:
             protected = variant.announce == "next-hops"

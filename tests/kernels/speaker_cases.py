@@ -2,14 +2,18 @@
 
 import os
 import socket
+import time
 
 import anyio
 
 from chaos import install
 from chaos.lab import kernel
 from chaos.lab.lab import Lab
+from chaos.lab.network.awkward import run
+from chaos.lab.network.switch import SWITCH
 from chaos.lab.settings import LabSettings
 from chaos.lab.waiting import wait
+from chaos.layouts import set_carrier
 from chaos.scenarios.maintenance import label
 from chaos.stage import Stage
 from cluster.errors import ClusterError
@@ -79,10 +83,22 @@ def answers(connection: socket.socket) -> bool:
         return False
 
 
-async def play(lab: Lab) -> None:
+def connects(attempt: socket.socket, address: str) -> bool:
+    with attempt:
+        attempt.settimeout(0.1)
+        return not attempt.connect_ex((address, install.ECHO_PORT)) and answers(attempt)
+
+
+async def play(lab: Lab) -> tuple[str, str]:
+    """Returns the address and its owner."""
     stage = Stage(lab)
     address = await install_with_service(stage)
     owner = await announcer(stage, address, set(lab.nodes))
+
+    async def forwarded() -> bool:
+        return all(connects(each, address) for each in client_sockets(lab)[:10])
+
+    await until("the Service answers", forwarded)
     connections = client_sockets(lab)
     for each in connections:
         each.settimeout(10)
@@ -100,14 +116,39 @@ async def play(lab: Lab) -> None:
         kept = sum(map(answers, connections))
         print(f"{kept} of {CONNECTIONS} connections work through {node}")
         assert kept == CONNECTIONS
+    return address, owner
+
+
+async def play_on_vlan(lab: Lab) -> None:
+    """The clients' frames are tagged on the nodes' cables. Neither the VLAN nor its trunk has an address."""
+    for node in lab.plan.nodes:
+        port, vlan = node.data_port, "type vlan id 10"
+        await run(lab, SWITCH, f"ip link set {port} nomaster".split())
+        await run(lab, SWITCH, f"ip link add {port}.10 link {port} up master br-data {vlan}".split())
+        await run(lab, node.name, f"ip link add eth0.10 link eth0 up {vlan}".split())
+    address, owner = await play(lab)
+    attempts, pulled = client_sockets(lab), time.monotonic()
+    await set_carrier(lab, lab.plan.node(owner).data_port, up=False)
+    assert await anyio.to_thread.run_sync(any, (connects(each, address) for each in attempts))
+    print(f"a new connection works {time.monotonic() - pulled:.2f} s after the loss of the carrier")
+    await announcer(Stage(lab), address, set(lab.nodes) - {owner})
 
 
 @CASES.add
 def maintenance():
+    in_lab(play, LabSettings(relay=True))
+
+
+@CASES.add
+def vlan_without_addresses():
+    in_lab(play_on_vlan, LabSettings(relay=True, internal_network="mgmt", data_addresses=False))
+
+
+def in_lab(act, settings: LabSettings) -> None:
     async def main() -> None:
-        async with Lab(2, settings=LabSettings(relay=True)) as lab:
+        async with Lab(2, settings=settings) as lab:
             try:
-                await play(lab)
+                await act(lab)
             except Exception:  # the logs end with the guest, so they are printed
                 for log in lab.run_dir.rglob("*.log"):
                     print(log, log.read_text()[-2000:])

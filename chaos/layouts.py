@@ -1,0 +1,46 @@
+"""Nodes with more than one plain interface on the data network. All functions raise LabError."""
+
+from __future__ import annotations
+
+from typing import Final, Literal, TypeAlias
+
+from chaos.lab.lab import Lab
+from chaos.lab.network.awkward import run
+from chaos.lab.network.switch import SWITCH
+
+Layout: TypeAlias = Literal["spare-port", "open-spare-port", "wifi", "dhcpv6"]
+"""eth1 without an address, with rp_filter or without. eth1 in the subnet of eth0. A /128 with an on-link route."""
+WITH_SECOND_PORT: Final = frozenset({"spare-port", "open-spare-port", "wifi"})
+
+
+def second_port(node: str) -> str:
+    """The switch's port for a node's eth1."""
+    return f"x-{node}"
+
+
+async def set_carrier(lab: Lab, port: str, *, up: bool) -> None:
+    """Plug the cable of a switch's port in, or pull it."""
+    await run(lab, SWITCH, ["ip", "link", "set", port, "up" if up else "down"])
+
+
+async def arrange(lab: Lab, layout: Layout) -> None:
+    """Change every node."""
+    for node in lab.plan.nodes:
+        if layout in WITH_SECOND_PORT:
+            port, namespace = second_port(node.name), lab.entrance(node.name)[1].removeprefix("--net=")
+            pair = f"ip link add {port} up master br-data type veth peer name eth1 netns {namespace}"
+            await run(lab, SWITCH, pair.split())
+            value = 0 if layout == "open-spare-port" else 2
+            commands = [
+                f"sysctl -q net.ipv4.conf.eth0.rp_filter=2 net.ipv4.conf.eth1.rp_filter={value}",
+                "sysctl -q net.ipv4.conf.eth1.send_redirects=0",
+                "ip link set eth1 up",
+                *[f"ip address add {node.address + 512}/16 dev eth1 metric 600"] * (layout == "wifi"),
+            ]
+        else:
+            commands = [
+                f"ip route add {node.address6}/64 dev eth0 metric 100 proto ra",
+                f"ip address del {node.address6}/64 dev eth0",
+                f"ip address add {node.address6}/128 dev eth0 nodad",
+            ]
+        await run(lab, node.name, ["sh", "-ec", "; ".join(commands)])
