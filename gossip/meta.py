@@ -37,7 +37,7 @@ class Meta:
     eligible: bool = True
     """The member may own addresses, except those in `lost`."""
     segments: tuple[bytes, ...] = field(default=())
-    """4-byte hashes of the member's layer 2 segments. Speakers neither set nor read them."""
+    """4-byte hashes of the pools that the member's interfaces block (speaker/ring/yielding.py)."""
     instance: bytes = b""
     """A random value for each start of the process. A dead member that returns with the same one never stopped."""
     order: str = ""
