@@ -102,14 +102,18 @@ class Rendered(NamedTuple):
         if not (external or metallb.users_frr(cluster)):
             refs += webhooks(cluster, metallb.namespace, f"frrk8s.{GROUP}")
             refs += [ref for ref in of_kind(cluster, "Service", *STRATEGIES) if FRR_K8S in ref.name]
-        owner = release.release_of(metallb.daemon_set)
-        return [ref for ref in refs if ref not in self.objects and release.release_of(cluster[ref]) == owner]
+        return [ref for ref in refs if ref not in self.objects and _is_of_release(cluster[ref], metallb)]
+
+
+def _is_of_release(live: Tree, metallb: MetalLB) -> bool:
+    """An object without marks may belong to anyone."""
+    return release.release_of(live) == release.release_of(metallb.daemon_set) != ""
 
 
 def outdated(cluster: Store, metallb: MetalLB) -> Iterator[Tree]:
     """The leftovers that another file has created with other content. Secrets stay, because programs fill them."""
     for ref, tree in of_kind(stored(metallb.leftovers), CRD, "ConfigMap", "Service", WEBHOOKS).items():
-        if ref in cluster and _OF_METALLB.search(ref.name):
+        if ref in cluster and _OF_METALLB.search(ref.name) and _is_of_release(cluster[ref], metallb):
             live = cluster[ref]
             if not covers(live, tree | {"metadata": {}}) or at(live, "data") != at(tree, "data"):
                 yield tree

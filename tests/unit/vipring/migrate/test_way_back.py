@@ -190,6 +190,14 @@ def test_an_frr_k8s_that_others_need_stays(why):
     assert before.keys() <= paper.take(back(paper).actions).objects.keys()
 
 
+def test_an_object_of_another_release_is_not_corrected():
+    paper, ref = upgraded(), Ref("ConfigMap", "lb", "metallb-excludel2")
+    paper.take(back(paper).actions)
+    paper.objects[ref]["metadata"]["annotations"] = dict.fromkeys(RELEASE, "other")
+    paper.objects[ref]["data"] = {"theirs": "yes"}
+    assert paper.take(back(paper).actions).objects[ref]["data"] == {"theirs": "yes"}
+
+
 def test_certificates_and_the_other_objects_of_an_umbrella_chart_stay():
     paper = upgraded()
     paper.take(back(paper).actions)
