@@ -284,7 +284,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
 
     @override
     def blocked(self) -> Blocked:
-        return Blocked(self._blocked.revision, self._blocked.found)
+        return Blocked(self._blocked.revision, self._blocked.to_move)
 
     @override
     def why_not_ready(self) -> NotReady | None:
@@ -464,6 +464,8 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
                 facts.heard = event.senders
             case PortsChanged():
                 self._blocked.set_ports(event.ports)
+                self._node_link.ports = event.ports
+                self._loop.emit([LinksChanged()])
                 if unusable := {
                     each.name: each.state.value for each in event.ports if each.state in _SKIPPED
                 }:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Container, Iterable
 
 from announcer.layer2.segment.carriers import Carriers, Port, PortState, carriers
 from cluster.address import Address
@@ -19,13 +19,10 @@ class BlockedAddresses:
         self._version = version
         self._ports: tuple[Port, ...] = ()
         self._found: dict[Address, Carriers] = {}
+        self.to_move: set[Address] = set()
+        """Those that another node should announce."""
         self.revision = 0
-        """It grows with every decision, from the first blocked address on."""
-
-    @property
-    def found(self) -> Mapping[Address, Carriers]:
-        """The blocked addresses."""
-        return self._found
+        """It grows with every decision, from the first address in `to_move` on."""
 
     def set_ports(self, ports: tuple[Port, ...]) -> None:
         """Take the responder's report."""
@@ -38,12 +35,15 @@ class BlockedAddresses:
         self.revision += bool(self.revision)
         for address in addresses if self._ports or self._found else ():
             self._found.pop(address, None)
+            self.to_move.discard(address)
             if not decider.is_elected(address) or address not in decider.in_use():
                 continue
             found = carriers(address, self._ports, decider.interfaces(address))
             if found.blocked_by and self._is_selected(address):
                 self._found[address] = found
-                self.revision += 1
+                if found.should_move:
+                    self.to_move.add(address)
+                    self.revision += 1
 
     def status(self, lost_links: Container[str]) -> tuple[BlockedStatus, ...]:
         """For /status. The readiness check reports the `lost_links` already."""

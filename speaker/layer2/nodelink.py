@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from announcer.layer2.segment.carriers import Port, PortState
 from announcer.layer2.segment.interfaces import InterfaceView
 from cluster.address import Network
 
@@ -18,14 +19,21 @@ class NodeLink:
     def __init__(self, version: int) -> None:
         self._version = version
         self._link: InterfaceView | None = None
-        self.cut_off: Collection[Network] = ()
-        """The subnets whose addresses the node must give up."""
+        self._shared: Collection[Network] = ()
+        """Its subnets that other interfaces have, while it is not in use."""
+        self.ports: Collection[Port] = ()
+
+    @property
+    def cut_off(self) -> Collection[Network]:
+        """The subnets whose addresses the node must give up. If the link is only skipped, other nodes still reach this one."""
+        down = (port.name for port in self.ports if port.state in {PortState.DOWN, PortState.LOST})
+        return self._shared if self._link is not None and self._link.name in down else ()
 
     def update(self, ring_address: str, views: Collection[InterfaceView]) -> None:
         """Take the interfaces in use."""
         having = (view for view in views if any(str(own.ip) == ring_address for own in view.addresses))
         self._link = link = next(having, self._link)
-        self.cut_off = ()
+        self._shared = ()
         if link is not None and all(view.index != link.index for view in views):
             left = {own.network for view in views for own in view.addresses if not own.is_link_local}
-            self.cut_off = left & {own.network for own in link.addresses if own.version == self._version}
+            self._shared = left & {own.network for own in link.addresses if own.version == self._version}

@@ -27,6 +27,8 @@ class Networks:
         self.unusable: Collection[Link] = ()
         """The links that cannot serve clients. Call `set_segments` after a change."""
         self._ports: dict[int, list[Port]] = {}
+        self._addressed: Collection[str] = ()
+        """The interfaces with a subnet of either IP version. One that has only the other version is no spare port."""
         self._twins: Collection[Link] = ()
         """Further interfaces in a subnet of the Nodes. The kernel answers ARP there too, so relayed packets may arrive."""
         self._used: Collection[LocalSegment] = ()
@@ -61,6 +63,7 @@ class Networks:
             return False
         self.segments, self._used, self.names, self._carriers = segments, set(used), names, by_way_of
         self._node_links, self._twins = node_links, twins
+        self._addressed = {each.name for each in segments}
         self._ports = {version: [self._port(Link(index, version)) for index in names] for version in largest}
         self._users = {link: users for link, users in self._users.items() if link in by_way_of}
         return True
@@ -125,7 +128,7 @@ class Networks:
         names: list[str] = []
         if possible and self._view.is_elected(address):
             found = carriers(address, self._ports[address.version], self._view.interfaces(address))
-            names = found.clients if spread else found.clients + found.spare
+            names = found.clients + [each for each in found.spare if not (spread or each in self._addressed)]
         return [
             link
             for link in possible

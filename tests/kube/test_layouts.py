@@ -4,7 +4,6 @@ import pytest
 
 from chaos import install
 from chaos.family import Family
-from chaos.lab.network.awkward import run
 from chaos.layouts import WITH_SECOND_PORT
 from chaos.relay.cases import CASES
 from chaos.relay.links import CARRIER_LOST, SECOND_CARRIER_LOST
@@ -56,7 +55,7 @@ async def test_the_latest_release_agrees_on_the_node_that_takes_over():
         print(*map(describe, result.figures))
         assert not broken_promises(CARRIER_LOST, result, recovery_s=2.0)
         await site.settled()
-        await run(site.lab, site.owner, ["sysctl", "net.ipv4.conf.eth0.rp_filter=2"])
+        await CARRIER_LOST.act(site)
 
         async def agreed():
             views, address = await site.stage.statuses(site.up), site.addresses[CLUSTER]

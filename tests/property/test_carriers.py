@@ -48,7 +48,8 @@ def test_generated_nodes(version):
         node = generate(rng, version)
         found = check_assessment(node, version)
         selection = InterfaceSelection(version)
-        for views in ((*node.up, *node.down), found.usable):
+        # A responder that has just started has never used the other interfaces.
+        for views in (rng.choice([(), (*node.up, *node.down)]), found.usable):
             selection.use({view.index: view for view in views})
         lost = {view.name: PortState.LOST for view in node.down if rng.random() < 0.5}
         ports = selection.ports({**found.unusable, **lost})
@@ -61,6 +62,7 @@ def test_generated_nodes(version):
             assert result.home == [selection.interfaces[each].name for each in selection.home(address.packed)]
             assert answering.isdisjoint(port.name for port in result.blocked_by)
             assert result.home or result.blocked_by or not found.usable, "a node that cannot claim says why"
+            assert lost or not (result.home and result.should_move), "a guess moves no address"
             inside = {
                 view.name for view in found.usable if any(address in own.network for own in view.addresses)
             }

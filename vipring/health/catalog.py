@@ -95,7 +95,12 @@ CATALOG: Final[dict[str, Kind]] = {
     "ConfigRefused": Kind("warning", subject=_ALL),
     "ConfigMissing": Kind("error", subject=_CONFIG | _ALLOCATION, caveat="there is no pool"),
     "LinkCheckFailed": Kind("warning", ("AddressNotAnnounced", "InterfaceMissing"), subject=_RING),
-    "InterfaceUnusable": Kind("warning", ("AddressNotAnnounced", "InterfaceMissing"), by_service=True),
+    "InterfaceUnusable": Kind(
+        "warning",
+        ("AddressNotAnnounced", "InterfaceMissing"),
+        by_service=True,
+        caveat="clients may not reach a pool",
+    ),
     "InterfaceMissing": Kind("error", ("AddressNotAnnounced",)),
     "PacketLoss": Kind("warning", ("PingBlocked",), subject=_RING),
     "SpeakerSilent": Kind("warning", subject=_SPEAKER),

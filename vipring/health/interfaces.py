@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from ipaddress import ip_address, ip_network
 from typing import Final
 
 from cluster.text import few
 from speaker.status import BlockedStatus, SpeakerStatus
 from vipring.health.announcements import INTERFACE_MISSING, by_owner, missing_interfaces
-from vipring.health.catalog import Finding, finding
+from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.snapshot import Snapshot
 from vipring.health.words import named
 
@@ -65,6 +66,12 @@ def blocked(status: SpeakerStatus) -> list[BlockedStatus]:
     return [each for responder in (status.responder, status.ndp) if responder for each in responder.blocked]
 
 
+def unexplained(lost: Iterable[str], status: SpeakerStatus) -> list[str]:
+    """Those of a node's lost prefixes whose cause InterfaceUnusable does not name."""
+    addresses = [ip_address(one) for each in blocked(status) for one in each.addresses]
+    return [each for each in lost if not (addresses and any(map(ip_network(each).__contains__, addresses)))]
+
+
 def check_unusable(snapshot: Snapshot) -> Iterator[Finding]:
     """One finding for each interface and reason. It is an error if the clients are certain to have no other node."""
     heard = snapshot.heard()
@@ -83,11 +90,13 @@ def check_unusable(snapshot: Snapshot) -> Iterator[Finding]:
         cause, remedy = (
             text.format(name=name) for text in _TEXTS.get(reason, ("{name} is unusable", _LINK_REMEDY))
         )
-        effect = (
-            f"clients there cannot reach {few(stuck)}"
-            if stuck
-            else f"{few(sorted(addresses))} must use other nodes"
-        )
+        severity: Severity = "error" if stuck and certain else "warning"
+        if not certain and reason != "lost":
+            severity, effect = "note", f"any clients there cannot reach {few(sorted(addresses))} by that node"
+        elif stuck:
+            effect = f"clients there cannot reach {few(stuck)}"
+        else:
+            effect = f"{few(sorted(addresses))} must use other nodes"
         if not certain:
             remedy += (
                 "; if the clients use another interface, name that in the L2Advertisement's `interfaces`"
@@ -99,5 +108,5 @@ def check_unusable(snapshot: Snapshot) -> Iterator[Finding]:
             remedy,
             nodes=by_node,
             services=(key for row in affected for key in row.services),
-            severity="error" if stuck and certain else None,
+            severity=severity,
         )

@@ -9,7 +9,7 @@ from announcer.relay.messages import Reason
 from cluster.text import few
 from speaker.status import RelayPart, SpeakerStatus, Unready
 from vipring.health.catalog import Finding, Severity, finding
-from vipring.health.interfaces import blocked
+from vipring.health.interfaces import unexplained
 from vipring.health.nodeaddresses import changed_addresses
 from vipring.health.sentences import WITHOUT_RING, lost_everywhere, why_not_ready
 from vipring.health.snapshot import PodFacts, Snapshot, Speaker, seconds_between
@@ -328,10 +328,10 @@ def check_links(snapshot: Snapshot) -> Iterator[Finding]:
         lost = [prefix for member in status.ring.members if member.is_self for prefix in member.lost]
         if known[node].state == "notReady" and codes.unready(status) in _NO_LINK:
             causes.append((status.not_ready, node))
-        elif blocked(status):
-            continue  # InterfaceUnusable names the cause of its lost prefixes.
         # A node without IPv6 has lost all of it for good, which is no fault while other nodes have it.
-        elif known[node].state != "starting" and (segments := [each for each in lost if each != "::/0"]):
+        elif known[node].state != "starting" and (
+            segments := [each for each in unexplained(lost, status) if each != "::/0"]
+        ):
             causes.append((f"it has no working link to {few(segments)}", node))
     everywhere = lost_everywhere(snapshot.table) if snapshot.table is not None else []
     remedy = "check the switch port, the VLAN, and filters for ARP or ICMPv6"

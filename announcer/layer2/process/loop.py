@@ -18,7 +18,7 @@ from announcer.layer2.messages import Exited
 from announcer.layer2.process.netlink import RouteSocket
 from announcer.layer2.process.pingsockets import PingSockets
 from announcer.layer2.process.protocol import COMMANDS, EVENTS, fit
-from announcer.layer2.process.routetable import read_assessment
+from announcer.layer2.process.routetable import RouteCache, read_assessment
 from announcer.layer2.process.sockets import FRAME_BYTES, is_deleted, open_socket
 from announcer.layer2.responder import ResponderCore
 from announcer.layer2.segment.carriers import PortState
@@ -77,6 +77,7 @@ class _Loop:
         """The latest time for the next turn. A longer gap means that this process stalled."""
         self._due_at = self._turn_at
         """When the next timer is due."""
+        self._route_cache = RouteCache()
         self._retry_at: float | None = self._turn_at
 
     def run(self) -> None:
@@ -181,6 +182,7 @@ class _Loop:
 
     def _retry(self, now: float) -> None:
         self._retry_at = None
+        self._route_cache.clear()
         if self._routes is None:
             try:
                 self._routes = RouteSocket(self._exclude)
@@ -203,7 +205,7 @@ class _Loop:
         if self._routes is None or not self._routes.monitor.settled:
             return
         table = self._routes.monitor.table
-        found = read_assessment(table, self._version)
+        found = read_assessment(table, self._version, self._route_cache)
         if found.by_routes and self._retry_at is None:
             self._retry_at = now + _ROUTES_S
         # On a node with IPv6 alone, rp_filter drops IPv4 everywhere. Without any interface, it would be ineligible.

@@ -28,12 +28,32 @@ _NEXT_HOP: Final = struct.Struct("=H2xi")
 _RECEIVE_BYTES: Final = 65_536
 
 
-def read_assessment(table: LinkTable, version: int) -> Assessment:
+class RouteCache:
+    """Keeps the routes while the interfaces stay the same. Every Pod causes notices, and requests wait during a dump."""
+
+    def __init__(self) -> None:
+        self._interfaces: object = None
+        self._routes: list[Route] | None = None
+
+    def clear(self) -> None:
+        """Have the next `read` ask the kernel."""
+        self._interfaces = None
+
+    def read(self, table: LinkTable, version: int) -> list[Route] | None:
+        """As `read_routes`."""
+        if (interfaces := (table.views(), table.down_views())) != self._interfaces:
+            self._interfaces, self._routes = interfaces, read_routes(version)
+        return self._routes
+
+
+def read_assessment(table: LinkTable, version: int, cache: RouteCache | None = None) -> Assessment:
     """Assess the table's interfaces by the kernel's present settings. Never raises."""
     up = table.views()
     filtering = version == 4 and _EBPF_LINKS.isdisjoint(table.names())
     filters = reverse_path_filters(view.name for view in up) if filtering else {}
-    return assess(up, table.down_views(), version, filters, lambda: read_routes(version))
+    return assess(
+        up, table.down_views(), version, filters, lambda: (cache or RouteCache()).read(table, version)
+    )
 
 
 def read_routes(version: int) -> list[Route] | None:

@@ -39,7 +39,12 @@ class Carriers(NamedTuple):
     spare: list[str]
     """Further interfaces without a subnet. They may be on the clients' segment too, and then attract some."""
     blocked_by: list[Port]
-    """The interfaces whose state cuts off clients. Another node should announce if there are any."""
+    """The interfaces whose state cuts off the clients that are expected there."""
+
+    @property
+    def should_move(self) -> bool:
+        """Whether another node should announce. A port that has never worked may be unrelated, while another has the clients."""
+        return any(not self.home or port.state is PortState.LOST for port in self.blocked_by)
 
 
 def carriers(address: Address, ports: Iterable[Port], named: Collection[str] = ()) -> Carriers:

@@ -11,9 +11,10 @@ import pytest
 
 from announcer.child.codec import MAX_FRAME
 from announcer.layer2.messages import Add, LeaseExpired, Remove, Renew
-from announcer.layer2.process import loop
+from announcer.layer2.process import loop, routetable
 from announcer.layer2.process.protocol import COMMANDS, EVENTS
 from announcer.layer2.responder import LEASE_S
+from announcer.layer2.segment import routing
 from announcer.layer2.segment.carriers import PortState
 from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.segment.routing import Assessment
@@ -178,3 +179,14 @@ def test_a_filtered_port_is_skipped_unless_no_other_is_left(bench, monkeypatch, 
     monkeypatch.setattr(bench.loop, "_open_socket", lambda _view: False)
     bench.loop._apply_interfaces(bench.now)
     assert (bench.loop._core.receive_frame(VIEW.index, REQUEST, bench.now) is None) == bool(others)
+
+
+def test_a_notice_that_changes_no_interface_reads_no_routes(bench, monkeypatch) -> None:
+    dumps = []
+    monkeypatch.setattr(routetable, "read_routes", lambda version: dumps.append(version) or [])
+    monkeypatch.setattr(routing, "_depends_on_routes", lambda *_: True)
+    for _ in range(3):
+        bench.loop._apply_interfaces(bench.now)
+    assert len(dumps) == 1
+    bench.loop._retry(bench.now)
+    assert len(dumps) == 2

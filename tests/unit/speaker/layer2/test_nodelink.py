@@ -4,7 +4,8 @@ from ipaddress import ip_interface
 
 import pytest
 
-from announcer.layer2.messages import InterfacesChanged
+from announcer.layer2.messages import InterfacesChanged, PortsChanged
+from announcer.layer2.segment.carriers import Port, PortState
 from announcer.layer2.segment.interfaces import InterfaceView
 from tests.unit.speaker.states import MEMBERS, layer2, state
 
@@ -30,6 +31,10 @@ def test_what_is_given_up(left, alone, lost):
     announcer.heard(InterfacesChanged((CABLE, WIFI)))
     announcer.set_members(MEMBERS.values())
     announcer.heard(InterfacesChanged((left,)))
+    gone = WIFI if left == CABLE else CABLE
+    announcer.heard(PortsChanged((Port(gone.name, state=PortState.FILTERED),)))
+    assert not announcer.links().lost
+    announcer.heard(PortsChanged((Port(gone.name, state=PortState.LOST),)))
     assert list(map(str, announcer.links().lost)) == lost
     announcer.heard(InterfacesChanged((CABLE, WIFI)))
     assert not announcer.links().lost

@@ -116,4 +116,4 @@ def test_what_blocks_an_address_outside_the_subnets(advertised, state, certain):
         BlockedStatus("vlan", state.value, each, (str(VIP),)) for each in certain
     ]
     blocked.set_ports(())
-    assert not blocked.found
+    assert not (blocked.to_move or blocked.status(()))

@@ -155,7 +155,7 @@ def test_packet_loss_names_the_node_at_fault_and_blames_no_firewall():
 def test_an_unusable_interface_is_an_error_only_where_clients_are_sure_to_suffer(reason):
     for node, certain, severity in (
         (OWNER, True, "error"),
-        (OWNER, False, "warning"),
+        (OWNER, False, "warning" if reason == "lost" else "note"),
         (OTHER, True, "warning"),
     ):
         blocked = (BlockedStatus("eth0.9", reason, certain, (OWNED.address,)),)
@@ -163,3 +163,14 @@ def test_an_unusable_interface_is_an_error_only_where_clients_are_sure_to_suffer
         assert (found.id, found.severity, found.node) == ("InterfaceUnusable", severity, node)
         assert ("eth0.9" in found.cause, "eth0.9" in found.remedy) == (True, True)
         assert ("`interfaces`" in found.remedy) is not certain
+
+
+def test_an_unusable_interface_hides_no_other_lost_link():
+    blocked = (BlockedStatus("eth0.9", "down", True, (OWNED.address,)),)
+    lost = each_of(lost=(f"{OWNED.address}/32", "198.18.9.0/24"))
+    known = says(HEALTHY, OTHER, responder=responder(blocked=blocked))
+    known = replace(
+        says(known, OTHER, ring=lambda ring: replace(ring, members=lost(ring.members))), table=known.table
+    )
+    causes = {each.id: each.cause for each in findings(known)}
+    assert causes["LinkCheckFailed"] == "it has no working link to 198.18.9.0/24"
