@@ -115,5 +115,6 @@ def test_what_blocks_an_address_outside_the_subnets(advertised, state, certain):
     assert [*blocked.status(())] == [
         BlockedStatus("vlan", state.value, each, (str(VIP),)) for each in certain
     ]
+    assert bool(blocked.to_move) == any(each or state is PortState.LOST for each in certain)
     blocked.set_ports(())
-    assert not (blocked.to_move or blocked.status(()))
+    assert (blocked.to_move, blocked.status(())) == (set(), ())
