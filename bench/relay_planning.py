@@ -28,7 +28,7 @@ from vipring.daemon.entry import tune_garbage_collector
 
 RELEASE: Final = "47aa9022"
 MAX_RATIO: Final = 1.2
-"""That release has no grace period. In a small cluster a death starts one for most addresses, which adds about 15 %."""
+"""That release has no grace period. In a small cluster a death starts one for most addresses, which adds 5 to 15 %."""
 
 
 class Planning:
