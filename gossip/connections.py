@@ -72,9 +72,13 @@ class Connections:
         tasks: where they run; they end with it.
         ask: how they reach the node.
         timeout_s: for writing a reply, seconds.
+        udp: the node's socket. While the host lacks its address, no connection is opened.
     """
 
-    def __init__(self, tasks: TaskGroup, ask: Ask, timeout_s: float) -> None:
+    def __init__(
+        self, tasks: TaskGroup, ask: Ask, timeout_s: float, udp: socket.socket | None = None
+    ) -> None:
+        self._udp = udp
         self._tasks = tasks
         self._ask = ask
         self._timeout_s = timeout_s
@@ -128,6 +132,7 @@ class Connections:
         number, error = output.stream, None
         with scope:
             try:
+                self._check_own_address()
                 async with await anyio.connect_tcp(output.to.host, output.to.port) as stream:
                     await self._progressed(number)
                     await stream.send(output.data)
@@ -141,6 +146,13 @@ class Connections:
         del self._links[number]
         if not scope.cancelled_caught:
             await self._ask(lambda node, now: node.stream_ended(number, error=error, now=now))
+
+    def _check_own_address(self) -> None:
+        """Raises OSError. By another interface, the node would rejoin again and again with an address that nobody reaches."""
+        if self._udp is not None:
+            host, _port, *scope = self._udp.getsockname()
+            with socket.socket(self._udp.family, socket.SOCK_DGRAM) as trial:
+                trial.bind((host, 0, *scope))
 
     async def _progressed(self, number: int) -> None:
         await self._ask(lambda node, now: node.stream_progressed(number, now=now))

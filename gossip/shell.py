@@ -198,7 +198,7 @@ class Ring:
             self._tasks = await stack.enter_async_context(anyio.create_task_group())
             self._turns = Driver(self._udp, self._turn, *waking)
             self._tasks.start_soon(self._turns.run)
-            self._connections = Connections(self._tasks, self._ask, self._config.tcp_timeout_s)
+            self._connections = Connections(self._tasks, self._ask, self._config.tcp_timeout_s, self._udp)
             for listener in listeners:
                 self._tasks.start_soon(self._connections.serve, listener)
             self._stack = stack.pop_all()

@@ -7,6 +7,7 @@ import time
 from collections.abc import AsyncIterator, Callable
 from typing import Final
 
+from chaos.lab.network.awkward import run
 from chaos.layouts import second_port, set_carrier
 from chaos.relay.cases import Case
 from chaos.relay.site import CLUSTER, Site
@@ -37,4 +38,22 @@ CARRIER_LOST: Final = _case(
 )
 SECOND_CARRIER_LOST: Final = _case(
     "second-carrier-lost", "the owner's eth1 loses its carrier", lambda site: second_port(site.owner)
+)
+
+
+async def _unplug(site: Site) -> float:
+    at = time.monotonic()
+    await set_carrier(site.lab, site.lab.plan.node(site.owner).data_port, up=False)
+    await run(site.lab, site.owner, ["ip", "address", "flush", "dev", "eth0"])
+    return at
+
+
+ADDRESS_LOST: Final = Case(
+    name="address-lost",
+    summary="the owner's eth0 loses its carrier, and a network manager removes its addresses for good",
+    act=_unplug,
+    clients=CARRIER_LOST.clients,
+    pauses=True,
+    # Its speaker tries to rejoin the ring within this time.
+    clean_s=25.0,
 )

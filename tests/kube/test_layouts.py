@@ -6,7 +6,7 @@ from chaos import install
 from chaos.family import Family
 from chaos.layouts import WITH_SECOND_PORT
 from chaos.relay.cases import CASES
-from chaos.relay.links import CARRIER_LOST, SECOND_CARRIER_LOST
+from chaos.relay.links import ADDRESS_LOST, CARRIER_LOST, SECOND_CARRIER_LOST
 from chaos.relay.play import broken_promises, describe, play
 from chaos.relay.site import CLUSTER, WITHIN_S, Variant, running_site
 from chaos.stage import until
@@ -69,3 +69,13 @@ async def test_the_latest_release_agrees_on_the_node_that_takes_over():
             return len(owners) == 1 and owners == announcing != {site.owner}
 
         await until("the speakers do not agree on another owner", agreed, WITHIN_S)
+
+
+@pytest.mark.alone
+@pytest.mark.slow(seconds=60)
+@pytest.mark.timeout(600)
+async def test_a_node_without_its_address_does_not_rejoin_by_wifi():
+    async with running_site(Variant(nodes=3, layout="wifi")) as site:
+        result = await play(site, ADDRESS_LOST)
+    print(*map(describe, result.figures))
+    assert not broken_promises(ADDRESS_LOST, result, recovery_s=2.0)
