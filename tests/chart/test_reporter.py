@@ -81,7 +81,8 @@ def test_off_it_adds_no_object_and_no_right(helm, values):
     newer = [["tokenreviews"], ["subjectaccessreviews"], ["ingresses", "ingressclasses"], ["gatewayclasses"]]
 
     def summary(chart):
-        found = objects(helm("template", "metallb", chart, values=values))
+        # The hook as Helm runs it. That for kubectl has another name, and may delete its own bindings.
+        found = objects(helm("template", "metallb", chart, "--is-upgrade", values=values))
         return {
             name: [each.get("roleRef"), each.get("subjects"), each.get("spec", {}).get("replicas")]
             + [rule for rule in each.get("rules", ()) if rule["resources"] not in newer]
