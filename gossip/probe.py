@@ -72,6 +72,8 @@ class Prober:
         """As `SwimNode.tick_near`."""
         self._current: _Probe | None = None
         self._index = 0
+        self._moved_s = 0.0
+        """How far the next tick was moved. That must not add up to another interval."""
         self._missed_tick = False
 
     def start(self, now: float) -> None:
@@ -82,8 +84,11 @@ class Prober:
     def tick(self, due: float, now: float) -> None:
         """An interval is over; while a slow probe runs, one tick is kept for its end."""
         interval = self._context.config.probe_interval_s
+        due -= self._moved_s
         following = due + interval if due + interval > now else now + interval
-        self._context.timers.set((TimerKind.PROBE_TICK, 0), self.tick_near(following, _MOVED * interval))
+        moved = self.tick_near(following, _MOVED * interval)
+        self._moved_s = moved - following
+        self._context.timers.set((TimerKind.PROBE_TICK, 0), moved)
         if self._current is not None:
             self._missed_tick = True
         else:

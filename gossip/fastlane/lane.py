@@ -21,6 +21,7 @@ from gossip.fastlane.healing import Healing
 from gossip.fastlane.probes import PendingProbes, Way
 from gossip.fastlane.rhythm import Rhythm
 from gossip.fastlane.timeouts import Timeouts
+from gossip.fastlane.turns import Turns
 from gossip.fastlane.verdicts import Verdicts
 from gossip.fastlane.watch import Watch, WireAnswer
 from gossip.member import Member, MemberState
@@ -43,10 +44,6 @@ _PROBED_MISSES: Final = 5 * MISSES_MAX
 _EXTRA_MAX: Final = 32
 """The most members that are watched at once, beside this node's own three.
 With fewer, the death of a rack is found later. Each costs a probe in every pace."""
-
-_SIGNED_S: Final = 0.3
-"""How often the nearest watcher adds a signed ping to its echoes.
-A lower value finds a hung member sooner, but costs CPU time."""
 
 
 class FastLane:
@@ -82,8 +79,7 @@ class FastLane:
         self._timeouts = Timeouts(config)
         self._entropy = entropy
         self._nonce = b""
-        self._ticks = 0
-        self._signed_every = max(1, config.paces(_SIGNED_S))
+        self._turns = Turns(config)
         self._renewed_at = float("-inf")
         self._rhythm = Rhythm(config.pace_s, context.rng)
         self._direct = Direct(context, transmitter, config.pace_s)
@@ -117,6 +113,7 @@ class FastLane:
         name = member.name
         if member is self._me:
             return
+        self._wake(now)
         if member.state.present:
             self._healing.taken(member.endpoint, name)
         if member.state.present and is_ours(member.meta):
@@ -147,9 +144,20 @@ class FastLane:
         if (TimerKind.FAST_TICK, 0) not in timers and not self._membership.leaving:
             timers.set((TimerKind.FAST_TICK, 0), self._rhythm.begin(now))
 
+    def _rest(self) -> None:
+        """Leave out the next tick if all is well. In a ring of two, there is nobody to take turns with."""
+        shared = self._chosen and len(self._targets) > 1 and not self._config.quick
+        if shared and self._turns.may_rest and all(watch.is_healthy for watch in self._watches.values()):
+            self._context.timers.set((TimerKind.FAST_TICK, 0), self._rhythm.rest())
+
+    def _wake(self, now: float) -> None:
+        if self._rhythm.resting and (TimerKind.FAST_TICK, 0) in self._context.timers:
+            self._context.timers.set((TimerKind.FAST_TICK, 0), self._rhythm.wake(now))
+
     def tick_near(self, at: float, within_s: float) -> float:
         """As `SwimNode.tick_near`."""
-        return self._rhythm.nearest(at, within_s)
+        tick = self._rhythm.nearest(at, within_s)
+        return at if tick == at else self._turns.awake_at(tick)
 
     def come_back(self, now: float) -> None:
         """This node is a member again after a leave. Probes from before that prove nothing."""
@@ -176,14 +184,16 @@ class FastLane:
         pace = self._config.pace_s
         late = self._timeouts.lateness.tick(now - due)
         self._choose()
-        self._ticks += 1
         if self._entropy is not None:
             self._nonce = self._entropy(NONCE_BYTES)
         # In a doubt all get signed pings, because only their answers prove this node's link.
         doubting = any(watch.unanswered or watch.doubtful for watch in self._watches.values())
-        in_turn = "" if self._ticks % self._signed_every else self._nearest
+        rested = self._rhythm.resting
+        in_turn = self._nearest if self._turns.tick(now, rested=rested) else ""
         members = self._membership.members
         for watch in list(self._watches.values()):
+            if rested:
+                watch.rested()
             if now - watch.asked_at < pace / 2:
                 continue
             if not late:
@@ -212,11 +222,16 @@ class FastLane:
                     watch.echoed(nonce)
         if self._config.quick and not self._awaits_echo():
             self._context.timers.cancel((TimerKind.QUICK_RETRY, 0))
+        self._rest()
 
     def alerted(self, name: str, now: float) -> None:
         """Another member asks this node to ping that one. An echo cannot show a hang, so this counts like a missed one."""
         watch = self._watches.get(name)
-        if watch is not None and watch.only_kernel_answered and not self._membership.leaving:
+        if watch is None or not watch.echo_only or self._membership.leaving:
+            return
+        # Watchers tick together, so the request can overtake the echo's reply. An older echo is left to the next tick.
+        if not watch.unanswered or now - watch.asked_at < self._config.pace_s / 4:
+            self._wake(now)
             watch.missed(now, proven=False)
             self._ask(watch, now)
 
@@ -275,12 +290,17 @@ class FastLane:
             self._timeouts.recovered(name, silence, now, stalled=stalled)
         if name not in self._targets:
             del self._watches[name]
+        self._rest()
 
     def asked(self, name: str, now: float) -> None:
         """A watcher of this node has sent a heartbeat."""
         self.heard(name, now)
         # Only later members are followed. Members that followed each other in a circle might never tick together.
-        due = self._rhythm.met(now) if is_later(name, self._me.name) else None
+        if not is_later(name, self._me.name):
+            return
+        if name in self._circle.next_after(self._me.name, 1):
+            self._turns.follow(now)
+        due = self._rhythm.met(now)
         if due is None or (TimerKind.FAST_TICK, 0) not in self._context.timers:
             return
         # A heartbeat has its whole pace to be answered. The answer may wait in the socket, behind this ping.
@@ -317,6 +337,7 @@ class FastLane:
         member = self._membership.members.get(message.node)
         if member is None or member.name not in self._circle or message.incarnation < member.incarnation:
             return
+        self._wake(now)
         watch = self._watch(member.name, now)
         if watch is not None:
             self._verdicts.agreed(watch, accuser.name, now)

@@ -24,24 +24,38 @@ _EARLY: Final = 0.05
 class Rhythm:
     """The deadlines of one member's ticks, in monotonic seconds. `rng` gives the first deadline and the jitter."""
 
-    __slots__ = ("_due", "_pace_s", "_rng", "_shift_s", "_ticked_at")
+    __slots__ = ("_due", "_pace_s", "_rng", "_shift_s", "_ticked_at", "resting")
 
     def __init__(self, pace_s: float, rng: random.Random) -> None:
         self._pace_s = pace_s
         self._rng = rng
         self._due = self._ticked_at = float("-inf")
         self._shift_s = 0.0
+        self.resting = False
+        """Whether one tick is left out before the next deadline."""
 
     def begin(self, now: float) -> float:
         """The deadline of the first tick."""
-        self._due = now + self._rng.random() * self._pace_s
+        self._due, self.resting = now + self._rng.random() * self._pace_s, False
+        return self._due
+
+    def rest(self) -> float:
+        """Leave out the next tick. Returns the next deadline."""
+        if not self.resting:
+            self._due, self.resting = self._due + self._pace_s, True
+        return self._due
+
+    def wake(self, now: float) -> float:
+        """Undo `rest`, unless the time of that tick has passed. Returns the next deadline."""
+        if self.resting and now < self._due - self._pace_s:
+            self._due, self.resting = self._due - self._pace_s, False
         return self._due
 
     def ticked(self, now: float) -> float:
         """A tick is done. Returns the next deadline. A late tick does not delay the following ones."""
         pace, most = self._pace_s, _MOST_SHIFT * self._pace_s
         shift = self._shift_s + pace * _JITTER * (2 * self._rng.random() - 1)
-        self._shift_s = 0.0
+        self._shift_s, self.resting = 0.0, False
         self._ticked_at = now
         self._due = max(self._due + pace + min(most, max(-most, shift)), now + pace / 2)
         return self._due
@@ -58,5 +72,8 @@ class Rhythm:
         since, until = now - self._ticked_at, self._due - now
         if until <= 0.0:
             return None
-        self._shift_s += _PULL * (since if since < until else -until)
+        distance = since if since < until else -until
+        if self.resting:
+            distance = math.remainder(distance, self._pace_s)
+        self._shift_s += _PULL * distance
         return self._due if until <= _EARLY * self._pace_s else None

@@ -135,7 +135,8 @@ class Timeouts:
 
     def _is_down(self, watch: Watch) -> bool:
         """Whether the kernel is silent too, or says that the process is gone. A lack of CPU time explains neither."""
-        return watch.port_closed or (watch.echoes.works and watch.echoes.misses >= self._config.misses)
+        misses = watch.echoes.misses + watch.unseen_misses
+        return watch.port_closed or (watch.echoes.works and misses >= self._config.misses)
 
     def _stretch(self, watch: Watch) -> int:
         return 1 if self._is_down(watch) else self.lateness.stretch

@@ -54,7 +54,7 @@ class Verdicts:
 
     def judge(self, watch: Watch, now: float) -> None:
         """Accuse a member that has been silent for long enough, and declare it dead if others agree."""
-        needed = self._timeouts.needed(watch, now)
+        needed = self._timeouts.needed(watch, now) - watch.unseen_misses
         if watch.misses < needed or self._timeouts.may_be_stalled(watch):
             return
         if not (watch.is_to_blame(needed) and self.link_proven(watch, now)):
@@ -77,6 +77,8 @@ class Verdicts:
         # This node's accusation may be old, and its link may have failed since. The next tick checks again.
         if watch.accused and self.link_proven(watch, now):
             self._conclude(watch, self._jury(watch.name, now), now)
+        elif watch.unseen_misses:
+            self.judge(watch, now)
 
     def others(self) -> list[Member]:
         """All other vipring members."""

@@ -30,7 +30,8 @@ class Watch:
         self.loss: Final = PacketLoss()
         self._asked_at = self._heard_at = self._silent_since = _NEVER
         self._echo_only = False
-        """Whether the latest heartbeat was an echo without a signed ping."""
+        self._rested = False
+        """Whether a heartbeat was left out between the latest answered one and the next."""
         self._end_doubt()
 
     def _end_doubt(self) -> None:
@@ -54,16 +55,21 @@ class Watch:
         """The time for the latest heartbeat's echo is over."""
         self.echoes.count(now, signed_answered=not (self._echo_only or self.unanswered))
 
+    def rested(self) -> None:
+        """This node has left out a heartbeat."""
+        self._rested = True
+
     def answered(self, now: float) -> float | None:
         """The member has answered. Returns the seconds of the silence that this ends, or None."""
         silence = None if self._doubted_at is None else now - self._silent_since
-        self._heard_at = now
+        self._heard_at, self._rested = now, False
         self._end_doubt()
         return silence
 
     def echoed(self, nonce: bytes) -> None:
         """The member's kernel has sent an echo reply. That ends no doubt."""
         if self.echoes.receive(nonce):
+            self._rested = False
             self._quick.reached()
             if self._echo_only:
                 # The shell may read a reply long after its arrival.
@@ -100,7 +106,7 @@ class Watch:
     def vouched(self) -> None:
         """Someone else has reached the member. The count begins again, but the doubt stays."""
         self._misses = self._counted = 0
-        self._accused = False
+        self._accused = self._rested = False
         self._quick.reached()
 
     def accuse(self) -> bool:
@@ -135,9 +141,14 @@ class Watch:
         return self._heard_at < self._asked_at
 
     @property
-    def only_kernel_answered(self) -> bool:
-        """Whether the latest heartbeat was only an echo, and was answered."""
-        return self._echo_only and not self.unanswered
+    def echo_only(self) -> bool:
+        """Whether the latest heartbeat was an echo without a signed ping."""
+        return self._echo_only
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether the latest heartbeat was answered in every way, and no recent one was lost."""
+        return self.echoes.answered and self.echoes.reliable and not (self.unanswered or self.doubtful)
 
     @property
     def is_worth_a_retry(self) -> bool:
@@ -161,6 +172,14 @@ class Watch:
     def misses(self) -> int:
         """Consecutive missed answers. The count begins again when someone else has reached the member."""
         return self._misses
+
+    @property
+    def unseen_misses(self) -> int:
+        """1 if this node left out the heartbeat before the silence, and another watcher accuses the member. Otherwise 0.
+
+        That watcher has counted all misses itself. So this lets a node agree in time, but never accuse first.
+        """
+        return int(self._rested and bool(self._accusers))
 
     @property
     def silent_paces(self) -> int:

@@ -1,0 +1,75 @@
+"""Watchers take turns in rings that have been idle for a while. VIPRING_SEED repeats a run."""
+
+from collections import defaultdict
+from itertools import pairwise
+
+import pytest
+
+from gossip.config import SwimConfig
+from gossip.fastconfig import FastLaneConfig
+from gossip.simulator.icmp import Icmp
+from tests.simulation.gossip.rings import FAST, crash, dead, ring
+
+PACE_S = FastLaneConfig().pace_s
+SETTLE_S = 8
+WINDOW_S = 3
+
+
+def idle_rings(seed, members):
+    """The same ring and victim at six moments of a round."""
+    for moment in range(6):
+        simulation, names = ring(members, seed, loss=0.0)
+        simulation.run(SETTLE_S + moment * PACE_S / 2)
+        yield simulation, names, names[seed % members]
+
+
+def echoes(monkeypatch, seed, members, config=FAST):
+    """The times of each member's ticks, and of the echoes that it got."""
+    simulation, _ = ring(members, seed, loss=0.0, config=config)
+    simulation.run(SETTLE_S)
+    sent, got, send = defaultdict(set), defaultdict(list), Icmp.echo
+
+    def note(icmp, host, target, nonce):
+        sent[host.name].add(simulation.now)
+        got[target.name].append(simulation.now)
+        send(icmp, host, target, nonce)
+
+    monkeypatch.setattr(Icmp, "echo", note)
+    simulation.run(WINDOW_S)
+    assert len(sent) == len(got) == members
+    return sent.values(), got.values()
+
+
+@pytest.mark.parametrize("members", [3, 4, 5, 7])
+def test_each_member_leaves_out_a_third_of_its_ticks_and_gets_an_echo_in_every_pace(monkeypatch, seed, members):
+    sent, got = echoes(monkeypatch, seed, members)
+    assert max(map(len, sent)) <= 2 / 3 * WINDOW_S / PACE_S + 2
+    assert max(later - earlier for times in got for earlier, later in pairwise(times)) < 1.2 * PACE_S
+
+
+@pytest.mark.parametrize(("members", "quick"), [(2, False), (3, True)])
+def test_a_lone_or_quick_watcher_leaves_out_none(monkeypatch, seed, members, quick):
+    sent, _ = echoes(monkeypatch, seed, members, SwimConfig(fast_lane=FastLaneConfig(quick=quick)))
+    assert min(map(len, sent)) >= WINDOW_S / PACE_S - 1
+
+
+@pytest.mark.parametrize("members", [3, 4, 5])
+def test_a_power_cut_is_found_as_soon_at_every_moment_of_a_round(seed, members):
+    for simulation, names, victim in idle_rings(seed, members):
+        assert 0.39 < crash(simulation, names, [victim], 3) < 0.52
+
+
+@pytest.mark.parametrize("members", [3, 5])
+def test_an_alert_that_overtakes_an_echo_counts(seed, members):
+    for simulation, names, victim in idle_rings(seed, members):
+        simulation.kill(victim)
+        assert simulation.run_until(simulation.converged, within_s=0.72), names
+
+
+def test_a_tick_that_was_left_out_makes_no_short_cut_a_death(seed):
+    for simulation, _, victim in idle_rings(seed, 3):
+        simulation.partition([victim])
+        simulation.run(0.28)
+        simulation.heal()
+        simulation.run(2)
+        assert not dead(simulation)
