@@ -393,7 +393,10 @@ class SwimNode:
 
     def tick_near(self, at: float, within_s: float) -> float:
         """The moment next to `at` (monotonic seconds) at which the fast lane wakes the process: what can choose when it is done costs
-        least then. `at` itself where that is more than `within_s` away, or there is no lane."""
+        least then. `at` itself where that is more than `within_s` away, or there is no lane.
+
+        A tick that an idle member leaves out is replaced by the one before it, which may be further away.
+        """
         return self._lane.tick_near(at, within_s) if self._lane is not None else at
 
     def handle_timer(self, now: float) -> None:

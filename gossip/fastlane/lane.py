@@ -18,6 +18,7 @@ from gossip.fastlane.circle import WATCHERS, Circle, is_later
 from gossip.fastlane.direct import Direct
 from gossip.fastlane.echoes import NONCE_BYTES
 from gossip.fastlane.healing import Healing
+from gossip.fastlane.pinger import Pinger
 from gossip.fastlane.probes import PendingProbes, Way
 from gossip.fastlane.rhythm import Rhythm
 from gossip.fastlane.timeouts import Timeouts
@@ -26,14 +27,12 @@ from gossip.fastlane.verdicts import Verdicts
 from gossip.fastlane.watch import Watch, WireAnswer
 from gossip.member import Member, MemberState
 from gossip.meta import Meta, is_ours
-from gossip.outputs import MemberDoubtful, SendEcho, StreamPurpose
+from gossip.outputs import MemberDoubtful, SendEcho
 from gossip.state import Membership
 from gossip.timers import TimerKind
 from gossip.transmit import Transmitter
 from gossip.wire.address import Endpoint
-from gossip.wire.messages import Dead, IndirectPing, Ping, Suspect, encode
-
-_RELAYS: Final = 2
+from gossip.wire.messages import Dead, Suspect, encode
 
 _BEYOND: Final = 2
 """Further members to watch at each of a member's first two misses. So half a rack that dies is found at once."""
@@ -65,9 +64,9 @@ class FastLane:
         self._context = context
         self._transmitter = transmitter
         self._membership = membership
-        self._exchanges = exchanges
         self._me = membership.me
         self._probes = PendingProbes(context)
+        self._pinger = Pinger(transmitter, membership, exchanges, self._probes)
         self._circle = Circle()
         self._circle.add(self._me.name)
         self._plain = Circle()
@@ -229,10 +228,12 @@ class FastLane:
         watch = self._watches.get(name)
         if watch is None or not watch.echo_only or self._membership.leaving:
             return
-        # Watchers tick together, so the request can overtake the echo's reply. An older echo is left to the next tick.
-        if not watch.unanswered or now - watch.asked_at < self._config.pace_s / 4:
+        if not watch.unanswered:
             self._wake(now)
             watch.missed(now, proven=False)
+            self._ask(watch, now)
+        elif now - watch.asked_at < self._config.pace_s / 4:
+            # Watchers tick together, so the request can overtake the echo's reply. That reply must not hide the hang.
             self._ask(watch, now)
 
     def without_echoes(self) -> list[str]:
@@ -420,21 +421,7 @@ class FastLane:
         if self._nonce and watch.echoes.send(self._nonce, now):
             self._context.emit(SendEcho(member.endpoint.host, self._nonce))
         if signed:
-            self._send_ping(watch, member, now)
-
-    def _send_ping(self, watch: Watch, member: Member, now: float) -> None:
-        ping = self._ping(member, Way.DIRECT, now)
-        watch.loss.sent(ping.seq, now)
-        if watch.accused:
-            # The accusation goes with the ping, so that the member can refute it at once.
-            accusation = Suspect(member.incarnation, member.name, self._me.name)
-            self._transmitter.send_together(member, [encode(ping), encode(accusation)])
-        else:
-            self._transmitter.send_alone(member.endpoint, encode(ping))
-
-    def _ping(self, member: Member, way: Way, now: float) -> Ping:
-        me = self._me
-        return Ping(self._probes.ask(member.name, way, now), member.name, me.addr, me.port, me.name)
+            self._pinger.direct(watch, member, now)
 
     def _miss(self, watch: Watch, now: float) -> None:
         self._context.counters.doubts += watch.doubt(now)
@@ -444,16 +431,14 @@ class FastLane:
         member = self._membership.members[watch.name]
         if watch.misses <= 2:
             self._reach_beyond(now)
-        self._ask_relays(member, now)
+        self._pinger.through_any(member, self._watches, now)
         if watch.silent_paces <= 2 and self._entropy is not None:
             # The other watchers may send it only echoes. A request to ping it alerts them.
             for name in self.watchers(watch.name):
                 if name != self._me.name:
-                    self._ask_relay(self._membership.members[name], member, now)
+                    self._pinger.through(self._membership.members[name], member, now)
         if watch.misses == self._config.misses_without_wire // 2 and watch.wire is WireAnswer.NO_WIRE:
-            wait_s = self._config.pace_s * self._config.misses_without_wire
-            ping = self._ping(member, Way.BY_TCP, now)
-            self._exchanges.open(StreamPurpose.PING, member.endpoint, now, timeout_s=wait_s, ping=ping)
+            self._pinger.over_tcp(member, now, self._config.pace_s * self._config.misses_without_wire)
         self._report(watch, member, now)
 
     def _report(self, watch: Watch, member: Member, now: float) -> None:
@@ -477,12 +462,12 @@ class FastLane:
             self._context.counters.doubts += watch.doubt(now)
             if not watch.quick.begun:
                 self._report(watch, member, now)
-                self._ask_relays(member, now)
+                self._pinger.through_any(member, self._watches, now)
                 for other in self._watches.values():
                     if not other.unanswered:
-                        self._send_ping(other, members[other.name], now)
+                        self._pinger.direct(other, members[other.name], now)
             self._context.emit(SendEcho(member.endpoint.host, watch.echoes.pending))
-            self._send_ping(watch, member, now)
+            self._pinger.direct(watch, member, now)
             watch.retried(punctual=now - due < QUICK_RETRY_S, proven=self._verdicts.link_proven(watch, now))
             self._verdicts.judge_quickly(watch, now)
         if self._awaits_echo():
@@ -496,30 +481,6 @@ class FastLane:
                 if begun == _BEYOND or self._watch(name, now) is None:
                     return
                 begun += 1
-
-    def _ask_relays(self, member: Member, now: float) -> None:
-        me = self._me
-        relays = self._membership.pick(
-            _RELAYS,
-            lambda other: (
-                other.state is MemberState.ALIVE
-                and other is not me
-                and other is not member
-                and not (other.name in self._watches and self._watches[other.name].doubtful)
-            ),
-        )
-        for relay in relays:
-            self._ask_relay(relay, member, now)
-            if relay.name not in self._watches:
-                # If all watched members are silent, only this answer can prove this node's link in time.
-                self._transmitter.send_alone(relay.endpoint, encode(self._ping(relay, Way.DIRECT, now)))
-
-    def _ask_relay(self, relay: Member, member: Member, now: float) -> None:
-        me, sequence = self._me, self._probes.ask(member.name, Way.BY_RELAY, now)
-        request = IndirectPing(
-            sequence, member.addr, member.port, member.name, False, me.addr, me.port, me.name
-        )
-        self._transmitter.send_alone(relay.endpoint, encode(request))
 
     def _vouch(self, watch: Watch) -> None:
         if watch.misses:

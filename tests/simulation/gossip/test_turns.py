@@ -41,7 +41,9 @@ def echoes(monkeypatch, seed, members, config=FAST):
 
 
 @pytest.mark.parametrize("members", [3, 4, 5, 7])
-def test_each_member_leaves_out_a_third_of_its_ticks_and_gets_an_echo_in_every_pace(monkeypatch, seed, members):
+def test_each_member_leaves_out_a_third_of_its_ticks_and_gets_an_echo_in_every_pace(
+    monkeypatch, seed, members
+):
     sent, got = echoes(monkeypatch, seed, members)
     assert max(map(len, sent)) <= 2 / 3 * WINDOW_S / PACE_S + 2
     assert max(later - earlier for times in got for earlier, later in pairwise(times)) < 1.2 * PACE_S
