@@ -50,9 +50,9 @@ COUNT_SHARE: Final = 0.1
 """If a count of connections takes longer than QUICK_COUNT_S, requests are skipped so that counting takes this share of the time."""
 
 
-def main() -> None:
-    """Run until the channel to the speaker ends."""
-    link = inherited_link()
+def main(link: Link | None = None) -> None:
+    """Run until the channel to the speaker ends. A forked process passes its `link`."""
+    link = link or inherited_link()
     setup(link, name="vipring-relay", capabilities={"NET_ADMIN", "NET_RAW"})
     shell = _Shell(link)
     try:
