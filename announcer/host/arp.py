@@ -6,9 +6,9 @@ import struct
 from collections.abc import Iterable
 from typing import Final
 
+from announcer.host.proxylinks import IPVS, index_of
 from announcer.host.sysctls import effective
 
-_IPVS: Final = "kube-ipvs0"
 _SIOCGIFADDR: Final = 0x8915
 _STRICT: Final = (1, 2, 8)
 """The values of arp_ignore with which an interface does not answer for another's addresses (ip-sysctl.rst)."""
@@ -26,10 +26,11 @@ def answers_for_ipvs(interfaces: Iterable[str]) -> bool | None:
 
 def _ipvs_has_address() -> bool:
     """kube-proxy leaves the interface behind when it changes to another mode. An empty one does no harm."""
+    if index_of(IPVS) is None:
+        return False
     try:
-        socket.if_nametoindex(_IPVS)
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asker:
-            fcntl.ioctl(asker, _SIOCGIFADDR, struct.pack("40s", _IPVS.encode()))
+            fcntl.ioctl(asker, _SIOCGIFADDR, struct.pack("40s", IPVS.encode()))
     except OSError:
         return False
     return True

@@ -7,6 +7,7 @@ from contextlib import closing, suppress
 from functools import lru_cache
 from typing import Final
 
+from announcer.host.proxylinks import IPVS, index_of
 from announcer.relay.messages import IPVS_MODE
 from announcer.relay.netlink import FAMILY, Netfilter
 from announcer.relay.nftables import has_chain, rules_of
@@ -45,9 +46,7 @@ def uses_ipvs() -> bool:
     The interface exists before kube-proxy has added all Services. With many of them, a booting speaker may
     therefore announce before all are forwarded.
     """
-    with suppress(OSError):
-        return bool(socket.if_nametoindex("kube-ipvs0"))
-    return False
+    return index_of(IPVS) is not None
 
 
 def legacy_table_has(version: int, table: str, text: bytes, *, beside: str = "") -> bool:

@@ -3,11 +3,11 @@
 A match turns the relay off, so each mark is one that the network plugin has only in that mode (docs/internals/relay.md).
 """
 
-import _socket as socket
 import math
 from contextlib import suppress
 from typing import Final
 
+from announcer.host.proxylinks import CALICO_EBPF, CILIUM, index_of
 from announcer.relay.kubeproxy import legacy_table_has
 from announcer.relay.messages import Reason
 from announcer.relay.netlink import Netfilter
@@ -34,8 +34,7 @@ class OtherProxies:
 
     def find(self, kernel: Netfilter, version: int, now: float) -> Reason | None:
         """The proxy, if there is one. Raises OSError."""
-        # calico felix/dataplane/linux: Felix creates this interface in eBPF mode, and deletes it in any other.
-        if _index_of("bpfin.cali") is not None:
+        if index_of(CALICO_EBPF) is not None:
             return Reason.CALICO
         if _has_antrea(kernel, version):
             return Reason.ANTREA
@@ -48,7 +47,7 @@ class OtherProxies:
 
     def _has_cilium(self, now: float) -> bool:
         # The symbols are those of the whole machine, whose Cilium may serve another network namespace.
-        if (index := _index_of("cilium_host")) != self._cilium_host:
+        if (index := index_of(CILIUM)) != self._cilium_host:
             self._cilium_host, self._read_at, self._pause_s = index, now, FIRST_PAUSE_S
         if index is None:
             return False
@@ -72,9 +71,3 @@ def _has_cilium_program() -> bool:
         programs = (line for line in symbols if line.endswith(b"[bpf]\n"))
         return any(name in line for line in programs for name in _CILIUM_PROGRAMS)
     return False
-
-
-def _index_of(interface: str) -> int | None:
-    with suppress(OSError):
-        return socket.if_nametoindex(interface)
-    return None

@@ -1,11 +1,11 @@
 """Finds what keeps this node from resetting connections although its rules work. It only reads, and is cheap to repeat."""
 
-import _socket as socket
 import math
 import os
 from contextlib import suppress
 from typing import Final
 
+from announcer.host.proxylinks import CILIUM, index_of
 from announcer.netlink import attributes
 from announcer.relay import conntrack
 from announcer.relay.messages import ResetLimit
@@ -48,6 +48,4 @@ def _uses_flowtable(kernel: Netfilter) -> bool:
 
 def _has_cilium() -> bool:
     """Even beside kube-proxy, Cilium translates its Pods' ClusterIPs, and tunnels them past netfilter (cilium bpf/bpf_lxc.c)."""
-    with suppress(OSError):
-        return bool(socket.if_nametoindex("cilium_host"))
-    return False
+    return index_of(CILIUM) is not None
