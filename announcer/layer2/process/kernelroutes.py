@@ -7,13 +7,13 @@ from typing import Final
 from announcer.netlink import attribute, message, messages
 
 _RTM_NEWROUTE: Final = 24
-_RTM_GETROUTE: Final = 26
-_RTA_DST: Final = 1
+RTM_GETROUTE: Final = 26
+RTA_DST: Final = 1
 _RTN_LOCAL: Final = 2
 _FAMILIES: Final = {4: socket.AF_INET, 16: socket.AF_INET6}
 _ANSWER_BYTES: Final = 4_096
-_ROUTE: Final = struct.Struct("=BBBBBBBBI")
-"""Family, length of the destination, of the source, service, table, protocol, scope, type, flags."""
+ROUTE: Final = struct.Struct("=BB5xBI")
+"""struct rtmsg: the family, the length of the destination, the type and the flags."""
 
 
 class KernelRoutes:
@@ -26,12 +26,12 @@ class KernelRoutes:
 
     def has(self, address: bytes) -> bool:
         """Whether an address, packed, is one of this node: on an interface, or by a route of type local."""
-        body = _ROUTE.pack(_FAMILIES[len(address)], len(address) * 8, 0, 0, 0, 0, 0, 0, 0)
+        body = ROUTE.pack(_FAMILIES[len(address)], len(address) * 8, 0, 0)
         try:
-            self._socket.send(message(_RTM_GETROUTE, body + attribute(_RTA_DST, address)))
+            self._socket.send(message(RTM_GETROUTE, body + attribute(RTA_DST, address)))
             # The kernel has answered when `send` returns.
             kind, _, _, route = next(messages(self._socket.recv(_ANSWER_BYTES)))
         except (OSError, ValueError):
             return False
         # Any other kind means that there is no route at all.
-        return kind == _RTM_NEWROUTE and _ROUTE.unpack_from(route)[7] == _RTN_LOCAL
+        return kind == _RTM_NEWROUTE and ROUTE.unpack_from(route)[2] == _RTN_LOCAL

@@ -6,24 +6,24 @@ import sys
 from typing import Final
 
 from announcer import netlink
+from announcer.host.proxylinks import CALICO_EBPF, CILIUM
 from announcer.host.sysctls import reverse_path_filters
+from announcer.layer2.process.kernelroutes import ROUTE, RTA_DST, RTM_GETROUTE
 from announcer.layer2.segment.interfaces import LinkTable
 from announcer.layer2.segment.routing import Assessment, Route, assess
 
 MAX_ROUTES: Final = 4_096
 """A larger table counts as unknown. With a higher value, requests wait longer while the responder reads it."""
 
-_EBPF_LINKS: Final = frozenset({"cilium_host", "bpfin.cali"})
+_EBPF_LINKS: Final = frozenset({CILIUM, CALICO_EBPF})
 """The marks of proxies that may take a packet before `rp_filter` sees it."""
-_RTM_GETROUTE: Final = 26
 _RTN_UNICAST: Final = 1
 _SOL_NETLINK, _NETLINK_GET_STRICT_CHK = 270, 12
-_RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PRIORITY = 1, 4, 5, 6
+_RTA_OIF, _RTA_GATEWAY, _RTA_PRIORITY = 4, 5, 6
 _RTA_MULTIPATH, _RTA_TABLE, _RTA_VIA = 9, 15, 18
 _UNUSED: Final = 0x1 | 0x200
 """RTNH_F_DEAD and RTM_F_CLONED."""
 _LINK_LOCAL: Final = b"\xfe\x80" + bytes(14)
-_ROUTE: Final = struct.Struct("=BB5xBI")
 _NEXT_HOP: Final = struct.Struct("=H2xi")
 _RECEIVE_BYTES: Final = 65_536
 
@@ -73,8 +73,8 @@ def read_routes(version: int) -> list[Route] | None:
 def _dump(opened: socket.socket, version: int) -> list[Route] | None:
     # With this option the kernel filters by type. IPVS mode has a local route for each Service.
     opened.setsockopt(_SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
-    wanted = _ROUTE.pack(socket.AF_INET if version == 4 else socket.AF_INET6, 0, _RTN_UNICAST, 0)
-    opened.send(netlink.message(_RTM_GETROUTE, wanted, netlink.NLM_F_DUMP))
+    wanted = ROUTE.pack(socket.AF_INET if version == 4 else socket.AF_INET6, 0, _RTN_UNICAST, 0)
+    opened.send(netlink.message(RTM_GETROUTE, wanted, netlink.NLM_F_DUMP))
     bodies: list[bytes] = []
     while len(bodies) <= MAX_ROUTES:
         for kind, _flags, _sequence, body in netlink.messages(opened.recv(_RECEIVE_BYTES)):
@@ -85,9 +85,9 @@ def _dump(opened: socket.socket, version: int) -> list[Route] | None:
 
 
 def _route(body: bytes) -> Route | None:
-    family, length, _kind, flags = _ROUTE.unpack_from(body)
-    fields = netlink.attributes(body[_ROUTE.size :])
-    destination = fields.get(_RTA_DST, bytes(4 if family == socket.AF_INET else 16))
+    family, length, _kind, flags = ROUTE.unpack_from(body)
+    fields = netlink.attributes(body[ROUTE.size :])
+    destination = fields.get(RTA_DST, bytes(4 if family == socket.AF_INET else 16))
     if flags & _UNUSED or destination == _LINK_LOCAL:
         return None
     interface, metric, table = (
