@@ -1,5 +1,6 @@
 """The IPv4 settings of interfaces, as in ip-sysctl.rst."""
 
+import os
 from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final
@@ -26,6 +27,14 @@ def reverse_path_filters(names: Iterable[str]) -> dict[str, int]:
     return found
 
 
+def read_short(path: str) -> bytes:
+    """A file of up to 256 bytes in /proc, with half the system calls of `open`. Raises OSError."""
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        return os.read(descriptor, 256)
+    finally:
+        os.close(descriptor)
+
+
 def _read(setting: str, interface: str) -> int:
-    with open(f"/proc/sys/net/ipv4/conf/{interface}/{setting}", "rb", buffering=0) as file:
-        return int(file.read())
+    return int(read_short(f"/proc/sys/net/ipv4/conf/{interface}/{setting}"))

@@ -9,11 +9,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, Generic, TypeVar
 
+from announcer.host.notices import ADDRESSES, LINKS
+
 SETTLE_S: Final = 0.5
 """Changes within this time cost one reading. It is well below BGP's `ADDRESS_GRACE_S`."""
 
-_GROUPS: Final = 0x1 | 0x10 | 0x100
-"""RTMGRP_LINK, RTMGRP_IPV4_IFADDR and RTMGRP_IPV6_IFADDR."""
 _RECEIVE_BYTES: Final = 65_536
 
 T = TypeVar("T")
@@ -57,7 +57,7 @@ class _Monitor:
             socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE
         )
         try:
-            self._socket.bind((0, _GROUPS))
+            self._socket.bind((0, LINKS | ADDRESSES))
         except OSError:
             self._socket.close()
             raise

@@ -5,13 +5,17 @@ import ctypes
 import struct
 from contextlib import closing, suppress
 from functools import lru_cache
-from typing import Final
+from typing import Final, Literal, TypeAlias, get_args
 
 from announcer.host.proxylinks import IPVS, index_of
+from announcer.host.sysctls import read_short
 from announcer.relay.messages import IPVS_MODE
 from announcer.relay.netlink import FAMILY, Netfilter
 from announcer.relay.nftables import has_chain, rules_of
 
+_SearchedTable: TypeAlias = Literal["filter", "raw"]
+
+_SEARCHED_TABLES: Final = get_args(_SearchedTable)
 _LEGACY_TABLES: Final = {4: "/proc/net/ip_tables_names", 6: "/proc/net/ip6_tables_names"}
 _LEVEL: Final = {4: socket.IPPROTO_IP, 6: socket.IPPROTO_IPV6}
 _GET_INFO: Final = 64
@@ -49,14 +53,30 @@ def uses_ipvs() -> bool:
     return index_of(IPVS) is not None
 
 
-def legacy_table_has(version: int, table: str, text: bytes, *, beside: str = "") -> bool:
+def legacy_table_has(version: int, table: _SearchedTable, text: bytes, *, beside: str = "") -> bool:
     """Whether the rules of a table of iptables-legacy contain a text. The table `beside` must exist too."""
-    with suppress(OSError), open(_LEGACY_TABLES[version], encoding="ascii") as names:
-        # Asking for a legacy table that is not listed would create it.
-        if {table, beside or table} <= set(names.read().split()):
-            info = _legacy_option(version, _GET_INFO, _INFO.pack(table.encode(), 0))
-            return _has_legacy_rules(version, info, text)
+    if {table, beside or table} <= _legacy_tables(version):
+        with suppress(OSError):
+            return _has_legacy_rules(version, _legacy_info(version, table), text)
     return False
+
+
+def legacy_sizes(version: int) -> object:
+    """A value that differs whenever a result of `legacy_table_has` does. Raises OSError."""
+    tables = _legacy_tables(version)
+    return tables, [_legacy_info(version, each) for each in _SEARCHED_TABLES if each in tables]
+
+
+def _legacy_tables(version: int) -> set[str]:
+    """Asking for a table that is not among these would run the node's modprobe, and create the table."""
+    try:
+        return set(read_short(_LEGACY_TABLES[version]).decode().split())
+    except OSError:
+        return set()
+
+
+def _legacy_info(version: int, table: str) -> bytes:
+    return _legacy_option(version, _GET_INFO, _INFO.pack(table.encode(), 0))
 
 
 @lru_cache(maxsize=4)

@@ -271,6 +271,8 @@ class ReadCounters(NamedTuple):
     """Ask for Counters. It is cheap."""
 
     serial: int = 0
+    follow: bool = False
+    """From now on, the process also sends Counters by itself, within 5 s of a change."""
 
 
 class CountConnections(NamedTuple):

@@ -28,6 +28,7 @@ _GET_SET: Final = 0xA0A
 _ADD_ELEMENTS: Final = 0xA0C
 _GET_ELEMENTS: Final = 0xA0D
 _DELETE_ELEMENTS: Final = 0xA0E
+_GET_GENERATION: Final = 0xA10
 _GET_OBJECT: Final = 0xA13
 _COUNTER_OBJECT: Final = 1
 OWN_TABLE: Final = name(1, TABLE)
@@ -146,6 +147,11 @@ def fingerprint(kernel: Netfilter, version: int) -> list[bytes]:
         )
     except FileNotFoundError:
         return []
+
+
+def generation(kernel: Netfilter) -> int:
+    """A number that rises by one with each transaction on any table."""
+    return int.from_bytes(attributes(kernel.ask(Request(_GET_GENERATION, 4))[0])[1])
 
 
 def counters(kernel: Netfilter, version: int) -> dict[str, int]:

@@ -45,6 +45,11 @@ class OtherProxies:
         """What may replace a missing kube-proxy, after `find` has found nothing. A kernel can hide Cilium's programs."""
         return "" if self._cilium_host is None else "Cilium runs on this node, and may replace it"
 
+    @property
+    def valid_until(self) -> float:
+        """Until then, the result of `find` changes only with the node's rules or interfaces."""
+        return math.inf if self._cilium_host is None else self._read_at
+
     def _has_cilium(self, now: float) -> bool:
         # The symbols are those of the whole machine, whose Cilium may serve another network namespace.
         if (index := index_of(CILIUM)) != self._cilium_host:

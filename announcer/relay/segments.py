@@ -46,8 +46,13 @@ class Listing(NamedTuple):
     assessed: Mapping[int, Assessment] = MappingProxyType({})
     """By IP version."""
 
+    @property
+    def depends_on_routes(self) -> bool:
+        """Whether `routes_have_changed` can be true."""
+        return any(found.by_routes for found in self.assessed.values())
+
     def routes_have_changed(self) -> bool:
-        """Read the routes again if the segments depend on them. No notice tells of such a change."""
+        """Read the routes again if the segments depend on them. `is_outdated_by` misses such a change."""
         return self.table is not None and any(
             found.by_routes and read_assessment(self.table, version) != found
             for version, found in self.assessed.items()

@@ -5,7 +5,7 @@ It touches nothing before its first command. It exits when the speaker hangs up 
 
 import math
 import select
-from collections import Counter, deque
+from collections import deque
 from collections.abc import Collection, Generator, Iterable
 from itertools import groupby
 from time import monotonic
@@ -17,6 +17,7 @@ from announcer.child.setup import inherited_link, setup
 from announcer.relay import conntrack, unknown
 from announcer.relay.clientprober import ClientProber
 from announcer.relay.elements import version_of_entry
+from announcer.relay.hostchanges import HostChanges
 from announcer.relay.messages import (
     Applied,
     BucketMap,
@@ -40,11 +41,13 @@ from announcer.relay.resetter import Resetter
 from announcer.relay.table import Table
 
 CHECK_S: Final = 4.0
-"""How often the tables and kube-proxy's rules are checked. Derived: a flushed table must be back within 5 s."""
+"""How often the node's rules and interfaces are checked for a change. Derived: a flushed table must be back within 5 s."""
 WAITING_CHECK_S: Final = 2.0
 """The same while no table works. A higher value delays a booting speaker, which waits for kube-proxy's rules."""
 PROXY_CHECK_S: Final = 0.25
 """The same while kube-proxy's rules have just gone. They must be found again before the speaker gives up its addresses."""
+COUNTERS_GAP_S: Final = 1.0
+"""Checks and Commits read the counters at most this often. Derived: with CHECK_S, they are at most 5 s old."""
 QUICK_COUNT_S: Final = 0.3
 COUNT_SHARE: Final = 0.1
 """If a count of connections takes longer than QUICK_COUNT_S, requests are skipped so that counting takes this share of the time."""
@@ -68,6 +71,12 @@ class _Shell:
         self._tables = {version: Table(version, self._channel.send, others) for version in (4, 6)}
         self._check_at: float | None = None
         """None before the first Commit, and after Remove."""
+        self._changes = HostChanges()
+        self._has_synced = False
+        """Whether a table was read or written since memory was last released."""
+        self._counters_at = math.inf
+        """Infinite unless the speaker follows the counters."""
+        self._sent_counters = Counters()
         self._staged: set[int] = set()
         """The IP versions that the next Commit changes."""
         self._deletions: dict[tuple[bytes, bytes], DeleteFlows] = {}
@@ -100,8 +109,7 @@ class _Shell:
                     for command in commands:
                         self._obey(command)
             if self._check_at is not None and monotonic() >= self._check_at:
-                self._sync()
-                privileges.release_memory()
+                self._check()
 
     def renew(self) -> None:
         """Give the rules their whole lifetime, so that the next speaker has as long as possible to start."""
@@ -143,8 +151,9 @@ class _Shell:
                     table.tag = unknown.TAGS[number]
                 self._staged.update(self._tables)
             case ReadCounters():
-                total = sum((table.counters() for table in self._tables.values()), Counter[str]())
-                self._channel.send(Counters._make(total[name] for name in Counters._fields))
+                if command.follow:
+                    self._counters_at = monotonic()
+                self._send_counters(if_changed=False)
             case CountConnections(serial):
                 if monotonic() >= self._count_at:
                     self._count_at = math.inf
@@ -163,18 +172,41 @@ class _Shell:
         staged, self._staged = self._staged, set()
         if len(staged) == 1 and not replace and self._check_at is not None:
             # A verdict has several Commits in a row. The other table can wait for its usual check.
-            (table := self._tables[staged.pop()]).sync(monotonic())
-            if table.awaits_proxy:
-                self._check_at = min(self._check_at, monotonic() + PROXY_CHECK_S)
+            self._sync([self._tables[staged.pop()]])
         else:
-            self._sync()
+            self._check_at = math.inf
+            self._sync(self._tables.values())
 
-    def _sync(self) -> None:
-        for table in self._tables.values():
+    def _check(self) -> None:
+        tables, now = self._tables.values(), monotonic()
+        # Without nf_tables, each question would run the node's modprobe.
+        may_ask = not all(table.has_failed for table in tables)
+        changed = may_ask and self._changes.take(sum(table.element_writes for table in tables))
+        self._check_at = math.inf
+        self._sync([table for table in tables if changed or now >= table.sync_at])
+        if self._has_synced:
+            self._has_synced = False
+            privileges.release_memory()
+
+    def _sync(self, tables: Iterable[Table]) -> None:
+        """Bring these tables up to date. Then bring the next check forward if needed, and follow the counters."""
+        for table in tables:
             table.sync(monotonic())
+            self._has_synced = True
         interval_s = CHECK_S if self._working_versions() else WAITING_CHECK_S
         awaits_proxy = any(table.awaits_proxy for table in self._tables.values())
-        self._check_at = monotonic() + (PROXY_CHECK_S if awaits_proxy else interval_s)
+        due = monotonic() + (PROXY_CHECK_S if awaits_proxy else interval_s)
+        self._check_at = due if self._check_at is None else min(self._check_at, due)
+        if monotonic() >= self._counters_at:
+            self._counters_at = monotonic() + COUNTERS_GAP_S
+            self._send_counters(if_changed=True)
+
+    def _send_counters(self, *, if_changed: bool) -> None:
+        ipv4, ipv6 = (table.counters() for table in self._tables.values())
+        total = Counters._make(ipv4[name] + ipv6[name] for name in Counters._fields)
+        if not if_changed or total != self._sent_counters:
+            self._sent_counters = total
+            self._channel.send(total)
 
     def _count(self, serial: int) -> Generator[None, None, Event]:
         started = monotonic()

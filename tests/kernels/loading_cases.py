@@ -1,19 +1,24 @@
 """The rules load with the manifest's capabilities. These cases run first, so the kernel must load each module on demand."""
 
 import contextlib
+import ctypes
 import os
+import re
+import socket
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
 from announcer.child import privileges
+from announcer.host.arp import answers_for_ipvs
 from announcer.relay import nftables, spreadrules
-from announcer.relay.messages import Available, ResetLimit, SpreadAddress, Unavailable
+from announcer.relay.messages import Available, ResetLimit, Segment, SpreadAddress, Unavailable
 from announcer.relay.netlink import Netfilter
 from announcer.relay.rules import TABLE
 from announcer.relay.table import Table
 from tests.lab.support.relay.relay_cases import Cases
 from tests.lab.support.relay.relay_hosts import IP, TEE, VERSIONS, VIP, packed
+from tests.lab.support.relay.stepped import Stepped
 
 CASES = Cases()
 case = CASES.add
@@ -21,6 +26,10 @@ case = CASES.add
 
 def begin() -> None:
     assert "nft_dup_ipv4" not in Path("/proc/modules").read_text(), "an earlier case has loaded the rules"
+    prepare()
+
+
+def prepare() -> None:
     # Of the manifest's two capabilities, the rules need this one.
     privileges.keep_only({"NET_ADMIN"})
     for ip in IP.values():
@@ -79,3 +88,21 @@ def four_rule_sets():
             event = load(version, spreading=spreading)
             assert event == Available(version, "nftables", tee=TEE in os.environ), f"{spreading=}: {event}"
             assert bool(nftables.rules_of(Netfilter(), version, TABLE, spreadrules.CHAIN)) == spreading
+
+
+@case
+def no_modprobe_at_rest():
+    tracing = Path("/sys/kernel/tracing")
+    assert not ctypes.CDLL(None).mount(b"tracefs", bytes(tracing), b"tracefs", 0, None)
+    switch = tracing / "events/module/module_request/enable"
+    prepare()
+    process = Stepped(*(Segment(1, packed(each)) for each in VIP.values()))
+    assert sum(isinstance(each, Available) for each in process.events) == len(VERSIONS), process.events
+    switch.write_text("1")
+    assert process.check(10) == []
+    answers_for_ipvs([])
+    with contextlib.suppress(OSError):
+        socket.if_nametoindex("control")
+    switch.write_text("0")
+    requested = re.findall(r"module_request: (\S+)", (tracing / "trace").read_text())
+    assert requested == ["netdev-control"], requested

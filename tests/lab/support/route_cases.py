@@ -4,12 +4,13 @@ import random
 import subprocess
 from ipaddress import ip_network
 
+from announcer.host.notices import ROUTING, Notices
 from announcer.layer2.process.routetable import MAX_ROUTES
 from announcer.layer2.segment.carriers import PortState
 from announcer.relay.segments import listing
 from tests.generated_nodes import SUBNETS, generate
 from tests.lab.support.relay.relay_cases import Cases
-from tests.lab.support.relay.relay_hosts import Host
+from tests.lab.support.relay.relay_hosts import Host, wait
 from tests.seed import chosen_seed
 
 CASES = Cases()
@@ -81,6 +82,21 @@ def a_late_on_link_route_makes_a_segment():
         host.ip("route add 2001:2::/64 dev eth0 proto ra")
         assert before.routes_have_changed()
         assert [str(each.address) for each in listing().segments] == ["2001:2::b/64"]
+
+
+@CASES.add
+def a_change_of_routes_or_filters_is_noticed():
+    host, notices = host_with({"eth0": 0}), Notices(ROUTING)
+    host.sysctl("ipv6/conf/all/disable_ipv6", 1)
+    with host.entered():
+        wait("the end of the links' own notices", lambda: not notices.take())
+        # The larger number overflows the socket's buffer.
+        for count in (200, 1):
+            host.ip(*(f"route add 198.19.{count}.{each} dev eth0" for each in range(count)))
+            assert notices.take()
+            wait("silence", lambda: not notices.take())
+        host.sysctl("ipv4/conf/eth0/rp_filter", 1)
+        assert notices.take()
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ import os
 import tempfile
 from ipaddress import ip_address
 from pathlib import Path
+from unittest.mock import patch
 
 from announcer.bgp.interfaces import ADDRESSES
 from announcer.child import privileges
@@ -18,7 +19,9 @@ from announcer.relay.elements import version_of_entry
 from announcer.relay.messages import (
     Applied,
     Available,
+    Commit,
     Counters,
+    InGrace,
     NextHop,
     Reason,
     Remove,
@@ -31,11 +34,13 @@ from tests.lab.support.relay.relay_cases import BOTH, NEITHER, Cases, connection
 from tests.lab.support.relay.relay_hosts import (
     IP,
     VERSIONS,
+    VIP,
     Network,
     address,
     packed,
     wait,
 )
+from tests.lab.support.relay.stepped import Stepped
 
 CASES = Cases()
 case = CASES.add
@@ -316,6 +321,56 @@ def other_proxies_are_named_without_kube_proxy():
         Path(symbols.name).write_text(_CILIUM.format("cil_sock4_post_bind"))
         a.ip("link del cilium_host", "link add cilium_host type bridge")
         assert reasons() == {(Reason.CILIUM, False)}
+
+
+@case
+def rules_are_read_after_a_change_and_for_a_renewal():
+    net = Network(2)
+    a, b = net.nodes
+    net.group()
+    b.child.stop()
+    with b.entered(), patch.object(nftables, "fingerprint", wraps=nftables.fingerprint) as reads:
+        process = Stepped(*b.state(a))
+        reads.reset_mock()
+        assert (process.check(16), process.now, reads.call_count) == ([], 72, 2 * len(VERSIONS))
+        assert survive(net, a, b) == BOTH
+        assert [each.relayed > 0 for each in process.check()] == [True]
+        b.nft("flush table ip vipring_relay")
+        assert Restored(4) in process.check()
+        process.check()
+        b.ip("link set eth0 address 02:00:00:00:47:11")
+        process.check()
+        assert "02:00:00:00:47:11" in b.nft("list set ip vipring_relay iif_macs")
+        process.obey(InGrace(packed(VIP[4])), Commit(1))
+        with patch.object(nftables, "write", wraps=nftables.write) as writes:
+            process.check(3)
+        assert [each.args[1] for each in writes.mock_calls] == [4] * 3, "each check renews a grace period"
+
+
+@case
+def the_next_check_finds_what_nftables_does_not_count():
+    (a,) = Network(1, proxy=False).nodes
+    with a.entered():
+        process = Stepped()
+
+        def found() -> list:
+            events = process.check()
+            assert process.check(2) == []
+            return events
+
+        legacy = Available(4, "iptables-legacy")
+        for rules, event in (
+            (_IPTABLES_MODE, legacy),
+            (_ANTREA.format(_PROXY_ALL), Unavailable(4, Reason.ANTREA)),
+            (_ANTREA.format(""), legacy),
+            ("*filter\nCOMMIT\n", legacy._replace(proxy_missing=True)),
+        ):
+            a.run("iptables-legacy-restore", text=rules)
+            assert found() == [event]
+        a.ip("link add kube-ipvs0 type bridge")
+        assert found() == [Available(version, "ipvs") for version in VERSIONS]
+        a.ip("link del kube-ipvs0")
+        assert found() == [Available(version, "ipvs", proxy_missing=True) for version in VERSIONS]
 
 
 @case

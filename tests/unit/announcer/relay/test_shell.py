@@ -1,6 +1,7 @@
 """How the relay's process queues its work on conntrack. Generators under a virtual clock stand in for the table."""
 
 import socket
+from collections import Counter
 
 import pytest
 
@@ -9,11 +10,15 @@ from announcer.relay.messages import (
     Commit,
     Connections,
     CountConnections,
+    Counters,
     DeleteFlows,
     FlowsDeleted,
     OwnNumber,
+    ReadCounters,
     ServiceAddress,
 )
+from announcer.relay.netlink import Netfilter
+from announcer.relay.table import RETRY_S
 
 ENDPOINT = bytes([198, 18, 0, 1])
 
@@ -115,3 +120,28 @@ def test_a_commit_for_one_ip_version_neither_checks_the_other_table_nor_delays_i
     assert commit([ipv4], OwnNumber(1)) == [4, 6]
     assert commit([ipv4], replace=True) == [4, 6]
     assert commit([]) == [4, 6]
+
+
+def test_counters_are_sent_although_commits_keep_delaying_the_check(process, monkeypatch):
+    for table in process.shell._tables.values():
+        monkeypatch.setattr(table, "sync", lambda _now: None)
+        monkeypatch.setattr(table, "counters", lambda: Counter(relayed=int(process.now)))
+    assert process.finish(ReadCounters(follow=True)) == [Counters()]
+    for second in (1, 2):
+        process.now = second
+        assert Counters(relayed=2 * second) in process.finish(Commit(1))
+
+
+def test_a_kernel_without_nftables_is_asked_only_at_each_retry(process, monkeypatch):
+    asked = set()
+
+    def refuse(_self):
+        asked.add(process.now)
+        raise OSError
+
+    monkeypatch.setattr(Netfilter, "__init__", refuse)
+    process.finish(Commit(0))
+    while process.now < 2 * RETRY_S:
+        process.now = process.shell._check_at
+        process.shell._check()
+    assert asked == {0, RETRY_S, 2 * RETRY_S}

@@ -1,0 +1,51 @@
+"""Tells whether the kernel has announced a change, for a caller that asks from time to time: linux/rtnetlink.h."""
+
+import _socket as socket
+from typing import Final
+
+LINKS: Final = 0x1
+"""RTMGRP_LINK."""
+ADDRESSES: Final = 0x10 | 0x100
+"""RTMGRP_IPV4_IFADDR and RTMGRP_IPV6_IFADDR."""
+ROUTING: Final = LINKS | ADDRESSES | 0x40 | 0x400 | 0x800000 | 0x80000000
+"""These add RTMGRP_IPV4_ROUTE, RTMGRP_IPV6_ROUTE, RTNLGRP_IPV4_NETCONF for `rp_filter`, and RTNLGRP_NEXTHOP.
+A route that goes with its link, address or next hop has no notice of its own."""
+
+
+class Notices:
+    """Follows some of those groups. A notice wakes no process, and a thousand cost the caller no more than one."""
+
+    def __init__(self, groups: int) -> None:
+        self._groups = groups
+        self._socket: socket.socket | None = None
+
+    def take(self) -> bool:
+        """Whether any has come since the last call. Also true at the first call, and without netlink. Never raises."""
+        if self._socket is None:
+            self._open()
+            return True
+        # The buffer holds only a few. Any that are left count for the next call.
+        for count in range(16):
+            try:
+                self._socket.recv(1)
+            except BlockingIOError:
+                return count > 0
+            except OSError:
+                pass  # The buffer has overflowed.
+        return True
+
+    def close(self) -> None:
+        """Close the socket."""
+        if self._socket is not None:
+            self._socket.close()
+            self._socket = None
+
+    def _open(self) -> None:
+        try:
+            self._socket = socket.socket(
+                socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE
+            )
+            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 0)
+            self._socket.bind((0, self._groups))
+        except OSError:
+            self.close()
