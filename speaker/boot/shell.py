@@ -89,6 +89,8 @@ class BootKeeper:
         self._seen_waiting: set[str] = set()
         self._keeps_addresses = False
         self._read = False
+        self._at_rest = False
+        """Both waits are over, and that is applied. Only missing rules can begin another."""
         self._applied: object = None
         if ring is not None and booted:
             ring.set_waiting(True, None)
@@ -97,6 +99,8 @@ class BootKeeper:
         """Call it before each batch of decisions. `tick`: the periodic work is due too."""
         wait, loss = self._wait, self._loss
         missing = next(filter(None, (each.missing_rules() for each in self._prerequisites)), None)
+        if self._at_rest and missing is None:
+            return
         # In another IP version, kube-proxy itself would answer.
         can_probe = missing is not None and self._proxy.version in missing.versions
         loss.set_missing(missing, now, can_probe=can_probe)
@@ -115,6 +119,8 @@ class BootKeeper:
         for line in loss.take_lines():
             self._write(line)
         self._apply()
+        waits = needs_members or missing is not None or not wait.expired
+        self._at_rest = not waits and self._state.decider.config is not None
 
     def _update_wait(self, now: float) -> None:
         state, wait = self._state, self._wait

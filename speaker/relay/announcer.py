@@ -16,6 +16,7 @@ from typing_extensions import override
 
 from announcer.child.handle import Child, running
 from announcer.host import watch
+from announcer.host.notices import ROUTING, Notices
 from announcer.host.ports import own_ports
 from announcer.host.sysctls import strict_interfaces
 from announcer.layer2.segment.interfaces import compile_exclude
@@ -61,10 +62,12 @@ from speaker.status import RelayStatus, SpeakerStatus, Unready
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
 
-COUNTERS_S: Final = 5.0
-"""The interval at which the rules' counters are read."""
-MAX_UNANSWERED: Final = 12
-"""After this many requests for counters without any event, the process counts as hung. Its rules would soon expire."""
+CHECK_S: Final = 5.0
+"""The interval at which the process, the routes and `rp_filter` are checked."""
+QUIET_CHECKS: Final = 6
+"""After this many checks without any event, the process is asked for its counters, as a sign of life."""
+MAX_QUIET_CHECKS: Final = 12
+"""After this many, the process counts as hung. Its rules would soon expire."""
 _POLL_S: Final = 0.005
 """How often a full channel, or a process that is exiting, is checked."""
 
@@ -106,15 +109,16 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         self._sockets: dict[int, ProbeSocket] = {}
         self._listing = Listing([], frozenset())
         self._counters = messages.Counters()
-        self._counters_at = 0.0
-        self._unanswered = 0
+        self._routing = Notices(ROUTING)
+        self._check_at = 0.0
+        self._quiet_checks = 0
         self._rules_written = False
         self._proven = frozenset[bytes]()
         self._announcing = False
         self._held = self._expired = False
         self._addresses_changed = False
         self._wake = anyio.Event()
-        self._wakes_at: float | None = None
+        self._alarm: asyncio.TimerHandle | None = None
         if child is None:
             for version in VERSIONS:
                 self._availability.report(messages.Unavailable(version, Reason.NO_NET_ADMIN))
@@ -170,23 +174,28 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         if self._addresses_changed:
             self._addresses_changed = False
             self._availability.needed = {address.version for address in self._decider.in_use()}
-        self._loop.emit(filter(None, [self._availability.take_line()]))
+        if (line := self._availability.take_line()) is not None:
+            self._loop.emit([line])
         if self._child is None or not self._availability.working:
             # Connections that bypass kube-proxy are in no count, so an earlier one must not stand.
             self._draining.reset()
             return
         if self._draining.count_is_due(now, in_maintenance=self._decider.in_maintenance()):
             self._child.send(messages.CountConnections())
-        if now >= self._counters_at:
-            self._counters_at = now + COUNTERS_S
-            self._unanswered += 1
-            self._child.send(messages.ReadCounters())
+        if now >= self._check_at:
+            self._check_at = now + CHECK_S
+            self._check_routing()
+            self._quiet_checks += 1
+            if self._quiet_checks > MAX_QUIET_CHECKS:
+                self._loop.emit([Failed("the relay process does not answer")])
+            elif self._quiet_checks > QUIET_CHECKS:
+                self._child.send(messages.ReadCounters())
+
+    def _check_routing(self) -> None:
+        if (self._listing.depends_on_routes or self._core.has_second_networks) and self._routing.take():
             if self._listing.routes_have_changed():
                 watch.subscribe(SEGMENTS, self._segments_changed, at_once=True)
-            if self._core.has_second_networks:
-                self._read_filters()
-            if self._unanswered > MAX_UNANSWERED:
-                self._loop.emit([Failed("the relay process does not answer")])
+            self._read_filters()
 
     # State
 
@@ -274,7 +283,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         if not self._runs:
             await _remove_rules(child)
             return
-        child.send(*self._core.first_commands())
+        child.send(messages.ReadCounters(follow=True), *self._core.first_commands())
         watch.subscribe(SEGMENTS, self._segments_changed, at_once=True)
         try:
             async with anyio.create_task_group() as tasks:
@@ -286,6 +295,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
                 tasks.cancel_scope.cancel()
         finally:
             watch.unsubscribe(SEGMENTS, self._segments_changed)
+            self._routing.close()
         self._emit(Failed(f"the relay process has ended: {child.bad_frame or f'status {child.status}'}"))
 
     @override
@@ -319,17 +329,18 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     async def _run_timer(self, child: Child[Command, Event]) -> None:
         while True:
             self._wake = anyio.Event()
-            self._wakes_at = self._deadline()
-            if self._wakes_at is None:
-                await self._wake.wait()
-            else:
-                alarm = asyncio.get_running_loop().call_at(self._wakes_at, self._wake.set)
-                await self._wake.wait()
-                alarm.cancel()
+            self._set_alarm()
+            await self._wake.wait()
             child.flush()
             for each in self._sockets.values():
                 self._receive_replies(each)
             self._input(self._core.handle_timer)
+
+    def _set_alarm(self) -> None:
+        if self._alarm is not None:
+            self._alarm.cancel()
+        deadline, loop = self._deadline(), asyncio.get_running_loop()
+        self._alarm = None if deadline is None else loop.call_at(deadline, self._wake.set)
 
     def _deadline(self) -> float | None:
         deadline = self._core.next_deadline()
@@ -342,10 +353,17 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         while True:
             await anyio.wait_readable(probes.fileno())
             self._receive_replies(probes)
+            # The retry of an answered probe would wake this process for nothing.
+            if self._child is not None and not self._child.congested:
+                self._set_alarm()
 
     def _receive_replies(self, probes: ProbeSocket) -> None:
-        for reply in probes.receive():
-            self._input(partial(self._core.receive_reply, reply))
+        def receive(now: float) -> None:
+            for reply in replies:
+                self._core.receive_reply(reply, now)
+
+        if replies := probes.receive():
+            self._input(receive)
 
     def _input(self, call: Callable[[float], None]) -> None:
         """Call the core with the time, perform its outputs, and bring the timer forward if needed."""
@@ -367,7 +385,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         if commands and not self._child.ended:
             self._child.send(*commands)
         deadline = self._deadline()
-        if deadline is not None and (self._wakes_at is None or deadline < self._wakes_at):
+        if deadline is not None and (self._alarm is None or deadline < self._alarm.when()):
             self._wake.set()
 
     def _record(self, summary: DeathSummary) -> None:
@@ -387,7 +405,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     # The process's events
 
     def _heard(self, event: Event, tasks: TaskGroup) -> None:
-        self._unanswered = 0
+        self._quiet_checks = 0
         match event:
             case messages.Available():
                 self._set_availability(self._open_socket(event, tasks))

@@ -43,16 +43,17 @@ class Availability:
         self.needed: Collection[int] = ()
         """The IP versions of the Services' addresses."""
         self._reports: dict[int, Available | Unavailable] = {}
+        self.working: dict[int, str] = {}
+        """The IP versions that are relayed, each with kube-proxy's mode."""
         self._logged: Line | None = None
+        self._logged_for: Collection[int] | None = None
+        """The value of `needed` at the last `take_line`. None after a report."""
 
     def report(self, event: Available | Unavailable) -> None:
         """Store a report."""
         self._reports[event.version] = event
-
-    @property
-    def working(self) -> dict[int, str]:
-        """The IP versions that are relayed, each with kube-proxy's mode."""
-        return {
+        self._logged_for = None
+        self.working = {
             each.version: each.proxy_mode for each in self._reports.values() if isinstance(each, Available)
         }
 
@@ -122,6 +123,9 @@ class Availability:
 
     def take_line(self) -> Line | None:
         """The log line of the current state, once for each change."""
+        if self._logged_for == self.needed:
+            return None
+        self._logged_for = self.needed
         before, self._logged = self._logged, self._line()
         return self._logged if self._logged != before else None
 

@@ -270,7 +270,7 @@ class Neighbours:
             if target.grace is not None:
                 target.grace.proven(now)
             watched = self._ring and target.place.node not in self._present
-            target.proof_due = now + self.steady_s() * (NO_RING_SHARE if watched else 1)
+            target.proof_due = now + self.steady_s() * NO_RING_SHARE if watched else self._next_round(now)
             self._set_state(target, State.PROVEN)
         elif reply.kind is Kind.PATH:
             links = [link for link in target.paths.works if self._client_of(link) == reply.source]
@@ -549,12 +549,20 @@ class Neighbours:
     def _backoff(self, target: _Target, least_s: float) -> float:
         return min(max(least_s, (target.sent - target.failing_since) * BACKOFF), self.steady_s())
 
+    def _next_round(self, after: float) -> float:
+        """The last round within the steady interval. The probes of a round share one wakeup."""
+        rounds = math.ceil(self.steady_s() / STEADY_S)
+        gap_s = self.steady_s() / rounds
+        return (math.floor(round(after / gap_s, 6)) + rounds) * gap_s
+
     def _next_probe(self, target: _Target) -> float:
         """When to probe an address that has answered."""
         name = target.place.node
         if not self._ring:
             interval = self.steady_s() * NO_RING_SHARE
         elif name in self._present or not (self.given_up(name) or target.state is State.PROVEN):
+            if target.place.link is None and target.grace is None:
+                return self._next_round(target.sent)
             interval = self.steady_s()
         else:
             outside = len((self._lost | self._speakers) - self._present)

@@ -52,6 +52,8 @@ class KubeProxyWait:
 
     def missing_rules(self, needed: Collection[int]) -> MissingRules | None:
         """What is missing, if this node had it before, or has no rules at all while other nodes do. Only `needed` IP versions count."""
+        if self._missing.isdisjoint(needed):
+            return None
         seen_here = not (self._missing & self._found).isdisjoint(needed)
         expected = self._missing.issuperset(VERSIONS) and not self._elsewhere.isdisjoint(needed)
         return MissingRules(frozenset(self._missing), seen_here) if seen_here or expected else None

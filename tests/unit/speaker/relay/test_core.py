@@ -12,6 +12,7 @@ from election import relay
 from election.order import Order
 from gossip.meta import Meta
 from speaker.decide.views import EXCLUDE_LABEL, MAINTENANCE_LABEL
+from speaker.relay.neighbours import STEADY_S
 from tests.resources import RACK, config, l2, peer
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.relay.common import ALL, ROUTED, VIP, VIP6, commits, keep_whole, members, started, to
@@ -364,3 +365,14 @@ class Deaf:
         pass
 
     set_slice = set_service
+
+
+def test_at_rest_all_neighbours_are_probed_in_one_wakeup():
+    cluster, times = Cluster(4), []
+    for name in ALL:
+        cluster.start(name)
+        cluster.run(1.3)
+    cluster.run(STEADY_S)
+    cluster.lost = lambda sender, probe: sender == "n1" and times.append((cluster.now, probe.address))
+    cluster.run(3 * STEADY_S)
+    assert (len({at for at, _ in times}), len(set(times))) == (3, 3 * 6)

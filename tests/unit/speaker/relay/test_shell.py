@@ -14,6 +14,7 @@ from announcer.relay.messages import (
     Commit,
     Connections,
     Counters,
+    ReadCounters,
     Reason,
     ResetLimit,
     Unavailable,
@@ -26,7 +27,7 @@ from speaker.announcer import Failed, KubeProxyFound, Loop, MissingRules, Neighb
 from speaker.decide.decider import Decider
 from speaker.readiness import sentence
 from speaker.relay import announcer
-from speaker.relay.announcer import COUNTERS_S, MAX_UNANSWERED, Relay
+from speaker.relay.announcer import CHECK_S, MAX_QUIET_CHECKS, QUIET_CHECKS, Relay
 from speaker.relay.core import RelayCore
 from speaker.relay.topology import Link
 from tests.unit.speaker.builders import elect, view
@@ -186,7 +187,20 @@ async def test_rules_that_vanish_later_are_missed_unless_another_proxy_has_come(
 async def test_a_process_that_hangs_ends_the_speaker(monkeypatch):
     async with started(monkeypatch) as bench:
         await bench.send(Available(4, "nftables"), Available(6, "nftables"))
-        for number in range(MAX_UNANSWERED + 1):
+        for number in range(MAX_QUIET_CHECKS + 1):
             assert not any(isinstance(each, Failed) for each in bench.outputs)
-            bench.relay.tick(number * COUNTERS_S)
+            bench.relay.tick(number * CHECK_S)
         assert bench.outputs[-1] == Failed("the relay process does not answer")
+
+
+async def test_a_quiet_process_is_asked_rarely_and_its_answer_keeps_the_speaker_running(monkeypatch):
+    async with started(monkeypatch) as bench:
+        await bench.send(Available(4, "nftables"), Available(6, "nftables"))
+        asked = 0
+        for number in range(3 * (QUIET_CHECKS + 1)):
+            bench.relay.tick(number * CHECK_S)
+            if any(type(frame[0]) is ReadCounters for frame in iter(bench.process.read, ())):
+                asked += 1
+                await bench.send()
+        assert asked == 3
+        assert not any(isinstance(each, Failed) for each in bench.outputs)
