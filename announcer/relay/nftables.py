@@ -8,6 +8,7 @@ import os
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import lru_cache
 from typing import Final
 
 from announcer.errors import AnnouncerError
@@ -156,12 +157,16 @@ def generation(kernel: Netfilter) -> int:
 
 def counters(kernel: Netfilter, version: int) -> dict[str, int]:
     """The packets that each counter of the relay's table has seen."""
-    objects = map(attributes, kernel.dump(Request(_GET_OBJECT, version, OWN_TABLE)))
-    return {
-        each[2].rstrip(b"\0").decode(): int.from_bytes(attributes(each[4])[2])
-        for each in objects
-        if int.from_bytes(each[3]) == _COUNTER_OBJECT
-    }
+    return dict(filter(None, map(_counter, kernel.dump(Request(_GET_OBJECT, version, OWN_TABLE)))))
+
+
+@lru_cache(maxsize=32)
+def _counter(message: bytes) -> tuple[str, int] | None:
+    """Most counters stand still, so their messages repeat."""
+    fields = attributes(message)
+    if int.from_bytes(fields[3]) != _COUNTER_OBJECT:
+        return None
+    return fields[2].rstrip(b"\0").decode(), int.from_bytes(attributes(fields[4])[2])
 
 
 def has_set(kernel: Netfilter, version: int, set_name: str) -> bool:

@@ -72,8 +72,8 @@ class _Shell:
         self._check_at: float | None = None
         """None before the first Commit, and after Remove."""
         self._changes = HostChanges()
-        self._has_synced = False
-        """Whether a table was read or written since memory was last released."""
+        self._has_worked = False
+        """Whether there was a command or a job since memory was last released."""
         self._counters_at = math.inf
         """Infinite unless the speaker follows the counters."""
         self._sent_counters = Counters()
@@ -102,6 +102,7 @@ class _Shell:
                 poll.poll(None if due == math.inf else max(due - monotonic(), 0) * 1000)
             self._resetter.step()
             while commands := self._channel.read():
+                self._has_worked = True
                 # A frame has commands of one type. Entries come by the thousand, so they are staged together.
                 if isinstance(commands[0], Entry):
                     self._stage(cast("Iterable[Entry]", commands))
@@ -151,8 +152,7 @@ class _Shell:
                     table.tag = unknown.TAGS[number]
                 self._staged.update(self._tables)
             case ReadCounters():
-                if command.follow:
-                    self._counters_at = monotonic()
+                self._counters_at = monotonic() if command.follow else self._counters_at
                 self._send_counters(if_changed=False)
             case CountConnections(serial):
                 if monotonic() >= self._count_at:
@@ -184,15 +184,14 @@ class _Shell:
         changed = may_ask and self._changes.take(sum(table.element_writes for table in tables))
         self._check_at = math.inf
         self._sync([table for table in tables if changed or now >= table.sync_at])
-        if self._has_synced:
-            self._has_synced = False
+        if self._has_worked:
+            self._has_worked = bool(self._jobs) or self._resetter.next_deadline() < math.inf
             privileges.release_memory()
 
     def _sync(self, tables: Iterable[Table]) -> None:
         """Bring these tables up to date. Then bring the next check forward if needed, and follow the counters."""
         for table in tables:
             table.sync(monotonic())
-            self._has_synced = True
         interval_s = CHECK_S if self._working_versions() else WAITING_CHECK_S
         awaits_proxy = any(table.awaits_proxy for table in self._tables.values())
         due = monotonic() + (PROXY_CHECK_S if awaits_proxy else interval_s)
