@@ -39,7 +39,8 @@ class Drill:
 def end(value: str, processes: Iterable[int]) -> None:
     """Exit at once with these processes, without a graceful shutdown."""
     log.warning("drill", value=value[:100], msg="an annotation requests a simulated crash; exiting at once")
-    for pid in processes:
+    # A process that was never started has the pid 0, which would kill the whole process group.
+    for pid in filter(None, processes):
         with suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
     # No signal here: the first process of a container does not get those that it sends itself.

@@ -19,7 +19,8 @@ class Child(Channel[Sent, Received]):
 
     def __init__(self, link: Link, pid: int, sends: Codec[Sent], receives: Codec[Received]) -> None:
         super().__init__(link, sends, receives)
-        self.pid: Final = pid
+        self.pid = pid
+        """0 while no process has been started."""
         self.ended = False
         """Whether the process is gone and was reaped. `fileno()` is then -1."""
         self.status: int | None = None
@@ -49,7 +50,8 @@ class Child(Channel[Sent, Received]):
         if not self.ended:
             self.ended = True
             self.hang_up()
-            self.status = reap(self.pid, grace_s)
+            # To `waitpid` and `kill`, 0 means the whole process group.
+            self.status = reap(self.pid, grace_s) if self.pid else None
 
 
 def running(pid: int) -> bool:

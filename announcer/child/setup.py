@@ -1,4 +1,4 @@
-"""The first steps of every child process. Imports next to nothing: an idle responder gets no further than this."""
+"""The first steps of every child process. Imports next to nothing, because every child keeps these modules."""
 
 from __future__ import annotations
 

@@ -7,9 +7,10 @@ the compiled half of `socket`: the other half brings enumerations and `selectors
 from __future__ import annotations
 
 import _socket as socket
+import gc
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 RESTARTED = "--restarted"
 """The argument of a spawned child that replaces one that died."""
@@ -23,11 +24,15 @@ def fork(main: Callable[[socket.socket], int]) -> tuple[socket.socket, int]:
     """
 
     def start(theirs: socket.socket) -> int:
+        # A collection writes to every object that it looks at, which would end the sharing of their pages.
+        gc.freeze()
         if pid := os.fork():
             return pid
         status = 1
         try:
             status = main(theirs)
+        except Exception as error:  # noqa: BLE001 - printed as in a spawned child
+            sys.excepthook(type(error), error, error.__traceback__)
         finally:
             # No code of the parent may run in the child, whatever happens.
             os._exit(status)
@@ -37,19 +42,25 @@ def fork(main: Callable[[socket.socket], int]) -> tuple[socket.socket, int]:
 
 def spawn(module: str, *, restarted: bool = False) -> tuple[socket.socket, int]:
     """Run `python -m module` with its socket as standard input. Works at any time; returns and raises as `fork` does."""
+    return _connected(lambda theirs: spawn_on(theirs, module, [RESTARTED] if restarted else []))
+
+
+def spawn_on(theirs: socket.socket, module: str, arguments: Sequence[str]) -> int:
+    """As `spawn`, with one socket of a `socket_pair`. Returns the child's pid."""
     # Without the site module (-S) Python starts in a third of the time, and loads nothing that .pth files name.
-    command = [sys.executable, "-S", "-P", "-m", module, *([RESTARTED] if restarted else [])]
+    command = [sys.executable, "-S", "-P", "-m", module, *arguments]
     environment = os.environ | {"PYTHONPATH": __file__.rsplit(os.sep, 3)[0]}
+    as_input = (os.POSIX_SPAWN_DUP2, theirs.fileno(), 0)
+    return os.posix_spawn(sys.executable, command, environment, file_actions=[as_input])
 
-    def start(theirs: socket.socket) -> int:
-        as_input = (os.POSIX_SPAWN_DUP2, theirs.fileno(), 0)
-        return os.posix_spawn(sys.executable, command, environment, file_actions=[as_input])
 
-    return _connected(start)
+def socket_pair() -> tuple[socket.socket, socket.socket]:
+    """The two ends of a channel. Raises OSError."""
+    return socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK)
 
 
 def _connected(start: Callable[[socket.socket], int]) -> tuple[socket.socket, int]:
-    ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK)
+    ours, theirs = socket_pair()
     try:
         return ours, start(theirs)
     except OSError:

@@ -10,6 +10,19 @@ if TYPE_CHECKING:
     from announcer.child.channel import Link
 
 
-def launch() -> tuple[Link, int] | None:
-    """The socket and pid of the new process, or None if this one lacks NET_ADMIN. Raises OSError."""
-    return start.spawn("announcer.relay") if privileges.holds("NET_ADMIN") else None
+def launch(*, fork: bool = False) -> tuple[Link, int] | None:
+    """The socket and pid of the new process, or None if this one lacks NET_ADMIN. Raises OSError.
+
+    With `fork`, both share memory. That is for a process that has started no thread and imported no large module.
+    """
+    if not privileges.holds("NET_ADMIN"):
+        return None
+    return start.fork(_main) if fork else start.spawn("announcer.relay")
+
+
+def _main(link: Link) -> int:
+    """The forked child. Returns its exit status."""
+    from announcer.relay.shell import main
+
+    main(link)
+    return 0

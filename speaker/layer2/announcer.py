@@ -16,6 +16,7 @@ import structlog
 from msgspec.structs import replace
 from typing_extensions import override
 
+from announcer.errors import ResponderError
 from announcer.host.arp import answers_for_ipvs
 from announcer.layer2.gratuitous import FRAMES_PER_S
 from announcer.layer2.messages import Announced as AddressAnnounced
@@ -94,7 +95,7 @@ _SKIPPED: Final = (PortState.FILTERED, PortState.NO_RETURN)
 class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, LinkMonitor, ProcessOwner):
     """The layer 2 announcer for one IP version.
 
-    The IPv6 responder stays idle until a pool or the ring has IPv6 addresses.
+    The IPv6 responder is started when a pool or the ring has IPv6 addresses. Until then, `pid` is 0.
     """
 
     protocol = LAYER2
@@ -142,7 +143,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
     def decided(self, decisions: Decisions) -> list[Notice]:
         """Pass the changes to the responder."""
         decisions = decisions.by(self.protocol).of(self.version)
-        if decisions.table:
+        if decisions.table or (not self._awake and self._is_needed()):
             self._wake()
         self._forget_unused(decisions.touched, time.monotonic())
         self._blocked.touch(decisions.touched)
@@ -169,7 +170,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         if not self._awake and not self._is_needed():
             return
         self._wake()
-        if self._watchdog.look(unread(self._responder.fileno())):
+        if self._responder.pid and self._watchdog.look(unread(self._responder.fileno())):
             log.error(
                 "responderStandsStill", pid=self._responder.pid, msg="it reads nothing; this speaker ends"
             )
@@ -230,6 +231,11 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
     def _wake(self) -> None:
         if not self._awake:
             self._awake = True
+            try:
+                self._responder.start()
+            except ResponderError as error:
+                self._process(Exited(str(error)))
+            self.facts.pid = self._responder.pid
             self._responder.pace(self._frames_per_s)
             self._responder.repeat_every(self._interval_s)
             self.claims.wake(self._responder)

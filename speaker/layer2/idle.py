@@ -1,4 +1,4 @@
-"""A stand-in for the NDP responder, which stays small as long as it gets no command.
+"""A stand-in for the NDP responder, which has no process until IPv6 is needed.
 
 An idle speaker sends no NDP hellos. If it is elected for an IPv6 address whose pool it does not know, the old
 owner stops answering after 75 s.

@@ -88,7 +88,6 @@ async def only_one_process_keeps_net_admin(lab):
     assert held == {
         "speaker": NET_RAW,
         "vipring-arp": NET_RAW,
-        "vipring-ndp": NET_RAW,
         "vipring-relay": NET_ADMIN | NET_RAW,
     }
 

@@ -1,6 +1,6 @@
 """The resident processes: `vipring speaker`, `vipring controller` and `vipring reporter`.
 
-Imports next to nothing at module level: the speaker's responder is forked while the process is still small.
+Imports next to nothing at module level: the speaker's relay and ARP responder are forked while the process is still small.
 """
 
 from __future__ import annotations
@@ -32,6 +32,8 @@ if TYPE_CHECKING:
     """Takes a process's pages, and its `run` and `stop`."""
 
 EXIT_FAILED = 1
+TRIM_S = (4.0, 256.0)
+"""The first and the longest pause before freed memory is returned to the kernel. Most of it is freed during the start."""
 
 
 def tune_garbage_collector() -> None:
@@ -83,23 +85,31 @@ def speaker(argv: Sequence[str]) -> int:
     if refused := sandbox.refusal():
         return fail("speaker", refused, EXIT_FAILED)
 
+    # All three processes need these modules. Loaded before the forks, they are in memory once.
+    import ipaddress  # noqa: F401
+
+    import announcer.child.channel
+    import announcer.child.setup
+    import announcer.netlink  # noqa: F401
     from announcer.errors import AnnouncerError
-    from announcer.layer2.process.launch import launch_both, require_raw_sockets
+    from announcer.layer2.process.launch import launch, require_raw_sockets
     from speaker.layer2.excluded import excluded_interfaces
 
     try:
         # Printing the help must not cost a program that calls this function its capability.
         launched = None if {"-h", "--help"} & set(argv) else _launch_relay()
         excluded = excluded_interfaces()
-        responder, ndp = launch_both(excluded)
+        responder = launch(excluded)
     except AnnouncerError as error:
         return fail("speaker", str(error), EXIT_FAILED)
 
     from dataclasses import replace
 
+    from announcer.layer2.process.handle import DeferredNdpResponder
     from announcer.relay.handle import attach
     from vipring.daemon.flags import FlagError, parse_process, parse_speaker, speaker_parser
 
+    ndp = DeferredNdpResponder(excluded)
     relay = attach(*launched) if launched is not None else None
     try:
         options = replace(parse_speaker(argv, os.environ), excluded_interfaces=tuple(excluded or ()))
@@ -126,7 +136,7 @@ def _launch_relay() -> tuple[Link, int] | None:
     from announcer.relay.launch import launch
 
     try:
-        launched = launch()
+        launched = launch(fork=True)
         if launched is not None:
             privileges.drop("NET_ADMIN")
     except OSError as error:
@@ -144,6 +154,8 @@ def _speaker(
     from vipring.daemon.logs import configure
 
     configure(least=process.log_level, node=options.node_name)
+    import anyio
+
     from speaker.boot.shell import has_just_booted
     from speaker.main import Speaker
     from speaker.metrics import registry
@@ -161,7 +173,10 @@ def _speaker(
             members=made.members.body,
             status_from=options.status_from,
         )
-        await live(pages, made.run, made.stop)
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(_trim_heap)
+            await live(pages, made.run, made.stop)
+            tasks.cancel_scope.cancel()
 
     return _run("speaker", options.http_host, options.http_port, main, process)
 
@@ -335,3 +350,16 @@ async def _live(
             tasks.start_soon(secure.serve, pages.registry)
         await run()
         tasks.cancel_scope.cancel()
+
+
+async def _trim_heap() -> None:
+    """Return the heap's free pages to the kernel now and then. The C library by itself returns only those at its end."""
+    import anyio
+
+    from announcer.child.privileges import release_memory
+
+    pause_s, longest_s = TRIM_S
+    while True:
+        await anyio.sleep(pause_s)
+        release_memory()
+        pause_s = min(2 * pause_s, longest_s)

@@ -5,13 +5,17 @@ It holds the only raw sockets. It is not restarted: the speaker exits on the eve
 """
 
 import _socket as socket
+import os
 import time
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from enum import IntEnum
 from typing import NamedTuple
 
+from typing_extensions import override
+
 from _vipring_aliases import getattr_of
 from announcer.child.handle import Child
+from announcer.child.start import socket_pair, spawn_on
 from announcer.errors import ResponderError
 from announcer.layer2.claims.states import ANYONE, State
 from announcer.layer2.messages import (
@@ -40,6 +44,7 @@ from announcer.layer2.messages import (
 )
 from announcer.layer2.priority import LAST_TURN
 from announcer.layer2.process.protocol import COMMANDS, EVENTS, split
+from announcer.layer2.segment.interfaces import DEFAULT_EXCLUDE
 from announcer.layer2.wire.frame import Address, Network
 from announcer.layer2.wire.signed import claim_key, name_hash
 
@@ -83,6 +88,9 @@ class Responder:
         """Addresses whose intent is not sent yet. They are not queued, so only the latest intent is sent."""
         self._names: dict[bytes, str] = {b"": ""}
         self._pinged: list[Network] = []
+
+    def start(self) -> None:
+        """Start the process, unless that has been done. Raises ResponderError."""
 
     def fileno(self) -> int:
         """Descriptor that is readable while events wait; -1 after `close` or once `events` returned Exited."""
@@ -261,7 +269,7 @@ class Responder:
 
     def _push(self) -> None:
         """Send queued commands, then unsent intents. What the socket does not take waits for the next call."""
-        if not self._child.flush():
+        if not self._child.flush() or not self._dirty:
             return
         by_intent: dict[_Intent, list[bytes]] = {}
         for address in self._dirty:
@@ -283,6 +291,34 @@ class Responder:
                 return HandOver(*self._stamp(), intent.to, addresses, intent.waited_s)
             case _Action.OWN:
                 return Add(*self._stamp(), addresses, intent.known, intent.turn)
+
+
+class DeferredNdpResponder(Responder):
+    """An NDP responder that has no process until `start` (decision 095). Until then `pid` is 0, and commands wait.
+
+    `exclude` is as for `launch`.
+    """
+
+    def __init__(self, exclude: Sequence[str] | None = None) -> None:
+        ours, self._theirs = socket_pair()
+        super().__init__(link=ours, pid=0, version=6)
+        self._exclude = exclude
+
+    @override
+    def start(self) -> None:
+        if self.pid or self._child.ended:
+            return
+        arguments = [str(os.getpid()), *(DEFAULT_EXCLUDE if self._exclude is None else self._exclude)]
+        try:
+            self.pid = self._child.pid = spawn_on(self._theirs, "announcer.layer2.process", arguments)
+        except OSError as error:
+            raise ResponderError(f"the responder process cannot be started: {error}") from None
+        self._theirs.close()
+
+    @override
+    def close(self) -> None:
+        self._theirs.close()
+        super().close()
 
 
 def describe_exit(status: int | None) -> str:

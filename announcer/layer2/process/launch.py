@@ -32,14 +32,17 @@ def launch(exclude: Sequence[str] | None = None) -> Responder:
 
 
 def launch_both(exclude: Sequence[str] | None = None) -> tuple[Responder, Responder]:
-    """As `launch`, for ARP and NDP. The NDP responder stays small until its first command."""
+    """As `launch`, for ARP and NDP. The NDP responder stays small until its first command.
+
+    Kept for programs that embed a speaker. `vipring speaker` uses a `DeferredNdpResponder`.
+    """
     arp, ndp = _launch((4, 6), exclude)
     return arp, ndp
 
 
 def _launch(versions: Sequence[int], exclude: Sequence[str] | None) -> list[Responder]:
     try:
-        forked = [(version, *fork(partial(_main, os.getpid(), exclude, version))) for version in versions]
+        forked = [(version, *fork(partial(main, os.getpid(), exclude, version))) for version in versions]
     except OSError as error:
         raise ResponderError(f"the responder process cannot be started: {error}") from None
     from announcer.layer2.process.handle import Responder
@@ -59,8 +62,8 @@ def require_raw_sockets() -> None:
         raise ResponderError(f"opening a raw packet socket failed: {error}") from None
 
 
-def _main(parent: int, exclude: Sequence[str] | None, version: int, link: socket.socket) -> int:
-    """The forked child. Returns its exit status."""
+def main(parent: int, exclude: Sequence[str] | None, version: int, link: socket.socket) -> int:
+    """A responder's process, forked or spawned. Returns its exit status."""
     # hashlib then computes SHA-256 itself: OpenSSL would be 4 MB more, a third of the process.
     sys.modules.setdefault("_hashlib", None)  # type: ignore[arg-type]  # None forbids the import
     from announcer.child import privileges
@@ -78,6 +81,7 @@ def _main(parent: int, exclude: Sequence[str] | None, version: int, link: socket
 
     gc.collect()
     gc.freeze()
+    privileges.release_memory()
     return run(link, exclude=exclude, version=version)
 
 

@@ -1,4 +1,4 @@
-"""A process in the place of the speaker: forks the responder first, then does what it reads on stdin.
+"""A process in the place of the speaker: starts the responder first, then does what it reads on stdin.
 
 With the argument 6 it is the one that answers by NDP. Input and output are JSON, one value a line: a list of addresses in is the
 whole table, a text the member that this is, an object the networks whose addresses answer ping, or who else lives in the ring; out
@@ -8,13 +8,17 @@ come the responder's pid first and then its events as [kind, fields...]. Renews 
 import sys
 
 from announcer.errors import AnnouncerError
-from announcer.layer2.process.launch import launch_both, require_raw_sockets
+from announcer.layer2.process.launch import launch, require_raw_sockets
 
 if __name__ == "__main__":
     try:
-        both = launch_both(["^hidden"])
-        responder, unused = both[::-1] if sys.argv[1:] == ["6"] else both
-        unused.close()
+        if sys.argv[1:] == ["6"]:
+            from announcer.layer2.process.handle import DeferredNdpResponder
+
+            responder = DeferredNdpResponder(["^hidden"])
+        else:
+            responder = launch(["^hidden"])
+        responder.start()
         require_raw_sockets()
     except AnnouncerError as error:
         raise SystemExit(f"error: {error}") from None

@@ -104,7 +104,7 @@ def test_the_responder_is_told_its_pace(monkeypatch: pytest.MonkeyPatch) -> None
     responder = Mock()
     # It would take NET_ADMIN from this process, and so from all later tests.
     monkeypatch.setattr(resident, "_launch_relay", lambda: None)
-    monkeypatch.setattr(launch, "launch_both", lambda _: (responder, Mock()))
+    monkeypatch.setattr(launch, "launch", lambda _: responder)
     monkeypatch.setattr(launch, "require_raw_sockets", lambda: None)
     monkeypatch.setattr(resident, "_speaker", lambda *_: 0)
     monkeypatch.setattr(resident, "_end_on_sigterm", lambda: None)
