@@ -48,8 +48,7 @@ class Channel(Generic[Sent, Received]):
 
     def try_send(self, message: Sent) -> bool:
         """Send a message ahead of the queue, or not at all. False if the socket is full."""
-        (frame,) = self._sends.encode((message,))
-        return self._write(frame)
+        return self._write(self._sends.encode_one(message))
 
     def flush(self) -> bool:
         """Send as many queued frames as the socket takes. True if none is left."""

@@ -73,8 +73,24 @@ class Codec(Generic[Message]):
     """
 
     def __init__(self, messages: object, adapters: Mapping[object, Adapter] | None = None) -> None:
-        self._types = get_args(messages) or (messages,)
+        self._types: tuple[Any, ...] = get_args(messages) or (messages,)
         self._columns = [_column(kind, adapters or {}) for kind in self._types]
+        self._flat = {
+            number: struct.Struct(_HEADER.format + codes)
+            for number, column in enumerate(self._columns)
+            if isinstance(column, _Rows) and (codes := column.codes())
+        }
+        """The whole frame of one message, for the types that hold only numbers. Idle processes send little else."""
+
+    def encode_one(self, message: Message) -> bytes:
+        """The frame of one message. Raises as `encode` does."""
+        number = self._types.index(type(message))
+        if (layout := self._flat.get(number)) is not None:
+            try:
+                return layout.pack(number, 1, *message)  # type: ignore[misc]  # a message is a tuple
+            except struct.error:
+                pass  # `_frames` reports it.
+        return self._frames(number, (message,))[0]
 
     def encode(self, messages: Iterable[Message]) -> list[bytes]:
         """Encode messages in order. Neighbours of one type share frames. Raises MessageError if one fits no frame."""
@@ -87,6 +103,10 @@ class Codec(Generic[Message]):
 
     def decode(self, frame: bytes) -> Sequence[Message]:
         """Decode the messages of a frame, at least one. Raises MessageError, and nothing else, for a bad frame."""
+        if frame and (layout := self._flat.get(frame[0])) is not None and len(frame) == layout.size:
+            values = layout.unpack(frame)
+            if values[1] == 1:
+                return [tuple.__new__(self._types[values[0]], values[2:])]
         reader = _Reader(frame)
         try:
             number, count = _HEADER.unpack_from(frame)
@@ -137,10 +157,10 @@ def _column(kind: Any, adapters: Mapping[object, Adapter]) -> _Column:
 class _Numbers:
     """Values of one format character of `struct`."""
 
-    __slots__ = ("_code", "_one")
+    __slots__ = ("_one", "code")
 
     def __init__(self, code: str) -> None:
-        self._code = code
+        self.code = code
         self._one = struct.Struct(f"={code}")
 
     def write(self, values: Sequence[Any]) -> bytes:
@@ -153,7 +173,7 @@ class _Numbers:
         return values
 
     def _layout(self, count: int) -> struct.Struct:
-        return self._one if count == 1 else struct.Struct(f"={count}{self._code}")
+        return self._one if count == 1 else struct.Struct(f"={count}{self.code}")
 
 
 class _Bytes:
@@ -193,6 +213,11 @@ class _Rows:
     def __init__(self, fields: Iterable[_Column], kind: type[tuple[Any, ...]]) -> None:
         self._fields = tuple(fields)
         self._kind = kind
+
+    def codes(self) -> str:
+        """The format of one row for `struct`. Empty unless all fields are numbers."""
+        codes = [field.code for field in self._fields if isinstance(field, _Numbers)]
+        return "".join(codes) if len(codes) == len(self._fields) else ""
 
     def write(self, values: Sequence[Any]) -> bytes:
         columns = zip(self._fields, zip(*values, strict=True), strict=False)

@@ -14,9 +14,11 @@ also signs its replies to members' probes.
 """
 
 from collections.abc import Callable, Iterable, Mapping
+from math import inf
 from types import MappingProxyType
 
 from announcer.layer2.announcements import Announcements
+from announcer.layer2.answered import AnsweredRequests
 from announcer.layer2.claims.book import ClaimBook
 from announcer.layer2.claims.healprobes import HealProbes
 from announcer.layer2.claims.states import Alarm, Announce, Changed, Reannounce, Silence, State, TellMembers
@@ -71,7 +73,7 @@ from announcer.layer2.segment.sender import Outgoing
 from announcer.layer2.unsigned import UnsignedFrames
 from announcer.layer2.wire import arp, mld
 from announcer.layer2.wire.echo import MULTICAST
-from announcer.layer2.wire.frame import REPLY, DropReason, Said, Wire, unpacked
+from announcer.layer2.wire.frame import REPLY, DropReason, Wire, unpacked
 from announcer.layer2.wire.signed import Kind, Signer
 
 LEASE_S = 1.5
@@ -84,13 +86,11 @@ answer for an address that another node has taken over meanwhile."""
 FRAMES_AT_ONCE = 64
 """Gratuitous frames that are sent before pending requests are read again.
 With a higher value, requests wait longer during a takeover."""
-SETTLE_S = 0.1
-"""How long counting an answered request may be deferred (decision 009).
-A lower value wakes the process more often only to count. A higher one makes the counters lag."""
+QUIET_S = 1.1
+"""For this long after `handle_timer`, a renewal needs no further call of it. It is just over the interval of an owner's timers.
+A lower value costs CPU time at rest. A higher one makes the counters of dropped frames lag."""
 _SENDER_IP = 28
 """The offset of the sender's address in an ARP request."""
-_MAX_UNCOUNTED = 256
-"""With this many uncounted requests, counting is no longer deferred."""
 
 
 class ResponderCore:
@@ -122,8 +122,9 @@ class ResponderCore:
         self._has_echoes = wire.version == 4
         self.pings = Pings(now=now)
         """Which echo requests are answered."""
-        self._uncounted: list[tuple[int, bytes, bool]] = []
-        self._uncounted_since = now
+        self._link_probe = b""
+        """A member's latest probe for this node's own address, which has no counter."""
+        self._quiet_until = -inf
         self._lease_s = lease_s
         self._gap_s = gap_s
         self._ran = now
@@ -150,13 +151,6 @@ class ResponderCore:
         self._lost = LostLinks(neighbours.selection, neighbours.members)
         self._heard = HeardMembers(neighbours.selection, neighbours.members, neighbours.sender)
         self._requesters = Requesters()
-        self._announcing = Announcements(
-            self._schedule,
-            neighbours=neighbours,
-            requesters=self._requesters,
-            settle=self._count_requests,
-            turns=self._priorities,
-        )
         self._periodic = PeriodicAnnouncements(
             self._schedule,
             forms=wire.announced_as,
@@ -178,6 +172,20 @@ class ResponderCore:
             requesters=self._requesters,
             strangers=self._conflicts,
             unsigned=self._unsigned,
+        )
+        self._answered = AnsweredRequests(
+            neighbours=neighbours,
+            counts=self._counts,
+            members=self._members,
+            requesters=self._requesters,
+            unsigned=self._unsigned,
+        )
+        self._announcing = Announcements(
+            self._schedule,
+            neighbours=neighbours,
+            requesters=self._requesters,
+            settle=self._answered.count,
+            turns=self._priorities,
         )
 
     def observe(self, now: float) -> bool:
@@ -236,6 +244,18 @@ class ResponderCore:
             case _:
                 pass
         self._drain_outputs(now)
+
+    def renew_quietly(self, command: Command, now: float) -> bool:
+        """The short way for a command that only renews the lease (decision 095).
+
+        True if nothing is left to do, and the last deadline still holds. Otherwise pass the command to
+        `receive_command`: applying a renewal twice does no harm.
+        """
+        if type(command) is not Renew or command.epoch != self._epoch or now >= self._quiet_until:
+            return False
+        self._renew(command, now)
+        self._outputs += self._heard.news(now)
+        return not (self._outputs or self.waits)
 
     def _set(self, command: Pace | RepeatEvery | Ping | Confine, now: float) -> None:
         match command:
@@ -321,7 +341,7 @@ class ResponderCore:
         for view in qualified[MAX_INTERFACES:]:
             self.interface_failed(view.name, f"more than {MAX_INTERFACES} interfaces qualify")
         self._interfaces_reported = True
-        self._count_requests(now)
+        self._answered.count(now)
         before, self._interfaces = self._interfaces, wanted
         if any(self._neighbours.members.members_on(index) for index in before.keys() - wanted.keys()):
             # Clients may have learnt the MAC of the interface that is gone, and another may be on their segment.
@@ -438,40 +458,17 @@ class ResponderCore:
 
         Dropped frames do not count, because they are reported soon enough with other events.
         """
-        return self.busy or self.stalled or bool(self._uncounted)
+        return self.busy or self.stalled or bool(self._answered.uncounted)
 
     def reply_sent(self, interface: int, request: bytes, *, success: bool) -> None:
         """Record whether a reply was sent.
 
         Counting is deferred to `handle_timer`, so that the next request does not wait.
         """
-        if not self._uncounted:
-            self._uncounted_since = self._ran
-        self._uncounted.append((interface, request, success))
-        if len(self._uncounted) >= _MAX_UNCOUNTED:
-            self.busy = True
-
-    def _count_requests(self, now: float) -> None:
-        """Count the answered requests, and record their senders."""
-        if not self._uncounted:
+        if request is self._link_probe and success:
             return
-        uncounted, self._uncounted = self._uncounted, []
-        for interface, request, success in uncounted:
-            address = self._wire.target_ip(request)
-            tally = self._counts.of(address)
-            if tally is not None:
-                tally.requests += 1
-                tally.responses += success
-                self._counts.moved(address, now)
-            if not success:
-                self._counts.drop(DropReason.ERROR, now)
-            heard = self._wire.parse(request)
-            if not isinstance(heard, Said) or self._members.trailer(request) is not None:
-                continue
-            # Not `now`: this process may have stalled since.
-            self._neighbours.witnesses.notice(interface, heard, self._uncounted_since)
-            self._requesters.hear(interface, heard, now)
-            self._unsigned.hear(interface, heard, now)
+        if self._answered.add(interface, request, self._ran, success=success):
+            self.busy = True
 
     def read_failed(self, now: float) -> None:
         """Count a frame that could not be read."""
@@ -533,7 +530,7 @@ class ResponderCore:
             self._watch_at if len(self._claims) else None,
             self._neighbours.hellos.next_deadline(),
             self._groups.next_deadline() if self._groups is not None else None,
-            self._uncounted_since + SETTLE_S if self._uncounted else None,
+            self._answered.next_deadline(),
         )
         return min([deadline for deadline in deadlines if deadline is not None], default=None)
 
@@ -543,7 +540,7 @@ class ResponderCore:
         After a stall, pass in the queued commands first.
         """
         self._expire_if_due(now)
-        self._count_requests(now)
+        self._answered.count(now)
         if not self.stalled:
             # Silence during a stall is no evidence, even if the stall was only just detected.
             self._claims.handle_timer(now)
@@ -557,6 +554,7 @@ class ResponderCore:
             self._heal_probes.handle_timer(now)
         self._drain_outputs(now)
         self.busy = False
+        self._quiet_until = now + QUIET_S
         # A report waits until the outputs before it were taken, so reports that nobody reads cannot pile up.
         report_at = self._counts.report_at
         if report_at is not None and now >= report_at and not self._outputs:
@@ -607,6 +605,8 @@ class ResponderCore:
             if trailer.kind is Kind.QUESTION:
                 # Members probe for their own addresses all the time, and that changes nothing here.
                 self.busy |= heard.target_ip in self._claims
+                if self._counts.of(heard.target_ip) is None:
+                    self._link_probe = frame
                 reply = self._members.answer(
                     self._interfaces[interface],
                     frame,
@@ -622,6 +622,8 @@ class ResponderCore:
             if self.busy and isinstance(reply, DropReason):
                 self._drain_outputs(now)
             return reply
+        # An unsigned frame may move a deadline, or queue a greeting.
+        self._quiet_until = -inf
         if isinstance(reply, bytes):
             return self._unsigned.answer(interface, heard, reply, now)
         if heard.operation == REPLY:

@@ -126,6 +126,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         self._journaling = Journaling(self.claims, self.announced)
         self._conflicts = ConflictEvents(loop.record)
         self._restrictions = InterfaceRestrictions(decider)
+        self._restrictions_due = False
         self._blocked = BlockedAddresses(decider, version)
         self._node_link = NodeLink(version)
         self._ring_address = ""
@@ -146,6 +147,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         if decisions.table or (not self._awake and self._is_needed()):
             self._wake()
         self._forget_unused(decisions.touched, time.monotonic())
+        self._restrictions_due = True
         self._blocked.touch(decisions.touched)
         notices = self._resumption.end(offer.ip for offer in decisions.withdrawn)
         for names, addresses in self._restrictions.changed(decisions.touched).items():
@@ -188,7 +190,9 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         self._watchdog.told(unread(self._responder.fileno()))
         if outputs := self._resumption.tick(now):
             self._loop.emit(outputs)
-        if self.facts.told:
+        if self.facts.told and self._restrictions_due:
+            # This looks at every restricted address, so it waits for a change.
+            self._restrictions_due = False
             self._warn_of_missing_interfaces()
         if self.facts.lost_links or not self.facts.interfaces:
             # A lost link matters only while an address needs it, and that may have changed.
@@ -396,6 +400,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
                     self._handed_over.set()
             case InterfacesChanged():
                 facts.told, facts.views = True, event.interfaces
+                self._restrictions_due = True
                 self._node_link.update(self._ring_address, event.interfaces)
                 facts.interfaces = tuple(interface.name for interface in event.interfaces)
                 own = (address for interface in event.interfaces for address in interface.addresses)

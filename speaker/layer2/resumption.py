@@ -83,6 +83,8 @@ class Resumption:
 
     def tick(self, now: float) -> list[Notice | Line]:
         """Return the overdue withdrawals, and the line that announcing has resumed once no address is left."""
+        if not self._interfaces and not self._resumed:
+            return []
         outputs: list[Notice | Line] = [*self.end(list(self._interfaces) if now >= self._until else ())]
         if self._resumed and not self._deferred:
             outputs.append(Line("info", "announcingResumed", {"addresses": self._resumed}))

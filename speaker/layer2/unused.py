@@ -33,6 +33,8 @@ class UnusedAddresses:
                 self._since.pop(address, None)
             else:
                 self._since.setdefault(address, now)
+        if not self._since:
+            return []
         expired = []
         while self._since and (
             len(self._since) > MAX_UNUSED or now - next(iter(self._since.values())) >= UNUSED_S

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import fcntl
-import struct
+import sys
 import termios
-from contextlib import suppress
 from typing import Final
 
 STALLED_CHECKS: Final = 4
@@ -17,10 +16,12 @@ STARTUP_CHECKS: Final = 60
 
 def unread(descriptor: int) -> int:
     """Bytes that were sent on a Unix socket and not read yet (SIOCOUTQ, unix(7)); 0 for one that is closed."""
-    answer = struct.pack("i", 0)
-    with suppress(OSError, ValueError):
-        answer = fcntl.ioctl(descriptor, termios.TIOCOUTQ, answer)
-    return int(struct.unpack("i", answer)[0])
+    answer = bytearray(4)
+    try:
+        fcntl.ioctl(descriptor, termios.TIOCOUTQ, answer)
+    except (OSError, ValueError):
+        return 0
+    return int.from_bytes(answer, sys.byteorder)
 
 
 class Watchdog:

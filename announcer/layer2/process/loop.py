@@ -10,6 +10,7 @@ import os
 import re
 import select
 from collections.abc import Sequence
+from collections.abc import Set as AbstractSet
 from time import monotonic
 
 from announcer.child import privileges
@@ -39,6 +40,7 @@ _FRAMES_A_PASS = 32
 """For each interface. With a higher value, a flood delays the timers and the lease's renewals more."""
 _FRAMES_A_DRAIN = 4_096
 """Frames that are discarded after a stall. With fewer than a socket holds, stale requests would be answered."""
+_NOTHING: frozenset[int] = frozenset()
 
 
 def run(link: socket.socket, *, exclude: Sequence[str] | None, version: int) -> int:
@@ -67,6 +69,8 @@ class _Loop:
         self._core = ResponderCore(now=monotonic(), entropy=os.urandom, wire=arp if version == 4 else ndp)
         self._poll = select.poll()
         self._poll.register(link, select.POLLIN)
+        self._has_command = link.fileno(), select.POLLIN
+        self._only_commands = frozenset({link.fileno()})
         self._pings = PingSockets(self._poll, self._core, version)
         self._routes: RouteSocket | None = None
         self._sockets: dict[int, socket.socket] = {}
@@ -85,7 +89,7 @@ class _Loop:
         while self._turn(self._answer()):
             pass
 
-    def _answer(self) -> set[int]:
+    def _answer(self) -> AbstractSet[int]:
         """Answer requests as long as there is nothing else to do; returns the descriptors that are ready then.
 
         This is the hot path. Each line adds to a reply's latency, because it has left the CPU's caches since the last
@@ -96,21 +100,29 @@ class _Loop:
         while True:
             ready = poll((turn_at - now) * 1000 if now < turn_at else 0)
             now = monotonic()
+            if not ready:
+                return _NOTHING
             if len(ready) != 1 or now >= turn_at:
                 break
             if ready[0][0] in receivers:
                 self._read_frame(*receivers[ready[0][0]])
+            elif ready[0] == self._has_command:
+                return self._only_commands
             elif not self._pings.read({ready[0][0]}):
                 break
             if core.busy or core.stalled:
                 break
         return {descriptor for descriptor, _ in ready}
 
-    def _turn(self, ready: set[int]) -> bool:
+    def _turn(self, ready: AbstractSet[int]) -> bool:
         """Do everything that is to be done. False once the speaker has closed its end."""
         now = monotonic()
         self._core.observe(now)
-        if not ready and now < self._due_at and not self._core.waits:
+        if (
+            now < self._due_at
+            and not self._core.waits
+            and (not ready or (ready is self._only_commands and self._read_renewal(now)))
+        ):
             self._turn_at = min(self._due_at, now + _MAX_SLEEP_S)
             return True
         # Back pressure: while the speaker reads no events, its commands wait, and its lease expires.
@@ -143,6 +155,18 @@ class _Loop:
         self._due_at = min((deadline for deadline in deadlines if deadline is not None), default=math.inf)
         self._turn_at = min(self._due_at, now + _MAX_SLEEP_S)
         return True
+
+    def _read_renewal(self, now: float) -> bool:
+        """Run the commands of one frame. True if it only renewed the lease, and left nothing to do."""
+        try:
+            commands = self._channel.read()
+        except EOFError:
+            return False  # `_read_commands` finds the end too.
+        if len(commands) == 1 and self._core.renew_quietly(commands[0], now):
+            return True
+        for command in commands:
+            self._core.receive_command(command, now=now)
+        return False
 
     def _read_commands(self, now: float) -> bool:
         """Run some commands, or all after a stall. False once the speaker has closed its end."""

@@ -2,6 +2,7 @@
 
 from ipaddress import IPv4Address
 
+from announcer.layer2.answered import SETTLE_S
 from announcer.layer2.counts import MAX_REPORTED
 from announcer.layer2.messages import (
     Add,
@@ -11,7 +12,6 @@ from announcer.layer2.messages import (
     Remove,
     Renew,
 )
-from announcer.layer2.responder import SETTLE_S
 from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import DropReason, Said
 from announcer.layer2.wire.signed import Kind, Signer
