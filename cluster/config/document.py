@@ -10,11 +10,11 @@ keys, and follow aliases without bound. Here the C parser's events are consumed 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Final, TypeAlias
 
 import yaml
 
+from cluster.config.scalar import Scalar
 from cluster.errors import ConfigError
 from cluster.text import shown
 from cluster.yamlbounds import bounded
@@ -31,14 +31,6 @@ _LOADER: type[yaml.SafeLoader] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _NULLS = frozenset({"", "~", "null", "Null", "NULL"})
 _TAG_PREFIX = "tag:yaml.org,2002:"
 _TAGS = frozenset(_TAG_PREFIX + kind for kind in ("str", "int", "bool", "null", "map", "seq", "float"))
-
-
-@dataclass(frozen=True, slots=True)
-class Scalar:
-    """A scalar as written; `plain` means without quotes."""
-
-    text: str
-    plain: bool
 
 
 Tree: TypeAlias = "dict[str, Tree] | list[Tree] | Scalar | None"

@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from cluster.config.document import Scalar, load_document
+from cluster.config.scalar import Scalar
 from cluster.config.values import one_word
 from cluster.errors import ConfigError
 from cluster.text import shown
@@ -127,6 +127,9 @@ FIELDS: Final = frozenset(RawConfig.__struct_encode_fields__)
 def decode(text: str) -> RawConfig:
     """The text in its shape. Raises ConfigError, which names the field and never shows a word from inside `peers`."""
     secret = "password" in text
+    # A cluster that is configured by resources never needs the YAML library (decision 095).
+    from cluster.config.document import load_document
+
     tree = load_document(text, partial(_named, secret=secret))
     if tree is None:
         return RawConfig()

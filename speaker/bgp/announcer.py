@@ -14,16 +14,11 @@ import msgspec
 import structlog
 from typing_extensions import override
 
-from announcer.bgp.session import Changed, Oddity, State, Told
-from announcer.bgp.shell import News
-from announcer.bgp.wire.prefixes import Prefix
 from cluster.address import Address
 from cluster.config.model import Config, Peer
 from speaker.announcements import Announcements, Notice
 from speaker.announcer import Advertiser, Announcer, Loop, Witnessed
-from speaker.bgp.logevents import session_line
-from speaker.bgp.peer import PeerSession
-from speaker.bgp.reconcile import SLICE, PeerSessions
+from speaker.bgp.loading import load
 from speaker.bgp.routes import Routes
 from speaker.decide.changes import Decisions
 from speaker.decide.protocols import BGP
@@ -33,6 +28,11 @@ from speaker.status import PeerStatus, SpeakerStatus, WireStatus
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
+
+    from announcer.bgp.shell import News
+    from announcer.bgp.wire.prefixes import Prefix
+    from speaker.bgp.peer import PeerSession
+    from speaker.bgp.reconcile import PeerSessions
 
 log = structlog.get_logger()
 
@@ -60,9 +60,11 @@ class Bgp(Announcer, Advertiser):
         self._loop = loop
         self._settled = settled
         self._routes = Routes()
-        self._routers = PeerSessions(
-            node, self._routes, hop=self._hop, put=loop.put, on_news=self._heard, rng=rng
-        )
+        self._rng = rng
+        self._routers: PeerSessions | None = None
+        """None until the configuration has had a peer, and the sessions' code is loaded."""
+        self._loading = False
+        self._loaded = anyio.Event()
         self._config: Config | None = None
         self._labels: Mapping[str, str] | None = None
         self._hops: tuple[Address | None, ...] = ()
@@ -75,7 +77,7 @@ class Bgp(Announcer, Advertiser):
     @property
     def routers(self) -> Mapping[str, PeerSession]:
         """This node's sessions, by the peer's address and port."""
-        return self._routers.by_name
+        return self._routers.by_name if self._routers is not None else {}
 
     def advertised_to(self, address: Address) -> list[str]:
         """The sorted names of the BGPPeers that have a route to the address over an established session."""
@@ -101,7 +103,7 @@ class Bgp(Announcer, Advertiser):
         # An address inside an aggregate that is already advertised counts as announced at once.
         for address in here:
             notices += self._known(address)
-        self._routers.update(changed)
+        self._update(changed)
         self._peers_due |= decisions.peers_changed
         return notices + self._reconcile_peers()
 
@@ -113,8 +115,29 @@ class Bgp(Announcer, Advertiser):
         # The speaker can settle without a last batch, if a change of members is undone before it is decided.
         self._loop.emit(self._reconcile_peers())
 
+    def _load_if_needed(self) -> None:
+        if not self._loading and (config := self._decider.config) is not None and config.peers:
+            self._loading = True
+            self._loop.put(partial(load, self._loop.put, self._make_sessions))
+
+    def _make_sessions(self) -> None:
+        from speaker.bgp.reconcile import PeerSessions
+
+        self._routers = PeerSessions(
+            self._node, self._routes, hop=self._hop, put=self._loop.put, on_news=self._heard, rng=self._rng
+        )
+        self._loaded.set()
+        self._loop.emit(self._reconcile_peers())
+
+    def _update(self, changed: Iterable[Prefix]) -> None:
+        if self._routers is not None:
+            self._routers.update(changed)
+
     def _reconcile_peers(self) -> list[Notice]:
         """Open and close sessions after a batch has changed the peers. The first sessions wait until the speaker has settled."""
+        if self._routers is None:
+            self._load_if_needed()
+            return []
         self._begun = self._begun or self._settled()
         if not self._peers_due or not self._begun or self._leaving:
             return []
@@ -163,7 +186,7 @@ class Bgp(Announcer, Advertiser):
     def _withdraw_left(self, now: float) -> None:
         """Withdraw the routes whose graceful shutdown is over."""
         left = [address for address, at in self._leaving_at.items() if at <= now]
-        self._routers.update(self._withdraw(left))
+        self._update(self._withdraw(left))
         for address in left:
             self._loop.emit(self.announced.silenced(address))
 
@@ -184,6 +207,10 @@ class Bgp(Announcer, Advertiser):
     # Events of the sessions
 
     def _heard(self, name: str, news: News) -> None:
+        from announcer.bgp.session import Changed, Oddity, State, Told
+        from speaker.bgp.logevents import session_line
+
+        assert self._routers is not None
         match news:
             case Told():
                 self._told(name, iter(news.prefixes.items()))
@@ -203,6 +230,8 @@ class Bgp(Announcer, Advertiser):
 
     def _told(self, name: str, prefixes: Iterator[tuple[Prefix, bool]]) -> None:
         """Record the prefixes that were advertised to a peer (True) or withdrawn (False)."""
+        from speaker.bgp.reconcile import SLICE
+
         part = list(islice(prefixes, SLICE))
         for prefix, there in part:
             report = self.announced.reported if there else self.announced.left
@@ -227,6 +256,8 @@ class Bgp(Announcer, Advertiser):
 
     def peers(self, wall: Callable[[float], str]) -> Iterable[PeerStatus]:
         """The status of each session."""
+        if self._routers is None:
+            return []
         watch = self._routers.watch
         return [
             msgspec.structs.replace(
@@ -249,13 +280,17 @@ class Bgp(Announcer, Advertiser):
         from speaker.bgp.metrics import bfd_metrics, bgp_metrics
 
         yield from bgp_metrics(self.routers)
-        yield from bfd_metrics(self.routers, self._routers.watch.reports())
+        yield from bfd_metrics(
+            self.routers, self._routers.watch.reports() if self._routers is not None else {}
+        )
 
     # Start and shutdown
 
     @override
     async def run(self) -> None:
         """Run BFD. The BGP sessions run in the event loop without a task."""
+        await self._loaded.wait()
+        assert self._routers is not None
         watching = anyio.CancelScope(shield=True)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._routers.watch.run, watching)
@@ -278,5 +313,6 @@ class Bgp(Announcer, Advertiser):
     def close(self) -> None:
         """Close the sessions without a NOTIFICATION, so that the routers keep the routes (RFC 4724)."""
         self._leaving = True
-        self._routers.watch.close()
-        self._routers.close()
+        if self._routers is not None:
+            self._routers.watch.close()
+            self._routers.close()

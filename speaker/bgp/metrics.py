@@ -3,18 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from prometheus_client.core import Metric
 
-from announcer.bfd.session import Path
-from announcer.bfd.table import SessionReport
-from announcer.bgp.session import State
-from announcer.bgp.wire.framing import Kind
-from speaker.bgp.peer import PeerSession
+from speaker.bgp.names import ESTABLISHED
+
+if TYPE_CHECKING:
+    from announcer.bfd.table import SessionReport
+    from announcer.bgp.wire.framing import Kind
+    from speaker.bgp.peer import PeerSession
+
+
+def _count(messages: Mapping[Kind, int], name: str) -> int:
+    """By the kind's name, because a speaker without peers has not loaded `Kind`."""
+    return sum(count for kind, count in messages.items() if kind.name == name)
+
 
 _GAUGES: Final[tuple[tuple[str, str, Callable[[PeerSession], float]], ...]] = (
-    ("session_up", "1 while the session is established.", lambda one: one.state is State.ESTABLISHED),
+    ("session_up", "1 while the session is established.", lambda one: one.state == ESTABLISHED),
     ("announced_prefixes_total", "Prefixes that the router has been told.", lambda one: len(one.told)),
     (
         "pending_prefixes_total",
@@ -23,13 +30,13 @@ _GAUGES: Final[tuple[tuple[str, str, Callable[[PeerSession], float]], ...]] = (
     ),
 )
 _COUNTERS: Final[tuple[tuple[str, str, Callable[[PeerSession], float]], ...]] = (
-    ("updates_total", "UPDATE messages sent.", lambda one: one.sent[Kind.UPDATE]),
-    ("updates_total_received", "UPDATE messages received.", lambda one: one.received[Kind.UPDATE]),
-    ("opens_sent", "OPEN messages sent.", lambda one: one.sent[Kind.OPEN]),
-    ("opens_received", "OPEN messages received.", lambda one: one.received[Kind.OPEN]),
-    ("notifications_sent", "NOTIFICATION messages sent.", lambda one: one.sent[Kind.NOTIFICATION]),
-    ("keepalives_sent", "KEEPALIVE messages sent.", lambda one: one.sent[Kind.KEEPALIVE]),
-    ("keepalives_received", "KEEPALIVE messages received.", lambda one: one.received[Kind.KEEPALIVE]),
+    ("updates_total", "UPDATE messages sent.", lambda one: _count(one.sent, "UPDATE")),
+    ("updates_total_received", "UPDATE messages received.", lambda one: _count(one.received, "UPDATE")),
+    ("opens_sent", "OPEN messages sent.", lambda one: _count(one.sent, "OPEN")),
+    ("opens_received", "OPEN messages received.", lambda one: _count(one.received, "OPEN")),
+    ("notifications_sent", "NOTIFICATION messages sent.", lambda one: _count(one.sent, "NOTIFICATION")),
+    ("keepalives_sent", "KEEPALIVE messages sent.", lambda one: _count(one.sent, "KEEPALIVE")),
+    ("keepalives_received", "KEEPALIVE messages received.", lambda one: _count(one.received, "KEEPALIVE")),
     ("total_sent", "Messages sent.", lambda one: one.sent.total()),
     ("total_received", "Messages received.", lambda one: one.received.total()),
 )
@@ -53,7 +60,7 @@ def bgp_metrics(routers: Mapping[str, PeerSession]) -> Iterator[Metric]:
 
 def bfd_metrics(routers: Mapping[str, PeerSession], reports: Mapping[str, SessionReport]) -> Iterator[Metric]:
     """Those of BFD, by router."""
-    up = {routers[peer]: one.path is Path.UP for peer, one in reports.items()}
+    up = {routers[peer]: one.path == "up" for peer, one in reports.items()}
     yield _metric("bfd_session_up", "1 while the session is up.", "gauge", up)
     for name, text, value in _BFD:
         yield _metric(

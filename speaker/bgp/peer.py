@@ -22,16 +22,11 @@ from announcer.bgp.wire.routes import Path
 from cluster.address import Address
 from cluster.config.model import NodeSelector, Peer
 from speaker.bgp.colocated import explained
+from speaker.bgp.names import place_of
 from speaker.status import PeerRoute, PeerStatus
 
 RESTART_S: Final = 20
 """How long a router keeps the routes of a speaker that restarts."""
-
-
-def place_of(peer: Peer) -> str:
-    """What metrics call a router: its address or interface, and its port."""
-    host = f"[{peer.peer_address}]" if isinstance(peer.peer_address, IPv6Address) else peer.peer_address
-    return f"{host or peer.interface}:{peer.peer_port}"
 
 
 def key_of(peer: Peer) -> str:

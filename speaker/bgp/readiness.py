@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from cluster.config.model import Peer
 from cluster.text import few
-from speaker.bgp.peer import place_of
+from speaker.bgp.names import place_of
 from speaker.decide.readonly import DecisionView
 
 VERSIONS: Final = (4, 6)

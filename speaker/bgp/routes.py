@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from ipaddress import ip_network
+from typing import TYPE_CHECKING
 
-from announcer.bgp.outgoing import GRACEFUL_SHUTDOWN, Route
-from announcer.bgp.wire.prefixes import Prefix
 from cluster.address import Address
 from cluster.config.model import BgpAdvertisement, Peer, Pool
+
+if TYPE_CHECKING:
+    from announcer.bgp.outgoing import Route
+    from announcer.bgp.wire.prefixes import Prefix
 
 
 class Routes:
@@ -76,6 +79,9 @@ class Routes:
         longest AS path.
         A route that this node gives up has the community 65535:0 and the preference 0 (RFC 8326).
         """
+        # A speaker without peers never gets here (speaker/bgp/loading.py).
+        from announcer.bgp.outgoing import GRACEFUL_SHUTDOWN, Route
+
         meant = {
             each
             for address in self._addresses.get(prefix, ())

@@ -11,12 +11,12 @@ import anyio
 import httpx2
 import msgspec
 
-from announcer.bgp.session import State
 from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import BGP_STATUS
 from cluster.config.resources.statuses import BgpStatus
 from cluster.errors import ClusterError
 from cluster.objects import Object
+from speaker.bgp.names import ESTABLISHED
 from speaker.bgp.readiness import OtherSession
 from speaker.status import BRIEF, PeerStatus
 from speaker.statusobjects import node_label
@@ -50,9 +50,7 @@ def sessions_in(node: str, metrics: str) -> list[OtherSession]:
 def _sessions_in_status(node: str, status: bytes) -> list[OtherSession]:
     """The same in its `/status`, but without their Services. Raises msgspec.DecodeError."""
     peers = msgspec.json.decode(status, type=_Peers).peers
-    return [
-        OtherSession(node, each.peer.partition("@")[0]) for each in peers if each.state == State.ESTABLISHED
-    ]
+    return [OtherSession(node, each.peer.partition("@")[0]) for each in peers if each.state == ESTABLISHED]
 
 
 class SessionScraper:

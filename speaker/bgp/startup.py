@@ -4,21 +4,23 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 import anyio
 import structlog
 from typing_extensions import override
 
-from announcer.bgp.session import State
 from cluster.text import few
 from speaker.announcer import NotReady, ReadinessCheck
-from speaker.bgp.peer import PeerSession
+from speaker.bgp.names import ESTABLISHED
 from speaker.bgp.readiness import VERSIONS, Expectation, OwnSession
 from speaker.bgp.scrape import SessionScraper
 from speaker.decide.readonly import DecisionView
 from speaker.ring.members import SpeakerPods
 from speaker.status import Unready
+
+if TYPE_CHECKING:
+    from speaker.bgp.peer import PeerSession
 
 log = structlog.get_logger()
 
@@ -45,7 +47,7 @@ def own_sessions(routers: Mapping[str, PeerSession], now: float) -> list[OwnSess
     return [
         OwnSession(
             name,
-            now - each.since if each.state is State.ESTABLISHED else None,
+            now - each.since if each.state == ESTABLISHED else None,
             each.last_error,
             tuple(filter(each.config.gets, VERSIONS)),
         )

@@ -14,7 +14,8 @@ from election.order import Order
 from speaker.bgp import startup
 from speaker.bgp.events import DOWN_S, RECOVERED_S, SessionEvents
 from speaker.bgp.metrics import bgp_metrics
-from speaker.bgp.peer import PeerSession, place_of
+from speaker.bgp.names import place_of
+from speaker.bgp.peer import PeerSession
 from speaker.bgp.readiness import STABLE_S, Expectation, OtherSession, OwnSession
 from speaker.bgp.scrape import SessionScraper, sessions_in
 from speaker.bgp.startup import StartupCheck
