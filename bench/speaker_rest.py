@@ -7,7 +7,8 @@ the figures settle for 45 s; then processor time counts over a window. The kubel
 for them. Medians and extremes of the five; MB are 10^6 bytes.
 
 Each cluster runs three times at once: with --relay=off, with the relay and its resets, and with the last release's code. The comparisons
-between them need no quiet machine.
+between them need no quiet machine. With 10 Services, clusters of three nodes run beside them, and each has two controllers.
+These give the ratios to 0.5.0.
 """
 
 import argparse
@@ -15,9 +16,10 @@ import sys
 import time
 from collections.abc import Sequence
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from statistics import median
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -37,6 +39,7 @@ CASES: Final = (*((services, Family.IPV4) for services in SERVICES), (SERVICES[-
 SETTLE_S: Final = 45.0
 PROBES: Final = (("healthz", 10.0), ("readyz", 1.0))
 """Pages and seconds between two requests, as in the manifest."""
+CONTROLLER_PROBES: Final = (("healthz", 10.0), ("readyz", 5.0))
 SPEAKER_MB: Final = dict(zip(CASES, (68.0, 70.0, 83.0, 92.0), strict=True))
 RESPONDER_MB: Final = 16.5
 """These stop a growth that adds up over many releases. They are a tenth above the figures of 0.3.0."""
@@ -49,6 +52,9 @@ RELAY_CPU: Final = 0.3
 CPU time counts as a part of that without the relay. It is about a fifth, so this limit notices when it doubles."""
 BESIDE_RELEASE: Final = {"private_dirty_mb": ("memory", 1.05), "core": ("CPU time", 1.2)}
 """For figures of Usage: their name, and their limit as a multiple of the last release's in the same run."""
+BASELINE: Final = "f52e6ceb"
+"""Version 0.5.0. The limits in `Comparison` refer to it, whichever release is the latest."""
+BASELINE_NODES: Final = (3, NODES)
 
 
 class Usage(msgspec.Struct, frozen=True):
@@ -61,15 +67,18 @@ class Usage(msgspec.Struct, frozen=True):
     """Share of a core."""
     wakeups_s: float
     """Times a second that it waited and went on."""
+    anon_mb: float = 0.0
+    """Anonymous memory, with a proportional share of the pages that a fork shares (Pss_Anon)."""
 
 
 class Processes(msgspec.Struct, frozen=True):
-    """The processes of five nodes. `relays` is empty with --relay=off."""
+    """The processes of a cluster. `relays` is empty with --relay=off, and `ndp` if none was started."""
 
     speakers: tuple[Usage, ...]
     responders: tuple[Usage, ...]
     ndp: tuple[Usage, ...]
     relays: tuple[Usage, ...] = ()
+    controllers: tuple[Usage, ...] = ()
 
     def per_node(self, figure: str) -> float:
         """One figure of Usage, summed over the processes of a node: the mean of the nodes."""
@@ -77,8 +86,48 @@ class Processes(msgspec.Struct, frozen=True):
         return sum(getattr(one, figure) for one in found) / len(self.speakers)
 
 
+class Comparison(msgspec.Struct, frozen=True):
+    """Two equal clusters with the relay that ran side by side: one of this commit, and one of BASELINE."""
+
+    today: Processes
+    baseline: Processes
+
+    @property
+    def nodes(self) -> int:
+        """The size of each."""
+        return len(self.today.speakers)
+
+    def figures(self) -> list[tuple[str, str, float, float, float]]:
+        """The name and unit of each figure, its value today and in the baseline, and the limit of their ratio."""
+        both = self.today, self.baseline
+        cpu = [100 * side.per_node("core") for side in both]
+        memory = [side.per_node("anon_mb") for side in both]
+        controllers = [100 * sum(one.core for one in side.controllers) for side in both]
+        return [
+            ("a speaker's CPU time", "% of a core", cpu[0], cpu[1], 0.70),
+            ("a speaker's anonymous memory", "MB", memory[0], memory[1], 0.90),
+            ("two controllers' CPU time", "% of a core", controllers[0], controllers[1], 0.80),
+        ]
+
+    def limits(self) -> tuple[Limit, ...]:
+        """The ratios, which get no margin."""
+        unit = f"times that of {released.VERSIONS[BASELINE]}"
+        return tuple(
+            Limit(f"{what}, {self.nodes} nodes", today / baseline, most, unit, margin=False)
+            for what, _, today, baseline, most in self.figures()
+        )
+
+
+class Side(NamedTuple):
+    """One of the clusters that run at the same time. Without a `release`, it runs this checkout's code."""
+
+    relay: str
+    release: str | None = None
+    nodes: int = NODES
+
+
 class Row(msgspec.Struct, frozen=True):
-    """Five speakers with so many Services, and --relay=off. `ndp`: the responders of IPv6, which sleep where no Service has such an address."""
+    """Five speakers with so many Services, and --relay=off. `ndp`: the responders of IPv6, if a pool has such addresses."""
 
     services: int
     speakers: tuple[Usage, ...]
@@ -89,6 +138,7 @@ class Row(msgspec.Struct, frozen=True):
     with_relay: Processes | None = None
     release: Processes | None = None
     """The last release, with the relay."""
+    comparisons: tuple[Comparison, ...] = ()
 
     @property
     def without_relay(self) -> Processes:
@@ -145,29 +195,36 @@ def _number(file: Path, label: str) -> int:
 def usage(pid: int, before: Reading, after: Reading) -> Usage:
     """What happened between two readings."""
     rollup = Path(f"/proc/{pid}/smaps_rollup")
-    rss, pss, dirty = (
-        round(_number(rollup, label) * 1024 / 1e6, 2) for label in ("Rss:", "Pss:", "Private_Dirty:")
+    rss, pss, dirty, anon = (
+        round(_number(rollup, label) * 1024 / 1e6, 2)
+        for label in ("Rss:", "Pss:", "Private_Dirty:", "Pss_Anon:")
     )
     took = after.at - before.at
-    return Usage(rss, pss, dirty, (after.cpu_s - before.cpu_s) / took, (after.waits - before.waits) / took)
+    return Usage(
+        rss, pss, dirty, (after.cpu_s - before.cpu_s) / took, (after.waits - before.waits) / took, anon
+    )
 
 
 class Kubelet:
-    """Asks every speaker for its two pages, as often as the manifest says."""
+    """Asks every speaker and controller for its two pages, as often as the manifest says."""
 
     def __init__(self, yard: Yard) -> None:
         self._yard = yard
         now = time.monotonic()
-        self._due = [(now + every / 2, page, every) for page, every in PROBES]
+        self._due = [
+            (now + every / 2, page, every, names)
+            for probes, names in ((PROBES, yard.nodes), (CONTROLLER_PROBES, yard.controllers))
+            for page, every in probes
+        ]
 
     def wait(self, seconds: float) -> None:
         """Do so for a while."""
         until_then = time.monotonic() + seconds
         while (now := time.monotonic()) < until_then:
-            for number, (due, page, every) in enumerate(self._due):
+            for number, (due, page, every, names) in enumerate(self._due):
                 if now >= due:
-                    self._due[number] = due + every, page, every
-                    for name in self._yard.nodes:
+                    self._due[number] = due + every, page, every, names
+                    for name in names:
                         code = self._yard.page(name, page)
                         if code != 200:
                             raise SystemExit(f"bench.speaker_rest: /{page} of {name} answered {code}")
@@ -186,13 +243,18 @@ def shares(*processes: Sequence[Usage]) -> list[float]:
 
 def measure(services: int, family: Family, seconds: float, settle_s: float) -> Row:
     """Five speakers with so many Services, with and without the relay, and those of the last release."""
-    side = partial(measure_side, services, family, seconds, settle_s)
-    off, on, release = side_by_side(
-        [partial(side, "off", None), partial(side, "on", None), partial(side, "on", released.LATEST)]
-    )
-    row = Row(services, off.speakers, off.responders, (), family, off.ndp, on, release)
+    sides = [Side("off"), Side("on"), Side("on", released.LATEST)]
+    sizes = BASELINE_NODES if (services, family) == CASES[0] else ()
+    pairs = [(Side("on", None, nodes), Side("on", BASELINE, nodes)) for nodes in sizes]
+    distinct = dict.fromkeys(chain(sides, *pairs))
+    measures = [partial(measure_side, services, family, seconds, settle_s, side) for side in distinct]
+    found = dict(zip(distinct, side_by_side(measures), strict=True))
+    off, on, release = (found[side] for side in sides)
+    compared = tuple(Comparison(found[today], found[baseline]) for today, baseline in pairs)
+    row = Row(services, off.speakers, off.responders, (), family, off.ndp, on, release, compared)
     kept = limits(services, off.speakers, off.responders, off.ndp, family)
-    return msgspec.structs.replace(row, limits=kept + relay_limits(row) + release_limits(row))
+    ratios = tuple(limit for one in compared for limit in one.limits())
+    return msgspec.structs.replace(row, limits=kept + relay_limits(row) + release_limits(row) + ratios)
 
 
 def measure_side(
@@ -200,29 +262,34 @@ def measure_side(
     family: Family,
     seconds: float,
     settle_s: float,
-    relay: str,
-    release: str | None,
+    side: Side,
     turns: Turns,
 ) -> Processes:
     """One of these clusters."""
+    relay, release, nodes = side
     dual = family is Family.DUAL
     pools = POOLS if dual else POOLS[:1]
     flags = ["--reset-connections"] if relay == "on" else []
     with Yard(
-        nodes=NODES, services=services, dual=dual, pools=pools, relay=relay, flags=flags, release=release
+        nodes=nodes, services=services, dual=dual, pools=pools, relay=relay, flags=flags, release=release
     ) as yard:
         addresses = services * len(family.versions)
         with turns.starting():
             yard.start_speakers()
             until("all addresses announced", lambda: sum(map(yard.announced, yard.nodes)) >= addresses)
+            controllers = yard.start_controllers() if (services, family) == CASES[0] else []
         kubelet = Kubelet(yard)
         kubelet.wait(settle_s)
-        pids = [yard.speakers[name].pid for name in yard.nodes]
-        for process in ("responder", "ndp", "relay") if relay == "on" else ("responder", "ndp"):
-            pids += [yard.status(name, vips=False)[process]["pid"] for name in yard.nodes]
-        before = {pid: Reading.of(pid) for pid in pids}
+        statuses = [yard.status(name, vips=False) for name in yard.nodes]
+        groups = [[yard.speakers[name].pid for name in yard.nodes]]
+        # A process that does not run has the pid 0.
+        groups += [
+            [pid for each in statuses if (pid := each[child]["pid"])] for child in ("responder", "ndp")
+        ]
+        groups += [[each["relay"]["pid"] for each in statuses if relay == "on"], controllers]
+        before = {pid: Reading.of(pid) for pid in chain(*groups)}
         kubelet.wait(seconds)
-        found = [usage(pid, before[pid], Reading.of(pid)) for pid in pids]
+        found = [tuple(usage(pid, before[pid], Reading.of(pid)) for pid in group) for group in groups]
         if (owned := yard.owned()) != addresses:
             raise SystemExit(f"bench.speaker_rest: {owned} of {addresses} addresses had one owner")
         states = {
@@ -232,7 +299,7 @@ def measure_side(
         }
         if relay == "on" and states != {"proven"}:
             raise SystemExit(f"bench.speaker_rest: the relay's neighbours are {sorted(states)}")
-    return Processes(*(tuple(found[start : start + NODES]) for start in range(0, len(found), NODES)))
+    return Processes(*found)
 
 
 def relay_limits(row: Row) -> tuple[Limit, ...]:

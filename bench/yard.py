@@ -40,11 +40,13 @@ _PRODUCT: Final = (
     "controller",
     "election",
     "gossip",
+    "reporter",
     "speaker",
     "vipring",
 )
 _STARTED_AT_ONCE: Final = 5
 """More would starve those that run already."""
+_CONTROLLERS: Final = {"controller-1": 7473, "controller-2": 7474}
 _POLL_S: Final = 0.1
 _SECRET: Final = "a secret of the bench"
 
@@ -140,7 +142,7 @@ class Host:
 class Yard:
     """The bridge, the API server, the nodes and their speakers; a context manager.
 
-    Services have an IPv4 address each, or an IPv6 one with `ipv6`, or both with `dual`. A speaker's second responder sleeps where
+    Services have an IPv4 address each, or an IPv6 one with `ipv6`, or both with `dual`. A speaker's second responder is not started where
     `pools` has no range of IPv6. `relay` is the speakers' --relay. Without it they find no kube-proxy, so the relay is unavailable.
     `flags` are further ones of the speakers. With a `release`, they run that commit's code.
     """
@@ -166,6 +168,7 @@ class Yard:
         self._service_count = services
         self._stack = ExitStack()
         self.nodes: dict[str, Host] = {}
+        self.controllers: list[str] = []
         self.speakers: dict[str, subprocess.Popen[bytes]] = {}
 
     def __enter__(self) -> Self:
@@ -290,6 +293,19 @@ class Yard:
         flags = ["controller", "--port=7473", f"--host={API}", f"--kubeconfig={self.kubeconfig}"]
         self._start(self._stack, "controller", [], ["-m", "vipring", *flags, f"--namespace={NAMESPACE}"])
 
+    def start_controllers(self) -> list[int]:
+        """Start a leader and a standby, with the same code as the speakers. Returns their pids once both are ready."""
+        flags = ["controller", f"--host={API}", f"--kubeconfig={self.kubeconfig}", f"--namespace={NAMESPACE}"]
+        pids = []
+        for name, port in _CONTROLLERS.items():
+            python = ["-m", "vipring", *flags, f"--port={port}"]
+            pids.append(
+                self._start(self._stack, name, [], python, {"METALLB_POD_NAME": name} | self._code).pid
+            )
+            self.controllers.append(name)
+            until(f"{name} ready", lambda: self.page(self.controllers[-1], "readyz") == 200)
+        return pids
+
     def _serves(self) -> bool:
         if self._api.poll() is not None:
             raise SystemExit(f"bench: the API server ended:\n{self.output('api')}")
@@ -318,6 +334,8 @@ class Yard:
             return {}
 
     def _url(self, name: str, path: str) -> str:
+        if name in _CONTROLLERS:
+            return f"http://{API}:{_CONTROLLERS[name]}/{path}"
         return f"http://{self.nodes[name].address}:{STATUS_PORT}/{path}"
 
     def list_anew(self) -> None:
@@ -337,7 +355,7 @@ class Yard:
         return self.output(name).count(f'"event":"{event}"')
 
     def page(self, name: str, path: str) -> int:
-        """The HTTP status of a page of a speaker; 0 while it does not answer."""
+        """The HTTP status of a page of a speaker or controller; 0 while it does not answer."""
         try:
             with urllib.request.urlopen(self._url(name, path), timeout=10) as answer:
                 code: int = answer.status

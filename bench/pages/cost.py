@@ -23,6 +23,7 @@ from bench import (
 from bench.facts import RESULTS, ROOT
 from bench.limits import Limit
 from bench.pages.marks import Make, filled, origin, table
+from chaos.released import VERSIONS
 from chaos.results import Figure
 
 PAGE: Final = ROOT / "docs" / "figures" / "cost.md"
@@ -94,9 +95,32 @@ def speaker_rest_table(text: bytes) -> list[str]:
         *table(head, rows),
         "",
         *([*table(added, shares), ""] if shares else []),
+        *baseline_table([each for one in facts.rows for each in one.comparisons]),
         f"{origin(text)}, windows of {facts.seconds:g} s after {facts.settle_s:g} s, n = {facts.nodes} speakers.",
         *exceeded(limit for one in facts.rows for limit in one.limits),
     ]
+
+
+def baseline_table(comparisons: Sequence[speaker_rest.Comparison]) -> list[str]:
+    """The ratios to the baseline release, and an empty line. Nothing if the run has none."""
+    rows = [
+        [
+            f"{what}, {unit}",
+            str(one.nodes),
+            *(f"{value:.2f}" for value in (today, baseline, today / baseline, most)),
+        ]
+        for one in comparisons
+        for what, unit, today, baseline, most in one.figures()
+    ]
+    head = [
+        f"{speaker_rest.SERVICES[0]} Services",
+        "nodes",
+        "this commit",
+        VERSIONS[speaker_rest.BASELINE],
+        "ratio",
+        "limit",
+    ]
+    return [*table(head, rows), ""] if rows else []
 
 
 def relay_table(text: bytes) -> list[str]:

@@ -10,6 +10,7 @@ from announcer.layer2.wire import ndp as ndp_wire
 from announcer.layer2.wire.frame import Wire
 from bench import arp, relay, speaker_rest
 from bench.limits import Limit, failures
+from bench.pages.cost import baseline_table
 from bench.questions import QUESTIONS
 from bench.speaker_rest import Reading, Usage, usage
 from chaos.family import Family
@@ -68,6 +69,27 @@ def test_the_relay_may_not_double_its_cpu_time_on_any_machine(speed, added, stat
 def test_growth_since_the_last_release_fails_below_the_absolute_limits(today, failed) -> None:
     row = speaker_rest.Row(10, (), (), (), with_relay=nodes(**today), release=nodes())
     assert [one.what.partition(",")[0] for one in speaker_rest.release_limits(row) if one.failed] == failed
+
+
+def test_the_ratios_to_the_baseline_count_all_processes_and_get_no_margin() -> None:
+    def three(mb, core):
+        return (Usage(0, 0, 0, core, 0, mb),) * 3
+
+    today = speaker_rest.Processes(
+        three(40, 0.005), three(7, 0.001), (), three(7.5, 0.0005), three(9, 0.00081)[:2]
+    )
+    before = speaker_rest.Processes(
+        three(42, 0.007), three(7, 0.002), three(4, 0), three(7, 0.001), three(9, 0.001)[:2]
+    )
+    compared = speaker_rest.Comparison(today, before)
+    assert [(round(one.found, 2), one.failed) for one in compared.limits()] == [
+        (0.65, False),
+        (0.91, True),
+        (0.81, True),
+    ]
+    assert "| a speaker's anonymous memory, MB | 3 | 54.50 | 60.00 | 0.91 | 0.90 |" in baseline_table(
+        [compared]
+    )
 
 
 def test_one_family_does_not_get_the_memory_of_two() -> None:
