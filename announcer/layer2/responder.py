@@ -63,7 +63,6 @@ from announcer.layer2.priority import Priorities
 from announcer.layer2.segment.carriers import PortState
 from announcer.layer2.segment.evidence import MemberQuestions
 from announcer.layer2.segment.gateways import Gateway
-from announcer.layer2.segment.groups import Groups
 from announcer.layer2.segment.interfaces import MAX_INTERFACES, InterfaceView
 from announcer.layer2.segment.linkproof import CHECK_S, LinkProof
 from announcer.layer2.segment.neighbours import Neighbours
@@ -71,7 +70,7 @@ from announcer.layer2.segment.places import Places
 from announcer.layer2.segment.requesters import Requesters
 from announcer.layer2.segment.sender import Outgoing
 from announcer.layer2.unsigned import UnsignedFrames
-from announcer.layer2.wire import arp, mld
+from announcer.layer2.wire import arp
 from announcer.layer2.wire.echo import MULTICAST
 from announcer.layer2.wire.frame import REPLY, DropReason, Wire, unpacked
 from announcer.layer2.wire.signed import Kind, Signer
@@ -140,7 +139,13 @@ class ResponderCore:
         self._outputs: list[ResponderEvent] = []
         self._renewed = float("-inf")
         self._neighbours = neighbours = Neighbours(wire)
-        self._groups = Groups(neighbours.selection, neighbours.sender) if wire.version == 6 else None
+        self._groups = None
+        if wire.version == 6:
+            # The ARP responder does not load the code for IPv6.
+            from announcer.layer2.segment.groups import Groups
+            from announcer.layer2.wire.mld import parse_query
+
+            self._groups, self._parse_query = Groups(neighbours.selection, neighbours.sender), parse_query
         self._priorities = Priorities()
         self._claims = ClaimBook(neighbours, self._priorities, entropy, now=now)
         self._member_probes = MemberQuestions(
@@ -435,7 +440,7 @@ class ResponderCore:
 
         That includes one from a stall, because the switch still waits for the reply.
         """
-        if self._groups is None or (query := mld.parse_query(frame)) is None:
+        if self._groups is None or (query := self._parse_query(frame)) is None:
             return False
         self.busy |= self._groups.hear(interface, query, int.from_bytes(self._entropy(2)) / 2**16, now)
         return True

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Sequence
-from difflib import get_close_matches
 from types import MappingProxyType
 from typing import Final
 
@@ -31,6 +30,7 @@ from cluster.config.prefixes import (
     parse_prefixes,
 )
 from cluster.config.schema import RawAdvertisement, RawPool, decode
+from cluster.config.spelling import resembles
 from cluster.config.values import bounded, community, one_word
 from cluster.errors import ConfigError
 from cluster.objects import ConfigMap
@@ -97,9 +97,7 @@ def parse_config(text: str) -> Config:
         try:
             communities[name] = community(value)
         except ConfigError as error:
-            if any(
-                get_close_matches(each[:100].lower(), ["password"]) for each in file.bgp_communities or ()
-            ):
+            if any(resembles(each[:100].lower(), ["password"]) for each in file.bgp_communities or ()):
                 raise ConfigError(
                     "bgp-communities: must hold communities only, such as no-export: 65535:65281; the password there belongs "
                     "to a peer"

@@ -6,13 +6,13 @@ The names are those of MetalLB v0.9 to v0.12; `priority` of a pool is ours.
 from __future__ import annotations
 
 import re
-from difflib import get_close_matches
 from functools import partial
 from typing import Final
 
 import msgspec
 
 from cluster.config.scalar import Scalar
+from cluster.config.spelling import resembles
 from cluster.config.values import one_word
 from cluster.errors import ConfigError
 from cluster.text import shown
@@ -163,7 +163,7 @@ def _may_be_named(field: str, *, secret: bool) -> bool:
     """Whether a field at the top of the text may be in a message. `secret`: the text holds a password, and a part of one that is
     broken over two lines becomes such a field."""
     if secret:
-        return field in FIELDS or bool(get_close_matches(field[:100].lower(), FIELDS, n=1, cutoff=0.7))
+        return field in FIELDS or resembles(field[:100].lower(), FIELDS, cutoff=0.7)
     return _NAME.fullmatch(field) is not None
 
 
@@ -184,7 +184,7 @@ def _is_slip(field: str) -> bool:
     words = [word.lower() for word in _WORD.findall(field[:100]) if word not in "-_"]
     if any(word.startswith("password") and word != "password" for word in words):
         return False
-    return all(get_close_matches(word, _PEER_WORDS, n=1, cutoff=0.8) for word in words)
+    return all(resembles(word, _PEER_WORDS, cutoff=0.8) for word in words)
 
 
 _MARK: Final = "\0"

@@ -135,10 +135,10 @@ class Bgp(Announcer, Advertiser):
 
     def _reconcile_peers(self) -> list[Notice]:
         """Open and close sessions after a batch has changed the peers. The first sessions wait until the speaker has settled."""
+        self._begun = self._begun or self._settled()
         if self._routers is None:
             self._load_if_needed()
             return []
-        self._begun = self._begun or self._settled()
         if not self._peers_due or not self._begun or self._leaving:
             return []
         self._peers_due = False

@@ -65,6 +65,7 @@ async def inside_a_service_is_announced_by_one_through_an_api_outage(tmp_path: P
         ) in metrics
         await footprint(stage, speakers[1])
         only_what_the_manifest_grants(speakers[1])
+        assert (await stage.page(1, "metrics"))[0] == 200
         nothing_heavy(speakers[0])
         await the_commands_tell(stage, ip, owner)
         await an_api_outage_changes_nothing(stage, [*speakers, controller], ip, owner, other)
@@ -112,6 +113,15 @@ def nothing_heavy(speaker: Process) -> None:
     assert {"anyio", "httpx2", "structlog", "gossip"} <= imported
     heavy = {"typer", "click", "rich", "greenlet", "scapy", "kubernetes", "pytest", "hypothesis"}
     assert sorted(imported & heavy) == []
+    # The list includes the imports of the forked responder. This speaker needs YAML for its ConfigMap.
+    unused = (
+        "announcer.bgp",
+        "announcer.bfd",
+        "announcer.layer2.wire.ndp",
+        "difflib",
+        "vipring.daemon.https",
+    )
+    assert [name for name in names if name.startswith(unused)] == []
 
 
 async def the_commands_tell(stage: Stage, ip: str, owner: int) -> None:
@@ -289,8 +299,24 @@ async def inside_a_killed_speaker_takes_its_responder_along(tmp_path: Path) -> N
         status = await stage.until("a status", lambda: stage.status(1))
         responder = status["responder"]["pid"]
         assert running(responder)
+        assert status["ndp"]["pid"] == 0
+        ndp = await a_pool_starts_the_ndp_responder(stage)
         speaker.terminate(9)
-        await stage.until("the responder is gone", lambda: not running(responder))
+        await stage.until("the responders are gone", lambda: not running(responder) and not running(ndp))
+
+
+async def a_pool_starts_the_ndp_responder(stage: Stage) -> int:
+    """It listens before any Service has such an address. Returns its pid."""
+    await anyio.run_process(["ip", "address", "add", "2001:2::11/64", "dev", "eth0", "nodad"])
+    await stage.configure(CONFIG.replace("/24]", "/24, '2001:2::1:0/120']"))
+
+    async def listening() -> int | None:
+        ndp = (await stage.status(1))["ndp"]
+        return ndp["pid"] if ndp["interfaces"] else None
+
+    pid: int = await stage.until("the NDP responder listens", listening)
+    assert f"CapPrm:\t{1 << 13:016x}" in await anyio.Path(f"/proc/{pid}/status").read_text()
+    return pid
 
 
 def running(pid: int) -> bool:

@@ -25,7 +25,8 @@ from announcer.layer2.responder import ResponderCore
 from announcer.layer2.segment.carriers import PortState
 from announcer.layer2.segment.gateways import read_gateways
 from announcer.layer2.segment.interfaces import DEFAULT_EXCLUDE, InterfaceView, compile_exclude, has_ipv6
-from announcer.layer2.wire import arp, ndp
+from announcer.layer2.wire import arp
+from announcer.layer2.wire.frame import Wire
 
 _MAX_SLEEP_S = 0.11
 """The longest sleep: well below the gap that the core counts as a stall, and over a third of the time between renewals."""
@@ -66,7 +67,7 @@ class _Loop:
         self._channel = Channel(link, EVENTS, COMMANDS)
         self._exclude = exclude
         self._version = version
-        self._core = ResponderCore(now=monotonic(), entropy=os.urandom, wire=arp if version == 4 else ndp)
+        self._core = ResponderCore(now=monotonic(), entropy=os.urandom, wire=_wire(version))
         self._poll = select.poll()
         self._poll.register(link, select.POLLIN)
         self._has_command = link.fileno(), select.POLLIN
@@ -118,11 +119,8 @@ class _Loop:
         """Do everything that is to be done. False once the speaker has closed its end."""
         now = monotonic()
         self._core.observe(now)
-        if (
-            now < self._due_at
-            and not self._core.waits
-            and (not ready or (ready is self._only_commands and self._read_renewal(now)))
-        ):
+        idle = now < self._due_at and not self._core.waits
+        if idle and (not ready or (ready is self._only_commands and self._read_renewal(now))):
             self._turn_at = min(self._due_at, now + _MAX_SLEEP_S)
             return True
         # Back pressure: while the speaker reads no events, its commands wait, and its lease expires.
@@ -317,6 +315,15 @@ class _Loop:
                 return
             sender = self._sockets.get(due.interface)
             self._core.frame_sent(due, success=sender is not None and _send(sender, frame), now=now)
+
+
+def _wire(version: int) -> Wire:
+    """The ARP responder does not load the code for IPv6."""
+    if version == 4:
+        return arp
+    from announcer.layer2.wire import ndp
+
+    return ndp
 
 
 def _send(sender: socket.socket, frame: bytes) -> bool:

@@ -8,7 +8,6 @@ from typing import Final
 from announcer.layer2.process.filters import INTERFACE, PACKET_TYPE, assembled, attach_filter
 from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.wire.arp import FOREIGN_BYTES
-from announcer.layer2.wire.mld import QUERY
 
 FRAME_BYTES: Final = 256
 """What is read of a frame: more than any that is answered."""
@@ -45,6 +44,8 @@ def _arp_of(interface: int) -> bytes:
 
 def _ndp_of(interface: int) -> bytes:
     """Classic BPF: solicitations, advertisements and MLD queries of this interface that are for this host or a group."""
+    from announcer.layer2.wire.mld import QUERY
+
     return assembled(
         (0x28, 0, 0, 20),  # load next header and hop limit: with a lower one kernels passed it on
         (0x15, 3, 0, _ICMPV6 << 8 | 255),

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Hashable, Iterable
-from difflib import get_close_matches
 from functools import cache
 from typing import Final, TypeVar, get_args
 
@@ -15,6 +14,7 @@ from cluster.config.model import LabelRequirement, Selector
 from cluster.config.resources.fields import VALUES, Expression, LabelSelector
 from cluster.config.resources.kinds import Resource
 from cluster.config.resources.specs import PeerSpec
+from cluster.config.spelling import resembles
 from cluster.config.values import is_label_name, is_label_value
 from cluster.errors import ConfigError
 from cluster.fielderrors import in_words
@@ -69,9 +69,7 @@ _described: Final = cache(inspect.type_info)
 def unknown_field(name: str, model: object) -> str:
     """The words for an unknown field of an object with this `spec`. A BGPPeer's is shown only if it resembles a known one."""
     word = name[:100].lower()
-    slip = (
-        word.isalpha() and not word.startswith("password") and get_close_matches(word, _PEER_FIELDS, 1, 0.8)
-    )
+    slip = word.isalpha() and not word.startswith("password") and resembles(word, _PEER_FIELDS, cutoff=0.8)
     if PeerSpec not in (model, *get_args(model)) or slip or word in _PEER_FIELDS:
         return f"unknown field {quoted(name, only_ascii=True)}"
     return "unknown field, not shown as it may hold a password (is a blank after a colon missing, or quotes?)"

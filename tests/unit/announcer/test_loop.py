@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from ipaddress import IPv4Interface
 from types import SimpleNamespace
 from typing import cast
+from unittest.mock import Mock
 
 import pytest
 
@@ -13,7 +14,7 @@ from announcer.child.codec import MAX_FRAME
 from announcer.layer2.messages import Add, LeaseExpired, Remove, Renew
 from announcer.layer2.process import loop, routetable
 from announcer.layer2.process.protocol import COMMANDS, EVENTS
-from announcer.layer2.responder import LEASE_S
+from announcer.layer2.responder import GAP_S, LEASE_S
 from announcer.layer2.segment import routing
 from announcer.layer2.segment.carriers import PortState
 from announcer.layer2.segment.interfaces import InterfaceView
@@ -146,6 +147,30 @@ def test_a_request_is_not_answered_when_the_address_was_given_up_before(bench: B
     bench.receiver.ask()
     bench.turns()
     assert bench.receiver.replies == 1
+
+
+def renewals(bench: Bench, count: int) -> None:
+    for _ in range(count):
+        bench.now += 0.2
+        bench.renew(bench.now)
+        bench.turn()
+
+
+def test_most_renewals_at_rest_run_no_timers_and_keep_the_lease(bench: Bench) -> None:
+    renewals(bench, 50)
+    timers = bench.loop._core.handle_timer = Mock(wraps=bench.loop._core.handle_timer)
+    renewals(bench, 30)
+    assert timers.call_count == 5
+    assert not bench.expired()
+
+
+def test_a_renewal_at_rest_hides_no_stall(bench: Bench) -> None:
+    renewals(bench, 50)
+    resume = bench.loop._core.resume = Mock(wraps=bench.loop._core.resume)
+    bench.now += GAP_S + 0.01
+    bench.renew(bench.now)
+    bench.turn()
+    resume.assert_called_once()
 
 
 def test_many_requests_are_answered_between_two_turns(bench: Bench) -> None:

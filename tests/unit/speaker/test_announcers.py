@@ -3,6 +3,7 @@
 import json
 from ipaddress import ip_network
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
@@ -10,11 +11,13 @@ from prometheus_client.core import GaugeMetricFamily
 from structlog.testing import capture_logs
 
 from announcer.layer2.messages import Announced, Exited, InterfacesChanged
+from announcer.layer2.process.handle import DeferredNdpResponder
 from cluster.config.model import Pool
 from gossip.outputs import MemberJoined
 from speaker.announcer import Announcer, Listener, NotReady, ReadinessCheck
 from speaker.decide.decider import Decider
 from speaker.decide.protocols import ANNOUNCED
+from speaker.layer2.watchdog import STARTUP_CHECKS
 from speaker.main import Speaker
 from speaker.options import SpeakerOptions
 from speaker.status import Unready
@@ -146,6 +149,20 @@ async def test_an_announcer_needs_no_protocol():
     assert made.ready() is None
     assert json.loads(await made.status({}))["version"] == "observed"
     assert samples(made.state)["observed", ()] == 1
+
+
+def test_an_ndp_responder_that_cannot_start_ends_the_speaker_and_kills_nothing(monkeypatch):
+    monkeypatch.setattr("os.posix_spawn", Mock(side_effect=OSError("too many processes")))
+    monkeypatch.setattr("os.kill", kill := Mock())
+    monkeypatch.setattr("announcer.child.handle.reap", kill)
+    made = Speaker(SpeakerOptions(node_name="n1"), Process(), ndp=DeferredNdpResponder())
+    ndp = made.state.announcers[1]
+    ndp.set_members([view("n2", "2001:2::12")])
+    for _ in range(2 * STARTUP_CHECKS):
+        ndp.tick(0.0)
+    ndp.close()
+    assert made._failure == "the responder process cannot be started: too many processes"
+    kill.assert_not_called()
 
 
 async def test_status_tells_arp_from_ndp_in_any_order():

@@ -6,7 +6,7 @@ from ipaddress import IPv4Address, ip_network
 
 import pytest
 
-from announcer.bgp.outgoing import Route
+from announcer.bgp.outgoing import GRACEFUL_SHUTDOWN, Route
 from announcer.bgp.session import Changed, State
 from announcer.bgp.wire.notification import Cease
 from cluster.config.model import BgpAdvertisement, LabelRequirement, NodeSelector, Peer
@@ -15,7 +15,7 @@ from speaker.announcer import Announcer
 from speaker.bgp import announcer as module
 from speaker.bgp import reconcile as routers
 from speaker.bgp.peer import key_of
-from speaker.bgp.routes import GRACEFUL_SHUTDOWN, Routes
+from speaker.bgp.routes import Routes
 from speaker.decide.views import MAINTENANCE_LABEL
 from tests.unit.speaker.bgp.builders import VIP, labelled
 from tests.unit.speaker.bgp.stage import ONE, PREFIX, Listener, Stage
