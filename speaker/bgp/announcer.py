@@ -118,7 +118,7 @@ class Bgp(Announcer, Advertiser):
     def _load_if_needed(self) -> None:
         if not self._loading and (config := self._decider.config) is not None and config.peers:
             self._loading = True
-            self._loop.put(partial(load, self._loop.put, self._make_sessions))
+            load(self._loop.put, self._make_sessions)
 
     def _make_sessions(self) -> None:
         from speaker.bgp.reconcile import PeerSessions

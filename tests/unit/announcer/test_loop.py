@@ -151,21 +151,21 @@ def test_a_request_is_not_answered_when_the_address_was_given_up_before(bench: B
 
 def renewals(bench: Bench, count: int) -> None:
     for _ in range(count):
-        bench.now += 0.2
+        bench.now += 0.105
         bench.renew(bench.now)
         bench.turn()
 
 
 def test_most_renewals_at_rest_run_no_timers_and_keep_the_lease(bench: Bench) -> None:
-    renewals(bench, 50)
+    renewals(bench, 100)
     timers = bench.loop._core.handle_timer = Mock(wraps=bench.loop._core.handle_timer)
-    renewals(bench, 30)
+    renewals(bench, 55)
     assert timers.call_count == 5
     assert not bench.expired()
 
 
 def test_a_renewal_at_rest_hides_no_stall(bench: Bench) -> None:
-    renewals(bench, 50)
+    renewals(bench, 100)
     resume = bench.loop._core.resume = Mock(wraps=bench.loop._core.resume)
     bench.now += GAP_S + 0.01
     bench.renew(bench.now)

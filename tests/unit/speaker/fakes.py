@@ -118,6 +118,9 @@ class Process(Told):
     def renew(self):
         pass
 
+    def start(self):
+        pass
+
     def answer_pings(self, pinged):
         pass
 

@@ -21,7 +21,7 @@ from speaker.layer2.watchdog import STARTUP_CHECKS
 from speaker.main import Speaker
 from speaker.options import SpeakerOptions
 from speaker.status import Unready
-from tests.unit.speaker.builders import CONFIG, VIP, elect, node, piece, service, view
+from tests.unit.speaker.builders import CONFIG, VIP, elect, node, our_meta, piece, service, view
 from tests.unit.speaker.fakes import Bell, Process, Quiet
 from tests.unit.speaker.states import samples
 
@@ -157,7 +157,7 @@ def test_an_ndp_responder_that_cannot_start_ends_the_speaker_and_kills_nothing(m
     monkeypatch.setattr("announcer.child.handle.reap", kill)
     made = Speaker(SpeakerOptions(node_name="n1"), Process(), ndp=DeferredNdpResponder())
     ndp = made.state.announcers[1]
-    ndp.set_members([view("n2", "2001:2::12")])
+    ndp.set_members([view("n2", "2001:2::12", meta=our_meta())])
     for _ in range(2 * STARTUP_CHECKS):
         ndp.tick(0.0)
     ndp.close()

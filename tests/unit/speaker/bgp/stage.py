@@ -11,6 +11,7 @@ from announcer.bgp.wire.prefixes import Family
 from cluster.config.model import Peer
 from speaker.announcer import Witnessed
 from speaker.bgp.announcer import Bgp
+from speaker.bgp.loading import load
 from speaker.bgp.peer import PeerSession
 from speaker.journal.journal import Journal
 from speaker.logevents import Line
@@ -58,6 +59,8 @@ class Listener(PeerSession):
 
 class Stage:
     def __init__(self, peers=(ONE,), **options):
+        # Otherwise the first test of a run would get its sessions later than the others.
+        load(lambda call: call(), lambda: None)
         self.decider = decider(**options)
         self.notices, self.lines, self.calls = [], [], []
         self.journal = Journal(self.decider, 0.0)
