@@ -252,7 +252,7 @@ NAMES = {
     },
     "speaker.reports": {
         "Reports": "speaker.statusobjects:StatusWriter",
-        "LOOK_S": "speaker.statusobjects:POLL_S",
+        "LOOK_S": "speaker.statusobjects:BATCH_S",
     },
     "speaker.ringnews": {
         "RingNews": "speaker.ringevents:RingEventHandler",

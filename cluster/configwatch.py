@@ -40,6 +40,7 @@ class ConfigWatch:
     are watched once pools can be listed, Secrets once a peer names one, and Nodes once their labels decide about a conflict.
     Only BGP needs these two, so nothing waits for a missing right to them. `on_trouble` is given the plural of the kind.
     The stored last valid pools are watched only by a process that starts while the live ones are invalid.
+    `on_sources` is called after every change of `sources` or `complete`, also if the reading stays the same.
     """
 
     def __init__(
@@ -52,6 +53,7 @@ class ConfigWatch:
         rng: random.Random,
         on_reading: Callable[[Reading], None],
         on_trouble: Callable[[str, Trouble | Recovered | ObjectSkipped], None],
+        on_sources: Callable[[], None] = lambda: None,
     ) -> None:
         self.namespace = namespace
         self.sources = Sources(lb_class)
@@ -61,6 +63,7 @@ class ConfigWatch:
         self._rng = rng
         self._on_reading = on_reading
         self._on_trouble = on_trouble
+        self._on_sources = on_sources
         self._watched: set[str] = set()
         self._listed: set[str] = set()
         self._absent: set[str] = set()
@@ -123,6 +126,7 @@ class ConfigWatch:
                     if isinstance(reading.found, Refusal) and reading.found.stored:
                         log.warning("lastValidUsed", configmap=lastvalid.NAME)
                     self._on_reading(reading)
+                self._on_sources()
         raise AssertionError("the loop ends by cancellation alone")
 
     def _known(self, *plurals: str) -> bool:

@@ -13,6 +13,7 @@ import msgspec
 import structlog
 
 from cluster.api.backoff import Backoff
+from cluster.api.batches import Batches
 from cluster.api.client import ApiClient
 from cluster.api.errorlog import ErrorLogFilter
 from cluster.api.reflector import Reflector
@@ -98,6 +99,7 @@ class StatusObjects:
         self._due: dict[str, None] = {}
         self._seen: set[str] = set()
         """Names of which the watch has told since the last repair."""
+        self._repairs = Batches(AGAIN_S)
         self._news = anyio.Event()
 
     def want(self, reports: Mapping[str, Report]) -> None:
@@ -126,11 +128,15 @@ class StatusObjects:
         if isinstance(change, Synced):
             self._news.set()
         elif not isinstance(change, Deleted) or change.obj.metadata.name in self._wanted:
-            self._seen.add(change.obj.metadata.name)
+            self._check_later(change.obj.metadata.name)
+
+    def _check_later(self, name: str) -> None:
+        self._seen.add(name)
+        self._repairs.changed()
 
     async def _repair(self) -> Never:
         while True:
-            await anyio.sleep(AGAIN_S)
+            await self._repairs.next()
             self._due.update(dict.fromkeys(sorted(self._seen)))
             self._seen.clear()
             self._news.set()
@@ -167,7 +173,7 @@ class StatusObjects:
         except ApiError as error:
             if not error.conflict:
                 raise
-            self._seen.add(name)
+            self._check_later(name)
         return True
 
     async def _create(self, name: str, report: Report) -> Resource:

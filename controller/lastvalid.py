@@ -10,6 +10,7 @@ import msgspec
 import structlog
 
 from cluster.api.backoff import Backoff
+from cluster.api.batches import Batches
 from cluster.api.client import ApiClient
 from cluster.api.reflector import Reflector
 from cluster.config.resources.lastvalid import KEY, MAX_BYTES, NAME, NOTHING, LastValid, encoded, text_in
@@ -20,7 +21,7 @@ from controller.leaderelection import LeaderElection
 log = structlog.get_logger()
 
 AGAIN_S: Final = 5.0
-"""The interval at which the ConfigMap is repaired, if a user or another class's controller has deleted or changed it."""
+"""The longest time until the ConfigMap is repaired, if a user or another class's controller has deleted or changed it."""
 _APPLY: Final = "application/apply-patch+yaml"
 
 
@@ -39,6 +40,7 @@ class LastValidWriter:
         self._wanted = self._written = self._error = ""
         self._live = False
         """Whether the objects to store are those that the cluster has now."""
+        self._repairs = Batches(AGAIN_S)
         self._news = anyio.Event()
 
     def want(self, valid: LastValid | None) -> None:
@@ -46,6 +48,7 @@ class LastValidWriter:
         self._live = valid is not None
         if valid is None:
             return
+        self._repairs.changed()
         text = encoded(valid)
         if (size := len(text.encode())) > MAX_BYTES:
             log.warning("lastValidNotStored", error=f"{size} bytes, and at most {MAX_BYTES} fit a ConfigMap")
@@ -64,14 +67,27 @@ class LastValidWriter:
         """Run until cancelled."""
         await self._news.wait()
         async with anyio.create_task_group() as tasks:
-            tasks.start_soon(self._present.run, lambda _: None)
+            tasks.start_soon(self._present.run, lambda _: self._repairs.changed())
             while True:
                 await self._lease.until(self._lease.may_write)
                 self._news = anyio.Event()
-                pause_s = await self._write() if self._due() else AGAIN_S
-                with anyio.move_on_after(pause_s):
-                    await self._news.wait()
+                if self._due():
+                    pause_s = await self._write()
+                    with anyio.move_on_after(pause_s):
+                        await self._news.wait()
+                else:
+                    await self._wait_for_change()
         raise AssertionError("the loop ends by cancellation alone")
+
+    async def _wait_for_change(self) -> None:
+        async def repair() -> None:
+            await self._repairs.next()
+            self._news.set()
+
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(repair)
+            await self._news.wait()
+            tasks.cancel_scope.cancel()
 
     def _due(self) -> bool:
         """Whether to write. While the cluster's objects are invalid, another controller's copy stays, because it may be newer."""

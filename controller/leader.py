@@ -19,6 +19,7 @@ import anyio.lowlevel
 import structlog
 
 from cluster.api.backoff import Backoff
+from cluster.api.batches import Batches
 from cluster.api.client import ApiClient
 from cluster.api.events import EventRecorder, reference
 from cluster.api.reflector import Reflector
@@ -41,7 +42,7 @@ from controller.metrics import Counts
 from controller.options import ControllerOptions
 from controller.outcome import LogFact, Step
 from controller.reconcile import Reconciler
-from controller.resourcestatus import ResourceStatusWriter
+from controller.resourcestatus import LOOK_S, ResourceStatusWriter
 from controller.workqueue import WorkQueue
 
 log = structlog.get_logger()
@@ -101,6 +102,8 @@ class Leader:
         self._about = reference("ConfigMap", ObjectMeta(name=options.config_name))
         self._news = anyio.Event()
         self._write_news = anyio.Event()
+        self._statuses = Batches(LOOK_S)
+        self._unconfirmed = Batches(OVERDUE_S)
         self._listed = anyio.Event()
         self._namespace = ""
         self._needs_namespaces = anyio.Event()
@@ -142,7 +145,8 @@ class Leader:
             tasks.start_soon(self._watch_services, client, config)
             tasks.start_soon(self._watch_namespaces, client)
             tasks.start_soon(config.run)
-            tasks.start_soon(verdicts.run)
+            tasks.start_soon(verdicts.run, self._statuses)
+            tasks.start_soon(self._note_expiries)
             tasks.start_soon(last_valid.run)
             tasks.start_soon(self._decide, events)
             tasks.start_soon(self._remind, events)
@@ -161,6 +165,13 @@ class Leader:
 
     def _may_write(self) -> bool:
         return not self._finishing and self._lease.may_write()
+
+    async def _note_expiries(self) -> Never:
+        """Have the resources' statuses compared again after the Lease has expired, because etcd may have been restored."""
+        while True:
+            await self._lease.until(lambda: not self._lease.may_write())
+            self._statuses.changed()
+            await self._lease.until(self._lease.may_write)
 
     # Watches
 
@@ -244,6 +255,7 @@ class Leader:
             rng=self._rng,
             on_reading=partial(self._configure, last_valid),
             on_trouble=self._trouble,
+            on_sources=self._statuses.changed,
         )
 
     def _service(self, config: ConfigWatch, change: Change[Service]) -> None:
@@ -284,6 +296,7 @@ class Leader:
             await self._rest_of_list()
             # A decision is posted as an Event and logged at once, so it needs the Lease just as a write does.
             await self._may_act()
+            self._statuses.changed()
             self.core.handle_timer(time.monotonic())
             for _ in range(STEPS_A_TURN):
                 self._last_step = time.monotonic()
@@ -316,7 +329,9 @@ class Leader:
 
     async def _repeat_overdue(self) -> Never:
         while True:
-            await anyio.sleep(OVERDUE_S)
+            await self._unconfirmed.next()
+            if self.core.writing:
+                self._unconfirmed.changed()
             for key in self.core.overdue():
                 self.writes.add(key)
                 self._write_news.set()
@@ -389,6 +404,7 @@ class Leader:
         annotations = self.core.annotations(key)
         if (stored := await writer.write(service, ingress, annotations)) is not None:
             self._counts.status_writes += 1
+            self._unconfirmed.changed()
             self._tell(self.core.written(service, ingress, annotations, slim_service(stored)))
             self._news.set()
 

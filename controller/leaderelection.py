@@ -16,9 +16,10 @@ import structlog
 
 from cluster.api.client import ApiClient
 from cluster.api.watch import Recovered, Trouble
+from cluster.api.wire import MAX_OBJECT_BYTES, decoded
 from cluster.errors import ApiError, ClusterError, UnreachableError
 from cluster.objects import Object, ObjectMeta
-from controller.lease import LEASE_S, Candidate, Claim, Read, Record
+from controller.lease import LEASE_S, QUIET_S, Candidate, Claim, Read, Record, Watch
 from controller.options import ControllerOptions
 
 log = structlog.get_logger()
@@ -36,6 +37,15 @@ class _Spec(Object, frozen=True):
 class _Lease(Object, frozen=True):
     metadata: ObjectMeta = ObjectMeta()
     spec: _Spec = _Spec()
+
+    @property
+    def record(self) -> Record:
+        return Record(self.spec.holder_identity or "", self.metadata.resource_version)
+
+
+class _Change(Object, frozen=True):
+    type: str
+    object: _Lease
 
 
 def lease_name(lb_class: str) -> str:
@@ -87,7 +97,11 @@ class LeaderElection:
             core.handle_timer(time.monotonic())
             for request in core.take_outputs():
                 before = core.record.holder, core.term, core.unguarded
-                await self._perform(client, request)
+                if isinstance(request, Watch):
+                    await self._watch(client, request.version)
+                    core.watch_ended(time.monotonic())
+                else:
+                    await self._perform(client, request)
                 if before != (core.record.holder, core.term, core.unguarded):
                     self._tell()
             for scope in self._writes:
@@ -138,6 +152,25 @@ class LeaderElection:
             if isinstance(request, Claim) or core.standing_by:
                 self._on_trouble(Recovered())
 
+    async def _watch(self, client: ApiClient, version: str) -> None:
+        """Follow the holder's renewals until anything else happens. The read that follows reports a lasting failure."""
+        params = {"fieldSelector": f"metadata.name={self._name}", "resourceVersion": version}
+        rest = b""
+        with anyio.move_on_after(QUIET_S) as patience, suppress(ClusterError):
+            async with client.watch(self._path(client), params) as chunks:
+                async for chunk in chunks:
+                    *lines, rest = (rest + chunk).split(b"\n")
+                    if not all(map(self._receive_renewal, lines)) or len(rest) > MAX_OBJECT_BYTES:
+                        return
+                    if lines:
+                        patience.deadline = anyio.current_time() + QUIET_S
+
+    def _receive_renewal(self, line: bytes) -> bool:
+        change = decoded(line, _Change, "watch event")
+        return change.type == "MODIFIED" and self.candidate.receive_watched(
+            change.object.record, time.monotonic()
+        )
+
     def _path(self, client: ApiClient) -> str:
         return f"/apis/coordination.k8s.io/v1/namespaces/{self._namespace or client.namespace}/leases"
 
@@ -166,7 +199,7 @@ class LeaderElection:
             if error.not_found:
                 return Record()
             raise
-        return Record(lease.spec.holder_identity or "", lease.metadata.resource_version)
+        return lease.record
 
     async def _write(self, client: ApiClient, holder: str, version: str) -> str:
         now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"

@@ -19,10 +19,14 @@ WRITE_S: Final = 7.0
 RENEW_S: Final = 2.0
 """The interval between renewals, and the longest backoff after failed requests."""
 LOOK_S: Final = 1.0
-"""The interval at which a standby controller reads the Lease."""
+"""The interval at which a standby controller reads the Lease, while no watch shows renewals."""
+QUIET_S: Final = RENEW_S + LOOK_S
+"""A watch that shows no renewal for this long ends. Only a read tells a dead holder from a dead API server."""
+UNWATCHED_S: Final = 300.0
+"""The pause after a watch that showed nothing. The Roles of 0.5.0 and earlier forbid it."""
 RETRY_S: Final = 0.25
 BARRED_S: Final = 30.0
-"""The same interval for a controller whose Role forbids the Lease."""
+"""The interval between reads for a controller whose Role forbids the Lease."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +52,16 @@ class Claim:
     version: str
 
 
+@dataclass(frozen=True, slots=True)
+class Watch:
+    """Pass each change after this version to `receive_watched`. Call `watch_ended` after QUIET_S without one, or any failure."""
+
+    version: str
+
+
+Request = Read | Claim | Watch
+
+
 class Candidate:
     """One process in the election. It has at most one request in flight.
 
@@ -67,10 +81,13 @@ class Candidate:
         self._required = required
         self._terms = 0
         self._due: float | None = -math.inf
-        self._next: Read | Claim = Read()
-        self._outputs: list[Read | Claim] = []
+        self._next: Request = Read()
+        self._outputs: list[Request] = []
         self._sent_at = self._read_at = 0.0
         self._unchanged_s = 0.0
+        self._longest_gap_s = 0.0
+        """How much of the time until the next read counts as observed."""
+        self._watch_at = -math.inf
         self._failures = 0
 
     @property
@@ -98,7 +115,7 @@ class Candidate:
             self._due, self._sent_at = None, now
             self._outputs.append(self._next)
 
-    def take_outputs(self) -> list[Read | Claim]:
+    def take_outputs(self) -> list[Request]:
         """The request to send, if there is one."""
         outputs, self._outputs = self._outputs, []
         return outputs
@@ -110,9 +127,10 @@ class Candidate:
             # The holder of a deleted Lease still works, and creates it again.
             record = Record(self.record.holder)
         # An outage of the API server does not count: the holder could not renew then.
-        watched_s = min(now - self._read_at, 2 * LOOK_S)
+        watched_s = min(now - self._read_at, self._longest_gap_s)
+        renewed = bool(record.version) and record != self.record
         self._unchanged_s = self._unchanged_s + watched_s if record == self.record else 0.0
-        self.record, self._read_at = record, now
+        self.record, self._read_at, self._longest_gap_s = record, now, 2 * LOOK_S
         if record.holder != self.identity and (record.version or now >= self.write_until):
             self.term, self.write_until = None, -math.inf
         if first and self.holder == self._name:
@@ -120,9 +138,23 @@ class Candidate:
             self._unchanged_s = LEASE_S
         if self.standing_by and self._unchanged_s < LEASE_S:
             self._failures = 0
-            self._next, self._due = Read(), now + LOOK_S
+            if renewed and now >= self._watch_at:
+                self._next, self._due, self._watch_at = Watch(record.version), now, now + UNWATCHED_S
+            else:
+                self._next, self._due = Read(), now + LOOK_S
         else:
             self._next, self._due = Claim(record.version), now
+
+    def receive_watched(self, record: Record, now: float) -> bool:
+        """The watch shows this record. Returns whether it goes on: anything but a renewal needs a read."""
+        self._watch_at = now
+        if renewed := record.holder == self.record.holder:
+            self.record, self._read_at = record, now
+        return renewed
+
+    def watch_ended(self, now: float) -> None:
+        """The watch is closed, for whatever reason."""
+        self._next, self._due, self._longest_gap_s = Read(), now, QUIET_S
 
     def receive_claimed(self, version: str) -> None:
         """The server took our claim, and the Lease has this version now."""

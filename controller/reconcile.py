@@ -374,8 +374,13 @@ class Reconciler:
         self._note_status(key)
         return self._after_release(before)
 
+    @property
+    def writing(self) -> bool:
+        """Whether the watch has yet to show some write."""
+        return bool(self._writes.open)
+
     def overdue(self) -> list[str]:
-        """Call it every few seconds. The services to write again, because the watch does not show their last write."""
+        """Call it every few seconds while `writing`. The services to write again, because the watch does not show their last write."""
         return self._writes.overdue()
 
     @property

@@ -10,6 +10,7 @@ from typing import Final, Never
 import anyio
 import msgspec
 
+from cluster.api.batches import Batches
 from cluster.api.client import ApiClient
 from cluster.api.events import EventRecorder, reference
 from cluster.config.reading import applicable
@@ -22,8 +23,9 @@ from cluster.statusobjects import Failures, Report, StatusObjects, status_patch
 from controller.usage import FamilyUsage, PoolUsage
 
 LOOK_S: Final = 0.25
+"""The interval of the writer's batches."""
 COUNT_S: Final = 2.0
-"""The interval at which the pools' usage is written. Each new status of a pool is sent to every speaker."""
+"""The shortest interval at which the pools' usage is written. Each new status of a pool is sent to every speaker."""
 _MOST: Final = 2**63 - 1
 
 
@@ -107,15 +109,16 @@ class ResourceStatusWriter:
         self._written: dict[str, Checked] = {}
         """The last written status, by uid. MetalLB's own CRDs drop conditions, so the stored object does not show it."""
 
-    async def run(self) -> Never:
-        """Run until cancelled."""
+    async def run(self, batches: Batches) -> Never:
+        """Run until cancelled. `batches` must hear of each change of the resources, the usage, the refusal and `may_write`."""
         watch, last, count_at = self._watch, None, 0.0
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._state.run)
             while True:
-                await anyio.sleep(LOOK_S)
+                await batches.next()
                 if not self._may_write():
                     self._written.clear()
+                    batches.changed()
                 elif (
                     watch.complete
                     and watch.reading is not None
@@ -124,10 +127,14 @@ class ResourceStatusWriter:
                     now = watch.sources.verdict(), watch.reading
                     if now != last or time.monotonic() >= count_at:
                         last, count_at = now, time.monotonic() + COUNT_S
-                        await self._write_all(now[0], now[1].unused if now[1].source == "configmap" else "")
+                        unused = now[1].unused if now[1].source == "configmap" else ""
+                        if await self._write_all(now[0], unused):
+                            continue
+                    batches.changed()
         raise AssertionError("the loop ends by cancellation alone")
 
-    async def _write_all(self, verdict: Verdict, unused: str) -> None:
+    async def _write_all(self, verdict: Verdict, unused: str) -> bool:
+        """Returns whether nothing is left to write."""
         refusal = self._refusal()
         errors = [each.line for each in verdict.errors] or ([refusal] if refusal else [])
         state = state_of("poolReconcilerValid", errors)
@@ -137,12 +144,15 @@ class ResourceStatusWriter:
         for uid in self._written.keys() - {resource.metadata.uid for _, resource, _ in wanted}:
             del self._written[uid]
         for kind, resource, status in wanted:
-            if self._written.get(resource.metadata.uid) != status and self._may_write():
+            if self._written.get(resource.metadata.uid) != status:
+                if not self._may_write():
+                    return False
                 try:
                     await self._write(kind, resource, status)
                 except ClusterError as error:
                     await anyio.sleep(self._failures.failed(kind, error))
-                    return
+                    return False
+        return True
 
     async def _write(self, kind: Kind, resource: Resource, status: Checked) -> None:
         metadata = resource.metadata

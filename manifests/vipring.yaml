@@ -178,7 +178,7 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [vipring-controller]    # controllers of a second --lb-class in this namespace need their Lease's name here too
-  verbs: [get, patch]
+  verbs: [get, watch, patch]
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [vipring-last-valid]    # the last valid pools, for processes that start while the live ones are invalid

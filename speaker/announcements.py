@@ -40,8 +40,8 @@ class Announcements:
     """
 
     def __init__(self, silent: Callable[[Address], bool]) -> None:
-        self.changes = 0
-        """Increases whenever the announcements or their interfaces may have changed."""
+        self.on_change: Callable[[], None] = lambda: None
+        """Called whenever the announcements or their interfaces may have changed."""
         self._silent = silent
         self._offers: dict[Address, dict[str, Offer]] = {}
         self._why: dict[ServiceAddress, str] = {}
@@ -81,7 +81,7 @@ class Announcements:
     def left(self, address: Address, interface: str) -> list[Notice]:
         """The address is no longer announced on one interface."""
         interfaces = self._interfaces.get(address, set())
-        self.changes += 1
+        self.on_change()
         interfaces.discard(interface)
         return [] if interfaces else self.silenced(address)
 
@@ -97,7 +97,7 @@ class Announcements:
     def interfaces_changed(self, names: Collection[str], reason: str = "interfaceDown") -> list[Notice]:
         """Only these interfaces are in use. Addresses that were on none of them count as withdrawn."""
         notices: list[Notice] = []
-        self.changes += 1
+        self.on_change()
         for address, before in list(self._interfaces.items()):
             before.intersection_update(names)
             if not before:
@@ -135,7 +135,7 @@ class Announcements:
 
     def _announce(self, offer: Offer) -> list[Notice]:
         services = self._shown.setdefault(offer.ip, {})
-        self.changes += 1
+        self.on_change()
         fresh = offer.service not in services
         services[offer.service] = offer
         return [ServiceAnnounced(offer)] if fresh else []
@@ -144,7 +144,7 @@ class Announcements:
         notices: list[Notice] = []
         for key in keys:
             service, address = key
-            self.changes += 1
+            self.on_change()
             reason = self._why.pop(key, "responderSilent")
             services = self._shown.get(address, {})
             offer = services.pop(service, None)

@@ -119,6 +119,8 @@ class SpeakerState:
     fallback_active: bool = False
     config_source: str = "configmap"
     config_unused: str = ""
+    on_config: Callable[[], None] = lambda: None
+    """Called whenever the Decider's configuration or `config_error` may change."""
     last_turn: float = 0.0
     updates: int = 0
     update_errors: int = 0
@@ -147,6 +149,7 @@ class SpeakerState:
 
     def take_config(self, found: Config | Refusal) -> Config | None:
         """What to apply, if anything. Without a last good configuration, the Decider gets the valid part of a refused one."""
+        self.on_config()
         loaded = self.decider.config is not None
         if (config := self.gate.take(found, self._conflict, loaded=loaded)) is not None:
             self.partial_config = False

@@ -11,6 +11,7 @@ import anyio
 import anyio.lowlevel
 
 from cluster.address import Address
+from cluster.api.batches import Batches
 from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import BGP_STATUS, L2_STATUS, STATE
 from cluster.config.resources.statuses import BgpStatus, Interface, L2Status, state_of
@@ -22,7 +23,8 @@ from speaker.decide.decider import Decider
 from speaker.decide.protocols import LAYER2
 from speaker.state import SpeakerState
 
-POLL_S: Final = 0.5
+BATCH_S: Final = 0.5
+"""The longest time for which changes are gathered. Each batch reads all announcements."""
 OFFERS_A_TURN: Final = 200
 BGP_OBJECTS_PER_S: Final = 50
 """Of all speakers together: each has one for every Service, and a router that reboots changes them all."""
@@ -92,20 +94,20 @@ class StatusWriter:
     async def run(self, resources_came: anyio.Event) -> Never:
         """Run until cancelled."""
         await resources_came.wait()
-        state, last = self._state, None
+        state, batches = self._state, Batches(BATCH_S)
+        state.on_config = batches.changed
+        for each in state.advertisers():
+            each.announced.on_change = batches.changed
+        batches.changed()
         async with anyio.create_task_group() as tasks:
             for objects in (self._layer2, self._bgp, self._config):
                 tasks.start_soon(objects.run)
             while True:
-                await anyio.sleep(POLL_S)
-                now = (
-                    state.config_error,
-                    state.decider.config,
-                    [each.announced.changes for each in state.advertisers()],
-                )
-                if now != last and state.joined:
-                    last = now
+                await batches.next()
+                if state.joined:
                     await self._write()
+                else:
+                    batches.changed()
         raise AssertionError("the loop ends by cancellation alone")
 
     async def _write(self) -> None:

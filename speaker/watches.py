@@ -293,6 +293,7 @@ class KubernetesWatches:
                 self._log_waiting()
 
     def _announce_by(self, config: Config) -> None:
+        self._state.on_config()
         self._state.decider.set_config(config)
         self._state.decider.in_grace = self._grace.kept.keys()
 

@@ -96,7 +96,7 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [vipring-controller]
-  verbs: [get, patch]
+  verbs: [get, watch, patch]
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [vipring-last-valid]

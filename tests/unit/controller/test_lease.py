@@ -7,7 +7,18 @@ import random
 import pytest
 
 from cluster.errors import ApiError, ClusterError, UnreachableError
-from controller.lease import BARRED_S, LEASE_S, LOOK_S, RENEW_S, WRITE_S, Candidate, Read, Record
+from controller.lease import (
+    BARRED_S,
+    LEASE_S,
+    LOOK_S,
+    QUIET_S,
+    RENEW_S,
+    WRITE_S,
+    Candidate,
+    Read,
+    Record,
+    Watch,
+)
 from tests.seed import chosen_seed, given_seed
 
 TICK_S = 0.125
@@ -17,7 +28,8 @@ AWAY, FORBIDDEN = UnreachableError("away"), ApiError(403, "Forbidden", "no")
 class Race:
     """A server and its candidates. With `rng`, requests and answers are late or lost."""
 
-    def __init__(self, rng: random.Random | None = None) -> None:
+    def __init__(self, rng: random.Random | None = None, watches: str = "working") -> None:
+        self.watches = watches
         self.rng, self.now, self.requests = rng, 0.0, 0
         self.record = Record()
         self.pods: dict[str, Candidate] = {}
@@ -49,8 +61,23 @@ class Race:
     def delay(self) -> list[bool]:
         return [True] * (self.rng.choice([0] * 9 + [5, 30, 120]) if self.rng else 0)
 
+    def watch(self, name, each, version):
+        heard = self.now
+        while self.watches != "forbidden" and self.now < heard + QUIET_S:
+            yield True
+            record = self.record
+            if self.watches == "working" and name not in self.errors and record.version != version:
+                yield from self.delay()
+                version, heard = record.version, self.now
+                if not each.receive_watched(record, self.now):
+                    break
+        each.watch_ended(self.now)
+
     def exchange(self, name, each, request):
         self.requests += 1
+        if isinstance(request, Watch):
+            yield from self.watch(name, each, request.version)
+            return
         yield from self.delay()
         error = self.errors.get(name)
         if not error and not isinstance(request, Read):
@@ -68,9 +95,9 @@ class Race:
             each.receive_claimed(record.version)
 
 
-@pytest.fixture
-def race() -> Race:
-    made = Race().start("a", "b")
+@pytest.fixture(params=["working", "forbidden", "silent"])
+def race(request) -> Race:
+    made = Race(watches=request.param).start("a", "b")
     assert made.run(61) == ["a"]
     return made
 
@@ -92,6 +119,18 @@ def test_the_term_outlasts_an_outage_of_the_server_and_requests_are_bounded(race
         del race.errors[name]
         race.run(RENEW_S)
     assert (race.run(1), len(race.terms)) == (["a"], 1)
+
+
+def test_a_standby_reads_only_while_no_watch_shows_renewals(race):
+    race.requests = 0
+    race.run(60)
+    assert race.requests - 60 / RENEW_S == (0 if race.watches == "working" else 60 / LOOK_S)
+
+
+def test_a_crashed_holder_is_replaced_once_its_last_renewal_has_run_out(race):
+    renewed = race.pods.pop("a").write_until - WRITE_S
+    assert race.run(renewed + LEASE_S - TICK_S - race.now) == []
+    assert race.run(4 * TICK_S if race.watches == "working" else LOOK_S + 2 * TICK_S) == ["b"]
 
 
 def test_a_restarted_container_goes_on_at_once(race):

@@ -115,3 +115,19 @@ async def test_a_late_status_does_not_land_on_the_object_of_the_heir(bench, monk
         await patched.wait()
         tasks.cancel_scope.cancel()
     assert not (await client.get(f"{path}/web", dict)).get("status")
+
+
+async def test_statuses_follow_changes_that_leave_the_configuration_as_it_is(bench, monkeypatch):
+    monkeypatch.setattr("controller.resourcestatus.COUNT_S", 0.3)
+    await create(bench, pool(), l2())
+    async with controller(bench):
+        await status_of(bench, POOL, lambda each: each.get("availableIPv4") == 256)
+        await bench.service("a")
+        await status_of(bench, POOL, lambda each: each.get("availableIPv4") == 255)
+        await bench.admin.delete("/api/v1/namespaces/default/services/a")
+        await status_of(bench, POOL, lambda each: each.get("availableIPv4") == 256)
+        kind = KINDS["Community"]
+        await create(
+            bench, {"apiVersion": kind.api_version, "kind": kind.name, "metadata": {"name": "a"}, "spec": {}}
+        )
+        await status_of(bench, kind)

@@ -77,6 +77,31 @@ async def test_one_works_and_gives_the_lease_up_at_its_end(bench, monkeypatch):
     assert bench.status_writes() == 2
 
 
+@pytest.mark.parametrize(
+    ("bench", "look_s"),
+    [(install.vipring, 3600), (lambda: released.manifest(released.LATEST), 0.05)],
+    indirect=["bench"],
+    ids=["watched", "polled"],
+)
+async def test_the_standby_follows_the_lease_with_the_rights_that_it_has(bench, look_s, monkeypatch):
+    monkeypatch.setattr(lease, "LOOK_S", look_s)
+    monkeypatch.setattr(lease, "RENEW_S", 0.05)
+    monkeypatch.setattr("controller.leaderelection.QUIET_S", 3600)
+
+    def requests(verb: str) -> int:
+        return bench.server.audit.count(verbs=(verb,), resource=NO_LEASE.resources[0])
+
+    async with controller(bench, pod_name="one") as one:
+        await says(one, lambda said: said.at_work)
+        async with controller(bench, pod_name="two") as two:
+            await says(two, lambda said: said.holder == "one")
+            renewals = requests("patch")
+            await says(two, lambda _: requests("patch") > renewals + 5)
+            assert (requests("watch"), (await status(two)).api_errors) == (1, {})
+            one.stop()
+            await says(two, lambda said: said.at_work)
+
+
 async def test_a_holder_that_cannot_renew_writes_nothing_and_keeps_its_configuration(bench, hurried):
     await bench.config(f"{FIRST}/31")
     async with controller(bench) as made:

@@ -1,0 +1,22 @@
+"""Gathers changes for a task that writes to the API server. Without a change, no timer runs."""
+
+import anyio
+
+
+class Batches:
+    """Wakes one task at the end of each interval of `interval_s` seconds in which something has changed."""
+
+    def __init__(self, interval_s: float) -> None:
+        self._interval_s = interval_s
+        self._changed = anyio.Event()
+
+    def changed(self) -> None:
+        """There is work for the next batch."""
+        self._changed.set()
+
+    async def next(self) -> None:
+        """Wait for the next batch. The intervals count from this call."""
+        began = anyio.current_time()
+        await self._changed.wait()
+        await anyio.sleep(self._interval_s - (anyio.current_time() - began) % self._interval_s)
+        self._changed = anyio.Event()
