@@ -1,239 +1,46 @@
-"""Which Service has which address, by MetalLB's allocation rules (internal/allocator). Pure."""
+"""Finds addresses for a Service, by MetalLB's allocation rules (internal/allocator). Pure."""
 
 from __future__ import annotations
 
 import contextlib
-from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from itertools import chain, filterfalse, islice, product
 
 from cluster.address import Address, by_number
-from cluster.config.model import Config, Pool, Source
-from cluster.config.orphans import orphans, refusal_for
-from cluster.config.reading import Refusal
-from cluster.config.reservations import Reservations
 from cluster.services.families import Version
-from cluster.services.uses import UsedAddress, Via
 from cluster.text import NAMED
-from controller.errors import AllocationError, IncompatiblePoolsError, PendingCode
-from controller.externaluses import ExternalUses
-from controller.pools import Assignment, Pools, PoolState, Port, Taken, Terms
+from controller.errors import AllocationError, PendingCode
+from controller.ledger import Ledger
+from controller.pools import Assignment, PoolState, Taken, Terms
 from controller.reasons import (
     has_family,
     held_while_deleted,
-    in_use,
     kept_for_others,
-    listed,
     not_shared,
     nothing_beside,
     nothing_left,
     port_in_use,
-    shown_by,
     used_by,
     why_none_fits,
 )
 from controller.usage import FamilyUsage as FamilyUsage  # noqa: PLC0414 - released under this name
-from controller.usage import PoolUsage, usage_of
 
 _REFUSALS = 64
 """The size of the cache of messages about exhausted pools."""
 
 
-class Allocator:
-    """Assigns addresses to Services, which are named by their keys (`namespace/name`).
-
-    An address is taken in one of three ways. A Service *holds* it if the allocator has assigned it, and holds at most
-    one of each family (`hold`). A Service *shows* it if it is in its status, and then no other Service gets it
-    (`show`). A Service *uses* it externally, in spec.externalIPs or through another load balancer, and then others get
-    it only on request (`use`).
-
-    `releases` counts the changes that may help a pending Service: an address or a port became free, or sharing keys
-    changed. `source` is the format of the active configuration, because some rules and messages differ between the two.
-    """
+class Allocator(Ledger):
+    """Searches the pools for addresses that are free or can be shared, and says why there are none."""
 
     def __init__(self) -> None:
-        self._pools = Pools(())
-        self._assignments: dict[Address, Assignment] = {}
-        """The held addresses."""
-        self._held: dict[str, tuple[Address, ...]] = {}
-        """The addresses that each Service holds."""
-        self._shared: dict[tuple[str, str], dict[Address, Assignment]] = {}
-        """The held addresses that may be shared, by `Terms.keys`."""
-        self._shared_ports: Counter[tuple[tuple[str, str], Port]] = Counter()
-        """For each port, the number of addresses with these keys on which it is taken."""
-        self._shown: dict[Address, dict[str, Terms]] = {}
-        """The Services that show each address. `_shows` is the same by Service."""
-        self._shows: dict[str, frozenset[Address]] = {}
-        self._deleted: dict[str, tuple[str, ...]] = {}
-        """The finalizers of each Service that is being deleted."""
+        super().__init__()
         self._spared: frozenset[Address] = frozenset()
-        self.external_uses = ExternalUses()
-        self.releases = 0
-        self.source: Source = "configmap"
-        self.reservations = Reservations()
-
-    @property
-    def used(self) -> ExternalUses:
-        """The released name of `external_uses`."""
-        return self.external_uses
-
-    def conflict(self, config: Config) -> Refusal | None:
-        """Why `set_pools` would refuse the pools of this configuration."""
-        return refusal_for(
-            config, {address: assignment.holders for address, assignment in self._assignments.items()}
-        )
-
-    def set_pools(self, pools: Sequence[Pool], source: Source = "configmap") -> None:
-        """Replace the pools. Each held address moves to the new pool that contains it.
-
-        A held address may be in no new pool, or be barred by avoid-buggy-ips. With resources, its Services then lose
-        it. With a ConfigMap, this raises IncompatiblePoolsError.
-        """
-        config = Config(tuple(pools), source=source)
-        if refusal := self.conflict(config):
-            raise IncompatiblePoolsError(refusal.error)
-        for address in orphans(config, self._assignments):
-            for service in list(self._assignments[address].holders):
-                self._drop(service, address)
-        fresh = Pools(pools)
-        homes = {
-            address: state for address in self._assignments if (state := fresh.find(address)) is not None
-        }
-        self._pools, self.source = fresh, source
-        self.reservations.set_pools(pools)
-        for address, state in homes.items():
-            self._assignments[address].state = state
-            state.addresses[address.version] += 1
-        for address in self.external_uses.by_address:
-            self._index_external_use(address)
-        for held in self._held.values():
-            for state in self._states_of(held):
-                state.services += 1
-
-    def show(self, service: str, addresses: Iterable[Address], terms: Terms) -> None:
-        """Set all addresses that the API server may have in a Service's status.
-
-        Addresses outside the pools are kept too, because a later pool may contain them.
-        """
-        before, now = self._shows.get(service, frozenset()), frozenset(addresses)
-        for address in before - now:
-            showing = self._shown[address]
-            del showing[service]
-            if not showing:
-                del self._shown[address]
-            if address not in self._held.get(service, ()):
-                self._give_back(address)
-                self.releases += 1
-        for address in now:
-            showing = self._shown.setdefault(address, {})
-            if showing.get(service, terms) != terms:
-                self.releases += 1
-            showing[service] = terms
-        if now:
-            self._shows[service] = now
-        else:
-            self._shows.pop(service, None)
-
-    def use(self, service: str, used: Sequence[UsedAddress], terms: Terms) -> None:
-        """Set all addresses that a Service uses externally. It may also hold some of them."""
-        # If another load balancer gives an address up, a Service that has it in spec.externalIPs may now get it.
-        self.releases += any(use.via is Via.OTHER_CLASS for use in self.external_uses.of(service))
-        ended = self.external_uses.set(service, used, terms)
-        for address in chain(ended, (use.address for use in used)):
-            self._index_external_use(address)
-        for address in ended:
-            self._give_back(address)
-            self.releases += 1
-
-    def _index_external_use(self, address: Address) -> None:
-        if (state := self._pools.find(address)) is None:
-            return
-        if self.external_uses.users(address):
-            state.external_uses[address.version][address] = None
-        else:
-            state.external_uses[address.version].pop(address, None)
 
     def spare(self, addresses: Iterable[Address]) -> None:
         """Set the addresses for which Services wait. Others get one of them only if its pool has no other left."""
         before, self._spared = self._spared, frozenset(addresses)
         for address in before - self._spared:
             self._give_back(address)
-
-    def set_finalizers(self, service: str, finalizers: tuple[str, ...]) -> bool:
-        """Set the finalizers that delay a Service's deletion; empty if there are none. Returns whether they changed."""
-        before = self._deleted.pop(service, ()) if not finalizers else self._deleted.get(service, ())
-        if finalizers:
-            self._deleted[service] = finalizers
-        return before != finalizers
-
-    def holders(self, address: Address) -> Mapping[str, Terms]:
-        """The services that hold an address."""
-        assignment = self._assignments.get(address)
-        return {} if assignment is None else assignment.holders
-
-    def is_taken(self, address: Address) -> bool:
-        """Whether a Service holds, shows or uses the address."""
-        return address in self._taken
-
-    def covers(self, address: Address) -> bool:
-        """Whether some pool may hand out the address."""
-        return self._pools.find(address) is not None
-
-    def check(self, service: str, address: Address, terms: Terms) -> None:
-        """Raise AllocationError if a Service cannot have this address on these terms.
-
-        The address may be in no pool, its holders may not share it, or only another Service's status may show it.
-        """
-        assignment = self._assignments.get(address)
-        if assignment is not None and assignment.holders.get(service) == terms:
-            return
-        if self._pools.find(address) is None:
-            raise AllocationError(
-                f"{listed([address], self.source)} is not allowed in config", code=PendingCode.NOT_IN_POOL
-            )
-        if assignment is not None:
-            self._check_terms(assignment, service, address, terms)
-        other = None if address in self._shows.get(service, ()) else self._bar(service, address, terms)
-        if other is not None:
-            raise self._refusal(address, [other], shown_by(address, other))
-
-    def _check_terms(self, assignment: Assignment, service: str, address: Address, terms: Terms) -> None:
-        """Raise AllocationError unless `service` may be on a held address on these terms."""
-        # All holders of an address have the same keys, so one comparison is enough.
-        theirs = next((held for holder, held in assignment.holders.items() if holder != service), None)
-        if theirs is not None and not terms.may_share(theirs):
-            others = sorted(holder for holder in assignment.holders if holder != service)
-            raise self._refusal(
-                address, others, in_use(service, others, terms.keys, theirs.keys, self.source)
-            )
-        if (taken := assignment.clash(service, terms)) is not None:
-            raise self._refusal(address, [taken[1]], port_in_use(taken[0], address, taken[1]))
-
-    def _refusal(self, address: Address, others: Sequence[str], why: str) -> AllocationError:
-        """If only services that are being deleted stand in the way, their finalizers are the cause."""
-        if all(other in self._deleted for other in others):
-            why = held_while_deleted(address, others[0], self._deleted[others[0]])
-        return AllocationError(why)
-
-    def assign(self, service: str, address: Address, terms: Terms) -> None:
-        """The same as `hold`, for one address."""
-        self.hold(service, (address,), terms)
-
-    def hold(self, service: str, addresses: Sequence[Address], terms: Terms) -> None:
-        """Replace a Service's addresses with these, at most one of each family. The call is idempotent.
-
-        Raises AllocationError and changes nothing if the Service cannot have one of them.
-        """
-        for address in addresses:
-            self.check(service, address, terms)
-        for address in self._held.get(service, ()):
-            if address not in addresses or self._assignments[address].holders[service] != terms:
-                self._drop(service, address)
-        for address in addresses:
-            if address not in self._held.get(service, ()):
-                self._take(service, address, terms)
-        if addresses:
-            self._held[service] = tuple(addresses)
 
     def allocate(self, service: str, version: Version, terms: Terms, pool: str | None = None) -> Address:
         """The same as `choose`, for one address of one family. The controller itself calls `choose`."""
@@ -300,14 +107,6 @@ class Allocator:
             )
         self.hold(service, (*held, address), terms)
         return address
-
-    def has_pool(self, name: str) -> bool:
-        """Whether there is a pool of this name."""
-        return name in self._pools.states
-
-    def offers(self, pool: str, version: Version) -> bool:
-        """Whether a pool has addresses of a family at all."""
-        return has_family(self._pools.states[pool].pool, version)
 
     def has_room(self, service: str, pool: str, version: Version, terms: Terms) -> bool:
         """Whether a pool has an address of a family for the service now."""
@@ -386,97 +185,6 @@ class Allocator:
                 return f"; {not_shared(address, other, terms.keys, theirs.keys, self.source)}"
         return ""
 
-    def release(self, service: str) -> Address | None:
-        """Take a service's addresses away and return the first; None if it has none."""
-        held = self._held.get(service, ())
-        for address in held:
-            self._drop(service, address)
-        return held[0] if held else None
-
-    def evict(self, service: str, address: Address) -> None:
-        """Take one address away from a service, which keeps its other one."""
-        self._drop(service, address)
-
-    def _take(self, service: str, address: Address, terms: Terms) -> None:
-        """Record the assignment of an address that `check` has allowed."""
-        state = self._pools.find(address)
-        assert state is not None
-        assignment = self._assignments.get(address)
-        if assignment is None:
-            assignment = self._assignments[address] = Assignment(state)
-            state.addresses[address.version] += 1
-        assignment.holders[service] = terms
-        if terms.port_bits:
-            assignment.large += (service,)
-        assignment.ports.update(dict.fromkeys(terms.ports, service))
-        held = self._held.get(service, ())
-        if state not in self._states_of(held):
-            state.services += 1
-        self._held[service] = (*held, address)
-        if terms.sharing_key:
-            self._shared.setdefault(terms.keys, {})[address] = assignment
-            self._shared_ports.update((terms.keys, port) for port in terms.ports)
-            # An external use kept other Services from sharing the address. Now that its user holds it, they may.
-            self.releases += service in self.external_uses.users(address)
-
-    def _drop(self, service: str, address: Address) -> None:
-        """Take one address away from a service."""
-        assignment = self._assignments[address]
-        terms = assignment.holders.pop(service)
-        assignment.large = tuple(holder for holder in assignment.large if holder != service)
-        for port in terms.ports:
-            del assignment.ports[port]
-            if terms.sharing_key:
-                self._shared_ports[terms.keys, port] -= 1
-                if not self._shared_ports[terms.keys, port]:
-                    del self._shared_ports[terms.keys, port]
-        held = tuple(other for other in self._held.pop(service) if other != address)
-        if held:
-            self._held[service] = held
-        if assignment.state not in self._states_of(held):
-            assignment.state.services -= 1
-        if not assignment.holders:
-            del self._assignments[address]
-            assignment.state.addresses[address.version] -= 1
-            self._give_back(address)
-            if terms.sharing_key:
-                sharers = self._shared[terms.keys]
-                del sharers[address]
-                if not sharers:
-                    del self._shared[terms.keys]
-        self.releases += 1
-
-    def _states_of(self, held: Iterable[Address]) -> set[PoolState]:
-        """The pools of these held addresses."""
-        return {self._assignments[address].state for address in held}
-
-    def address_of(self, service: str) -> Address | None:
-        """The first address that a Service holds."""
-        return next(iter(self._held.get(service, ())), None)
-
-    def addresses_of(self, service: str) -> tuple[Address, ...]:
-        """All addresses that a service holds."""
-        return self._held.get(service, ())
-
-    def pool_of(self, service: str) -> str | None:
-        """The name of the pool of a Service's first address."""
-        address = self.address_of(service)
-        return None if address is None else self._assignments[address].state.pool.name
-
-    def pool_at(self, address: Address) -> str | None:
-        """Name of the pool that may hand out the address."""
-        state = self._pools.find(address)
-        return None if state is None else state.pool.name
-
-    def usage(self) -> list[PoolUsage]:
-        """The size and usage of each pool, in the order of the configuration. Shown and externally used addresses count."""
-        unheld = Counter(
-            (state.pool.name, address.version)
-            for address in self._shown.keys() | self.external_uses.by_address.keys()
-            if address not in self._assignments and (state := self._pools.find(address)) is not None
-        )
-        return [usage_of(state, unheld) for state in self._pools.states.values()]
-
     def _first(self, service: str, state: PoolState, version: Version, terms: Terms) -> Address | None:
         """The best address of a pool for a Service.
 
@@ -528,24 +236,3 @@ class Allocator:
                 self.check(service, address, terms)
                 found.append(address)
         return [address for address in found if address not in held]
-
-    def _bar(self, service: str, address: Address, terms: Terms) -> str | None:
-        """Another Service that blocks the address: it shows it without holding it, and cannot share it on these terms."""
-        for other, theirs in self._shown.get(address, {}).items():
-            if other == service or address in self._held.get(other, ()):
-                continue
-            if not terms.may_share(theirs) or terms.common_port(theirs):
-                return other
-        return None
-
-    @property
-    def _taken(self) -> Taken:
-        return Taken(self._assignments, self._shown, self.external_uses.by_address)
-
-    def _give_back(self, address: Address) -> None:
-        """Return an address to its pool, unless a Service still holds, shows or uses it."""
-        if address in self._taken:
-            return
-        if (state := self._pools.find(address)) is not None:
-            state.spaces[address.version].give_back(address)
-            self._pools.full[address.version].discard(state.pool.name)

@@ -11,7 +11,7 @@ import dataclasses
 from collections.abc import Iterator, Mapping
 
 from cluster.address import Address
-from cluster.annotations import FROM_POOL, reserved_addresses
+from cluster.annotations import FROM_POOL
 from cluster.config.model import Config
 from cluster.config.reading import ConfigGate, Refusal, read_config
 from cluster.objects import ConfigMap, LoadBalancerIngress, Namespace, Service
@@ -34,12 +34,12 @@ from controller.service import (
     forget_parsed,
     left_alone,
     obstacle_of,
-    reassert,
     settled,
     status_addresses,
     terms_of,
     unclear_status,
 )
+from controller.shown import Statuses
 from controller.write import Writes
 from controller.writeplan import plan_write
 
@@ -84,7 +84,7 @@ class Reconciler:
         self._writes = Writes()
         self._listed: set[str] = set()
         """Services with a status that appeared, or went back to an earlier version, after the start. Reconciling removes them."""
-        self._recalled: dict[str, tuple[Address, ...]] = {}
+        self._statuses = Statuses(self.allocator, self._writes, lb_class)
         self._queue: dict[str, None] = {}
         self._rounds = Rounds(self.allocator, self._request_of)
 
@@ -135,8 +135,8 @@ class Reconciler:
             self._queue.update(self._notices.waiting())
         self._note_uses(service)
         if restored and self.ready:
-            self._reassert(service, self._current(service))
-        self._note_status(key)
+            self._statuses.reassert(service, self._statuses.current(service))
+        self._statuses.note(service)
         return [*facts, *self._after_release(before)]
 
     def remove_service(self, key: str) -> list[LogFact]:
@@ -189,7 +189,7 @@ class Reconciler:
 
     def recall(self, addresses: Mapping[str, tuple[Address, ...]]) -> None:
         """Restore, by uid, the addresses that another controller has overwritten. Call it before `set_synced`."""
-        self._recalled = dict(addresses)
+        self._statuses.recalled = dict(addresses)
 
     def set_synced(self) -> list[LogFact]:
         """The first full list of services has been handed over."""
@@ -240,7 +240,7 @@ class Reconciler:
         ours = service.is_of_class(self._lb_class)
         unclear: tuple[LogFact, ...] = ()
         if ours:
-            current = self._current(service)
+            current = self._statuses.current(service)
             self._reclaim(service, current)
             outcome = self._decide(service, current)
             if not current and key not in self._writes.open:
@@ -262,7 +262,7 @@ class Reconciler:
         step = Step(service, outcome, (), (), write=False)
         if ours:
             step = plan_write(service, outcome, self._writes, self.allocator)
-        self._note_status(key)
+        self._statuses.note(service)
         facts = (*unclear, *(outcome.facts if told else ()), *self._after_release(before))
         return Step(service, step.outcome, events + step.events, facts, step.write, step.others, step.undone)
 
@@ -292,7 +292,7 @@ class Reconciler:
     def _comes_first(self, service: Service, holder: Service, address: Address) -> bool:
         """Whether a Service that shows an address wins against its holder: it had the address earlier, or is older."""
         if service.metadata.key not in self._listed:
-            return address not in self._current(holder)
+            return address not in self._statuses.current(holder)
         if address not in status_addresses(holder):
             return True
         given_since = holder.metadata.key in self._writes.last and predates(service, holder)
@@ -371,7 +371,7 @@ class Reconciler:
         write.sent = frozenset(write.outcome.addresses)
         self._writes.confirm(self._services[key])
         before = self.allocator.releases
-        self._note_status(key)
+        self._statuses.note(self._services[key])
         return self._after_release(before)
 
     @property
@@ -445,21 +445,14 @@ class Reconciler:
         if not self.ready:
             self._queue = dict.fromkeys(self._services)
             return
-        current = {key: self._current(service) for key, service in self._services.items()}
+        current = {key: self._statuses.current(service) for key, service in self._services.items()}
         order = sorted(self._services, key=lambda key: (not current[key], key))
         for service in sorted(map(self._services.__getitem__, order), key=seniority):
             self._note_uses(service)
-            self._reassert(service, current[service.metadata.key])
+            self._statuses.reassert(service, current[service.metadata.key])
         if len(order) > _MANY:
             order.sort(key=lambda key: settled(self._services[key], current[key], self.allocator))
         self._queue = dict.fromkeys(order)
-
-    def _reassert(self, service: Service, addresses: tuple[Address, ...]) -> None:
-        if addresses and service.is_of_class(self._lb_class):
-            reassert(service, addresses, self.allocator)
-            if self._reserved(service) == addresses:
-                self._writes.stood[service.metadata.key] = addresses
-            self._recalled.pop(service.metadata.uid, None)
 
     def _after_release(self, before: int) -> list[LogFact]:
         """If `Allocator.releases` has grown since `before`, queue the pending Services and retry a refused configuration."""
@@ -467,35 +460,6 @@ class Reconciler:
             return []
         self._queue.update(self._notices.waiting())
         return self._take(self._gate.waiting, post=False) if self._gate.waiting is not None else []
-
-    def _current(self, service: Service) -> tuple[Address, ...]:
-        """A Service's addresses: those of a write that the watch has not shown yet, or else those in its status.
-
-        If another controller has overwritten the status, they are the addresses that the Service holds.
-        """
-        key = service.metadata.key
-        write = self._writes.open.get(key)
-        if write is not None:
-            return write.outcome.addresses
-        held = self.allocator.addresses_of(key) or self._reserved(service)
-        return held if held and self._overwritten(service) else current_addresses(service)
-
-    def _reserved(self, service: Service) -> tuple[Address, ...]:
-        """A Service's addresses before another controller overwrote its status. Earlier releases stored them only in an Event."""
-        return reserved_addresses(service) or self._recalled.get(service.metadata.uid, ())
-
-    def _overwritten(self, service: Service) -> bool:
-        """Whether the status shows something, but nothing from any pool."""
-        shown = status_addresses(service)
-        return bool(shown) and not any(each is not None and self.allocator.covers(each) for each in shown)
-
-    def _note_status(self, key: str) -> None:
-        """Tell the allocator which addresses a Service's status may show, according to the watch and to open writes."""
-        service, write = self._services[key], self._writes.open.get(key)
-        addresses = write.sent if write is not None else frozenset()
-        if service.is_of_class(self._lb_class) and (write is None or write.written_for is not service):
-            addresses |= {address for address in status_addresses(service) if address is not None}
-        self.allocator.show(key, addresses, terms_of(service))
 
     def _note_uses(self, service: Service) -> None:
         """Tell the allocator a Service's external uses. They include addresses that it holds, because it may lose those."""

@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable, Mapping
 from itertools import islice
 from typing import Final, NamedTuple
 
-from cluster.address import Address, Network, by_number
+from cluster.address import Address, by_number
 from cluster.config.model import Config, Pool
 from cluster.limits import MAX_ENDPOINTS
 from cluster.objects import EndpointSlice, Node, Service
@@ -23,6 +23,7 @@ from speaker.decide.advertisements import AdvertisementIndex
 from speaker.decide.changes import Decisions, Offer, OwnerChange
 from speaker.decide.diagnosis import Diagnosis, diagnose, unadvertised, why_withdrawn
 from speaker.decide.endpoints import ServiceEndpoints
+from speaker.decide.membersteps import MemberSteps
 from speaker.decide.nexthops import RelayedRoutes
 from speaker.decide.protocols import ANNOUNCED, ANYCAST, LAYER2
 from speaker.decide.queries import DecisionState, Lost
@@ -88,8 +89,7 @@ class Decider(DecisionState):
         self._before: dict[Address, str | None] = {}
         self._next_hops_due = False
         self._owned_once: set[Address] = set()
-        self._members_due: Lost | None = None
-        self._member_causes: dict[str, str] = {}
+        self._steps = MemberSteps(self.election, self._moved)
         self._relayed = RelayedRoutes(self._next_hops, node)
 
     # Input from Kubernetes
@@ -224,15 +224,9 @@ class Decider(DecisionState):
         the members that are still to be added.
         """
         if live is None:
-            self._members = self._members_due = None
+            self._members = self._steps.due = None
             self._moved(self.election.set_members(None), cause)
-            return
-        due = dict(live) if isinstance(live, Mapping) else dict.fromkeys(live, frozenset[Network]())
-        before = self._members_due or {}
-        changed = (name for name in due.keys() | before.keys() if due.get(name) != before.get(name))
-        self._member_causes.update(dict.fromkeys(changed, cause))
-        self._members_due = due
-        if before.keys() - due.keys():
+        elif self._steps.want(live, cause):
             self._stop_waiting(self.warmup.questions())
 
     def leave_to(self, nodes: frozenset[str]) -> None:
@@ -254,7 +248,7 @@ class Decider(DecisionState):
             bool(self._dirty or self._before or self._relabelled)
             or self._next_hops_due
             or self._relayed.due
-            or self._members != self._members_due
+            or self._members != self._steps.due
         )
 
     def tick(self, now: float) -> None:
@@ -374,25 +368,8 @@ class Decider(DecisionState):
 
     def _settle_members(self) -> None:
         """Apply the next steps of the membership change."""
-        due = self._members_due
-        if due is None or due == self._members:
-            return
         at_once = max(1, HASHES_A_BATCH // max(1, len(self._users)))
-        counted = dict(self._members or {})
-        if self._members is None:
-            self._moved(self.election.set_members(()), "joined")
-        for name, lost in _steps(counted, due)[:at_once]:
-            cause = self._member_causes.get(name, "joined")
-            if lost is None:
-                del counted[name]
-                self._moved(self.election.set_members(counted), cause)
-            else:
-                counted[name] = lost
-            self._moved(self.election.set_lost(name, lost or frozenset()), cause)
-            if lost is not None:
-                self._moved(self.election.set_members(counted), cause)
-            if counted.get(name) == due.get(name):
-                self._member_causes.pop(name, None)
+        counted = self._steps.advance(self._members, at_once)
         if counted != self._members:
             self._look_again(None, "membersChanged")
         self._members = counted
@@ -545,19 +522,3 @@ class Decider(DecisionState):
 def _place(node: Node | None) -> tuple[object, ...]:
     """The fields of a Node that decide its next-hop slot."""
     return (node.metadata.labels, node.status.addresses) if node is not None else ()
-
-
-class _Step(NamedTuple):
-    """A change of one member: the prefixes that it has lost afterwards, or None if it is gone."""
-
-    name: str
-    lost: frozenset[Network] | None
-
-
-def _steps(counted: Lost, due: Lost) -> list[_Step]:
-    """The steps from one membership to the other. Those that take addresses from members come before those that give some."""
-    gone = [_Step(name, None) for name in sorted(counted.keys() - due.keys())]
-    changed = [_Step(name, due[name]) for name in sorted(due) if due[name] != counted.get(name)]
-    known = [name for name, _ in changed if name in counted]
-    losing = [_Step(name, counted[name] | due[name]) for name in known if not due[name] <= counted[name]]
-    return [*gone, *losing, *(step for step in changed if step not in losing)]
