@@ -3,10 +3,12 @@
 What is said, to whom and for how long is decided in gossip.exchange; here it is carried.
 """
 
+import errno
 import os
 import socket
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from ipaddress import ip_address
 from typing import Final, Protocol, TypeVar
 
 import anyio
@@ -149,10 +151,8 @@ class Connections:
 
     def _check_own_address(self) -> None:
         """Raises OSError. By another interface, the node would rejoin again and again with an address that nobody reaches."""
-        if self._udp is not None:
-            host, _port, *scope = self._udp.getsockname()
-            with socket.socket(self._udp.family, socket.SOCK_DGRAM) as trial:
-                trial.bind((host, 0, *scope))
+        if self._udp is not None and not _has_address_of(self._udp):
+            raise OSError(errno.EADDRNOTAVAIL, os.strerror(errno.EADDRNOTAVAIL))
 
     async def _progressed(self, number: int) -> None:
         await self._ask(lambda node, now: node.stream_progressed(number, now=now))
@@ -198,6 +198,23 @@ class Connections:
         except (OSError, anyio.BrokenResourceError) as failure:
             return why(failure)
         return None
+
+
+def _has_address_of(udp: socket.socket) -> bool:
+    """Whether the host still has a socket's address. It asks the routes, because any bind passes with `ip_nonlocal_bind`."""
+    host, *_ = own = udp.getsockname()
+    if ip_address(host).is_unspecified:
+        return True
+    with socket.socket(udp.family, socket.SOCK_DGRAM) as trial:
+        try:
+            # IPv4 has no route from a foreign source. IPv6 has, but takes a local destination as the source (RFC 6724, rule 1).
+            if "." in host:
+                trial.bind((host, 0))
+            # This sends nothing.
+            trial.connect(own)
+        except OSError:
+            return False
+        return bool(trial.getsockname()[0] == host)
 
 
 async def open_sockets(bind: Endpoint) -> tuple[socket.socket, Sequence[SocketListener]]:
