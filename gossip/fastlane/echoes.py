@@ -12,12 +12,28 @@ _FILTERED_SCORE: Final = 10 * _LOSS_WEIGHT
 """A margin. Ten lost echoes in a row reach it, but 5 % of packet loss hardly ever does."""
 _PAUSE_S: Final = 60.0
 """A margin: how long a member gets no echoes then. They would fill a firewall's log, or use up its rate limit."""
+_GAP_WEIGHT: Final = 30
+"""Each gap in the answers to signed heartbeats adds this to a second score, and every other pace takes 1 off."""
+_LOSSY_SCORE: Final = _GAP_WEIGHT + 1
+"""Two gaps in a short time reach it. Packet loss then explains the lost echoes, but a single stall does not."""
+_MOST_GAP_SCORE: Final = 10 * _GAP_WEIGHT
+"""With a higher value, packet loss that has ended hides a filter for longer."""
 
 
 class Echoes:
     """The echoes to one watched member. Times are monotonic seconds."""
 
-    __slots__ = ("_paused_until", "_score", "answered", "filtered", "misses", "pending", "works")
+    __slots__ = (
+        "_gap_score",
+        "_in_gap",
+        "_paused_until",
+        "_score",
+        "answered",
+        "filtered",
+        "misses",
+        "pending",
+        "works",
+    )
 
     def __init__(self) -> None:
         self.pending = b""
@@ -31,6 +47,8 @@ class Echoes:
         self.filtered = False
         """Whether echoes get lost although signed heartbeats are answered."""
         self._score = 1
+        self._gap_score = 0
+        self._in_gap = False
         self._paused_until = float("-inf")
 
     @property
@@ -55,8 +73,15 @@ class Echoes:
 
     def count(self, now: float, *, signed_answered: bool) -> None:
         """A pace is over. A silence of both kinds counts as one loss, because it shows no filter."""
-        if not self.pending:
-            return
+        # While echoes are reliable, most paces have no signed heartbeat.
+        was_in_gap, self._in_gap = self._in_gap, not (signed_answered or self.reliable)
+        change = _GAP_WEIGHT if self._in_gap and not was_in_gap else -1
+        self._gap_score = min(max(0, self._gap_score + change), _MOST_GAP_SCORE)
+        if self.pending:
+            self._missed(now, signed_answered=signed_answered)
+        self.filtered &= self._gap_score < _LOSSY_SCORE
+
+    def _missed(self, now: float, *, signed_answered: bool) -> None:
         self.misses += 1
         if self.misses == 1 or signed_answered:
             self._score += _LOSS_WEIGHT

@@ -215,6 +215,16 @@ def test_packet_loss_is_reported_for_the_pairs_of_its_node_while_it_lasts(seed):
     assert not lossy_pairs(simulation, names)
 
 
+@pytest.mark.parametrize("loss_out", [0.0, 0.2])
+def test_packet_loss_that_has_ended_leaves_no_report_of_a_filter(seed, loss_out):
+    simulation, names = ring(3, seed, loss=0.0)
+    simulation.set_loss("n1", loss_in=0.2, loss_out=loss_out)
+    simulation.run(20)
+    simulation.set_loss("n1", loss_in=0.0, loss_out=0.0)
+    simulation.run(WINDOW_S + 1)
+    assert not any(simulation.node(name).without_echoes() for name in names)
+
+
 def test_stalls_a_cut_and_a_filter_for_ping_are_no_packet_loss(seed):
     simulation, names = ring(3, seed, loss=0.0)
     for _ in range(8):
