@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain, filterfalse, islice, product
+
+from typing_extensions import override
 
 from cluster.address import Address, by_number
 from cluster.services.families import Version
@@ -35,6 +37,41 @@ class Allocator(Ledger):
     def __init__(self) -> None:
         super().__init__()
         self._spared: frozenset[Address] = frozenset()
+        self._kept: dict[Address, str] = {}
+        """The Service for which each address is kept. `_keeps` is the same by Service."""
+        self._keeps: dict[str, dict[Address, Terms]] = {}
+
+    def keep_for(
+        self, service: str, pool: str, wanted: Mapping[Version, Address | None], terms: Terms
+    ) -> None:
+        """Keep free addresses of a pool for a Service that takes them later. Others get them only on request.
+
+        `wanted` has the requested address of each family, or None for any. Call `stop_keeping` first.
+        """
+        for version, requested in wanted.items():
+            address = requested or self._first(service, self._pools.states[pool], version, terms)
+            if address is not None and address not in self._taken:
+                self._kept[address] = service
+                self._keeps.setdefault(service, {})[address] = terms
+
+    def stop_keeping(self, service: str) -> None:
+        """Free the addresses that are kept for a Service."""
+        for address in self._keeps.pop(service, ()):
+            del self._kept[address]
+            self._give_back(address)
+            self.releases += 1
+
+    @override
+    def _take(self, service: str, address: Address, terms: Terms) -> None:
+        super()._take(service, address, terms)
+        if (loser := self._kept.pop(address, None)) is not None:
+            pool = self._assignments[address].state.pool.name
+            self.keep_for(loser, pool, {address.version: None}, self._keeps[loser].pop(address))
+
+    @property
+    @override
+    def _taken(self) -> Taken:
+        return Taken(super()._taken, self._kept, ()) if self._kept else super()._taken
 
     def spare(self, addresses: Iterable[Address]) -> None:
         """Set the addresses for which Services wait. Others get one of them only if its pool has no other left."""
@@ -161,7 +198,12 @@ class Allocator(Ledger):
             and self._assignments[address].state in states
             and all(other in self._deleted for other in self._assignments[address].holders)
         )
-        named = "".join(f"; {hint}" for hint in (*islice(used, NAMED), *islice(deleted, 1)))
+        kept = (
+            f'"{address}" is kept for {service} until its grace period ends'
+            for address, service in self._kept.items()
+            if address.version in versions and self._pools.find(address) in states
+        )
+        named = "".join(f"; {hint}" for hint in (*islice(used, NAMED), *islice(deleted, 1), *islice(kept, 1)))
         return named + "".join(self._clash(states, version, terms) for version in versions)
 
     def _clash(self, states: Sequence[PoolState], version: Version, terms: Terms) -> str:

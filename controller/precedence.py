@@ -9,6 +9,7 @@ from typing import NamedTuple
 from cluster.address import Address
 from cluster.annotations import POOL_ANNOTATIONS, first_annotation
 from cluster.objects import Service
+from cluster.services.families import versions_of
 from controller.allocator import Allocator
 from controller.clashes import seniority
 from controller.errors import AllocationError
@@ -41,7 +42,8 @@ def request_of(service: Service, former: Iterable[Address], allocator: Allocator
         each for each in former if asked.get(each.version, each) == each and allocator.covers(each)
     )
     new = frozenset(asked.values()).difference(held, back)
-    if back or new or (not held and first_annotation(service, POOL_ANNOTATIONS)[1]):
+    pool = first_annotation(service, POOL_ANNOTATIONS)[1]
+    if back or new or (pool and (allocator.pool_of(key) != pool or len(held) < len(versions_of(service)))):
         return Request(seniority(service), key, back, new)
     return None
 

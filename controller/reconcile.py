@@ -32,6 +32,7 @@ from controller.service import (
     converge,
     current_addresses,
     forget_parsed,
+    keep_requested,
     left_alone,
     obstacle_of,
     settled,
@@ -151,6 +152,7 @@ class Reconciler:
         forget_parsed()
         before = self.allocator.releases
         self.allocator.release(key)
+        self.allocator.stop_keeping(key)
         self.allocator.show(key, (), Terms())
         self._queue.update(dict.fromkeys(set_uses(key, (), Terms(), self.allocator)))
         self._queue.pop(key, None)
@@ -237,6 +239,7 @@ class Reconciler:
     def _look(self, service: Service) -> Step:
         key = service.metadata.key
         before, held = self.allocator.releases, self.allocator.addresses_of(key)
+        self.allocator.stop_keeping(key)
         ours = service.is_of_class(self._lb_class)
         unclear: tuple[LogFact, ...] = ()
         if ours:
@@ -307,9 +310,10 @@ class Reconciler:
         ours = held or FROM_POOL in service.metadata.annotations
         why = awaited_pool(service, current, self.allocator) if ours else ""
         write = self._writes.open.get(key)
-        outcome = self.grace.outcome(service, current, why) or converge(
-            service, current, self.allocator, former_addresses(service, write)
-        )
+        if outcome := self.grace.outcome(service, current, why):
+            keep_requested(service, self.allocator)
+        else:
+            outcome = converge(service, current, self.allocator, former_addresses(service, write))
         return with_former(service, write, outcome, current if why else ())
 
     def _wait(self, service: Service) -> Step:

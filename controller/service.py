@@ -219,6 +219,23 @@ def awaited_pool(service: Service, current: Sequence[Address], allocator: Alloca
     return next((f'"{each}" is {where}' for each, where in astray.items() if each.version in wanted), "")
 
 
+def keep_requested(service: Service, allocator: Allocator) -> None:
+    """Keep the addresses that a Service needs after its grace period, if it requests them or their pool."""
+    try:
+        requested = requested_addresses(service)
+    except AllocationError:
+        return
+    asked = _asked_pool(service, requested, allocator)
+    pool = allocator.pool_at(requested[0]) if requested else asked
+    if not pool or not allocator.has_pool(pool) or asked not in ("", pool):
+        return
+    if not allocator.reservations.bar(pool, service):
+        key = service.metadata.key
+        staying = (each for each in allocator.addresses_of(key) if allocator.pool_at(each) == pool)
+        wanted = dict.fromkeys(versions_of(service)) | {each.version: each for each in (*staying, *requested)}
+        allocator.keep_for(key, pool, wanted, terms_of(service))
+
+
 def _misplaced(service: Service, address: Address, asked: str, allocator: Allocator) -> str:
     """Why the pools do not let the Service keep an address; empty if they do. `asked` is the pool that it requests."""
     if not allocator.covers(address):

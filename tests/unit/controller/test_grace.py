@@ -132,3 +132,45 @@ def test_no_available_ips_says_why_two_services_cannot_share(key, theirs, ours, 
     error = Cluster(resources(pool("a", A0)), holder, web).core.pending["default/web"].error
     assert error.startswith("no available IPs; ")
     assert words in error
+
+
+@pytest.mark.parametrize("restart", [False, True])
+@pytest.mark.parametrize("renamed", [[], [pool("z", A0)]], ids=["deleted", "renamed"])
+def test_a_replaced_pool_keeps_its_last_address_for_the_service_that_requests_the_pool(renamed, restart):
+    cluster = Cluster(resources(pool("a", A0)), service(annotations={POOL: "a"}), service("any"))
+    cluster.apply(resources(pool("a", B0), *renamed))
+    cluster = cluster.restarted() if restart else cluster
+    assert (cluster.after(GRACE_S - 1), cluster.ips("any")) == ([A0], [])
+    assert f'"{B0}" is kept for default/web' in cluster.core.pending["default/any"].error
+    assert cluster.after(1) == [B0]
+
+
+def test_a_requested_address_is_kept_while_the_other_family_waits():
+    cluster = Cluster(resources(pool("a", A0, SIX)), dual())
+    cluster.apply(resources())
+    web = cluster.services["web"]
+    cluster.put(patched(web, web.status.load_balancer.ingress, {"metallb.io/loadBalancerIPs": B0}))
+    cluster.put(service("any"))
+    assert cluster.apply(resources(pool("a", B0, "2001:2::200"))) == [A0, SIX]
+    assert cluster.after(GRACE_S) == [B0, "2001:2::200"]
+
+
+@pytest.mark.parametrize("deleted", [False, True])
+def test_the_kept_address_is_free_once_the_service_does_not_need_it(deleted):
+    cluster = Cluster(resources(pool("a", A0)), service(annotations={POOL: "a"}), service("any"))
+    cluster.apply(resources(pool("a", B0)))
+    if deleted:
+        cluster.core.remove_service("default/web")
+    else:
+        cluster.apply(resources(pool("a", A0, B0)))
+    cluster.after(0)
+    assert cluster.ips("any") == [B0]
+
+
+def test_a_request_for_the_kept_address_wins_and_another_is_kept():
+    cluster = Cluster(resources(A), service(annotations={POOL: "a"}))
+    cluster.apply(resources(pool("a", f"{B0}/31")))
+    for each in (service("fixed", loadBalancerIP=B0), service("any")):
+        cluster.put(each)
+    cluster.after(0)
+    assert (cluster.after(GRACE_S), cluster.ips("fixed")) == (["198.18.2.1"], [B0])
