@@ -1,37 +1,58 @@
 """Which interfaces carry an address, over generated nodes. tests/lab/support/route_cases.py asks the kernel too."""
 
+import os
+import pickle
 import random
+import subprocess
+import sys
 from ipaddress import ip_network
 
 import pytest
 
 from announcer.layer2.segment.carriers import PortState, carriers
-from announcer.layer2.segment.routing import assess
+from announcer.layer2.segment.routing import MAIN_TABLE, assess
 from announcer.layer2.segment.selection import InterfaceSelection
+from chaos import released
 from tests.generated_nodes import SUBNETS, generate
+from tests.property import responder_probe
 from tests.seed import chosen_seed
 
 
-def serves(node, view, client):
-    """Whether a packet of this client passes the filter, and its reply has a carrier. Without a route it has a gateway."""
-    routes = [each for each in node.routes if client in ip_network(each.destination)]
-    (way,) = min(routes, key=lambda each: each.metric).interfaces if routes else (0,)
+def ways(node, table, client):
+    """The interfaces of the route to a client, if a rule selects this table. 0 is an interface that announces nothing."""
+    routes = [
+        each
+        for each in node.routes
+        if each.table in (table, MAIN_TABLE) and client in ip_network(each.destination)
+    ]
+    routes.sort(key=lambda each: (each.table != table, -each.destination[1], each.metric))
+    return set(routes[0].interfaces) if routes else {0}
+
+
+def works(node, view):
+    """Whether some client's packet passes the filter, and its reply has a carrier. A port's routes say where its clients are."""
     value, addressed = node.filters[view.name], len(view.addresses) > 1
-    passes = way == view.index or value == 0 or (value == 2 and addressed)
-    return passes and way not in {each.index for each in node.down}
+    unfiltered = value == 0 or (value == 2 and addressed)
+    own = [each for each in node.routes if view.index in each.interfaces]
+    found = [ways(node, each.table, ip_network(each.destination)[99]) for each in own] or [{0}]
+    dead = {each.index for each in node.down}
+    return any((unfiltered or view.index in each) and each - dead for each in found)
 
 
 def on_link(node, view):
-    return [ip_network(each.destination) for each in node.routes if view.index in each.interfaces]
+    direct = (
+        each for each in node.routes if each.on_link and each.table == MAIN_TABLE and each.destination[1]
+    )
+    return [ip_network(each.destination) for each in direct if view.index in each.interfaces]
 
 
 def check_assessment(node, version):
     found = assess(node.up, node.down, version, node.filters, lambda: node.routes)
     assert assess(node.up, node.down, version, node.filters, lambda: None).usable == tuple(node.up)
     for view in node.up:
-        works = any(serves(node, view, each[99]) for each in on_link(node, view) or SUBNETS[version])
-        assert not (works and view.name in found.unusable), "a port that worked is still used"
-        if not works and node.filters[view.name] and len(view.addresses) == 1:
+        working = works(node, view)
+        assert not (working and view.name in found.unusable), "a port that worked is still used"
+        if not working and node.filters[view.name] and len(view.addresses) == 1:
             assert view.name in found.unusable
     for view in found.usable:
         subnets = {each for each in on_link(node, view) if any(own.ip in each for own in view.addresses)}
@@ -69,3 +90,63 @@ def test_generated_nodes(version):
             if inside := inside & answering:
                 assert (set(result.home), result.blocked_by) == (inside, [])
                 assert inside <= set(result.clients)
+
+
+def observed_in_release(cases):
+    source = str(released.sources(released.LATEST))
+    output = subprocess.check_output(
+        [sys.executable, "-P", responder_probe.__file__],
+        input=pickle.dumps(cases),
+        env=os.environ | {"PYTHONPATH": source},
+    )
+    module, results = pickle.loads(output)
+    assert module.startswith(source)
+    return results
+
+
+def compared_case(seed, version):
+    """A node, and the arguments of `observe` for 0.5.0 and for today. 0.5.0 uses every interface that has a carrier."""
+    rng = random.Random(seed)
+    node = generate(rng, version)
+    history = [*rng.choice([[], [([*node.up, *node.down], [])]]), (node.up, node.down)]
+    usable = [assess(*each, version, node.filters, lambda: node.routes).usable for each in history]
+    named = frozenset(name for name in node.filters if rng.random() < 0.2)
+    rest = list(node.filters), rng.choice(SUBNETS[version])[200], named
+    return node, ([up for up, _ in history], *rest), (usable, *rest)
+
+
+def check_against_release(node, case, old):
+    history, _, address, named = case
+    answering, announcing, home = responder_probe.observe(*case)
+    answered, announced, old_home = old
+
+    def inside(views):
+        found = {view.name for view in views if any(address in own.network for own in view.addresses)}
+        return found & named if named else found
+
+    usable = {view.name for view in history[-1]}
+    working = {view.name for view in node.up if works(node, view)}
+    if inside(history[0]) and not inside(history[-1]):
+        # A carrier was lost, and no port in the address's subnet can serve. Another node takes over.
+        assert working.isdisjoint(inside(history[0]))
+        assert answering == announcing == home == set()
+    elif old_home:
+        assert answered & working <= answering == answered & usable
+        assert announced & working <= announcing == announced & usable
+        # 0.5.0 knows no subnet for a /32 or /128 with an on-link route.
+        if widened := inside(history[-1]) - inside(node.up):
+            assert home == widened | (old_home & usable & inside(node.up))
+        else:
+            assert home == (old_home & usable or answering)
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("version", [4, 6])
+def test_only_ports_that_drop_the_traffic_differ_from_the_release(version):
+    first = chosen_seed()
+    cases = [compared_case(seed, version) for seed in range(first, first + 300)]
+    results = observed_in_release([before for _, before, _ in cases])
+    assert sum(map(all, results)) > len(cases) / 2, "most nodes answer and announce"
+    for seed, ((node, _, today), old) in enumerate(zip(cases, results, strict=True), first):
+        print(f"VIPRING_SEED={seed}")
+        check_against_release(node, today, old)

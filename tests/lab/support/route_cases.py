@@ -7,13 +7,15 @@ from ipaddress import ip_network
 from announcer.host.notices import ROUTING, Notices
 from announcer.layer2.process.routetable import MAX_ROUTES
 from announcer.layer2.segment.carriers import PortState
+from announcer.layer2.segment.routing import Route
 from announcer.relay.segments import listing
-from tests.generated_nodes import SUBNETS, generate
+from tests.generated_nodes import REMOTE, SUBNETS, TABLES, generate
 from tests.lab.support.relay.relay_cases import Cases
 from tests.lab.support.relay.relay_hosts import Host, wait
 from tests.seed import chosen_seed
 
 CASES = Cases()
+PODS = {f"198.19.0.{number}": table for number, table in enumerate(TABLES, 2)}
 
 
 def host_with(filters: dict[str, int]) -> Host:
@@ -31,9 +33,20 @@ def filtered(host: Host) -> set[str]:
 
 
 def accepts(host: Host, name: str) -> bool:
-    commands = (f"ip route get 198.19.0.2 from {each[99]} iif {name}".split() for each in SUBNETS[4])
+    """Whether the filter passes some client's packet to one of the Pods. Each Pod's replies use another table."""
+    clients = [*(each[99] for each in (*SUBNETS[4], REMOTE[4])), "198.18.200.1"]
+    lines = "".join(f"route get {pod} from {each} iif {name}\n" for each in clients for pod in PODS)
     with host.entered():
-        return any(not subprocess.run(each, capture_output=True, check=False).returncode for each in commands)
+        asked = subprocess.run(
+            ["ip", "-force", "-batch", "-"], input=lines.encode(), capture_output=True, check=False
+        )
+    return bool(asked.stdout)
+
+
+def command(route: Route) -> str:
+    via = "" if route.on_link else "via 198.19.1.1 onlink"
+    hops = " ".join(f"nexthop {via} dev eth{each}" for each in route.interfaces)
+    return f"route append {ip_network(route.destination)} metric {route.metric} table {route.table} {hops}"
 
 
 @CASES.add
@@ -46,10 +59,8 @@ def only_ports_that_the_kernel_filters_are_skipped():
         host.ip(
             "address add 198.19.0.1/24 dev cni0",
             *(f"address add {own} dev {view.name} noprefixroute" for view in views for own in view.addresses),
-            *(
-                f"route append {ip_network(each.destination)} dev eth{each.interfaces[0]} metric {each.metric}"
-                for each in node.routes
-            ),
+            *map(command, node.routes),
+            *(f"rule add from {pod} lookup {table}" for pod, table in PODS.items()),
         )
         dropping = {view.name for view in views if not accepts(host, view.name)}
         assert (

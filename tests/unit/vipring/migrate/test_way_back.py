@@ -334,3 +334,11 @@ def test_a_router_is_awaited_in_every_vrf(states, partial, waits):
     baseline = baseline_of(planned(BGP, PEER, red), WORKING | {"n1": WORKING["n1"]._replace(partial=partial)})
     found = [{"status": {"peer": ROUTER, "bgpStatus": state}} for state in states]
     assert frrk8s.lacking(baseline, "n1", found) == [Item(SESSION, "n1", ROUTER)] * waits
+
+
+@pytest.mark.parametrize("skipped", [(), (ROUTER,)])
+def test_without_metrics_a_vrf_that_was_down_is_awaited_unless_its_router_is_skipped(skipped):
+    red = thing("BGPPeer", SPACE, "red", spec=PEER["spec"] | {"vrf": "red"})
+    baseline = baseline_of(planned(BGP, PEER, red), {}, skipped_peers=skipped)
+    found = [{"status": {"peer": ROUTER, "bgpStatus": state}} for state in ("Established", "Active")]
+    assert frrk8s.lacking(baseline, "n1", found) == ([] if skipped else [Item(SESSION, "n1", ROUTER)])
