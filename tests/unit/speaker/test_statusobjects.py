@@ -1,0 +1,37 @@
+"""What wakes the writer of the speaker's status objects."""
+
+import random
+
+import anyio
+
+from cluster.config.reading import Refusal
+from cluster.statusobjects import StatusObjects
+from speaker.statusobjects import StatusWriter
+from tests.unit.speaker.states import layer2, state
+
+
+async def test_a_batch_follows_each_change_and_none_comes_without_one(monkeypatch):
+    made, wanted, came = state(), [], anyio.Event()
+    made.joined = True
+    came.set()
+    monkeypatch.setattr(anyio, "sleep", lambda _: anyio.lowlevel.checkpoint())
+    monkeypatch.setattr(StatusObjects, "want", lambda _, reports: wanted.extend(reports.values()))
+    writer = StatusWriter(None, made, lambda _: (), namespace="system", rng=random.Random(1))
+    (address,) = made.decider.owned()
+
+    async def batch():
+        wanted.clear()
+        await anyio.wait_all_tasks_blocked()
+        return [each.status for each in wanted]
+
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(writer.run, came)
+        (valid,) = await batch()
+        assert await batch() == []
+        layer2(made).announced.reported(address, "eth0")
+        assert (await batch())[1].node == "n1"
+        layer2(made).announced.silenced(address)
+        assert await batch() == [valid]
+        made.take_config(Refusal("overlap"))
+        assert [each.result for each in await batch()] == ["Invalid"]
+        tasks.cancel_scope.cancel()
