@@ -116,7 +116,7 @@ class Announcer(ABC):
 
     @abstractmethod
     def tick(self, now: float) -> None:
-        """Do periodic work, about three times a second. `now` is monotonic seconds."""
+        """Do periodic work, three times a second unless the speaker is idle (speaker/ticks.py). `now` is monotonic seconds."""
 
     @abstractmethod
     def add_status(self, document: SpeakerStatus, wall: Callable[[float], str]) -> SpeakerStatus:
@@ -324,6 +324,14 @@ class Spreader(ABC):
     @abstractmethod
     def shares(self, address: Address) -> tuple[Mapping[str, Mapping[str, float]], str]:
         """`shares` and `not_spread` of the address's `RelayAddressStatus`. /status asks this for thousands of addresses."""
+
+
+class LeaseHolder(ABC):
+    """Has a child process that stops working unless its lease is renewed. `tick` renews it too."""
+
+    @abstractmethod
+    def renew(self) -> None:
+        """Renew the lease. An idle speaker calls this between its ticks."""
 
 
 class ProcessOwner(ABC):

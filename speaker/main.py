@@ -10,7 +10,6 @@ stops answering if the loop stalls.
 
 from __future__ import annotations
 
-import asyncio
 import os
 import random
 import time
@@ -45,6 +44,7 @@ from speaker.announcer import (
     Failed,
     Handover,
     KubeProxyFound,
+    LeaseHolder,
     LinkMonitor,
     LinksChanged,
     Loop,
@@ -87,16 +87,11 @@ from speaker.serviceevents import ServiceEvents
 from speaker.startgate import StartGate
 from speaker.state import SpeakerState, StatusPage, unwatched_service
 from speaker.statusobjects import StatusWriter
+from speaker.ticks import Ticker
 from speaker.watches import KubernetesWatches
 
 log = structlog.get_logger()
 
-RENEW_S: Final = 0.3
-"""The interval of the main loop's tick, which renews the responders' leases.
-It must stay well below their LEASE_S, or one late tick withdraws all addresses. A lower value costs CPU time at
-rest."""
-RENEW_MOVED_S: Final = 0.06
-"""How far a tick may shift to share a wake-up with the ring: just over half the heartbeat interval of 100 ms."""
 HANDOVER_S: Final = 1.0
 """After leaving the ring, how long to keep answering for addresses that no other node has taken over.
 A lower value leaves addresses unanswered until a slow successor has probed. A higher one can delay the exit."""
@@ -190,6 +185,8 @@ class Speaker:
         pods = SpeakerPods(own_address=ring.bind_address if ring is not None else "")
         reach = Reachability(ring.port if ring is not None else DEFAULT_RING_PORT)
         keeper = self._ring = self._keeper(ring, decider, pods, reach) if ring is not None else None
+        self._leased = [each for each in announcers if isinstance(each, LeaseHolder)]
+        self._ticker = Ticker(self._renew, keeper.tick_near if keeper is not None else lambda at, _: at)
         self.state: SpeakerState = SpeakerState(
             node=node,
             version=options.version,
@@ -338,6 +335,7 @@ class Speaker:
     async def _leave(self) -> None:
         """Leave the ring, and keep answering until other nodes have taken over."""
         self._leaving = self._ring_events.leaving = True
+        self._ticker.schedule.changed(time.monotonic())
         log.info("leaving")
         others = len(self._ring_events.eligible) > 1
         for advertiser in self.state.advertisers():
@@ -382,6 +380,7 @@ class Speaker:
     # Between the announcers, the ring and the Decider
 
     def _heard(self, event: MembershipEvent) -> None:
+        self._ticker.schedule.changed(self.state.last_turn)
         self._ring_events.heard(event)
         self.members.heard(event)
 
@@ -393,6 +392,7 @@ class Speaker:
         """Apply what announcers report. They change the Decider and the ring in no other way."""
         arrival: Arrival | None = None
         for output in outputs:
+            self._ticker.schedule.changed(time.monotonic())
             match output:
                 case ServiceAnnounced():
                     self._write_line(notice_line(output))
@@ -452,40 +452,22 @@ class Speaker:
         self._wake.set()
 
     async def _decide(self) -> None:
-        renewal = 0.0
+        ticker = self._ticker
         while True:
             decides = self.state.joined and not self._leaving
             if not self._inbox and not (decides and self.state.decider.pending):
-                # A cancel scope would cost one more iteration of the event loop, three times a second.
-                alarm = asyncio.get_running_loop().call_at(renewal, self._wake.set)
-                await self._wake.wait()
-                alarm.cancel()
+                await ticker.sleep(self._wake)
             else:
                 await anyio.lowlevel.checkpoint()
             self._wake = anyio.Event()
             now = time.monotonic()
             self.state.last_turn = now
-            if tick := now >= renewal:
-                for announcer in self.state.announcers:
-                    announcer.tick(now)
-                renewal = now + RENEW_S
-                if self._ring is not None:
-                    renewal = self._ring.tick_near(renewal, RENEW_MOVED_S)
-                    if not self._leaving:
-                        self._ring.tick()
-                self._ring_events.tick(now)
-                self._watches.retry_config()
-                self.state.decider.tick(now)
-                self._health_checks.tick()
-                self.state.journal.tick(now)
-                gate = "relay" if self._gate.holds_back else ""
-                self.state.journal.waiting(self.state.wait.reason if self.state.wait else gate, now)
-                if self.state.joined and not self._leaving:
-                    self._events.tick(self.state, now)
-                    self._session_events.tick(own_sessions(self._bgp.routers, now), now)
+            if tick := now >= ticker.renewal_at:
+                self._tick(now)
+            ticker.schedule.passed(now, had_input=bool(self._inbox) or not tick)
             for _ in range(min(len(self._inbox), INPUTS_A_TURN)):
                 self._inbox.popleft()()
-                if time.monotonic() >= renewal:
+                if time.monotonic() >= ticker.renewal_at:
                     break
             self._ring_events.update_mode()
             self.state.update_fallback()
@@ -498,9 +480,33 @@ class Speaker:
                 if self.state.decider.pending:
                     self._perform(self.state.decider.take(now))
                 self._apply(self._gate.try_open(self.state.announcers, now))
+            if self.state.wait or self._boot.probing or not self._settled():
+                ticker.schedule.changed(now)
+
+    def _renew(self) -> None:
+        for holder in self._leased:
+            holder.renew()
+
+    def _tick(self, now: float) -> None:
+        for announcer in self.state.announcers:
+            announcer.tick(now)
+        self._ticker.renewed(now)
+        if self._ring is not None and not self._leaving:
+            self._ring.tick()
+        self._ring_events.tick(now)
+        self._watches.retry_config()
+        self.state.decider.tick(now)
+        self._health_checks.tick()
+        self.state.journal.tick(now)
+        gate = "relay" if self._gate.holds_back else ""
+        self.state.journal.waiting(self.state.wait.reason if self.state.wait else gate, now)
+        if self.state.joined and not self._leaving:
+            self._events.tick(self.state, now)
+            self._session_events.tick(own_sessions(self._bgp.routers, now), now)
 
     def _perform(self, decisions: Decisions) -> None:
         """Announce first. Log lines are queued, so that many of them cannot delay a lease renewal."""
+        self._ticker.schedule.changed(self.state.last_turn)
         outputs = self._gate.decided(self.state.announcers, decisions)
         self.state.journal.decided(decisions, self.state.last_turn)
         for change in decisions.owner_changes:

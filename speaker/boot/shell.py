@@ -95,6 +95,11 @@ class BootKeeper:
         if ring is not None and booted:
             ring.set_waiting(True, None)
 
+    @property
+    def probing(self) -> bool:
+        """Whether `update` is needed at every tick."""
+        return self._wait.probing or self._loss.probing or self._loss.unproven
+
     def update(self, now: float, *, tick: bool) -> None:
         """Call it before each batch of decisions. `tick`: the periodic work is due too."""
         wait, loss = self._wait, self._loss
@@ -104,7 +109,7 @@ class BootKeeper:
         # In another IP version, kube-proxy itself would answer.
         can_probe = missing is not None and self._proxy.version in missing.versions
         loss.set_missing(missing, now, can_probe=can_probe)
-        needs_members = wait.probing or loss.probing or loss.unproven
+        needs_members = self.probing
         if needs_members and (tick or not self._read):
             self._read_members()
         self._read = needs_members

@@ -50,6 +50,7 @@ from speaker.announcer import (
     Blocked,
     Failed,
     Handover,
+    LeaseHolder,
     LinkMonitor,
     Links,
     LinksChanged,
@@ -92,7 +93,9 @@ SWEEP_S: Final = 60.0
 _SKIPPED: Final = (PortState.FILTERED, PortState.NO_RETURN)
 
 
-class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, LinkMonitor, ProcessOwner):
+class Layer2(
+    Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, LinkMonitor, LeaseHolder, ProcessOwner
+):
     """The layer 2 announcer for one IP version.
 
     The IPv6 responder is started when a pool or the ring has IPv6 addresses. Until then, `pid` is 0.
@@ -164,7 +167,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
 
     @override
     def tick(self, now: float) -> None:
-        """Renew the lease. A stalled responder is killed, which ends this speaker, so that other nodes take over."""
+        """Renew the lease, and do what is due."""
         self._forget_unused((), now)
         if now >= self._sweep_at:
             self._sweep_at = now + SWEEP_S
@@ -172,12 +175,7 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         if not self._awake and not self._is_needed():
             return
         self._wake()
-        if self._responder.pid and self._watchdog.look(unread(self._responder.fileno())):
-            log.error(
-                "responderStandsStill", pid=self._responder.pid, msg="it reads nothing; this speaker ends"
-            )
-            with suppress(ProcessLookupError):
-                os.kill(self._responder.pid, signal.SIGKILL)
+        self.renew()
         if now >= self._repeat_at:
             self._repeat_at = now + REPEAT_S
             if held := [hop for hop in self._decider.held_next_hops() if hop.version == self.version]:
@@ -186,8 +184,6 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         if config is not None and config is not self._ping_config:
             self._ping_config = config
             self._responder.answer_pings(config.pinged)
-        self._responder.renew()
-        self._watchdog.told(unread(self._responder.fileno()))
         if outputs := self._resumption.tick(now):
             self._loop.emit(outputs)
         if self.facts.told and self._restrictions_due:
@@ -197,6 +193,20 @@ class Layer2(Announcer, Advertiser, Handover, ReadinessCheck, Listener, Prober, 
         if self.facts.lost_links or not self.facts.interfaces:
             # A lost link matters only while an address needs it, and that may have changed.
             self._loop.emit([LinksChanged()])
+
+    @override
+    def renew(self) -> None:
+        """A stalled responder is killed, which ends this speaker, so that other nodes take over."""
+        if not self._awake:
+            return
+        if self._responder.pid and self._watchdog.look(unread(self._responder.fileno())):
+            log.error(
+                "responderStandsStill", pid=self._responder.pid, msg="it reads nothing; this speaker ends"
+            )
+            with suppress(ProcessLookupError):
+                os.kill(self._responder.pid, signal.SIGKILL)
+        self._responder.renew()
+        self._watchdog.told(unread(self._responder.fileno()))
 
     def _forget_unused(self, changed: Iterable[Address], now: float) -> None:
         """Both processes forget an address together. Otherwise its counters would jump, or go back while exported."""

@@ -39,11 +39,11 @@ from gossip.meta import Meta
 from speaker.decide.decider import Decider
 from speaker.layer2.claims import Claims
 from speaker.layer2.facts import ResponderFacts
-from speaker.main import RENEW_S
 from speaker.ring.compatibility import compatibility_mode
 from speaker.ring.eligibility import Eligibility
 from speaker.ring.members import candidates
 from speaker.ring.shell import JoinTiming
+from speaker.ticks import RENEW_S
 from tests.simulation.announcer.api import Change, Vip
 from tests.simulation.announcer.lans import NETWORKS, Port, address_of, gateway_mac, gateway_of, wire_of
 from tests.unit.speaker.builders import our_meta, view

@@ -109,7 +109,7 @@ async def test_a_speaker_that_lacks_its_configuration_owns_no_addresses(responde
 
     speaker._ring = cast(
         "RingKeeper",
-        SimpleNamespace(set_able=set_able, tick_near=lambda at, _: at, tick=lambda: None),
+        SimpleNamespace(set_able=set_able, tick=lambda: None),
     )
     layer2(speaker.state).facts.interfaces = ("eth0",)
     async with anyio.create_task_group() as tasks:
