@@ -22,31 +22,25 @@ RUN case $TARGETARCH in amd64) machine=x86_64 ;; arm64) machine=aarch64 ;; *) ec
       --platform manylinux2014_$machine $(seq -f "--platform manylinux_2_%g_$machine" 36 -1 17) \
  && rm -r /venv/lib/python3.11/site-packages/bin
 COPY . .
-# The lab stays behind: no pod can run it. The loop shows that nothing else needs it.
-# Bytecode is checked by hash, because a layer rounds the files' times.
+# The lab stays behind: no pod can run it.
 RUN /build/bin/python -m hatchling build -t wheel \
  && /build/bin/pip --python /venv/bin/python install --no-cache-dir --no-compile --no-deps dist/*.whl \
- && rm -r /venv/lib/python3.11/site-packages/chaos \
- && /venv/bin/python -m compileall -q -j0 --invalidation-mode checked-hash /venv/lib \
- && if [ $TARGETARCH = $BUILDARCH ]; then for command in speaker controller reporter members explain peers plan convert drill migrate helm-hook manifests simulate; do \
-      /venv/bin/vipring $command --help >/dev/null || exit 1; done; fi
-# The base has no compiled modules, and nobody could keep them later: the root is read-only.
-RUN --mount=type=bind,from=base,target=/base \
-    library=$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))') \
- && mkdir -p /added$library && cp -a /base$library/. /added$library && rm -rf /added$library/site-packages \
- && python -m compileall -q -j0 --invalidation-mode checked-hash -s /added -p / /added \
- && find /added ! -type d ! -name '*.pyc' -delete
-# The relay needs libnftables. Where the base lacks it, the missing packages are unpacked for the last stage.
+ && rm -r /venv/lib/python3.11/site-packages/chaos
+# The relay needs libnftables. Where the base lacks it, the missing packages are fetched.
 RUN --mount=type=bind,from=base,target=/base \
     ls /base/usr/lib/*/libnftables.so.1 2>/dev/null || { mkdir -p /debs/partial \
  && target="-o APT::Architecture=$TARGETARCH -o APT::Architectures=$TARGETARCH -o Dir::State::status=/base/var/lib/dpkg/status" \
  && apt-get $target update -qq \
- && apt-get $target install -y -qq --no-install-recommends --download-only -o Debug::NoLocking=1 -o Dir::Cache::archives=/debs libnftables1 \
- && for package in /debs/*.deb; do dpkg-deb --extract "$package" /added || exit 1; done; }
+ && apt-get $target install -y -qq --no-install-recommends --download-only -o Debug::NoLocking=1 -o Dir::Cache::archives=/debs libnftables1; }
+# The image gets only what runs (docs/decisions/094-only-what-runs.md). Bytecode without column tables takes less memory.
+# The loop shows that the commands load from these files alone.
+RUN --mount=type=bind,from=base,target=/base \
+    python -X no_debug_ranges tools/image_root.py --base /base --debs /debs --venv /venv /image \
+ && if [ $TARGETARCH = $BUILDARCH ]; then for command in speaker controller reporter migrate helm-hook; do \
+      chroot /image /venv/bin/vipring $command --help >/dev/null || exit 1; done; fi
 
 # buildah 1.28 would keep the previous stage's platform.
-FROM --platform=$TARGETPLATFORM $BASE
-COPY --from=build /added /
-COPY --from=build /venv /venv
-ENV PATH=/venv/bin:$PATH PYTHONDONTWRITEBYTECODE=1
+FROM --platform=$TARGETPLATFORM scratch
+COPY --from=build /image /
+ENV PATH=/venv/bin PYTHONDONTWRITEBYTECODE=1
 ENTRYPOINT ["vipring"]

@@ -195,7 +195,7 @@ def cache() -> Path:
 
 _PACKAGES: Final = (
     "base-files,base-passwd,libc-bin,netbase,ca-certificates,bash,dash,coreutils,findutils,grep,sed,"
-    "python3,python3-venv,libnftables1"
+    "python3,python3-venv,libnftables1,tzdata"
 )
 _CONFIGURE: Final = """
 set -e
@@ -209,8 +209,9 @@ rmdir var/run
 ln -s /run var/run
 mkdir -p usr/local/bin
 ln -s ../../bin/python3 usr/local/bin/python
-# Vulnerability scanners read this list.
+# tools/image_root.py reads which packages there are, and which files each has.
 for package in var/cache/apt/archives/*.deb; do
+  dpkg-deb --fsys-tarfile "$package" | tar --list | cut -c2- > "var/lib/dpkg/info/$(dpkg-deb --field "$package" Package).list"
   dpkg-deb --field "$package"
   printf 'Status: install ok installed\\n\\n'
 done > var/lib/dpkg/status
