@@ -36,6 +36,8 @@ pytestmark = pytest.mark.timeout(1200)
 ADDRESS = "198.18.1.240"
 OWN, FOREIGN = ("amd64", "arm64") if HOST == "linux/amd64" else ("arm64", "amd64")
 MACHINE, ELF_MACHINE = {"arm64": ("aarch64", 183), "amd64": ("x86_64", 62)}[FOREIGN]
+LARGEST_BYTES = 92_000_000
+"""This is 0.60 of release 0.5.0's archive for amd64, which held its whole base."""
 
 
 def readme_commands() -> list[str]:
@@ -104,6 +106,8 @@ async def test_the_readme_leads_from_a_registry_to_a_service_that_answers(user: 
     example = tmp_path / "manifests/example-resources.yaml"
     example.write_text(example.read_text().replace("192.168.1.", "198.18.1."))
     archives = {user.image: await user.pull(OWN)}
+    own = msgspec.structs.replace(unpack(archives[user.image], tmp_path / "root"), command=("python",))
+    await python(own, "-c", Path(__file__).with_name("inside_image.py").read_text())
     async with Lab(2, settings=LabSettings(kubernetes="real"), archives=archives) as lab:
         user.variables |= {"KUBECONFIG": str(lab.kubeconfig), "KUBECACHEDIR": str(tmp_path / "kubectl")}
         await user("\n".join(readme_commands()[1:]), tmp_path)
@@ -133,6 +137,8 @@ async def test_one_name_has_both_architectures(user: User) -> None:
     assert index["mediaType"] == "application/vnd.oci.image.index.v1+json"
     platforms = [f"{one['platform']['os']}/{one['platform']['architecture']}" for one in index["manifests"]]
     assert platforms == ["linux/amd64", "linux/arm64"]
+    for platform in platforms:
+        assert archive_of(platform).stat().st_size < LARGEST_BYTES
 
 
 async def test_a_registry_on_loopback_needs_no_tls(tmp_path: Path) -> None:
@@ -237,19 +243,36 @@ async def test_the_manuals_commands_verify_and_give_sboms_with_all_packages(rele
     for architecture in (OWN, FOREIGN):
         sbom = json.loads((releaser.home / f"vipring-{architecture}.spdx.json").read_text())
         listed = {(package["name"], package["versionInfo"]) for package in sbom["packages"]}
-        assert {*locked, ("vipring", __version__), *debian_packages(architecture)} <= listed
+        assert {*locked, ("vipring", __version__)} <= listed
+        assert "pip" not in dict(listed)
+        debs = {(one["name"], one["versionInfo"]): one for one in sbom["packages"] if "pkg:deb/" in str(one)}
+        assert debs.keys() == debian_packages(architecture)
+        licences = {name: one["licenseDeclared"] for (name, _), one in debs.items()}
+        assert "GPL-2.0" in licences["libnftables1"]
+        assert "Apache-2.0" in licences["libssl3"]
         assert f"arch={architecture}" in json.dumps(sbom)
 
 
-def debian_packages(architecture: str) -> list[tuple[str, str]]:
-    """Name and version of the base's packages, by dpkg's list in the archive's first layer."""
+def debian_packages(architecture: str) -> set[tuple[str, str]]:
+    """Name and version of the packages in dpkg's database, which must agree with the files of the archive's only layer."""
     with tarfile.open(archive_of(f"linux/{architecture}")) as files:
         (entry,) = json.load(files.extractfile("manifest.json"))
-        with tarfile.open(fileobj=files.extractfile(entry["Layers"][0])) as layer:
+        (only,) = entry["Layers"]
+        with tarfile.open(fileobj=files.extractfile(only)) as layer:
             status = layer.extractfile("var/lib/dpkg/status").read().decode()
-    found = re.findall(r"^Package: (\S+)$.*?^Version: (\S+)$", status, re.MULTILINE | re.DOTALL)
-    assert {"libc6", "libnftables1", "python3.11"} <= dict(found).keys()
-    return found
+            found = dict(re.findall(r"^Package: (\S+)$.*?^Version: (\S+)$", status, re.MULTILINE | re.DOTALL))
+            unlisted = {f"/{member.name}" for member in layer if not member.isdir()}
+            for name in found:
+                listed = set(layer.extractfile(f"var/lib/dpkg/info/{name}.list").read().decode().splitlines())
+                assert {f"/usr/share/doc/{name}/copyright"} < listed <= unlisted
+                unlisted -= listed
+            programs = {Path(member.name).name for member in layer if "bin/" in member.name}
+    assert [
+        name for name in unlisted if not name.startswith(("/venv/", "/var/", "/etc/", "/usr/local/"))
+    ] == []
+    assert [name for name in programs if not re.fullmatch(r"python[\d.]*|.*vipring", name)] == []
+    assert {"libc6", "libnftables1", "libssl3", "python3.11-minimal"} <= found.keys()
+    return set(found.items())
 
 
 async def test_each_architecture_and_each_chart_is_signed_by_digest(releaser: User) -> None:
@@ -286,7 +309,10 @@ async def emulated(user: User, tmp_path_factory: pytest.TempPathFactory) -> Prog
 
 
 async def python(program: Program, *arguments: str) -> str:
-    command = [*in_user_namespace(f"--root={program.root}"), *program.command, *arguments]
+    # A container runtime provides /dev/null and /proc.
+    Path(program.root, "dev/null").touch()
+    isolated = ("--net", "--pid", "--kill-child", "--mount-proc")
+    command = [*in_user_namespace(*isolated, f"--root={program.root}"), *program.command, *arguments]
     done = await anyio.run_process(command, env=program.environment, check=False)
     assert done.returncode == 0, done.stderr.decode()
     return done.stdout.decode() + done.stderr.decode()
@@ -314,8 +340,7 @@ async def test_the_foreign_image_loads_its_libraries_and_the_hosts_bytecode(emul
     assert lines[0] == MACHINE
     loaded = [line for line in lines if line.startswith("# code object from")]
     assert len(loaded) > 100
-    # Debian's sitecustomize.py is a link, which the build may not be able to follow.
-    assert [line for line in loaded if ".pyc" not in line and "sitecustomize" not in line] == []
+    assert [line for line in loaded if ".pyc" not in line] == []
 
 
 async def test_the_foreign_image_runs_plan(emulated: Program) -> None:
