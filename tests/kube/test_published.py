@@ -310,7 +310,7 @@ async def emulated(user: User, tmp_path_factory: pytest.TempPathFactory) -> Prog
 
 async def python(program: Program, *arguments: str) -> str:
     # A container runtime provides /dev/null and /proc.
-    Path(program.root, "dev/null").touch()
+    await anyio.Path(program.root, "dev/null").touch()
     isolated = ("--net", "--pid", "--kill-child", "--mount-proc")
     command = [*in_user_namespace(*isolated, f"--root={program.root}"), *program.command, *arguments]
     done = await anyio.run_process(command, env=program.environment, check=False)
