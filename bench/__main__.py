@@ -25,6 +25,7 @@ SUITES = ("compare", "services", "dns_and_edits", "interruptions", "nodes", "web
 OPTIONS = {
     "outages": "",
     "heartbeat": "--runs 9 --minutes 3 idle-5 power-off last-request kill hang stall short-cut loss",
+    "failover_ratio": "",
     "speaker_rest": "--settle 30 --seconds 30",
     "other_services": "",
     "relay": "",

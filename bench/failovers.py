@@ -136,9 +136,19 @@ class Group:
 class Speakers(Group):
     """Today's speakers with these flags, or those of a release."""
 
-    def __init__(self, nodes: int, *, flags: Sequence[str] = (), release: str | None = None) -> None:
+    def __init__(
+        self, nodes: int, *, flags: Sequence[str] = (), release: str | None = None, upgraded: int = 0
+    ) -> None:
         super().__init__(
-            Yard(nodes=nodes, services=SERVICES, pools=POOLS[:1], relay="on", flags=flags, release=release)
+            Yard(
+                nodes=nodes,
+                services=SERVICES,
+                pools=POOLS[:1],
+                relay="on",
+                flags=flags,
+                release=release,
+                upgraded=upgraded,
+            )
         )
         self._forgotten: set[str] = set()
 

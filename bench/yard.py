@@ -144,7 +144,7 @@ class Yard:
 
     Services have an IPv4 address each, or an IPv6 one with `ipv6`, or both with `dual`. A speaker's second responder is not started where
     `pools` has no range of IPv6. `relay` is the speakers' --relay. Without it they find no kube-proxy, so the relay is unavailable.
-    `flags` are further ones of the speakers. With a `release`, they run that commit's code.
+    `flags` are further ones of the speakers. With a `release`, they run that commit's code, except the first `upgraded` ones.
     """
 
     def __init__(
@@ -158,7 +158,9 @@ class Yard:
         relay: str | None = None,
         flags: Sequence[str] = (),
         release: str | None = None,
+        upgraded: int = 0,
     ) -> None:
+        self._upgraded = upgraded
         self._flags = flags
         self._code = {"PYTHONPATH": str(released.sources(release)), "PYTHONSAFEPATH": "1"} if release else {}
         self._family = Family.DUAL if dual else Family.IPV6 if ipv6 else Family.IPV4
@@ -284,8 +286,10 @@ class Yard:
         }
         flags = ["speaker", "--port=7472", "--config=config", f"--relay={self._relay or 'auto'}"]
         flags += [f"--kubeconfig={self.kubeconfig}", f"--namespace={NAMESPACE}", *self._flags]
+        if list(self.nodes).index(name) >= self._upgraded:
+            environment |= self._code
         self.speakers[name] = self._start(
-            self._stack, name, host.enter, ["-m", "vipring", *flags], environment | self._code
+            self._stack, name, host.enter, ["-m", "vipring", *flags], environment
         )
 
     def start_controller(self) -> None:
