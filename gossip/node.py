@@ -131,6 +131,7 @@ class SwimNode:
             )
             self._membership.on_change = self._lane.changed
             self._prober.tick_near = self.tick_near
+            self._prober.is_idle = self._lane.is_idle
         self._delegate = Delegate(
             context, self._codec, self._queue, self._transmitter, self._membership, self._exchanges
         )

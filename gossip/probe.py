@@ -22,6 +22,9 @@ _NACK_SINCE: Final = 4
 _MOVED: Final = 0.1
 """Part of the interval by which a probe is moved at most, to be done when the process is awake anyway."""
 
+_IDLE_TICKS: Final = 3
+"""While heartbeats show that all is well, only one of so many ticks sends a probe. That still measures the round trips."""
+
 
 class _Probe:
     """The probe under way."""
@@ -70,6 +73,9 @@ class Prober:
         self._exchanges = exchanges
         self.tick_near: Callable[[float, float], float] = lambda at, _: at
         """As `SwimNode.tick_near`."""
+        self.is_idle: Callable[[], bool] = lambda: False
+        """As `FastLane.is_idle`."""
+        self._idle_ticks = 0
         self._current: _Probe | None = None
         self._index = 0
         self._moved_s = 0.0
@@ -89,9 +95,10 @@ class Prober:
         moved = self.tick_near(following, _MOVED * interval)
         self._moved_s = moved - following
         self._context.timers.set((TimerKind.PROBE_TICK, 0), moved)
+        self._idle_ticks = self._idle_ticks + 1 if self.is_idle() else 0
         if self._current is not None:
             self._missed_tick = True
-        else:
+        elif self._idle_ticks % _IDLE_TICKS == 0:
             self._probe_next(now)
 
     def acked(self, ack: Ack, now: float) -> bool:

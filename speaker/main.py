@@ -484,6 +484,7 @@ class Speaker:
                 ticker.schedule.changed(now)
 
     def _renew(self) -> None:
+        self.state.last_turn = time.monotonic()
         for holder in self._leased:
             holder.renew()
 

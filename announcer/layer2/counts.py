@@ -10,7 +10,7 @@ from announcer.layer2.wire.frame import DropReason, unpacked
 REPORT_S: Final = 1.0
 """The minimum interval between Counters events, unless the counts do not fit into one.
 A lower value wakes the speaker more often. A higher one makes the metrics lag."""
-DROPS_S: Final = 5.0
+DROPS_S: Final = 15.0
 """The same if only drops were counted. Most segments have some every second, so a lower value wakes an idle
 speaker."""
 MAX_REPORTED: Final = 100

@@ -143,14 +143,19 @@ class FastLane:
         if (TimerKind.FAST_TICK, 0) not in timers and not self._membership.leaving:
             timers.set((TimerKind.FAST_TICK, 0), self._rhythm.begin(now))
 
+    def is_idle(self) -> bool:
+        """Whether every known member is alive and has several watchers, and none of this node's recent heartbeats was lost."""
+        watched = len(self._circle) == len(self._membership.members) and len(self._targets) > 1
+        return watched and all(each.echoes.reliable and not each.doubtful for each in self._watches.values())
+
     def _rest(self) -> None:
-        """Leave out the next tick if all is well. In a ring of two, there is nobody to take turns with."""
+        """Wait for the next turn if all is well. In a ring of two, there is nobody to take turns with."""
         shared = self._chosen and len(self._targets) > 1 and not self._config.quick
         if shared and self._turns.may_rest and all(watch.is_healthy for watch in self._watches.values()):
-            self._context.timers.set((TimerKind.FAST_TICK, 0), self._rhythm.rest())
+            self._context.timers.set((TimerKind.FAST_TICK, 0), self._rhythm.rest(WATCHERS - 1))
 
     def _wake(self, now: float) -> None:
-        if self._rhythm.resting and (TimerKind.FAST_TICK, 0) in self._context.timers:
+        if self._rhythm.skipped and (TimerKind.FAST_TICK, 0) in self._context.timers:
             self._context.timers.set((TimerKind.FAST_TICK, 0), self._rhythm.wake(now))
 
     def tick_near(self, at: float, within_s: float) -> float:
@@ -187,12 +192,13 @@ class FastLane:
             self._nonce = self._entropy(NONCE_BYTES)
         # In a doubt all get signed pings, because only their answers prove this node's link.
         doubting = any(watch.unanswered or watch.doubtful for watch in self._watches.values())
-        rested = self._rhythm.resting
-        in_turn = self._nearest if self._turns.tick(now, rested=rested) else ""
+        skipped = self._rhythm.skipped
+        in_turn = self._nearest if self._turns.tick(now, skipped) else ""
+        overdue = self._circle.next_after(self._me.name, 1) if self._turns.is_ping_missing(now) else ()
         members = self._membership.members
         for watch in list(self._watches.values()):
-            if rested:
-                watch.rested()
+            if skipped:
+                watch.rested(skipped, overdue=watch.name in overdue)
             if now - watch.asked_at < pace / 2:
                 continue
             if not late:
@@ -226,10 +232,10 @@ class FastLane:
     def alerted(self, name: str, now: float) -> None:
         """Another member asks this node to ping that one. An echo cannot show a hang, so this counts like a missed one."""
         watch = self._watches.get(name)
+        self._wake(now)
         if watch is None or not watch.echo_only or self._membership.leaving:
             return
         if not watch.unanswered:
-            self._wake(now)
             watch.missed(now, proven=False)
             self._ask(watch, now)
         elif now - watch.asked_at < self._config.pace_s / 4:
@@ -297,11 +303,10 @@ class FastLane:
         """A watcher of this node has sent a heartbeat."""
         self.heard(name, now)
         # Only later members are followed. Members that followed each other in a circle might never tick together.
-        if not is_later(name, self._me.name):
-            return
+        follow = is_later(name, self._me.name)
         if name in self._circle.next_after(self._me.name, 1):
-            self._turns.follow(now)
-        due = self._rhythm.met(now)
+            self._turns.pinged(now, follow=follow)
+        due = self._rhythm.met(now) if follow else None
         if due is None or (TimerKind.FAST_TICK, 0) not in self._context.timers:
             return
         # A heartbeat has its whole pace to be answered. The answer may wait in the socket, behind this ping.

@@ -24,38 +24,37 @@ _EARLY: Final = 0.05
 class Rhythm:
     """The deadlines of one member's ticks, in monotonic seconds. `rng` gives the first deadline and the jitter."""
 
-    __slots__ = ("_due", "_pace_s", "_rng", "_shift_s", "_ticked_at", "resting")
+    __slots__ = ("_due", "_pace_s", "_rng", "_shift_s", "_ticked_at", "skipped")
 
     def __init__(self, pace_s: float, rng: random.Random) -> None:
         self._pace_s = pace_s
         self._rng = rng
         self._due = self._ticked_at = float("-inf")
         self._shift_s = 0.0
-        self.resting = False
-        """Whether one tick is left out before the next deadline."""
+        self.skipped = 0
+        """How many ticks are left out before the next deadline."""
 
     def begin(self, now: float) -> float:
         """The deadline of the first tick."""
-        self._due, self.resting = now + self._rng.random() * self._pace_s, False
+        self._due, self.skipped = now + self._rng.random() * self._pace_s, 0
         return self._due
 
-    def rest(self) -> float:
-        """Leave out the next tick. Returns the next deadline."""
-        if not self.resting:
-            self._due, self.resting = self._due + self._pace_s, True
+    def rest(self, ticks: int) -> float:
+        """Leave out so many ticks after the latest one. Returns the next deadline."""
+        self._due += (ticks - self.skipped) * self._pace_s
+        self.skipped = ticks
         return self._due
 
     def wake(self, now: float) -> float:
-        """Undo `rest`, unless the time of that tick has passed. Returns the next deadline."""
-        if self.resting and now < self._due - self._pace_s:
-            self._due, self.resting = self._due - self._pace_s, False
-        return self._due
+        """Undo `rest` for the ticks that are still ahead. Returns the next deadline."""
+        ahead = max(0, int((self._due - now) / self._pace_s))
+        return self.rest(max(0, self.skipped - ahead))
 
     def ticked(self, now: float) -> float:
         """A tick is done. Returns the next deadline. A late tick does not delay the following ones."""
         pace, most = self._pace_s, _MOST_SHIFT * self._pace_s
         shift = self._shift_s + pace * _JITTER * (2 * self._rng.random() - 1)
-        self._shift_s, self.resting = 0.0, False
+        self._shift_s, self.skipped = 0.0, 0
         self._ticked_at = now
         self._due = max(self._due + pace + min(most, max(-most, shift)), now + pace / 2)
         return self._due
@@ -73,7 +72,7 @@ class Rhythm:
         if until <= 0.0:
             return None
         distance = since if since < until else -until
-        if self.resting:
+        if self.skipped:
             distance = math.remainder(distance, self._pace_s)
         self._shift_s += _PULL * distance
         return self._due if until <= _EARLY * self._pace_s else None

@@ -30,8 +30,7 @@ class Watch:
         self.loss: Final = PacketLoss()
         self._asked_at = self._heard_at = self._silent_since = _NEVER
         self._echo_only = False
-        self._rested = False
-        """Whether a heartbeat was left out between the latest answered one and the next."""
+        self._skipped = self._overdue = 0
         self._end_doubt()
 
     def _end_doubt(self) -> None:
@@ -55,21 +54,22 @@ class Watch:
         """The time for the latest heartbeat's echo is over."""
         self.echoes.count(now, signed_answered=not (self._echo_only or self.unanswered))
 
-    def rested(self) -> None:
-        """This node has left out a heartbeat."""
-        self._rested = True
+    def rested(self, skipped: int, *, overdue: bool) -> None:
+        """This node has left out so many heartbeats. `overdue`: the member's own ping was due meanwhile, and has not come."""
+        self._skipped, self._overdue = skipped, overdue
 
     def answered(self, now: float) -> float | None:
         """The member has answered. Returns the seconds of the silence that this ends, or None."""
         silence = None if self._doubted_at is None else now - self._silent_since
-        self._heard_at, self._rested = now, False
+        self._heard_at = now
+        self._skipped = self._overdue = 0
         self._end_doubt()
         return silence
 
     def echoed(self, nonce: bytes) -> None:
         """The member's kernel has sent an echo reply. That ends no doubt."""
         if self.echoes.receive(nonce):
-            self._rested = False
+            self._skipped = self._overdue = 0
             self._quick.reached()
             if self._echo_only:
                 # The shell may read a reply long after its arrival.
@@ -105,8 +105,8 @@ class Watch:
 
     def vouched(self) -> None:
         """Someone else has reached the member. The count begins again, but the doubt stays."""
-        self._misses = self._counted = 0
-        self._accused = self._rested = False
+        self._misses = self._counted = self._skipped = self._overdue = 0
+        self._accused = False
         self._quick.reached()
 
     def accuse(self) -> bool:
@@ -175,11 +175,11 @@ class Watch:
 
     @property
     def unseen_misses(self) -> int:
-        """1 if this node left out the heartbeat before the silence, and another watcher accuses the member. Otherwise 0.
+        """The misses that this node's rest before the silence has hidden.
 
-        That watcher has counted all misses itself. So this lets a node agree in time, but never accuse first.
+        The member's missing ping is one. The others count only once another watcher accuses the member, which has seen them.
         """
-        return int(self._rested and bool(self._accusers))
+        return self._skipped if self._accusers else self._overdue
 
     @property
     def silent_paces(self) -> int:

@@ -11,7 +11,7 @@ from gossip.simulator.icmp import Icmp
 from tests.simulation.gossip.rings import FAST, crash, dead, ring
 
 PACE_S = FastLaneConfig().pace_s
-SETTLE_S = 8
+SETTLE_S = 12
 WINDOW_S = 3
 
 
@@ -41,11 +41,14 @@ def echoes(monkeypatch, seed, members, config=FAST):
 
 
 @pytest.mark.parametrize("members", [3, 4, 5, 7])
-def test_each_member_leaves_out_a_third_of_its_ticks_and_gets_an_echo_in_every_pace(
-    monkeypatch, seed, members
-):
-    sent, got = echoes(monkeypatch, seed, members)
-    assert max(map(len, sent)) <= 2 / 3 * WINDOW_S / PACE_S + 2
+def test_members_tick_once_a_round_except_where_the_circle_closes(monkeypatch, seed, members):
+    sent, _ = echoes(monkeypatch, seed, members)
+    assert sum(len(ticks) > WINDOW_S / PACE_S / 2 for ticks in sent) == bool(members % 3)
+
+
+@pytest.mark.parametrize("members", [4, 5, 6, 7])
+def test_a_member_with_three_watchers_gets_an_echo_in_every_pace(monkeypatch, seed, members):
+    _, got = echoes(monkeypatch, seed, members)
     assert max(later - earlier for times in got for earlier, later in pairwise(times)) < 1.2 * PACE_S
 
 
@@ -75,3 +78,17 @@ def test_a_tick_that_was_left_out_makes_no_short_cut_a_death(seed):
         simulation.heal()
         simulation.run(2)
         assert not dead(simulation)
+
+
+@pytest.mark.parametrize(("plain", "probes"), [(0, 4), (1, 12)])
+def test_memberlists_probes_are_rarer_only_if_every_member_has_watchers(seed, plain, probes):
+    simulation, _ = ring(4, seed, loss=0.0, plain=plain)
+    before = simulation.node("n0").counters.probes
+    simulation.run(12)
+    assert simulation.node("n0").counters.probes - before == pytest.approx(probes, abs=1)
+
+
+@pytest.mark.parametrize("members", [3, 6])
+def test_a_member_dies_together_with_its_nearest_watcher(seed, members):
+    for simulation, names, victim in idle_rings(seed, members):
+        assert crash(simulation, names, [victim, simulation.node(victim).watchers(victim)[0]], 3) < 0.72
