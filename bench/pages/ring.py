@@ -32,9 +32,9 @@ def fastlane() -> list[str]:
     ]
 
 
-def whole_speakers() -> list[str]:
-    """Each case of bench.heartbeat, with a column for each subject."""
-    found = json.loads((facts.RESULTS / "heartbeat.json").read_bytes())
+def whole_speakers(name: str = "heartbeat") -> list[str]:
+    """Each case of bench.heartbeat or bench.failover_ratio, with a column for each subject."""
+    found = json.loads((facts.RESULTS / f"{name}.json").read_bytes())
 
     def cell(row: Row) -> str:
         values, unit = row["values"], row["unit"]

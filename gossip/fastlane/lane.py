@@ -185,20 +185,21 @@ class FastLane:
         """A pace is over. Count the misses, and send the next heartbeats."""
         if self._membership.leaving:
             return
-        pace = self._config.pace_s
-        late = self._timeouts.lateness.tick(now - due)
+        pace, skipped = self._config.pace_s, self._rhythm.skipped
+        late = self._timeouts.lateness.tick(now - due, skipped)
         self._choose()
         if self._entropy is not None:
             self._nonce = self._entropy(NONCE_BYTES)
         # In a doubt all get signed pings, because only their answers prove this node's link.
         doubting = any(watch.unanswered or watch.doubtful for watch in self._watches.values())
-        skipped = self._rhythm.skipped
         in_turn = self._nearest if self._turns.tick(now, skipped) else ""
         overdue = self._circle.next_after(self._me.name, 1) if self._turns.is_ping_missing(now) else ()
         members = self._membership.members
         for watch in list(self._watches.values()):
             if skipped:
                 watch.rested(skipped, overdue=watch.name in overdue)
+                if watch.name in overdue:
+                    watch.missed_elsewhere(now - pace)
             if now - watch.asked_at < pace / 2:
                 continue
             if not late:
@@ -232,6 +233,8 @@ class FastLane:
     def alerted(self, name: str, now: float) -> None:
         """Another member asks this node to ping that one. An echo cannot show a hang, so this counts like a missed one."""
         watch = self._watches.get(name)
+        if watch is not None and self._turns.may_rest:
+            watch.missed_elsewhere(now - self._config.pace_s)
         self._wake(now)
         if watch is None or not watch.echo_only or self._membership.leaving:
             return

@@ -14,6 +14,9 @@ found late for longer."""
 _LONGEST: Final = 10
 """The most paces that one silence counts. Derived: twice this is the most misses that a member is granted."""
 
+_EARLY: Final = 0.1
+"""A silence ends at a tick, which may come early by this share of a pace. That pace still counts."""
+
 _STALL_S: Final = 0.3
 """How much longer a member may be silent while its kernel answers. Derived: with four misses, that outlasts a stall of 0.6 s."""
 
@@ -63,13 +66,13 @@ class Lateness:
         self._score = 0
         self._punctual = 0
 
-    def tick(self, lag_s: float) -> bool:
-        """Record a tick's delay. True if it is too late for its misses to count."""
+    def tick(self, lag_s: float, skipped: int = 0) -> bool:
+        """Record a tick's delay, and the ticks left out before it. True if it is too late for its misses to count."""
         if lag_s >= self._limit_s:
             self._score = min(_SCORE_MAX, self._score + 1)
             self._punctual = 0
             return True
-        self._punctual += 1
+        self._punctual += 1 + skipped
         if self._punctual >= _PUNCTUAL_TICKS:
             self._score = max(0, self._score - 1)
             self._punctual = 0
@@ -96,7 +99,7 @@ class Timeouts:
 
     def recovered(self, name: str, seconds: float, now: float, *, stalled: bool) -> None:
         """A member's silence has ended. `stalled`: its kernel answered meanwhile."""
-        self._of(name, now)[stalled].ended(max(1, int(seconds / self._config.pace_s)), now)
+        self._of(name, now)[stalled].ended(max(1, int(seconds / self._config.pace_s + _EARLY)), now)
 
     def refuted(self, name: str, now: float) -> None:
         """A member was wrongly declared dead."""
@@ -109,7 +112,9 @@ class Timeouts:
         if watch.wire is WireAnswer.SILENT:
             # A closed port counts as one miss. That makes up for the wait until the next signed ping.
             base = max(MISSES_ALLOWED[0], config.misses - watch.port_closed)
-        return min(MISSES_MAX, max(base, 2 * self._longest(watch, now))) * self._stretch(watch)
+        needed = min(MISSES_MAX, max(base, 2 * self._longest(watch, now))) * self._stretch(watch)
+        # A watcher with a reason for patience relies on nobody else's count.
+        return needed if needed > base else max(MISSES_ALLOWED[0], base - watch.unseen_misses)
 
     def may_be_stalled(self, watch: Watch) -> bool:
         """Whether the kernel's answers still excuse the member's silence."""

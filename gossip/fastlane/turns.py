@@ -21,7 +21,16 @@ With a lower value, scheduling delays keep a member from resting."""
 class Turns:
     """Counts the paces of a round, which lasts from one signed ping to the next. Times are monotonic seconds."""
 
-    __slots__ = ("_in_step", "_pace_s", "_paces", "_pinged_at", "_place", "_ticked_at", "_unsigned")
+    __slots__ = (
+        "_in_step",
+        "_moved_at",
+        "_pace_s",
+        "_paces",
+        "_pinged_at",
+        "_place",
+        "_ticked_at",
+        "_unsigned",
+    )
 
     def __init__(self, config: FastLaneConfig) -> None:
         self._paces = max(1, config.paces(SIGNED_S))
@@ -31,7 +40,7 @@ class Turns:
         self._unsigned = 0
         """The paces since the latest signed ping."""
         self._in_step = False
-        self._ticked_at = self._pinged_at = 0.0
+        self._ticked_at = self._pinged_at = self._moved_at = 0.0
 
     def tick(self, now: float, skipped: int) -> bool:
         """Whether this tick carries the signed ping. `skipped`: how many ticks before it were left out."""
@@ -40,7 +49,9 @@ class Turns:
         self._unsigned += 1 + skipped
         if self._place == 0:
             off = abs((now - self._pinged_at) / self._pace_s - 1)
-            self._in_step = off <= _IN_STEP and self._paces == WATCHERS
+            # After a move, the two members that follow this one need a round each to notice.
+            settled = now - self._moved_at > 2 * SIGNED_S
+            self._in_step = settled and off <= _IN_STEP and self._paces == WATCHERS
         # A turn that has moved must not delay the ping.
         if self._place == 0 or self._unsigned >= self._paces:
             self._unsigned = 0
@@ -54,7 +65,9 @@ class Turns:
     def pinged(self, now: float, *, follow: bool) -> None:
         """The nearest watcher's ping has arrived. It shows that watcher's turn only if no other came for a round."""
         if follow and round((now - self._pinged_at) / self._pace_s) == self._paces:
-            self._place = (round((self._ticked_at - now) / self._pace_s) - 1) % self._paces
+            place = (round((self._ticked_at - now) / self._pace_s) - 1) % self._paces
+            if place != self._place:
+                self._place, self._moved_at = place, now
         self._pinged_at = now
 
     def is_ping_missing(self, now: float) -> bool:

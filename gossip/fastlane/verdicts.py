@@ -3,7 +3,7 @@
 from typing import Final
 
 from gossip.context import Context
-from gossip.fastconfig import MISSES_ALLOWED, FastLaneConfig
+from gossip.fastconfig import FastLaneConfig
 from gossip.fastlane.circle import WATCHERS, Circle
 from gossip.fastlane.direct import Direct
 from gossip.fastlane.healing import Healing
@@ -54,7 +54,7 @@ class Verdicts:
 
     def judge(self, watch: Watch, now: float) -> None:
         """Accuse a member that has been silent for long enough, and declare it dead if others agree."""
-        needed = max(MISSES_ALLOWED[0], self._timeouts.needed(watch, now) - watch.unseen_misses)
+        needed = self._timeouts.needed(watch, now)
         if watch.misses < needed or self._timeouts.may_be_stalled(watch):
             return
         if not (watch.is_to_blame(needed) and self.link_proven(watch, now)):

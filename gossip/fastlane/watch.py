@@ -30,10 +30,14 @@ class Watch:
         self.loss: Final = PacketLoss()
         self._asked_at = self._heard_at = self._silent_since = _NEVER
         self._echo_only = False
-        self._skipped = self._overdue = 0
         self._end_doubt()
 
+    def _end_rest(self) -> None:
+        self._skipped = self._overdue = 0
+        self._missed_elsewhere_at: float | None = None
+
     def _end_doubt(self) -> None:
+        self._end_rest()
         self._doubted_at: float | None = None
         self._misses = self._silent_paces = 0
         self._counted = 0
@@ -58,18 +62,22 @@ class Watch:
         """This node has left out so many heartbeats. `overdue`: the member's own ping was due meanwhile, and has not come."""
         self._skipped, self._overdue = skipped, overdue
 
+    def missed_elsewhere(self, at: float) -> None:
+        """The member was silent at a time at which this node did not ask. If the silence lasts, it counts from then."""
+        if self._missed_elsewhere_at is None:
+            self._missed_elsewhere_at = at
+
     def answered(self, now: float) -> float | None:
         """The member has answered. Returns the seconds of the silence that this ends, or None."""
         silence = None if self._doubted_at is None else now - self._silent_since
         self._heard_at = now
-        self._skipped = self._overdue = 0
         self._end_doubt()
         return silence
 
     def echoed(self, nonce: bytes) -> None:
         """The member's kernel has sent an echo reply. That ends no doubt."""
         if self.echoes.receive(nonce):
-            self._skipped = self._overdue = 0
+            self._end_rest()
             self._quick.reached()
             if self._echo_only:
                 # The shell may read a reply long after its arrival.
@@ -83,7 +91,7 @@ class Watch:
         """Begin the doubt. False if it has begun already."""
         if self._doubted_at is not None:
             return False
-        self._doubted_at, self._silent_since = now, self._asked_at
+        self._doubted_at, self._silent_since = now, self._missed_elsewhere_at or self._asked_at
         return True
 
     def missed(self, now: float, *, proven: bool) -> None:
@@ -105,7 +113,8 @@ class Watch:
 
     def vouched(self) -> None:
         """Someone else has reached the member. The count begins again, but the doubt stays."""
-        self._misses = self._counted = self._skipped = self._overdue = 0
+        self._misses = self._counted = 0
+        self._end_rest()
         self._accused = False
         self._quick.reached()
 

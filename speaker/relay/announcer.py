@@ -183,7 +183,8 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         if self._draining.count_is_due(now, in_maintenance=self._decider.in_maintenance()):
             self._child.send(messages.CountConnections())
         if now >= self._check_at:
-            self._check_at = now + CHECK_S
+            # The late ticks of an idle speaker must not add up.
+            self._check_at = max(self._check_at, now - CHECK_S / 2) + CHECK_S
             self._check_routing()
             self._quiet_checks += 1
             if self._quiet_checks > MAX_QUIET_CHECKS:

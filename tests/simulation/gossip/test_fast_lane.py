@@ -243,7 +243,8 @@ def test_ours_and_plain_members_find_each_other_within_two_seconds(seed: int, ou
 def test_a_dead_plain_member_is_asked_after_by_three(seed: int) -> None:
     simulation, names = ring(8, seed, plain=1, loss=0.0)
     simulation.crash(names[-1])
-    simulation.run(30.0)
+    # Until the member is forgotten, memberlist's probes keep their full rate.
+    simulation.run(55.0)
     before = simulation.datagrams
     simulation.run(10.0)
     asked = simulation.datagrams - before

@@ -7,8 +7,9 @@ import pytest
 
 from gossip.config import SwimConfig
 from gossip.fastconfig import FastLaneConfig
+from gossip.outputs import MemberDoubtful
 from gossip.simulator.icmp import Icmp
-from tests.simulation.gossip.rings import FAST, crash, dead, ring
+from tests.simulation.gossip.rings import FAST, crash, dead, ring, told
 
 PACE_S = FastLaneConfig().pace_s
 SETTLE_S = 12
@@ -71,11 +72,24 @@ def test_an_alert_that_overtakes_an_echo_counts(seed, members):
         assert simulation.run_until(simulation.converged, within_s=0.72), names
 
 
-def test_a_tick_that_was_left_out_makes_no_short_cut_a_death(seed):
-    for simulation, _, victim in idle_rings(seed, 3):
-        simulation.partition([victim])
-        simulation.run(0.28)
-        simulation.heal()
+@pytest.mark.parametrize("members", [3, 6])
+def test_a_short_cut_is_no_death_and_earns_patience_for_a_longer_one(seed, members):
+    for simulation, _, victim in idle_rings(seed, members):
+        for seconds in (0.29, 0.45):
+            simulation.partition([victim])
+            simulation.run(seconds)
+            simulation.heal()
+            simulation.run(3)
+            assert not dead(simulation)
+            misses = [each.what.misses for each in told(simulation, MemberDoubtful, victim)]
+            if max(misses) < 3:
+                break  # The cut fell between the heartbeats, so it earns too little.
+
+
+@pytest.mark.parametrize("members", [3, 6])
+def test_a_stall_is_no_death(seed, members):
+    for simulation, _, victim in idle_rings(seed, members):
+        simulation.stall(victim, 0.65, whole=True)
         simulation.run(2)
         assert not dead(simulation)
 
