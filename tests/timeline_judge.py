@@ -1,6 +1,6 @@
 """Judges the document of `vipring timeline --json` by what really happened, in the simulator or in the lab.
 
-The tolerances are the promises of docs/timeline.md. Nothing here is imported from the product.
+The tolerances are the promises of docs/reference/timeline.md. Nothing here is imported from the product.
 """
 
 from __future__ import annotations

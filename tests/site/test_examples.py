@@ -38,12 +38,12 @@ ELSEWHERE = {
     ("docs/install.md", "yaml"): "tests/kube/test_manifests.py",
     ("docs/metrics.md", "yaml"): "tests/kube/test_secure_metrics.py",
     ("docs/migration.md", "yaml"): "tests/chart/test_architectures.py",
-    ("docs/website.md", "yaml"): "tests/kube/test_reporter_install.py",
+    ("docs/recommended.md", "yaml"): "tests/kube/test_reporter_install.py",
     ("docs/python.md", "python"): "tests/unit/gossip/test_example.py",
     **{
         (page, "yaml"): "tests/unit/test_examples.py"
         for page in (
-            "README.md",
+            "docs/first-service.md",
             *(f"docs/{n}.md" for n in ("bgp", "bgp-peers", "configmap", "layer2", "resources", "services")),
         )
     },

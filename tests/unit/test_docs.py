@@ -53,10 +53,16 @@ def test_the_index_of_limits_names_every_section_of_limits() -> None:
         for anchor in anchors(page)
         if not anchor.startswith("rare-limits")
     }
+    common = DOCS / "limits-connections.md"
     sections |= {
-        f"{page.relative_to(DOCS)}#limits" for page in DOCS.glob("*.md") if "limits" in anchors(page)
+        f"{common.name}#{heading.lower().replace(' ', '-')}"
+        for heading in re.findall(r"^## (.+)", common.read_text(), re.MULTILINE)
     }
-    assert sections - set(links(DOCS / "limits.md")) == {"limits.md#limits"}
+    assert sections - set(links(DOCS / "limits.md")) == set()
+
+
+def test_no_guide_has_its_own_section_of_limits() -> None:
+    assert [page.name for page in DOCS.glob("*.md") if "limits" in anchors(page)] == ["limits.md"]
 
 
 def test_every_page_and_anchor_that_the_source_names_is_there() -> None:

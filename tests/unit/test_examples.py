@@ -82,8 +82,8 @@ def test_only_one_page_has_an_example_of_the_config_map():
     assert pages == ["configmap.md"]
 
 
-def test_the_readme_shows_the_resources_that_it_applies():
+def test_the_tutorial_shows_the_resources_that_it_applies():
     shown, applied = (
-        list(yaml.safe_load_all(EXAMPLES[name])) for name in ("README.md", "example-resources.yaml")
+        list(yaml.safe_load_all(EXAMPLES[name])) for name in ("first-service.md", "example-resources.yaml")
     )
     assert shown == applied

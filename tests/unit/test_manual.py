@@ -129,4 +129,4 @@ def test_every_reason_not_to_be_ready_is_explained() -> None:
 
 
 def test_every_reason_not_to_announce_is_explained() -> None:
-    compare("operate.md", "exclusions", Reason)
+    compare("trouble.md", "exclusions", Reason)

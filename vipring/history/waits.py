@@ -13,7 +13,7 @@ from vipring.history.sources import Source, Span
 from vipring.history.tenures import SAME_S
 
 SLOW_S: Final = 1.0
-"""A move that takes longer than this is explained. It is the upper bound in docs/failover.md."""
+"""A move that takes longer than this is explained. It is the upper bound in docs/figures/failover.md."""
 USUAL_S: Final = {"detection": 0.75, "election": 0.25, "claim": 0.4}
 """A step is named if it takes longer than this."""
 CONFIRMED_S: Final = 0.5

@@ -106,8 +106,8 @@ def test_every_scenario_is_listed_with_its_promises() -> None:
 
 
 def test_the_scenarios_that_stand_for_faults_are_there() -> None:
-    page = (failover.PAGE.parent.parent / "failover.md").read_text()
-    outages = page.partition("## Layer 2")[2].partition("## Connection reset")[0]
+    page = failover.PAGE.read_text()
+    outages = page.partition("## Layer 2")[2].partition("## Results")[0]
     named = re.findall(r"`([a-z0-9-]+)`", outages)
     assert len(named) > 10
     assert set(named) <= SCENARIOS.keys()

@@ -183,7 +183,7 @@ def test_the_json_keeps_what_the_text_leaves_out():
     )
     assert {each["node"] for each in members if each["event"] == "dead"} == set(THREE)
     assert [wait["reasons"] for each in moves for wait in each["waits"]] == [["cutOff"]] * 12
-    page = (DOCS / "timeline.md").read_text()
+    page = (DOCS / "reference/timeline.md").read_text()
     assert [each for each in (*switch, *Silence) if f"`{each}`" not in page] == []
 
 

@@ -146,7 +146,7 @@ def test_periods_and_names_narrow_the_entries(death):
 def test_every_target_has_words_and_a_row_in_the_manual(death):
     death.reset(0, 1.0, **dict.fromkeys(Target, 1))
     ((text, _),) = death.lines()
-    page = (DOCS / "timeline.md").read_text()
+    page = (DOCS / "reference/timeline.md").read_text()
     assert [each for each in Target if each in text or f"| `{each}` |" not in page] == []
 
 
