@@ -40,8 +40,8 @@ from gossip.versions import Versions
 from speaker.decide.changes import Decisions
 from speaker.decide.decider import Decider
 from speaker.relay.core import RelayCore
-from speaker.relay.endpoints import CONTROLLER
-from speaker.relay.verdicts import NeighbourChanged, State
+from speaker.relay.probing.endpoints import CONTROLLER
+from speaker.relay.probing.verdicts import NeighbourChanged, State
 from vipring.daemon.entry import tune_garbage_collector
 
 CLUSTERS: Final = ((4, 4), (50, 3), (200, 3))

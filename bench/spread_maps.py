@@ -23,7 +23,7 @@ from bench.yard import imitate_kube_proxy, ip
 from cluster.annotations import SPREAD
 from gossip.member import MemberState
 from speaker.decide.decider import Decider
-from speaker.relay.neighbours import QUICK_MISSES
+from speaker.relay.probing.nodeprobes import QUICK_MISSES
 from vipring.daemon.entry import tune_garbage_collector
 
 DEATH_MS: Final = 200.0

@@ -19,11 +19,12 @@ from typing import Final
 import anyio
 import msgspec
 
-from announcer.relay import nftables, rules
-from announcer.relay.buckets import BucketMaps
+from announcer.relay.kernel import nftables
+from announcer.relay.kernel.netlink import Netfilter
 from announcer.relay.messages import MAX_MAPS, BucketMap
-from announcer.relay.netlink import Netfilter
-from announcer.relay.unknown import TAGS, Timeouts
+from announcer.relay.ruleset import rules
+from announcer.relay.ruleset.buckets import BucketMaps
+from announcer.relay.ruleset.unknown import TAGS, Timeouts
 from bench import decide, isolated
 from bench.limits import Limit
 from chaos import install
@@ -32,7 +33,7 @@ from chaos.lab.settings import LabSettings
 from chaos.stage import STATUS_PORT, Stage, until
 from cluster.annotations import SPREAD
 from election.spread import Pods, Spread, SpreadRule
-from speaker.relay.spreading import SpreadPlanner
+from speaker.relay.planning.spreading import SpreadPlanner
 from speaker.relay.topology import Link
 from speaker.status import SpeakerStatus
 

@@ -303,7 +303,7 @@ class LinkMonitor(ABC):
 
 
 class GapFinder(Protocol):
-    """See speaker/relay/gaps.py. The results have no `addresses`."""
+    """See speaker/relay/diagnostics/gaps.py. The results have no `addresses`."""
 
     def of_owned(
         self, address: Address, interfaces: Collection[str], successor: str | None

@@ -108,7 +108,7 @@ CONTROLS = {
         "A node that pauses for a few seconds breaks no connection.",
         "kube/test_relay.py::test_the_main_cases",
         (
-            "speaker/relay/planner.py",
+            "speaker/relay/planning/planner.py",
             "InGrace(planned.packed, bool(awaited))",
             "InGrace(planned.packed, False)",
         ),
@@ -137,7 +137,11 @@ CONTROLS = {
     "resets": Control(
         "With the reporter, connections to a dead node are reset and do not hang.",
         "kube/test_website.py::test_a_power_cut_in_the_ordinary_cluster_leaves_nothing_hanging",
-        ("speaker/relay/resets.py", "dead = verdicts.silent & verdicts.heard", "dead = frozenset()"),
+        (
+            "speaker/relay/resetting/resets.py",
+            "dead = verdicts.silent & verdicts.heard",
+            "dead = frozenset()",
+        ),
         (
             r"BROKEN +worst-death, the nine plain sites fail: [2-4]\d",
             *(
@@ -183,7 +187,7 @@ CONTROLS = {
         "status says whether all is well.",
         "unit/vipring/health/test_status.py::test_the_endpoints_of_a_dead_node_are_an_error_until_kubernetes_removes_them",
         (
-            "vipring/health/deadendpoints.py",
+            "vipring/health/checks/deadendpoints.py",
             "if not snapshot.endpoints or snapshot.table is None:",
             "if True:",
         ),

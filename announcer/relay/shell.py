@@ -14,10 +14,9 @@ from typing import Final, cast
 from announcer.child import privileges
 from announcer.child.channel import Channel, Link
 from announcer.child.setup import inherited_link, setup
-from announcer.relay import conntrack, unknown
-from announcer.relay.clientprober import ClientProber
-from announcer.relay.elements import version_of_entry
-from announcer.relay.hostchanges import HostChanges
+from announcer.relay.kernel import conntrack
+from announcer.relay.kernel.hostchanges import HostChanges
+from announcer.relay.kernel.otherproxy import OtherProxies
 from announcer.relay.messages import (
     Applied,
     BucketMap,
@@ -35,9 +34,11 @@ from announcer.relay.messages import (
     Remove,
     ResetCommand,
 )
-from announcer.relay.otherproxy import OtherProxies
 from announcer.relay.protocol import COMMANDS, EVENTS
-from announcer.relay.resetter import Resetter
+from announcer.relay.resetting.clientprober import ClientProber
+from announcer.relay.resetting.resetter import Resetter
+from announcer.relay.ruleset import unknown
+from announcer.relay.ruleset.elements import version_of_entry
 from announcer.relay.table import Table
 
 CHECK_S: Final = 4.0

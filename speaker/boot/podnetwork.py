@@ -12,7 +12,7 @@ from announcer.relay.probes import EndpointAddress, Kind, Probe, version_of
 from cluster.objects import EndpointSlice
 from election.order import digest
 from speaker.decide.queries import DecisionState
-from speaker.relay.endpoints import MAX_ENDPOINTS, endpoints_to_try, trusted_slices
+from speaker.relay.probing.endpoints import MAX_ENDPOINTS, endpoints_to_try, trusted_slices
 
 ROUND_S: Final = 0.5
 """The interval between rounds of SYNs. With a higher value, the wait ends later after the Pod network is ready."""

@@ -46,8 +46,9 @@ class NodeEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
     is what keeps this node from announcing until the next such entry: a reason of `WaitStatus`, relay, or empty for nothing.
 
     The log `local` also has connectionsReset, at the time when this node ended the first connection of the dead node `name`.
-    Its `detail` has words such as `apiServer=3`, which count them by `speaker.relay.resetcounts.Target`. With the word
-    `unanswered:2`, two of their clients never answered. It has a colon, because 0.5.0 adds up all words with `=`.
+    Its `detail` has words such as `apiServer=3`, which count them by `speaker.relay.resetting.resetcounts.Target`.
+    With the word `unanswered:2`, two of their clients never answered.
+    It has a colon, because 0.5.0 adds up all words with `=`.
     """
 
     at: float

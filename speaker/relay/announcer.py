@@ -48,15 +48,15 @@ from speaker.announcer import (
 from speaker.decide.changes import Decisions
 from speaker.decide.readonly import DecisionView
 from speaker.options import DEFAULT_GRACE_S
-from speaker.relay import logevents, status
 from speaker.relay.availability import VERSIONS, Availability
 from speaker.relay.core import RelayCore
+from speaker.relay.diagnostics import logevents, status
+from speaker.relay.diagnostics.gaps import Gaps
 from speaker.relay.draining import Draining
-from speaker.relay.gaps import Gaps
-from speaker.relay.resetcounts import DeathSummary
-from speaker.relay.resets import ApiServerDead, ResetOptions
+from speaker.relay.probing.verdicts import NeighbourChanged
+from speaker.relay.resetting.resetcounts import DeathSummary
+from speaker.relay.resetting.resets import ApiServerDead, ResetOptions
 from speaker.relay.topology import Link
-from speaker.relay.verdicts import NeighbourChanged
 from speaker.status import RelayStatus, SpeakerStatus, Unready
 
 if TYPE_CHECKING:
@@ -246,7 +246,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     @override
     def metrics(self) -> Iterator[Metric]:
         """The relay's metrics."""
-        from speaker.relay.metrics import relay_metrics
+        from speaker.relay.diagnostics.metrics import relay_metrics
 
         yield from relay_metrics(self._status(), self._counters, self._core.reset_counts.totals)
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
+from announcer.relay.kernel.refusals import missing
 from announcer.relay.messages import IPVS_MODE, Available, Reason, ResetLimit, Unavailable
-from announcer.relay.refusals import missing
 from speaker.logevents import Line
 from speaker.status import RelayPart, RelayPartStatus
 

@@ -16,18 +16,18 @@ from gossip.member import MemberView
 from speaker.decide.changes import Decisions
 from speaker.decide.readonly import DecisionView
 from speaker.options import DEFAULT_GRACE_S
-from speaker.relay.avoidance import AvoidedEndpoint
-from speaker.relay.heldpackets import HeldPackets
-from speaker.relay.idleclients import IdleClients
-from speaker.relay.neighbours import Neighbours
-from speaker.relay.origins import node_numbers
-from speaker.relay.planner import Group, Planner
+from speaker.relay.planning.avoidance import AvoidedEndpoint
+from speaker.relay.planning.origins import node_numbers
+from speaker.relay.planning.planner import Group, Planner
+from speaker.relay.probing.heldpackets import HeldPackets
+from speaker.relay.probing.nodeprobes import Neighbours
+from speaker.relay.probing.podprobes import Witnesses
+from speaker.relay.probing.verdicts import NeighbourChanged, ProbedNeighbour
 from speaker.relay.proxywait import KubeProxyWait
-from speaker.relay.resetcounts import DeathSummary, ResetCounts, Target
-from speaker.relay.resets import ApiServerDead, ResetOptions, Resets
+from speaker.relay.resetting.idleclients import IdleClients
+from speaker.relay.resetting.resetcounts import DeathSummary, ResetCounts, Target
+from speaker.relay.resetting.resets import ApiServerDead, ResetOptions, Resets
 from speaker.relay.topology import Link, NodeAddresses, link_of, node_segments
-from speaker.relay.verdicts import NeighbourChanged, ProbedNeighbour
-from speaker.relay.witnesses import Witnesses
 
 Output: TypeAlias = Probe | Command | NeighbourChanged | DeathSummary | ApiServerDead
 

@@ -11,10 +11,11 @@ from pathlib import Path
 
 from announcer.child import privileges
 from announcer.host.arp import answers_for_ipvs
-from announcer.relay import nftables, spreadrules
+from announcer.relay.kernel import nftables
+from announcer.relay.kernel.netlink import Netfilter
 from announcer.relay.messages import Available, ResetLimit, Segment, SpreadAddress, Unavailable
-from announcer.relay.netlink import Netfilter
-from announcer.relay.rules import TABLE
+from announcer.relay.ruleset import spreadrules
+from announcer.relay.ruleset.rules import TABLE
 from announcer.relay.table import Table
 from tests.lab.support.relay.relay_cases import Cases
 from tests.lab.support.relay.relay_hosts import IP, TEE, VERSIONS, VIP, packed

@@ -2,7 +2,7 @@
 
 import pytest
 
-from announcer.relay.ttl import SMALL_GROUP
+from announcer.relay.ruleset.ttl import SMALL_GROUP
 from chaos.relay.flood import costs
 from chaos.relay.site import Variant
 

@@ -15,8 +15,8 @@ from chaos.lab.settings import LabSettings
 from chaos.stage import Stage, until
 from election.order import digest
 from tests.lab.support.doctor_lab import doctor, tcp_service
-from vipring.health.addresses import MOVE_S
-from vipring.health.collect import collector
+from vipring.health.checks.addresses import MOVE_S
+from vipring.health.collecting.collect import collector
 from vipring.health.findings import findings
 from vipring.health.snapshot import seconds_between
 from vipring.kube.client import Where

@@ -11,10 +11,10 @@ from ipaddress import ip_address
 import pytest
 from msgspec.structs import replace
 
-from announcer.relay import ttl
 from announcer.relay.messages import NextHop
+from announcer.relay.ruleset import ttl
 from speaker.main import DATA_PATH_S
-from speaker.relay.spreading import LINGER_S
+from speaker.relay.planning.spreading import LINGER_S
 from tests.property.relay_histories import SEED
 from tests.resources import bgp, config, l2, peer, pool
 from tests.unit.speaker.relay.common import VIP, entry, members, targets

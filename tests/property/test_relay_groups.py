@@ -11,8 +11,8 @@ from announcer.relay.protocol import COMMANDS
 from election import relay
 from election.relay import LARGE, SMALL, GroupRule, Shortlist
 from speaker.decide.views import EXCLUDE_LABEL
-from speaker.relay import formerowners, planner
-from speaker.relay.verdicts import State
+from speaker.relay.planning import formerowners, planner
+from speaker.relay.probing.verdicts import State
 from tests.property.relay_histories import SEED, VIPS, change
 from tests.unit.speaker.relay.simulated import ALIVE, Cluster, addresses_of, endpoint, pod_ip
 

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from announcer.relay import ttl
 from announcer.relay.messages import NextHop
+from announcer.relay.ruleset import ttl
 from tests.property.relay_histories import SEED, VIPS, change
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.relay.simulated import ALIVE, DEAD, Cluster

@@ -8,7 +8,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from announcer.relay import messages, ttl
+from announcer.relay import messages
+from announcer.relay.ruleset import ttl
 from election.model import EndpointView, Reason, Scope, ServiceView
 from election.relay import LARGE
 from election.spread import (

@@ -9,7 +9,7 @@ import pytest
 from announcer.relay.messages import HOP_BITS, BucketMap, NeighbourNumber, SpreadAddress
 from election import spread
 from election.spread import Pods, Spread, SpreadRule
-from speaker.relay import spreading
+from speaker.relay.planning import spreading
 from speaker.relay.topology import Link
 from tests.property.relay_histories import SEED
 

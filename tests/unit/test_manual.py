@@ -25,8 +25,8 @@ from reporter.metrics import registry as reporter_registry
 from speaker.bgp.metrics import bfd_metrics, bgp_metrics
 from speaker.metrics import registry as speaker_registry
 from speaker.readiness import SENTENCES
-from speaker.relay.metrics import relay_metrics
-from speaker.relay.resetcounts import ResetCounts
+from speaker.relay.diagnostics.metrics import relay_metrics
+from speaker.relay.resetting.resetcounts import ResetCounts
 from speaker.status import RelayStatus
 from tests.released.loglines import log_lines, modules, text_of
 from tests.unit.pages import names, rows

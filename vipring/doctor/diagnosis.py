@@ -8,7 +8,7 @@ from vipring.health.catalog import CATALOG, Finding
 from vipring.health.inspection import Connection, Inspection
 from vipring.health.overview import Overview, Verdict, overview
 from vipring.health.snapshot import Snapshot
-from vipring.health.words import counted
+from vipring.health.wording.words import counted
 
 
 class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):

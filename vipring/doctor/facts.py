@@ -14,7 +14,7 @@ from cluster.config.resources.kinds import GROUP
 from cluster.flags import is_on
 from cluster.objects import Container, EndpointSlice, Pod
 from speaker.journal.causes import Cause
-from vipring.health.environment import CILIUM, METALLB, SERVICE_LB, VIPRING
+from vipring.health.checks.environment import CILIUM, METALLB, SERVICE_LB, VIPRING
 from vipring.health.inspection import Balancer, Flapping, KubeProxy, PooledVip, Webhook
 from vipring.history.model import Timeline
 from vipring.kube.apitypes import Ingress, Workload

@@ -16,7 +16,7 @@ from cluster.config.resources.pools import networks_in
 from cluster.errors import ClusterError
 from cluster.objects import ConfigMap, EndpointSlice, Pod
 from vipring.doctor import facts
-from vipring.health.environment import BALANCERS, STRICT_ARP, WEBHOOKS_CHECK
+from vipring.health.checks.environment import BALANCERS, STRICT_ARP, WEBHOOKS_CHECK
 from vipring.health.inspection import Balancer, Inspection, Webhook
 from vipring.health.snapshot import Snapshot
 from vipring.kube.apitypes import Ingress, Workload

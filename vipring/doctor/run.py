@@ -21,12 +21,12 @@ from vipring.doctor.diagnosis import Diagnosis, diagnosis
 from vipring.doctor.gather import gather
 from vipring.doctor.inspector import inspect
 from vipring.health import bundle
-from vipring.health.collect import Collector, collector, failed
-from vipring.health.datapath import wanted_connections
+from vipring.health.checks.datapath import wanted_connections
+from vipring.health.checks.resilience import FLAPPING_S
+from vipring.health.collecting.collect import Collector, collector, failed
 from vipring.health.inspection import Inspection
 from vipring.health.overview import EXIT_STATUS
 from vipring.health.render import show_finding, show_verdict
-from vipring.health.resilience import FLAPPING_S
 from vipring.health.snapshot import Snapshot
 from vipring.history import collect as timeline
 from vipring.history.journals import Journals

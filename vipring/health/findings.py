@@ -7,7 +7,8 @@ from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
-from vipring.health import (
+from vipring.health.catalog import CATALOG, SEVERITIES, Finding
+from vipring.health.checks import (
     addresses,
     boot,
     controllers,
@@ -32,7 +33,6 @@ from vipring.health import (
     speakers,
     spreading,
 )
-from vipring.health.catalog import CATALOG, SEVERITIES, Finding
 from vipring.health.snapshot import Snapshot
 
 Check: TypeAlias = Callable[[Snapshot], Iterable[Finding]]

@@ -8,16 +8,16 @@ from typing import Final, Literal, TypeAlias
 import msgspec
 
 from speaker.status import ESTABLISHED, BfdFault, MemberStatus, Unready
-from vipring.health.addresses import AddressRow as AddressRow  # noqa: PLC0414 - a part of this document
-from vipring.health.addresses import address_rows
 from vipring.health.catalog import CATALOG, NO_RELAY, NO_SECOND_CHOICE, Finding
-from vipring.health.controllers import controller_conditions
+from vipring.health.checks.addresses import AddressRow as AddressRow  # noqa: PLC0414 - a part of this document
+from vipring.health.checks.addresses import address_rows
+from vipring.health.checks.controllers import controller_conditions
+from vipring.health.checks.reporters import marked_pods, reporter_conditions
+from vipring.health.checks.resets import resets_code
+from vipring.health.checks.speakers import conditions, down_by_url
 from vipring.health.findings import findings
-from vipring.health.reporters import marked_pods, reporter_conditions
-from vipring.health.resets import resets_code
 from vipring.health.snapshot import Snapshot
-from vipring.health.speakers import conditions, down_by_url
-from vipring.health.words import counted
+from vipring.health.wording.words import counted
 from vipring.kube import codes
 
 Verdict: TypeAlias = Literal["well", "atRisk", "affected", "unknown"]

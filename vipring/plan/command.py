@@ -21,7 +21,7 @@ from cluster.errors import ConfigError
 from cluster.yamlfiles import FileDumper
 from election.order import Order
 from vipring.health.catalog import Finding
-from vipring.health.collect import answers, collect
+from vipring.health.collecting.collect import answers, collect
 from vipring.health.render import show_finding
 from vipring.health.snapshot import Snapshot
 from vipring.health.subjects import about_configuration

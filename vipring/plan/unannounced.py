@@ -17,7 +17,7 @@ from speaker.decide.decider import Decider
 from speaker.decide.diagnosis import Diagnosis, address_problem, parse, pooled_addresses, why_nobody
 from speaker.decide.protocols import BGP, LAYER2
 from speaker.status import ESTABLISHED, SpeakerStatus
-from vipring.health.subnets import USUAL_LENGTH, subnets_of, without_layer2
+from vipring.health.wording.subnets import USUAL_LENGTH, subnets_of, without_layer2
 from vipring.plan.objectfiles import Objects
 
 NO_SESSION: Final = "noSession"

@@ -20,14 +20,14 @@ from speaker.status import (
     VipStatus,
 )
 from vipring.health.announcements import Announcement, Routing, announcement, metallb_nodes, routing
-from vipring.health.answers import as_table
 from vipring.health.catalog import CATALOG, Finding, Subject
-from vipring.health.collect import collect
+from vipring.health.collecting.answers import as_table
+from vipring.health.collecting.collect import collect
 from vipring.health.findings import findings as all_findings
-from vipring.health.relaylines import relay_lines, spread_lines
 from vipring.health.render import report_with
 from vipring.health.snapshot import Snapshot
 from vipring.health.subjects import about_services
+from vipring.health.wording.relaylines import relay_lines, spread_lines
 from vipring.kube.client import SourceError, Where, fetch_status, survey
 from vipring.kube.installation import locate_service
 from vipring.query import findings, renderexplain

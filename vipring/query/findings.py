@@ -9,7 +9,7 @@ from cluster.text import few
 from speaker.decide.diagnosis import parse, why_nobody
 from speaker.status import ESTABLISHED, ServiceDiagnosis, SpeakerStatus
 from vipring.health.announcements import Announcement, Routing, metallb_nodes
-from vipring.health.sentences import missing
+from vipring.health.wording.sentences import missing
 
 
 class Findings(NamedTuple):

@@ -12,10 +12,10 @@ import typer
 
 from speaker.status import MemberStatus, OutsiderStatus
 from vipring.health.catalog import Finding, Subject
-from vipring.health.collect import collect
+from vipring.health.collecting.collect import collect
 from vipring.health.render import report_with
-from vipring.health.sentences import lost_everywhere, refusal
 from vipring.health.subjects import about
+from vipring.health.wording.sentences import lost_everywhere, refusal
 from vipring.kube import logfiles
 from vipring.kube.client import NO_SERVICE, SourceError, Where, fetch_status
 from vipring.kube.installation import locate

@@ -19,7 +19,7 @@ from speaker.status import PeerStatus, SpeakerStatus
 from vipring import tables
 from vipring.health.announcements import metallb_nodes
 from vipring.health.catalog import Finding, Subject
-from vipring.health.collect import answers, collect
+from vipring.health.collecting.collect import answers, collect
 from vipring.health.render import report_with
 from vipring.health.subjects import about
 from vipring.kube.client import SourceError, Where, fetch_status

@@ -9,7 +9,7 @@ from rich.console import Console
 
 from speaker.status import RouteStatus, SpeakerStatus, VipStatus
 from vipring.health.announcements import Announcement, Routing
-from vipring.health.explanation import owner_lines, ranking, why, without_route
+from vipring.health.wording.explanation import owner_lines, ranking, why, without_route
 from vipring.query.rendermembers import outsiders
 from vipring.tables import add_row, print_table, say, table
 

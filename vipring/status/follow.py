@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from cluster.text import shown
 from vipring.health.catalog import CATALOG
-from vipring.health.collect import collector, failed, one_speaker
+from vipring.health.collecting.collect import collector, failed, one_speaker
 from vipring.health.overview import EXIT_STATUS, Overview, overview
 from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate

@@ -12,7 +12,7 @@ from rich.console import Console
 from vipring import tables
 from vipring.health.overview import AddressRow, Overview, PeerRow, SpeakerRow
 from vipring.health.render import show_finding, show_verdict
-from vipring.health.words import counted
+from vipring.health.wording.words import counted
 
 T = TypeVar("T")
 MOST: Final = 10

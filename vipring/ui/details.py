@@ -10,11 +10,11 @@ import msgspec
 from speaker.status import RANKED, RouteStatus, SpeakerStatus, VipStatus
 from vipring.health.announcements import announcement, metallb_nodes, routing
 from vipring.health.catalog import Finding
-from vipring.health.explanation import owner_lines, ranking, why, without_route
 from vipring.health.overview import AddressRow, Overview, SpeakerRow
-from vipring.health.relaylines import relay_lines, resets_line, spread_lines, state_line
 from vipring.health.snapshot import Snapshot
 from vipring.health.subjects import about_services
+from vipring.health.wording.explanation import owner_lines, ranking, why, without_route
+from vipring.health.wording.relaylines import relay_lines, resets_line, spread_lines, state_line
 
 ADDRESS: Final = "address"
 NODE: Final = "node"

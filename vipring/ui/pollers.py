@@ -10,7 +10,7 @@ import anyio
 from anyio.abc import TaskGroup
 
 from vipring.health.catalog import CATALOG
-from vipring.health.collect import Collector, collector
+from vipring.health.collecting.collect import Collector, collector
 from vipring.health.overview import overview
 from vipring.health.snapshot import Snapshot
 from vipring.history.collect import Collector as JournalCollector

@@ -18,6 +18,7 @@ import tempfile
 from pathlib import Path
 
 from chaos import released
+from tests.lab.differential.oldlayout import add_todays_names
 from tests.namespaces import ISOLATED
 
 ROOT = Path(__file__).absolute().parents[3]
@@ -54,6 +55,8 @@ def main() -> int:
     args = parser.parse_args()
     if not args.inside:
         return in_namespaces(args.release)
+    if args.release:
+        add_todays_names(ROOT)
     # Only this process needs the product, which may be an earlier release.
     from tests.lab.differential.compare import compare
 

@@ -14,11 +14,12 @@ from types import SimpleNamespace
 from unittest.mock import patch
 
 from announcer.child.channel import Channel
-from announcer.relay import nftables, shell
-from announcer.relay.elements import Change
+from announcer.relay import shell
+from announcer.relay.kernel import nftables
+from announcer.relay.kernel.netlink import Netfilter
 from announcer.relay.messages import Command, Commit
-from announcer.relay.netlink import Netfilter
 from announcer.relay.protocol import COMMANDS, EVENTS
+from announcer.relay.ruleset.elements import Change
 from tests.lab.support.relay.relay_hosts import Node
 
 _FOR_EVER_S = 3600

@@ -7,9 +7,9 @@ from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path
 
-from announcer.relay.netlink import Netfilter, Request
+from announcer.relay.kernel.netlink import Netfilter, Request
 from announcer.relay.probesocket import ProbeSocket
-from announcer.relay.rules import TABLE
+from announcer.relay.ruleset.rules import TABLE
 from tests.lab.differential.flows import EPOCHS, NODE_PORT
 from tests.lab.differential.situations import MAX_NODES, Setting
 from tests.lab.support.relay.relay_hosts import (

@@ -9,7 +9,7 @@ from controller.predecessors import OwnedPod, predecessors
 from tests.unit.controller import roles
 from tests.unit.controller.api_bench import SYSTEM, controller, says, status
 from tests.unit.controller.roles import FIRST
-from vipring.health.controllers import why_no_leader
+from vipring.health.checks.controllers import why_no_leader
 
 bench = roles.bench
 

@@ -8,7 +8,7 @@ from election.anycast import announces
 from election.election import Election
 from election.model import EndpointView, NodeView, Reason, ServiceView
 from election.order import Order
-from vipring.health.explanation import why
+from vipring.health.wording.explanation import why
 
 VIP = ip_address("198.18.0.1")
 WEB = ServiceView("default/web", (VIP,), local=False, endpoints=(EndpointView("a", True, True),))

@@ -9,7 +9,7 @@ from cluster.config.model import Peer
 from cluster.objects import Endpoint, EndpointPort, NodeAddress, NodeStatus
 from election.order import Order
 from speaker.decide.decider import Decider
-from speaker.relay.endpoints import CONTROLLER
+from speaker.relay.probing.endpoints import CONTROLLER
 from tests.unit.speaker.builders import CONFIG, node, piece, service
 
 

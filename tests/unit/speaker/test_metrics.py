@@ -11,7 +11,7 @@ from speaker.decide.decider import Decider
 from speaker.decide.unannounced import POD_START_S
 from speaker.journal.causes import Cause
 from speaker.metrics import MAX_UNANNOUNCED, registry
-from speaker.relay.metrics import relay_metrics
+from speaker.relay.diagnostics.metrics import relay_metrics
 from speaker.serviceevents import ServiceEvents
 from speaker.status import RelayStatus
 from tests.unit.speaker.builders import CONFIG, VIP, node, piece, service

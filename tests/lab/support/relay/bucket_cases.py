@@ -10,11 +10,12 @@ from functools import partial
 from pathlib import Path
 from unittest import mock
 
-from announcer.relay import bucketrules, nftables, rules, spreadrules
-from announcer.relay.buckets import BucketMaps
+from announcer.relay.kernel import nftables
+from announcer.relay.kernel.netlink import Netfilter
 from announcer.relay.messages import BUCKETS, HOP_BITS, MAX_MAPS, BucketMap, SpreadAddress
-from announcer.relay.netlink import Netfilter
-from speaker.relay.spreading import SpreadPlanner
+from announcer.relay.ruleset import bucketrules, rules, spreadrules
+from announcer.relay.ruleset.buckets import BucketMaps
+from speaker.relay.planning.spreading import SpreadPlanner
 from tests.lab.support.relay.relay_cases import Cases
 from tests.lab.support.relay.relay_hosts import (
     IP,

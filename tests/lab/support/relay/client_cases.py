@@ -8,8 +8,8 @@ import struct
 from collections.abc import Iterable
 from ipaddress import ip_address
 
-from announcer.relay import clientrules, nftables
-from announcer.relay.clientprober import ATTEMPTS, WAIT_S
+from announcer.relay.kernel import nftables
+from announcer.relay.kernel.netlink import Netfilter
 from announcer.relay.messages import (
     Available,
     ClientList,
@@ -19,8 +19,9 @@ from announcer.relay.messages import (
     Restored,
     ServiceAddress,
 )
-from announcer.relay.netlink import Netfilter
 from announcer.relay.probes import ip_packet
+from announcer.relay.resetting.clientprober import ATTEMPTS, WAIT_S
+from announcer.relay.ruleset import clientrules
 from tests.lab.support.relay.relay_cases import Cases, connections
 from tests.lab.support.relay.relay_hosts import (
     CLIENTS,

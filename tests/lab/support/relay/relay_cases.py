@@ -7,7 +7,7 @@ import struct
 import sys
 from collections.abc import Callable
 
-from announcer.relay import probes, ttl
+from announcer.relay import probes
 from announcer.relay.messages import (
     Applied,
     Avoided,
@@ -22,6 +22,7 @@ from announcer.relay.messages import (
 )
 from announcer.relay.probes import EndpointAddress, Kind, Probe
 from announcer.relay.probesocket import MAX_OPEN_SYNS, ProbeSocket
+from announcer.relay.ruleset import ttl
 from announcer.relay.segments import local_segments
 from tests.lab.support.relay.relay_hosts import (
     CLIENTS,

@@ -10,9 +10,11 @@ import sys
 from pathlib import Path
 
 from announcer.netlink import attribute
-from announcer.relay import nftables, rules, table
+from announcer.relay import table
+from announcer.relay.kernel import nftables
+from announcer.relay.kernel.netlink import CREATE, Netfilter, Request, name
 from announcer.relay.messages import Available, Reason, Restored
-from announcer.relay.netlink import CREATE, Netfilter, Request, name
+from announcer.relay.ruleset import rules
 from chaos import released
 from tests.lab.support.relay import client_cases
 from tests.lab.support.relay.relay_cases import BOTH, Cases, avoided, connections, proofs, survive
@@ -119,6 +121,7 @@ def upgrade_and_rollback_keep_spreading():
     assert nodes_of(net.open(20)) == {a, b}
 
 
+# It imports by the names that the releases have.
 _RUN_RELEASE = """
 import sys
 sys.path.insert(0, sys.argv[1])

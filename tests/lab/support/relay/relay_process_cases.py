@@ -14,8 +14,8 @@ from announcer.bgp.interfaces import ADDRESSES
 from announcer.child import privileges
 from announcer.host import watch
 from announcer.host.arp import answers_for_ipvs
-from announcer.relay import launch, nftables, table
-from announcer.relay.elements import version_of_entry
+from announcer.relay import launch, table
+from announcer.relay.kernel import nftables
 from announcer.relay.messages import (
     Applied,
     Available,
@@ -29,6 +29,7 @@ from announcer.relay.messages import (
     Restored,
     Unavailable,
 )
+from announcer.relay.ruleset.elements import version_of_entry
 from announcer.relay.segments import SEGMENTS
 from tests.lab.support.relay.relay_cases import BOTH, NEITHER, Cases, connections, dropped, proofs, survive
 from tests.lab.support.relay.relay_hosts import (

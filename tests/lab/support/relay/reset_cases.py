@@ -6,7 +6,6 @@ Each needs namespaces of its own: `python -m tests.lab.support.relay.reset_cases
 import socket
 from collections import Counter
 
-from announcer.relay import keepalives, resetrules
 from announcer.relay.messages import (
     ConnectionsReset,
     DeleteFlows,
@@ -15,7 +14,9 @@ from announcer.relay.messages import (
     ResetConnections,
     StopResets,
 )
-from announcer.relay.resetter import WAITS_S
+from announcer.relay.resetting import keepalives
+from announcer.relay.resetting.resetter import WAITS_S
+from announcer.relay.ruleset import resetrules
 from tests.lab.support.relay.relay_cases import Cases, connections
 from tests.lab.support.relay.relay_hosts import (
     IP,

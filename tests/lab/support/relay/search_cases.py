@@ -5,7 +5,7 @@ Each needs namespaces of its own: `python -m tests.lab.support.relay.search_case
 
 import socket
 
-from announcer.relay import ttl
+from announcer.relay.kernel.netlink import Netfilter, Request
 from announcer.relay.messages import (
     Avoided,
     DeleteClosed,
@@ -19,7 +19,7 @@ from announcer.relay.messages import (
     Rejected,
     ServiceAddress,
 )
-from announcer.relay.netlink import Netfilter, Request
+from announcer.relay.ruleset import ttl
 from election.relay import next_hop
 from tests.lab.support.relay.relay_cases import (
     BOTH,

@@ -9,11 +9,12 @@ import sys
 from collections import Counter
 from ipaddress import ip_address
 
-from announcer.relay import rules, spreadrules, table, ttl
+from announcer.relay import table
 from announcer.relay.messages import Available, OtherPort
+from announcer.relay.ruleset import rules, spreadrules, ttl
 from election.relay import next_hop
 from election.spread import Pods, Spread, SpreadRule
-from speaker.relay.spreading import SpreadPlanner
+from speaker.relay.planning.spreading import SpreadPlanner
 from speaker.relay.topology import Link
 from tests.lab.support.relay.relay_cases import (
     Cases,

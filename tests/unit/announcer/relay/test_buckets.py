@@ -5,8 +5,8 @@ from array import array
 
 import pytest
 
-from announcer.relay.buckets import ROLLBACK_MAPS, BucketMaps
 from announcer.relay.messages import BUCKETS, HOP_BITS, MAX_MAPS, BucketMap
+from announcer.relay.ruleset.buckets import ROLLBACK_MAPS, BucketMaps
 
 
 def hops_among(neighbours: int) -> list[int]:

@@ -1,6 +1,6 @@
 from announcer.netlink import attribute
-from announcer.relay.conntrack import is_established
-from announcer.relay.netlink import NESTED
+from announcer.relay.kernel.conntrack import is_established
+from announcer.relay.kernel.netlink import NESTED
 
 PROTOCOL_INFO = 4
 

@@ -3,9 +3,9 @@
 import pytest
 
 from announcer.errors import MessageError
-from announcer.relay.elements import Change, Entries, version_of_entry
 from announcer.relay.messages import Avoided, Dropped, NextHop, Segment
 from announcer.relay.protocol import COMMANDS
+from announcer.relay.ruleset.elements import Change, Entries, version_of_entry
 
 VIP, B, C = (bytes([198, 18, 0, host]) for host in (100, 2, 3))
 MACS = {1: bytes(range(6))}

@@ -2,8 +2,8 @@
 
 import sys
 
-from announcer.relay.elements import Change
-from announcer.relay.names import Names
+from announcer.relay.ruleset.elements import Change
+from announcer.relay.ruleset.names import Names
 
 
 def test_a_key_whose_next_hop_changes_stays_in_the_set():

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from announcer.relay import rules
-from announcer.relay.unknown import Timeouts
+from announcer.relay.ruleset import rules
+from announcer.relay.ruleset.unknown import Timeouts
 
 DIRECTORY = Path(__file__).parents[4] / "docs" / "internals" / "rules"
 TABLES = {"ipv4.nft": (4, False), "ipv4-spreading.nft": (4, True), "ipv6-spreading.nft": (6, True)}

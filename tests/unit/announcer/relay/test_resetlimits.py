@@ -3,8 +3,8 @@
 import errno
 from types import SimpleNamespace
 
-from announcer.relay import resetlimits
 from announcer.relay.messages import ResetLimit
+from announcer.relay.resetting import resetlimits
 
 
 def test_a_missing_module_is_asked_for_rarely_and_noticed_once_it_is_loaded(monkeypatch, tmp_path):

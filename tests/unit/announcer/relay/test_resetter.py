@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from announcer.relay import conntrack, jobs, keepalives, nftables, resetrules, resetter
-from announcer.relay.conntrack import Connection
+from announcer.relay.kernel import conntrack, nftables
+from announcer.relay.kernel.conntrack import Connection
 from announcer.relay.messages import (
     ConnectionsReset,
     FlowsDeleted,
@@ -17,6 +17,8 @@ from announcer.relay.messages import (
     ResetConnections,
     StopResets,
 )
+from announcer.relay.resetting import jobs, keepalives, resetter
+from announcer.relay.ruleset import resetrules
 
 POD = bytes([198, 18, 0, 1])
 

@@ -5,10 +5,10 @@ import re
 
 import pytest
 
-from announcer.relay import rules
-from announcer.relay.refusals import explain
-from announcer.relay.tee import Tee
-from announcer.relay.unknown import Timeouts
+from announcer.relay.kernel.refusals import explain
+from announcer.relay.kernel.tee import Tee
+from announcer.relay.ruleset import rules
+from announcer.relay.ruleset.unknown import Timeouts
 
 STANDARD_PRIORITIES = {-450, -400, -300, -225, -200, -150, -100, 0, 50, 100, 225, 300}
 """linux/netfilter_ipv4.h. The table raw has -450 with its option raw_before_defrag."""
@@ -47,7 +47,7 @@ def script(request) -> str:
 @pytest.mark.parametrize("version", [4, 6])
 @pytest.mark.parametrize("spreading", [False, True])
 def test_with_tee_no_dup_is_left_and_no_counter_is_lost(version, spreading):
-    """A new form of `dup` needs its counterpart in announcer/relay/tee.py."""
+    """A new form of `dup` needs its counterpart in announcer/relay/kernel/tee.py."""
     with_dup, with_tee = (text_of(version, spreading, tee) for tee in (False, True))
     assert not re.findall(r"\bdup\b|flush table", with_tee)
     assert re.findall(r"counter name \w+", with_tee) == re.findall(r"counter name \w+", with_dup)

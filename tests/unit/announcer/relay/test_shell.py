@@ -5,7 +5,9 @@ from collections import Counter
 
 import pytest
 
-from announcer.relay import conntrack, shell
+from announcer.relay import shell
+from announcer.relay.kernel import conntrack
+from announcer.relay.kernel.netlink import Netfilter
 from announcer.relay.messages import (
     Commit,
     Connections,
@@ -17,7 +19,6 @@ from announcer.relay.messages import (
     ReadCounters,
     ServiceAddress,
 )
-from announcer.relay.netlink import Netfilter
 from announcer.relay.table import RETRY_S
 
 ENDPOINT = bytes([198, 18, 0, 1])

@@ -4,7 +4,7 @@ from ipaddress import ip_address
 
 from announcer.relay.messages import HOP_BITS, BucketMap, NeighbourNumber, SpreadAddress
 from speaker.options import DEFAULT_GRACE_S
-from speaker.relay.grace import DETECTION_S
+from speaker.relay.probing.grace import DETECTION_S
 from tests.unit.speaker.relay.simulated import Cluster, addresses_of
 
 VIP, VIP6, ROUTED = map(ip_address, ("198.18.1.1", "2001:2::1:1", "198.19.0.1"))

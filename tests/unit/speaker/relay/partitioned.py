@@ -19,8 +19,8 @@ from announcer.relay.messages import (
 from cluster.markedpods import MarkedAddress, MarkedNode
 from cluster.objects import NodeInfo
 from speaker.relay.core import RelayCore
-from speaker.relay.resetcounts import DeathSummary
-from speaker.relay.resets import DISTRUST_S, SYN_GAP_S, ApiServerDead, ResetOptions
+from speaker.relay.resetting.resetcounts import DeathSummary
+from speaker.relay.resetting.resets import DISTRUST_S, SYN_GAP_S, ApiServerDead, ResetOptions
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.relay.common import GRACE_S
 from tests.unit.speaker.relay.simulated import ALIVE, DEAD, Cluster, Kernel, addresses_of, pod_ip

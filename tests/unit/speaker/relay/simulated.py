@@ -36,8 +36,8 @@ from election.order import Order
 from gossip.member import MemberState
 from speaker.decide.decider import Decider
 from speaker.relay.core import RelayCore
-from speaker.relay.endpoints import CONTROLLER
-from speaker.relay.neighbours import NeighbourChanged
+from speaker.relay.probing.endpoints import CONTROLLER
+from speaker.relay.probing.nodeprobes import NeighbourChanged
 from tests.resources import bgp, config, l2, peer, pool
 from tests.unit.speaker.builders import service, view
 

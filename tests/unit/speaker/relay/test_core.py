@@ -4,15 +4,15 @@ from ipaddress import ip_address, ip_interface
 
 import pytest
 
-from announcer.relay import ttl
 from announcer.relay.messages import NextHop, Segment, SingleDatagrams
 from announcer.relay.probes import Kind
+from announcer.relay.ruleset import ttl
 from announcer.relay.segments import LocalSegment
 from election import relay
 from election.order import Order
 from gossip.meta import Meta
 from speaker.decide.views import EXCLUDE_LABEL, MAINTENANCE_LABEL
-from speaker.relay.neighbours import STEADY_S
+from speaker.relay.probing.nodeprobes import STEADY_S
 from tests.resources import RACK, config, l2, peer
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.relay.common import ALL, ROUTED, VIP, VIP6, commits, keep_whole, members, started, to

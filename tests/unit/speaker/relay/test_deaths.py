@@ -5,9 +5,9 @@ from ipaddress import ip_address
 import pytest
 
 from announcer.relay.probes import Kind, Probe
-from speaker.relay.avoidance import PROXY_LAG_S
-from speaker.relay.neighbours import BOOT_S, BURST, DELETED_S
-from speaker.relay.verdicts import State
+from speaker.relay.planning.avoidance import PROXY_LAG_S
+from speaker.relay.probing.nodeprobes import BOOT_S, BURST, DELETED_S
+from speaker.relay.probing.verdicts import State
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.relay.common import ALL, ROUTED, VIP, VIP6, commits, members, started, to
 from tests.unit.speaker.relay.simulated import (
@@ -41,7 +41,7 @@ def test_a_dead_node_leaves_the_groups_and_its_endpoints_are_avoided_at_the_ring
 def test_a_verdict_is_committed_before_other_work(monkeypatch):
     cluster = started(simulated=["n1"])
     cluster.power_off("n2")
-    monkeypatch.setattr("speaker.relay.planner.WORK_A_SLICE", 100)
+    monkeypatch.setattr("speaker.relay.planning.planner.WORK_A_SLICE", 100)
     for number in range(1, 20):
         cluster.set_service(f"s{number}", VIP + number)
     kernel, seen = cluster["n1"].kernel, []

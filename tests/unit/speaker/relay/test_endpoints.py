@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.objects import Endpoint, EndpointConditions, EndpointPort, EndpointSlice, ObjectMeta
-from speaker.relay.endpoints import CONTROLLER, MAX_ENDPOINTS, endpoints_to_try
+from speaker.relay.probing.endpoints import CONTROLLER, MAX_ENDPOINTS, endpoints_to_try
 from tests.unit.speaker.relay.simulated import endpoint, pod_ip
 
 POD = pod_ip("n2")

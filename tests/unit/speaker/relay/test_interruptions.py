@@ -5,9 +5,9 @@ import pytest
 from announcer.relay.messages import CLIENT_LISTS, ClientList, ConnectionsReset, InGrace, ProbeClients
 from announcer.relay.probes import Kind
 from speaker.options import DEFAULT_GRACE_S
-from speaker.relay.clientlists import ClientLists
-from speaker.relay.grace import RETURN_S
-from speaker.relay.origins import node_numbers
+from speaker.relay.planning.clientlists import ClientLists
+from speaker.relay.planning.origins import node_numbers
+from speaker.relay.probing.grace import RETURN_S
 from tests.unit.speaker.relay.common import VIP, members
 from tests.unit.speaker.relay.partitioned import Partitioned, node_ip
 from tests.unit.speaker.relay.simulated import DEAD, LEFT, Cluster, addresses_of, node_object, pod_ip
@@ -78,7 +78,7 @@ def test_clients_are_probed_only_once_the_rules_no_longer_hold_their_answers(mon
     cluster = serving(Partitioned(3, resets=False))
     cluster.set_service("other", VIP + 1, on=cluster.machines)
     cluster.wait(1)
-    monkeypatch.setattr("speaker.relay.planner.WORK_A_SLICE", 1)
+    monkeypatch.setattr("speaker.relay.planning.planner.WORK_A_SLICE", 1)
     owner, heir, _ = members(cluster)
     kernel, probed_before = cluster[heir].kernel, {}
     cluster.after_commit = lambda: probed_before.setdefault(kernel.commits, bool(kernel.client_probes))

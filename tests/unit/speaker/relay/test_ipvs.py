@@ -3,7 +3,7 @@
 import pytest
 
 from announcer.relay.messages import ClientList, InGrace, NextHop, Origin, OwnNumber, Segment, ServiceAddress
-from speaker.relay import status
+from speaker.relay.diagnostics import status
 from tests.unit.speaker.relay.common import ALL, GRACE_S, VIP, VIP6, members
 from tests.unit.speaker.relay.simulated import Cluster
 

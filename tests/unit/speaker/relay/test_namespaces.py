@@ -6,10 +6,10 @@ import pytest
 
 from announcer.relay.messages import Avoided, Rejected
 from speaker.boot.podnetwork import targets
-from speaker.relay.endpoints import MAX_ENDPOINTS
-from speaker.relay.neighbours import RETRY_S
-from speaker.relay.verdicts import State
-from speaker.relay.witnesses import SYNS_A_ROUND
+from speaker.relay.probing.endpoints import MAX_ENDPOINTS
+from speaker.relay.probing.nodeprobes import RETRY_S
+from speaker.relay.probing.podprobes import SYNS_A_ROUND
+from speaker.relay.probing.verdicts import State
 from tests.unit.speaker.relay.common import GRACE_S, VIP
 from tests.unit.speaker.relay.simulated import DEAD, Cluster, endpoint, pod_ip
 
@@ -155,7 +155,7 @@ def test_syns_are_paced_and_every_namespace_gets_its_verdict():
 
 
 def test_a_namespace_has_a_limit_of_avoided_endpoints_which_leaves_the_others_theirs(monkeypatch):
-    monkeypatch.setattr("speaker.relay.avoidance.MAX_A_NAMESPACE", 5)
+    monkeypatch.setattr("speaker.relay.planning.avoidance.MAX_A_NAMESPACE", 5)
     cluster = cluster_with(on_n2(4))
     cluster.set_service("more", VIP + 2, on=on_n2(4), namespace="other")
     cluster.power_off("n2")
@@ -170,7 +170,7 @@ def test_a_namespace_has_a_limit_of_avoided_endpoints_which_leaves_the_others_th
 
 
 def test_a_shared_address_with_too_many_endpoints_avoids_none(monkeypatch):
-    monkeypatch.setattr("speaker.relay.namespaces.MAX_AN_ADDRESS", 7)
+    monkeypatch.setattr("speaker.relay.planning.namespaces.MAX_AN_ADDRESS", 7)
     cluster = cluster_with(on_n2(4))
     cluster.set_service("more", OTHER_VIP, on=on_n2(4), namespace="other")
     cluster.power_off("n2")
@@ -185,7 +185,7 @@ def test_a_large_namespace_does_not_keep_a_small_one_waiting(monkeypatch, namesp
     for name, address, endpoints in sorted(services, key=lambda each: each[0]):
         cluster.set_service(f"s{address.packed[-1]}", address, on=endpoints, namespace=name)
     cluster.start_all().after_commit = lambda: seen.append((VIP, POD) in pairs(cluster))
-    monkeypatch.setattr("speaker.relay.planner.WORK_A_SLICE", 300)
+    monkeypatch.setattr("speaker.relay.planning.planner.WORK_A_SLICE", 300)
     cluster.power_off("n2")
     cluster.run(0)
     assert len(seen) > 5

@@ -3,9 +3,9 @@
 import pytest
 
 from announcer.relay.messages import ConnectionsReset, Counters
-from speaker.relay.logevents import resets_line
-from speaker.relay.metrics import relay_metrics
-from speaker.relay.resetcounts import ResetCounts, Target, Withheld
+from speaker.relay.diagnostics.logevents import resets_line
+from speaker.relay.diagnostics.metrics import relay_metrics
+from speaker.relay.resetting.resetcounts import ResetCounts, Target, Withheld
 from speaker.status import RelayStatus
 
 ORDER = 1, bytes([198, 18, 0, 3]), 0

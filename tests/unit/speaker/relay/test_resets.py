@@ -8,9 +8,10 @@ import pytest
 from announcer.relay.messages import StopResets
 from cluster.markedpods import MarkedAddress, MarkedNode
 from cluster.objects import ConfigMap, Endpoint, EndpointPort, EndpointSlice, ObjectMeta
-from speaker.relay import neighbours, resets
-from speaker.relay.neighbours import Neighbours
-from speaker.relay.resetcounts import Withheld
+from speaker.relay.probing import nodeprobes
+from speaker.relay.probing.nodeprobes import Neighbours
+from speaker.relay.resetting import resets
+from speaker.relay.resetting.resetcounts import Withheld
 from speaker.resettargets import api_servers, marked_nodes
 from tests.seed import chosen_seed
 from tests.unit.speaker.relay.common import GRACE_S, VIP
@@ -337,7 +338,7 @@ def test_the_guards_hold_in_random_schedules(schedules):
         (Neighbours, "has_majority", lambda *_: True, "minority"),
         (resets.Resets, "receive_reply", lambda *_: None, "works"),
         (resets.Resets, "_boot", lambda *_: "0", "this boot"),
-        (neighbours, "DETECTION_S", 3.0, "grace period"),
+        (nodeprobes, "DETECTION_S", 3.0, "grace period"),
         (resets, "DISTRUST_S", 0.0, "grace period"),
     ],
     ids=["majority", "probe", "boot", "grace", "distrust"],

@@ -7,10 +7,10 @@ import pytest
 from announcer.relay.messages import Segment
 from announcer.relay.probes import Kind
 from announcer.relay.segments import LocalSegment
-from speaker.relay import pathproofs
-from speaker.relay.gaps import Gaps
-from speaker.relay.neighbours import STEADY_S
-from speaker.relay.status import of_address
+from speaker.relay.diagnostics.gaps import Gaps
+from speaker.relay.diagnostics.status import of_address
+from speaker.relay.probing import pathproofs
+from speaker.relay.probing.nodeprobes import STEADY_S
 from speaker.relay.topology import Link
 from speaker.status import Gap, UnprotectedStatus
 from tests.resources import config, l2, peer, pool

@@ -8,7 +8,8 @@ import pytest
 
 from announcer.relay.messages import BUCKETS, BucketMap, NeighbourNumber, OtherPort, SpreadAddress
 from speaker.decide.views import MAINTENANCE_LABEL
-from speaker.relay import planner, spreading, status
+from speaker.relay.diagnostics import status
+from speaker.relay.planning import planner, spreading
 from tests.property.relay_histories import SEED
 from tests.unit.speaker.relay.common import entry, targets
 from tests.unit.speaker.relay.simulated import Cluster, endpoint

@@ -13,7 +13,7 @@ from tests.clusters import snapshot
 from vipring import manifests
 from vipring.doctor import facts
 from vipring.doctor.diagnosis import diagnosis
-from vipring.health.environment import BALANCERS
+from vipring.health.checks.environment import BALANCERS
 from vipring.health.findings import findings
 from vipring.health.inspection import Inspection, KubeProxy, Webhook
 from vipring.health.snapshot import Snapshot

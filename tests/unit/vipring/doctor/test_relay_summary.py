@@ -6,7 +6,7 @@ from speaker.status import RelayStatus
 from tests.clusters import snapshot
 from tests.unit.vipring.health.snapshots import says
 from vipring.doctor.diagnosis import diagnosis
-from vipring.health.relaylines import relay_lines
+from vipring.health.wording.relaylines import relay_lines
 
 
 def test_a_missing_module_reaches_the_log_and_doctor() -> None:

@@ -7,10 +7,10 @@ from msgspec.structs import replace
 from speaker.status import SpreadStatus
 from tests.clusters import snapshot
 from vipring.doctor.diagnosis import diagnosis
-from vipring.health.datapath import MOST_TRIES, NODE_TRIES, THOROUGH, wanted_connections
+from vipring.health.checks.datapath import MOST_TRIES, NODE_TRIES, THOROUGH, wanted_connections
+from vipring.health.collecting.objects import service_facts
 from vipring.health.findings import findings
 from vipring.health.inspection import Inspection
-from vipring.health.objects import service_facts
 from vipring.health.snapshot import EndpointFacts, PortFacts, ServiceFacts
 from vipring.kube.apitypes import DetailedService
 

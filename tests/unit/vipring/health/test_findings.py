@@ -25,10 +25,10 @@ from speaker.status import (
 )
 from tests.clusters import NOW, Cluster, snapshot
 from tests.unit.vipring.health.snapshots import ALL, ago, each_of, leader_says, says, speaker, told, unserved
-from vipring.health.answers import as_brief, as_table, current_pods, teller
 from vipring.health.catalog import CATALOG
+from vipring.health.collecting.answers import as_brief, as_table, current_pods, teller
+from vipring.health.collecting.objects import pod_facts, service_facts
 from vipring.health.findings import findings
-from vipring.health.objects import pod_facts, service_facts
 from vipring.health.overview import overview
 from vipring.health.snapshot import Controller, DaemonSetFacts, Snapshot, Speaker
 from vipring.kube.apitypes import DetailedService

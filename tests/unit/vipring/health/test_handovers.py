@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from speaker.status import ApiStatus, ClaimStatus
 from tests.clusters import Cluster
-from vipring.health.addresses import address_rows
+from vipring.health.checks.addresses import address_rows
 from vipring.health.findings import findings
 
 

@@ -8,10 +8,10 @@ from speaker.status import BlockedStatus, ClaimStatus, Gap, RelayPartStatus, Rel
 from tests.clusters import Cluster
 from tests.unit.vipring.health.snapshots import each_of, says, told
 from vipring.health.announcements import announcement
-from vipring.health.environment import STRICT_ARP
-from vipring.health.explanation import _announcement
+from vipring.health.checks.environment import STRICT_ARP
 from vipring.health.findings import findings
 from vipring.health.inspection import Inspection, KubeProxy
+from vipring.health.wording.explanation import _announcement
 
 CLUSTER = Cluster(3, 2, routed=2)
 HEALTHY = CLUSTER.snapshot()

@@ -9,12 +9,12 @@ from speaker.status import AddressStatus, ApiStatus, BfdFault, ConfigStatus, Rel
 from tests.clusters import ROUTER, snapshot
 from tests.unit.vipring.fakeapi import PODS, fake_api
 from tests.unit.vipring.health.snapshots import ALL, ago, each_of, leader_says, says, told, unserved
-from vipring.health.collect import collect
+from vipring.health.checks.mistakes import check_namespaces, check_near_misses
+from vipring.health.collecting.collect import collect
+from vipring.health.collecting.objects import node_facts, service_facts
+from vipring.health.collecting.resources import mistaken
 from vipring.health.findings import findings
-from vipring.health.mistakes import check_namespaces, check_near_misses
-from vipring.health.objects import node_facts, service_facts
 from vipring.health.overview import overview
-from vipring.health.resources import mistaken
 from vipring.health.snapshot import NodeFacts, ResourceFacts, ServiceFacts
 from vipring.kube.apitypes import DetailedService, Workload
 from vipring.kube.client import Where

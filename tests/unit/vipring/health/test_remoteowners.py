@@ -13,10 +13,10 @@ from chaos import install
 from speaker.status import SegmentStatus
 from tests.clusters import Cluster
 from vipring.cli import app
-from vipring.health.datapath import wanted_connections
+from vipring.health.checks.datapath import wanted_connections
+from vipring.health.checks.remoteowners import LISTED
 from vipring.health.findings import findings
 from vipring.health.inspection import Inspection
-from vipring.health.remoteowners import LISTED
 
 SUBNET = "198.19.0.0/17"
 ELSEWHERE = (SegmentStatus("eth0", ("198.19.200.3/24",)),)

@@ -9,9 +9,9 @@ from speaker.status import RelayNeighbourStatus, RelayPartStatus, RelayStatus, U
 from tests.clusters import snapshot
 from tests.unit.pages import DOCS
 from tests.unit.vipring.health.snapshots import ALL, BOTH, WELL, ago, each_of, replica, says, speaker, told
+from vipring.health.collecting.objects import endpoint_facts, pod_facts, service_facts
 from vipring.health.findings import findings
 from vipring.health.inspection import Inspection, KubeProxy
-from vipring.health.objects import endpoint_facts, pod_facts, service_facts
 from vipring.health.overview import overview
 from vipring.health.snapshot import EndpointFacts, Snapshot
 from vipring.kube.apitypes import DetailedService, PodSlice

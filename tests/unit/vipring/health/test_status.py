@@ -19,7 +19,7 @@ from tests.clusterapi import served
 from tests.clusters import Cluster
 from tests.unit.vipring.fakeapi import FakePod, fake_api
 from vipring.cli import app
-from vipring.health.collect import collect, collector
+from vipring.health.collecting.collect import collect, collector
 from vipring.health.findings import findings
 from vipring.health.overview import overview
 from vipring.kube.client import Where

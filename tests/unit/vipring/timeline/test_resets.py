@@ -13,8 +13,8 @@ from typer.testing import CliRunner
 
 from chaos import released
 from speaker.journal.entries import NodeEntry
-from speaker.relay.resetcounts import Target
-from speaker.relay.resets import ACTIVE_S
+from speaker.relay.resetting.resetcounts import Target
+from speaker.relay.resetting.resets import ACTIVE_S
 from tests.unit.pages import DOCS
 from tests.unit.vipring.timeline.cluster import EPOCH, Cluster, vip
 from vipring.cli import app

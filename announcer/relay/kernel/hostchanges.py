@@ -1,0 +1,31 @@
+"""Tells whether the node's rules or interfaces have changed, without reading them.
+
+It does not subscribe to nftables' notices, because the kernel would then encode every rule that kube-proxy writes.
+"""
+
+from announcer.host.notices import LINKS, Notices
+from announcer.relay.kernel import kubeproxy, nftables
+from announcer.relay.kernel.netlink import FAMILY, Netfilter
+
+
+class HostChanges:
+    """One serves both IP versions. It opens its sockets at the first call."""
+
+    def __init__(self) -> None:
+        self._links = Notices(LINKS)
+        self._kernel: Netfilter | None = None
+        self._rules: object = None
+
+    def take(self, own_transactions: int) -> bool:
+        """Whether anything may have changed since the last call. Call it before reading the rules. Never raises.
+
+        `own_transactions` is the total of this process's transactions that are to be ignored.
+        """
+        before, self._rules = self._rules, None
+        try:
+            self._kernel = self._kernel or Netfilter()
+            transactions = nftables.generation(self._kernel) - own_transactions
+            self._rules = transactions, *map(kubeproxy.legacy_sizes, FAMILY)
+        except OSError:
+            return True
+        return self._links.take() or self._rules != before

@@ -1,0 +1,96 @@
+"""Finds out whether kube-proxy forwards on this node, and how. It only reads, and is cheap to repeat."""
+
+import _socket as socket
+import ctypes
+import struct
+from contextlib import closing, suppress
+from functools import lru_cache
+from typing import Final, Literal, TypeAlias, get_args
+
+from announcer.host.proxylinks import IPVS, index_of
+from announcer.host.sysctls import read_short
+from announcer.relay.kernel.netlink import FAMILY, Netfilter
+from announcer.relay.kernel.nftables import has_chain, rules_of
+from announcer.relay.messages import IPVS_MODE
+
+_SearchedTable: TypeAlias = Literal["filter", "raw"]
+
+_SEARCHED_TABLES: Final = get_args(_SearchedTable)
+_LEGACY_TABLES: Final = {4: "/proc/net/ip_tables_names", 6: "/proc/net/ip6_tables_names"}
+_LEVEL: Final = {4: socket.IPPROTO_IP, 6: socket.IPPROTO_IPV6}
+_GET_INFO: Final = 64
+_GET_ENTRIES: Final = 65
+_INFO: Final = struct.Struct("32s48xI")
+"""struct ipt_getinfo: the table's name, and the size of its rules."""
+_ENTRIES: Final = struct.Struct("32sI0Q")
+_ONLY_IN_IPTABLES_MODE: Final = b"kubernetes externally-visible service portals"
+"""The comment of the jumps to KUBE-EXTERNAL-SERVICES in the table `filter`, which is far smaller than `nat`."""
+
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+def proxy_mode(kernel: Netfilter, version: int) -> str | None:
+    """nftables, iptables-nft, iptables-legacy, IPVS, or None if kube-proxy has no rules. Raises OSError."""
+    # kube-proxy leaves its iptables rules behind when it changes to IPVS mode, so this question comes first.
+    if uses_ipvs():
+        return IPVS_MODE
+    if rules_of(kernel, version, "kube-proxy", "services"):
+        return "nftables"
+    # IPVS mode has KUBE-SERVICES too, but no KUBE-NODEPORTS.
+    hooked = any(b"KUBE-SERVICES\0" in rule for rule in rules_of(kernel, version, "nat", "PREROUTING"))
+    if hooked and has_chain(kernel, version, "nat", "KUBE-NODEPORTS"):
+        return "iptables-nft"
+    legacy = legacy_table_has(version, "filter", _ONLY_IN_IPTABLES_MODE, beside="nat")
+    return "iptables-legacy" if legacy else None
+
+
+def uses_ipvs() -> bool:
+    """Whether kube-proxy runs in IPVS mode, or has done so since the node booted.
+
+    The interface exists before kube-proxy has added all Services. With many of them, a booting speaker may
+    therefore announce before all are forwarded.
+    """
+    return index_of(IPVS) is not None
+
+
+def legacy_table_has(version: int, table: _SearchedTable, text: bytes, *, beside: str = "") -> bool:
+    """Whether the rules of a table of iptables-legacy contain a text. The table `beside` must exist too."""
+    if {table, beside or table} <= _legacy_tables(version):
+        with suppress(OSError):
+            return _has_legacy_rules(version, _legacy_info(version, table), text)
+    return False
+
+
+def legacy_sizes(version: int) -> object:
+    """A value that differs whenever a result of `legacy_table_has` does. Raises OSError."""
+    tables = _legacy_tables(version)
+    return tables, [_legacy_info(version, each) for each in _SEARCHED_TABLES if each in tables]
+
+
+def _legacy_tables(version: int) -> set[str]:
+    """Asking for a table that is not among these would run the node's modprobe, and create the table."""
+    try:
+        return set(read_short(_LEGACY_TABLES[version]).decode().split())
+    except OSError:
+        return set()
+
+
+def _legacy_info(version: int, table: str) -> bytes:
+    return _legacy_option(version, _GET_INFO, _INFO.pack(table.encode(), 0))
+
+
+@lru_cache(maxsize=4)
+def _has_legacy_rules(version: int, info: bytes, text: bytes) -> bool:
+    """The rules are read again only when their number or size changes."""
+    table, size = _INFO.unpack(info)
+    return text in _legacy_option(version, _GET_ENTRIES, _ENTRIES.pack(table, size) + bytes(size))
+
+
+def _legacy_option(version: int, option: int, question: bytes) -> bytes:
+    """getsockopt(2) with input, which Python's method cannot pass."""
+    buffer = ctypes.create_string_buffer(question, len(question))
+    length = ctypes.c_uint(len(question))
+    with closing(socket.socket(FAMILY[version], socket.SOCK_DGRAM)) as asker:
+        if _libc.getsockopt(asker.fileno(), _LEVEL[version], option, buffer, ctypes.byref(length)):
+            raise OSError(ctypes.get_errno(), "the legacy table cannot be read")
+    return buffer.raw

@@ -1,0 +1,216 @@
+"""Reads and writes the relay's tables in the kernel: linux/netfilter/nf_tables.h. Failures raise OSError.
+
+libnftables compiles the rules. Everything else goes by netlink, because the library first reads all of kube-proxy's chains.
+"""
+
+import ctypes
+import os
+import sys
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import lru_cache
+from typing import Final
+
+from announcer.errors import AnnouncerError
+from announcer.memoryfile import memory_file
+from announcer.netlink import aligned, attribute, attributes
+from announcer.relay.kernel import refusals
+from announcer.relay.kernel.netlink import CREATE, NESTED, Netfilter, Request, name
+from announcer.relay.ruleset.elements import CHAIN_MAPS, Change
+from announcer.relay.ruleset.rules import TABLE
+
+LIBRARY: Final = "libnftables.so.1"
+
+_GET_TABLE: Final = 0xA01
+_DELETE_TABLE: Final = 0xA02
+_GET_CHAIN: Final = 0xA04
+_GET_RULE: Final = 0xA07
+_GET_SET: Final = 0xA0A
+_ADD_ELEMENTS: Final = 0xA0C
+_GET_ELEMENTS: Final = 0xA0D
+_DELETE_ELEMENTS: Final = 0xA0E
+_GET_GENERATION: Final = 0xA10
+_GET_OBJECT: Final = 0xA13
+_COUNTER_OBJECT: Final = 1
+OWN_TABLE: Final = name(1, TABLE)
+_ELEMENTS_A_MESSAGE: Final = 600
+"""Their attribute has a length of 16 bits, and an element has up to 108 bytes."""
+_PACKET_HOST: Final = b"\0"
+_JUMP: Final = (-3).to_bytes(4, signed=True)
+_NO_LIBRARY: Final = 2
+
+
+class NoLibraryError(AnnouncerError):
+    """libnftables cannot be loaded."""
+
+
+class LibraryCrashedError(OSError):
+    """A signal ended the fork that ran libnftables."""
+
+
+def run_script(script: str) -> None:
+    """Run nft commands for one IP version as one transaction. Raises NoLibraryError too.
+
+    A short-lived fork loads the library, so that its megabytes do not stay in this process.
+    """
+    reader, writer = os.pipe()
+    with open(reader, "rb") as errors:
+        try:
+            if not (pid := os.fork()):
+                status = 1
+                try:
+                    os.dup2(writer, 2)
+                    status = _call_library(script)
+                finally:
+                    os._exit(status)
+        finally:
+            os.close(writer)
+        output = errors.read().decode(errors="replace")
+    status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+    if status < 0:
+        raise LibraryCrashedError(f"signal {-status}")
+    if status:
+        detail = refusals.explain(output, 6 if "table ip6 " in script else 4) or f"status {status}"
+        raise NoLibraryError(detail) if status == _NO_LIBRARY else OSError(detail)
+
+
+def _call_library(script: str) -> int:
+    try:
+        library = ctypes.CDLL(LIBRARY)
+    except OSError as error:
+        os.write(2, str(error).encode())
+        return _NO_LIBRARY
+    library.nft_ctx_new.restype = ctypes.c_void_p
+    context = ctypes.c_void_p(library.nft_ctx_new(0))
+    library.nft_ctx_buffer_output(context)
+    # With a buffer instead of a file, an error would quote the script's first line, and not the refused one.
+    with memory_file("rules", script.encode()) as file:
+        return int(library.nft_run_cmd_from_filename(context, b"/proc/self/fd/%d" % file.fileno()) != 0)
+
+
+def write(
+    kernel: Netfilter, version: int, changes: Iterable[Change | Request], timeouts: Mapping[str, float]
+) -> None:
+    """Change elements in one transaction. Renew the one element of each set in `timeouts`, for so many seconds."""
+    requests: list[Request] = []
+    for change in changes:
+        if isinstance(change, Request):
+            requests.append(change)
+            continue
+        if change.flush:
+            requests.append(Request(_DELETE_ELEMENTS, version, OWN_TABLE + name(2, change.name)))
+        requests += _about(
+            _DELETE_ELEMENTS, version, change.name, _encoded([(key, b"") for key in change.delete])
+        )
+        jumps = change.jumps or change.name.endswith(CHAIN_MAPS)
+        requests += _about(_ADD_ELEMENTS, version, change.name, _encoded(change.add, jumps=jumps))
+    for set_name, seconds in timeouts.items():
+        # Older kernels do not renew the timeout of an element that is added again.
+        requests.append(Request(_DELETE_ELEMENTS, version, OWN_TABLE + name(2, set_name)))
+        timeout = attribute(4, round(seconds * 1000).to_bytes(8))
+        element = attribute(1 | NESTED, attribute(1 | NESTED, attribute(1, _PACKET_HOST)) + timeout)
+        requests += _about(_ADD_ELEMENTS, version, set_name, [element])
+    kernel.transaction(requests)
+
+
+def _encoded(elements: Sequence[tuple[bytes, bytes]], *, jumps: bool = False) -> list[bytes]:
+    """All keys of a set have one length, and all values one that is a multiple of 4. So their headers are built once."""
+    if not elements:
+        return []
+    if jumps:
+        elements = [(key, attribute(1, _JUMP) + name(2, chain.decode())) for key, chain in elements]
+    key, value = elements[0]
+    key_part = attribute(1 | NESTED, attribute(1, key))
+    value_part = attribute(2 | NESTED, attribute(2 | NESTED if jumps else 1, value)) if value else b""
+    before_key, before_value = attribute(1 | NESTED, key_part + value_part)[:12], value_part[:8]
+    before_value = bytes(aligned(len(key)) - len(key)) + before_value
+    return [before_key + key + before_value + value for key, value in elements]
+
+
+def _about(kind: int, version: int, set_name: str, elements: Sequence[bytes]) -> Iterator[Request]:
+    for start in range(0, len(elements), _ELEMENTS_A_MESSAGE):
+        some = attribute(3 | NESTED, b"".join(elements[start : start + _ELEMENTS_A_MESSAGE]))
+        yield Request(kind, version, OWN_TABLE + name(2, set_name) + some, CREATE * (kind == _ADD_ELEMENTS))
+
+
+def delete_table(kernel: Netfilter, version: int) -> None:
+    """Delete the relay's table, if it is there."""
+    with suppress(FileNotFoundError):
+        kernel.ask(Request(_GET_TABLE, version, OWN_TABLE))
+        kernel.transaction([Request(_DELETE_TABLE, version, OWN_TABLE)])
+
+
+def fingerprint(kernel: Netfilter, version: int) -> list[bytes]:
+    """The relay's table and its rules, or nothing. A table that was loaded from a saved ruleset has another handle."""
+    try:
+        return kernel.ask(Request(_GET_TABLE, version, OWN_TABLE)) + list(
+            kernel.dump(Request(_GET_RULE, version, OWN_TABLE))
+        )
+    except FileNotFoundError:
+        return []
+
+
+def generation(kernel: Netfilter) -> int:
+    """A number that rises by one with each transaction on any table."""
+    return int.from_bytes(attributes(kernel.ask(Request(_GET_GENERATION, 4))[0])[1])
+
+
+def counters(kernel: Netfilter, version: int) -> dict[str, int]:
+    """The packets that each counter of the relay's table has seen."""
+    return dict(filter(None, map(_counter, kernel.dump(Request(_GET_OBJECT, version, OWN_TABLE)))))
+
+
+@lru_cache(maxsize=32)
+def _counter(message: bytes) -> tuple[str, int] | None:
+    """Most counters stand still, so their messages repeat."""
+    fields = attributes(message)
+    if int.from_bytes(fields[3]) != _COUNTER_OBJECT:
+        return None
+    return fields[2].rstrip(b"\0").decode(), int.from_bytes(attributes(fields[4])[2])
+
+
+def has_set(kernel: Netfilter, version: int, set_name: str) -> bool:
+    """Whether the relay's table has a set or map."""
+    try:
+        return bool(kernel.ask(Request(_GET_SET, version, OWN_TABLE + name(2, set_name))))
+    except FileNotFoundError:
+        return False
+
+
+def has_element(kernel: Netfilter, version: int, set_name: str, key: bytes) -> bool:
+    """Whether a set of the relay's table has an element. Unlike a dump, this is exact while packets change the set."""
+    try:
+        (request,) = _about(_GET_ELEMENTS, version, set_name, _encoded([(key, b"")]))
+        return bool(kernel.ask(request))
+    except FileNotFoundError:
+        return False
+
+
+def read(kernel: Netfilter, version: int, set_name: str) -> Change:
+    """The change that gives a set the elements that this one of the relay's table has."""
+    return Change(set_name, True, [], list(elements(kernel, version, set_name)))
+
+
+def elements(kernel: Netfilter, version: int, set_name: str) -> Iterator[tuple[bytes, bytes]]:
+    """The keys and values of a set of the relay's table. While packets change it, a few may be missed or repeated."""
+    for message in kernel.dump(Request(_GET_ELEMENTS, version, OWN_TABLE + name(2, set_name))):
+        rest = attributes(message).get(3, b"")
+        while rest:
+            length = int.from_bytes(rest[:2], sys.byteorder)
+            element, rest = attributes(rest[4:length]), rest[aligned(length) :]
+            data = attributes(element.get(2, b""))
+            value = attributes(data[2])[2].rstrip(b"\0") if set_name in CHAIN_MAPS else data.get(1, b"")
+            yield attributes(element[1])[1], value
+
+
+def has_chain(kernel: Netfilter, version: int, table: str, chain: str) -> bool:
+    """Whether a chain of any table exists."""
+    try:
+        return bool(kernel.ask(Request(_GET_CHAIN, version, name(1, table) + name(3, chain))))
+    except FileNotFoundError:
+        return False
+
+
+def rules_of(kernel: Netfilter, version: int, table: str, chain: str) -> list[bytes]:
+    """The rules of a chain of any table. A missing chain has none."""
+    return list(kernel.dump(Request(_GET_RULE, version, name(1, table) + name(2, chain))))

@@ -1,0 +1,78 @@
+"""Finds another proxy that forwards the Services' packets, before kube-proxy or without it. It only reads.
+
+A match turns the relay off, so each mark is one that the network plugin has only in that mode (docs/internals/relay.md).
+"""
+
+import math
+from contextlib import suppress
+from typing import Final
+
+from announcer.host.proxylinks import CALICO_EBPF, CILIUM, index_of
+from announcer.relay.kernel.kubeproxy import legacy_table_has
+from announcer.relay.kernel.netlink import Netfilter
+from announcer.relay.kernel.nftables import rules_of
+from announcer.relay.messages import Reason
+
+FIRST_PAUSE_S: Final = 2.0
+LONGEST_PAUSE_S: Final = 600.0
+"""Reading the kernel's symbols takes about 0.1 s, so the pause between two readings doubles up to this."""
+
+_ANTREA_NOTRACK: Final = b"Antrea: do not track request packets destined to external IPs"
+"""antrea pkg/agent/route/route_linux.go: the comment of the rule by which proxyAll bypasses kube-proxy."""
+_CILIUM_PROGRAMS: Final = (b"_cil_sock4_post_", b"_cil_sock6_post_")
+"""cilium pkg/socketlb/socketlb.go attaches `post_bind` only for the replacement. The kernel may cut a name to 15 bytes."""
+
+
+class OtherProxies:
+    """One serves both IP versions."""
+
+    def __init__(self) -> None:
+        self._cilium_host: int | None = None
+        self._replacement = False
+        self._read_at = -math.inf
+        self._pause_s = FIRST_PAUSE_S
+
+    def find(self, kernel: Netfilter, version: int, now: float) -> Reason | None:
+        """The proxy, if there is one. Raises OSError."""
+        if index_of(CALICO_EBPF) is not None:
+            return Reason.CALICO
+        if _has_antrea(kernel, version):
+            return Reason.ANTREA
+        return Reason.CILIUM if self._has_cilium(now) else None
+
+    @property
+    def hint(self) -> str:
+        """What may replace a missing kube-proxy, after `find` has found nothing. A kernel can hide Cilium's programs."""
+        return "" if self._cilium_host is None else "Cilium runs on this node, and may replace it"
+
+    @property
+    def valid_until(self) -> float:
+        """Until then, the result of `find` changes only with the node's rules or interfaces."""
+        return math.inf if self._cilium_host is None else self._read_at
+
+    def _has_cilium(self, now: float) -> bool:
+        # The symbols are those of the whole machine, whose Cilium may serve another network namespace.
+        if (index := index_of(CILIUM)) != self._cilium_host:
+            self._cilium_host, self._read_at, self._pause_s = index, now, FIRST_PAUSE_S
+        if index is None:
+            return False
+        if now >= self._read_at:
+            self._replacement = _has_cilium_program()
+            self._read_at, self._pause_s = now + self._pause_s, min(2 * self._pause_s, LONGEST_PAUSE_S)
+        return self._replacement
+
+
+def _has_antrea(kernel: Netfilter, version: int) -> bool:
+    return (
+        bool(rules_of(kernel, version, "antrea", "raw-prerouting-proxy-all"))
+        or any(_ANTREA_NOTRACK in rule for rule in rules_of(kernel, version, "raw", "ANTREA-PREROUTING"))
+        or legacy_table_has(version, "raw", _ANTREA_NOTRACK)
+    )
+
+
+def _has_cilium_program() -> bool:
+    """The kernel lists the names of compiled eBPF programs here, and reading them needs no capability."""
+    with suppress(OSError), open("/proc/kallsyms", "rb") as symbols:
+        programs = (line for line in symbols if line.endswith(b"[bpf]\n"))
+        return any(name in line for line in programs for name in _CILIUM_PROGRAMS)
+    return False

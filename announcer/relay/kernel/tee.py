@@ -1,0 +1,213 @@
+"""Relays with the xtables target TEE on a kernel without nft_dup, such as Talos's: docs/decisions/066-tee.md.
+
+Both call the same kernel function, but TEE's gateway is a constant. So each neighbour has a chain, and each map of
+addresses has a verdict map beside it. libnftables cannot write TEE, so those chains go by netlink, with the elements.
+"""
+
+import errno
+import re
+from collections.abc import Collection, Iterable, Iterator
+from typing import Final
+
+from announcer.netlink import attribute, attributes
+from announcer.relay import probes
+from announcer.relay.kernel import nftables
+from announcer.relay.kernel.netlink import CREATE, NESTED, Netfilter, Request, name
+from announcer.relay.kernel.nftables import OWN_TABLE
+from announcer.relay.kernel.refusals import missing
+from announcer.relay.ruleset.elements import Change
+from announcer.relay.ruleset.rules import TABLE
+from announcer.relay.ruleset.words import WORDS
+
+_NEW_TABLE: Final = 0xA00
+_NEW_CHAIN: Final = 0xA03
+_DELETE_CHAIN: Final = 0xA05
+_NEW_RULE: Final = 0xA06
+_DELETE_RULES: Final = 0xA08
+_TABLE_USE: Final = 3
+_DUP: Final = "dup"
+_TARGET: Final = name(1, "TEE")
+_PREFIX: Final = "tee_to_"
+"""The gateway follows in hex, so that all these chains have names of one length."""
+_COPY_PREFIX: Final = "notify_"
+"""The same for the chains that do not drop the original. A longer name would not fit a full message of elements."""
+_COPIED: Final = "iif_next_hops"
+"""The only map from which a `dup` without a drop takes its gateway."""
+_LOOPBACK: Final = {4: bytes([127, 0, 0, 1]), 6: (1).to_bytes(16)}
+_KEY_TYPES: Final = {
+    "iif_next_hops": "type ifname . {address}",
+    "search_origins": "typeof tcp urgptr",
+    "neighbours": "type classid",
+}
+"""The maps from which a `dup` takes its gateway."""
+_KEY_SETS: Final = {"iif_next_hops": "iif_addresses"}
+"""The table has this set of a map's keys already."""
+_MARK: Final = "tee_search_origins"
+_DUP_BY_MAP: Final = re.compile(r"dup to (?P<key>.+) map @(?P<map>\w+)(?P<counter> counter name \w+)? drop")
+_COPY_BY_MAP: Final = re.compile(rf"dup to (.+) map @{_COPIED}$", re.MULTILINE)
+
+
+class Tee:
+    """Adapts the scripts and the elements of one IP version's table. `found` is its `nftables.fingerprint`."""
+
+    def __init__(self, version: int, found: list[bytes]) -> None:
+        self._version = version
+        self._with_rules = dict.fromkeys(map(_chain_of, found[1:]))
+        self._chains = {each for each in self._with_rules if each.startswith((_PREFIX, _COPY_PREFIX))}
+        """The gateways' chains in the kernel."""
+
+    def script(self, text: str) -> str:
+        """A script of announcer/relay/ruleset/rules.py without `dup`."""
+        words = WORDS[self._version]
+        ip, table = words.ip, f"{words.ip} {TABLE}"
+        # "flush table" would empty the gateways' chains too, and nothing would be relayed until the next transaction.
+        others = (each for each in self._with_rules if not each.startswith((_PREFIX, _COPY_PREFIX)))
+        flush = "".join(f"add chain {table} {each}\nflush chain {table} {each}\n" for each in others)
+        if f"delete table {table}\n" in text:
+            self._chains = set()
+        text = _DUP_BY_MAP.sub(_by_verdict_map, text.replace(f"flush table {table}\n", flush))
+        text = _COPY_BY_MAP.sub(rf"\1 vmap @tee_copy_{_COPIED}", text)
+        # These two go to nodes that may have no chain. A proof has the route to its neighbour already.
+        text = text.replace(f"dup to ct original {ip} daddr", "accept")
+        text = text.replace(
+            f"dup to {ip} daddr", f"{ip} dscp set cs1 jump {_chain(_LOOPBACK[self._version])}"
+        )
+        before, start, rest = text.rpartition(f"table {table} {{")
+        return before + start + _declarations(self._version) + rest
+
+    def applied(
+        self, changes: Iterable[Change], gateways: Collection[bytes], *, whole: bool
+    ) -> Iterator[Change | Request]:
+        """One transaction: the changes, the same in the verdict maps, and a chain for each of the maps' `gateways`."""
+        version = self._version
+        wanted = {_chain(each): _tee(each) + _drop() for each in (*gateways, _LOOPBACK[version])}
+        wanted |= {_chain(each, _COPY_PREFIX): _tee(each) for each in gateways}
+        before, self._chains = self._chains, set(wanted)
+        for chain in wanted.keys() - (set() if whole else before):
+            yield Request(_NEW_CHAIN, version, OWN_TABLE + name(3, chain), CREATE)
+            yield Request(_DELETE_RULES, version, OWN_TABLE + name(2, chain))
+            yield _new_rule(version, chain, wanted[chain])
+        if whole:
+            # The map `neighbours` goes with spreading, but these stay.
+            yield from _beside(Change("neighbours", True, [], []))
+        for change in changes:
+            yield change
+            if change.name in _KEY_TYPES:
+                yield from _beside(change)
+        for chain in before - wanted.keys():
+            yield Request(_DELETE_CHAIN, version, OWN_TABLE + name(3, chain))
+
+    def fingerprint(self, found: list[bytes]) -> list[bytes]:
+        """The same for any gateways, as long as each has its one rule. `found` is an `nftables.fingerprint`."""
+        if not found:
+            return []
+        table, *rules = found
+        with_tee = sorted(_chain_of(rule) for rule in rules if _TARGET in rule)
+        return [
+            # The table's use count includes its chains.
+            *(value for kind, value in attributes(table).items() if kind != _TABLE_USE),
+            *(rule for rule in rules if _TARGET not in rule),
+            b"intact" if with_tee == sorted(self._chains) else b"damaged",
+        ]
+
+
+def where_needed(kernel: Netfilter, version: int, *, keep_elements: bool) -> Tee | None:
+    """None if the kernel has `dup`. A kept table stays with TEE. Raises OSError, also if the kernel has neither."""
+    if not (keep_elements and nftables.has_set(kernel, version, _MARK)):
+        if _is_known(kernel, version, _expression(_DUP, b"")):
+            return None
+        if not _is_known(kernel, version, _tee(b"")):
+            raise OSError(f"{missing(f'nft_dup_ipv{version}')}; the same holds for xt_TEE or nft_compat")
+    return Tee(version, nftables.fingerprint(kernel, version))
+
+
+def _is_known(kernel: Netfilter, version: int, without_gateway: bytes) -> bool:
+    """Whether the kernel has an expression, or can load it. It refuses this one either way, so nothing changes."""
+    try:
+        kernel.transaction(
+            [
+                Request(_NEW_TABLE, version, OWN_TABLE, CREATE),
+                Request(_NEW_CHAIN, version, OWN_TABLE + name(3, "trial"), CREATE),
+                _new_rule(version, "trial", without_gateway),
+            ]
+        )
+    except OSError as error:
+        if error.errno not in (errno.ENOENT, errno.EINVAL):
+            raise
+        return error.errno == errno.EINVAL
+    return True
+
+
+def _declarations(version: int) -> str:
+    words = WORDS[version]
+    sets = ""
+    for each, key in _KEY_TYPES.items():
+        key_type = key.format(address=words.address)
+        sets += f"\nmap tee_{each} {{ {key_type} : verdict; }}"
+        if each == _COPIED:
+            sets += f"\nmap tee_copy_{each} {{ {key_type} : verdict; }}"
+        if each not in _KEY_SETS:
+            sets += f"\nset {_key_set(each)} {{ {key_type}; }}"
+    icmp, tag = words.icmp, f"@th,{probes.TAG_OFFSET * 8},64"
+    return f"""{sets}
+    chain {_chain(_LOOPBACK[version])} {{ }}
+    chain tee_output {{
+        type route hook output priority -460;
+        # A proof leaves without a copy, and must be untracked like one.
+        {icmp} type echo-request {tag} 0x{probes.Kind.PROOF.value.hex()} notrack
+        # An answer was copied to the loopback interface. The change of its DSCP has it routed again, by its destination.
+        oifname "lo" {icmp} type echo-reply {tag} 0x{probes.PROVEN.hex()} {words.ip} dscp set cs0
+    }}"""
+
+
+def _by_verdict_map(dup: re.Match[str]) -> str:
+    """A verdict ends its rule. So a counter goes first, after a test of the key."""
+    key, addresses, counter = dup["key"], dup["map"], dup["counter"]
+    counted = f"{key} @{_key_set(addresses)}{counter} " if counter else ""
+    return f"{counted}{key} vmap @tee_{addresses}"
+
+
+def _beside(change: Change) -> Iterator[Change]:
+    """The same change in the verdict map, and in the set of its keys."""
+    jumps = [(key, _chain(gateway).encode()) for key, gateway in change.add]
+    yield change._replace(name=f"tee_{change.name}", add=jumps, jumps=True)
+    if change.name == _COPIED:
+        copies = [(key, _chain(gateway, _COPY_PREFIX).encode()) for key, gateway in change.add]
+        yield change._replace(name=f"tee_copy_{change.name}", add=copies, jumps=True)
+    if change.name not in _KEY_SETS:
+        yield change._replace(name=_key_set(change.name), add=[(key, b"") for key, _ in change.add])
+
+
+def _key_set(addresses: str) -> str:
+    return _KEY_SETS.get(addresses, f"tee_{addresses}_keys")
+
+
+def _chain(gateway: bytes, prefix: str = _PREFIX) -> str:
+    return prefix + gateway.hex()
+
+
+def _chain_of(rule: bytes) -> str:
+    return attributes(rule)[2].rstrip(b"\0").decode(errors="replace")
+
+
+def _new_rule(version: int, chain: str, expressions: bytes) -> Request:
+    return Request(
+        _NEW_RULE, version, OWN_TABLE + name(2, chain) + attribute(4 | NESTED, expressions), CREATE
+    )
+
+
+def _expression(kind: str, data: bytes) -> bytes:
+    return attribute(1 | NESTED, name(1, kind) + attribute(2 | NESTED, data))
+
+
+def _tee(gateway: bytes) -> bytes:
+    """Revision 1 takes a struct xt_tee_tginfo: 16 bytes of address, 16 of an interface's name, and 8 for the kernel."""
+    return _expression(
+        "target", _TARGET + attribute(2, (1).to_bytes(4)) + attribute(3, gateway.ljust(40, b"\0"))
+    )
+
+
+def _drop() -> bytes:
+    """Loads NF_DROP into the verdict's register. Both are 0."""
+    verdict = attribute(2 | NESTED, attribute(1, bytes(4)))
+    return _expression("immediate", attribute(1, bytes(4)) + attribute(2 | NESTED, verdict))

@@ -1,0 +1,51 @@
+"""Finds what keeps this node from resetting connections although its rules work. It only reads, and is cheap to repeat."""
+
+import math
+import os
+from contextlib import suppress
+from typing import Final
+
+from announcer.host.proxylinks import CILIUM, index_of
+from announcer.netlink import attributes
+from announcer.relay.kernel import conntrack
+from announcer.relay.kernel.netlink import Netfilter, Request
+from announcer.relay.messages import ResetLimit
+
+CONNTRACK_PAUSE_S: Final = 300.0
+"""Between two questions to conntrack. While its module is missing, each makes the kernel run modprobe."""
+
+_MODULE: Final = "/sys/module/nf_conntrack_netlink"
+_GET_FLOWTABLE: Final = 0xA17
+_FLOWTABLE_USE: Final = 4
+
+
+class ResetLimits:
+    """Remembers conntrack's last answer."""
+
+    def __init__(self) -> None:
+        self._readable = True
+        self._ask_at = -math.inf
+
+    def find(self, kernel: Netfilter, now: float) -> tuple[ResetLimit, ...]:
+        """The limits that apply. Never raises."""
+        if now >= self._ask_at or (not self._readable and os.path.exists(_MODULE)):
+            self._readable, self._ask_at = conntrack.is_readable(kernel), now + CONNTRACK_PAUSE_S
+        found = {
+            ResetLimit.NO_CONNTRACK: not self._readable,
+            ResetLimit.FLOWTABLE: _uses_flowtable(kernel),
+            ResetLimit.CILIUM: _has_cilium(),
+        }
+        return tuple(limit for limit, applies in found.items() if applies)
+
+
+def _uses_flowtable(kernel: Netfilter) -> bool:
+    """Whether a rule of any family adds connections to one. nf_tables answers this itself, and loads no module."""
+    with suppress(OSError):
+        flowtables = list(kernel.dump(Request(_GET_FLOWTABLE, 0)))
+        return any(any(attributes(each)[_FLOWTABLE_USE]) for each in flowtables)
+    return False
+
+
+def _has_cilium() -> bool:
+    """Even beside kube-proxy, Cilium translates its Pods' ClusterIPs, and tunnels them past netfilter (cilium bpf/bpf_lxc.c)."""
+    return index_of(CILIUM) is not None

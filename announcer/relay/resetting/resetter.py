@@ -1,0 +1,261 @@
+"""Resets the connections that the speaker names, by the rules of announcer/relay/ruleset/resetrules.py.
+
+The work is done by the jobs of announcer/relay/resetting/jobs.py, so a Commit never waits for it.
+"""
+
+import itertools
+import math
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import closing, suppress
+from time import monotonic
+from typing import Final, NamedTuple
+
+from announcer.relay.kernel import conntrack, nftables
+from announcer.relay.kernel.conntrack import Connection
+from announcer.relay.kernel.netlink import Netfilter
+from announcer.relay.messages import (
+    ConnectionsReset,
+    DeleteUnanswered,
+    FlowsDeleted,
+    ListConnections,
+    ResetCommand,
+    ResetConnections,
+    StopResets,
+)
+from announcer.relay.resetting import keepalives
+from announcer.relay.resetting.jobs import Job, Jobs
+from announcer.relay.ruleset import resetrules
+from announcer.relay.ruleset.elements import Change
+
+WAITS_S: Final = (0.1, 0.5, 0.6, 0.6)
+"""Each attempt is followed by one of these waits. Linux acknowledges only two such probes a second."""
+BATCH: Final = 1000
+"""The connections of one transaction. With a higher value, the first reset of a batch comes later."""
+MAX_UNDER_WAY: Final = 30_000
+"""Further connections wait. The kernel's set has room for 65,535."""
+MAX_LISTINGS: Final = 4
+"""Each is a copy of the conntrack table. Further deaths use the latest, and so miss the connections opened since."""
+SWEEP_SHARE: Final = 0.25
+"""The search for unanswered entries takes at most this share of the time. Before Linux 5.15, it reads the whole table."""
+_A_STEP: Final = 200
+_ALL_PORTS: Final = range(2**16)
+
+
+class _Origin(NamedTuple):
+    """The command for which a connection is reset. These are the first fields of ConnectionsReset."""
+
+    death: int
+    endpoint: bytes
+    port: int
+
+
+class Resetter:
+    """Call `step` whenever `next_deadline` has come. `versions` gives the IP versions whose rules are in the kernel."""
+
+    def __init__(self, report: Callable[..., None], versions: Callable[[], Iterable[int]]) -> None:
+        self._report = report
+        self._versions = versions
+        self.jobs: Final = Jobs()
+        self._running: set[str] = set()
+        self._listings: dict[int, conntrack.Listing | None] = {}
+        """By death. None until a pass over the table has ended."""
+        self._orders: dict[_Origin, frozenset[int]] = {}
+        """Those that wait for their listing, each with the clients' ports to leave out."""
+        self._unanswered: set[tuple[bytes, int]] = set()
+        self._waiting: dict[Connection, _Origin] = {}
+        self._under_way: dict[Connection, _Origin] = {}
+        self._passed: list[Connection] = []
+
+    def obey(self, command: ResetCommand) -> None:
+        """Queue the work of a command."""
+        match command:
+            case ListConnections(death):
+                self._listings[death] = None
+                self._keep_running(self._list)
+            case ResetConnections(death, endpoint, port, except_ports):
+                if death in self._listings:
+                    self._orders[_Origin(death, endpoint, port)] = frozenset(except_ports)
+                    self._keep_running(self._select)
+            case DeleteUnanswered(endpoint, port):
+                self._unanswered.add((endpoint, port))
+                self._keep_running(self._sweep)
+            case StopResets():
+                self._stop(command)
+
+    def reset(self, connection: Connection) -> None:
+        """Reset a connection that a DeleteFlows has found."""
+        self._passed.append(connection)
+        self._add(connection, _Origin(0, connection.endpoint[:-4], 0))
+
+    def report_deletions(self, event: FlowsDeleted) -> None:
+        """Report the end of a DeleteFlows, once the connections that it has passed to `reset` are deleted too."""
+        passed, self._passed = self._passed, []
+
+        def job() -> Job:
+            for connection in passed:
+                while connection in self._waiting or connection in self._under_way:
+                    yield WAITS_S[0]
+            self._report(event)
+
+        if passed:
+            self.jobs.start(job())
+        else:
+            self._report(event)
+
+    def next_deadline(self) -> float:
+        """When `step` is due. Infinite at rest."""
+        return self.jobs.next_deadline()
+
+    def step(self) -> None:
+        """Do a little of the work that is due. Never raises."""
+        self.jobs.step()
+
+    def _keep_running(self, work: Callable[[], Job]) -> None:
+        """Start a job unless it runs. Each of these ends only when nothing is left for it."""
+
+        def job() -> Job:
+            yield from work()
+            self._running.remove(work.__name__)
+
+        if work.__name__ not in self._running:
+            self._running.add(work.__name__)
+            self.jobs.start(job())
+
+    def _add(self, connection: Connection, origin: _Origin) -> None:
+        if connection not in self._under_way:
+            self._waiting.setdefault(connection, origin)
+            self._keep_running(self._begin_batches)
+
+    def _stop(self, command: StopResets) -> None:
+        def is_meant(origin: _Origin) -> bool:
+            return origin == _Origin(*command) if command.endpoint else origin.death == command.death
+
+        if not command.endpoint:
+            self._listings.pop(command.death, None)
+        # The speaker repeats those that it still wants.
+        self._unanswered.clear()
+        self._orders = {origin: ports for origin, ports in self._orders.items() if not is_meant(origin)}
+        for connection in [found for found, origin in self._waiting.items() if is_meant(origin)]:
+            del self._waiting[connection]
+        stopped = [connection for connection, origin in self._under_way.items() if is_meant(origin)]
+        for connection in stopped:
+            del self._under_way[connection]
+        for version in {connection.version for connection in stopped}:
+            # Deleting an element that a packet has removed would fail the transaction, so each is added first.
+            added = _addition(connection for connection in stopped if connection.version == version)
+            deleted = Change(resetrules.SET, False, [key for key, _ in added.add], [])
+            with suppress(OSError), closing(Netfilter()) as kernel:
+                nftables.write(kernel, version, [added, deleted], {})
+
+    # Jobs
+
+    def _list(self) -> Job:
+        """Deaths that are reported together share a pass."""
+        while deaths := [death for death, listing in self._listings.items() if listing is None]:
+            kept = [*dict.fromkeys(filter(None, self._listings.values()))]
+            if len(kept) < MAX_LISTINGS:
+                listing = yield from conntrack.list_connections(self._versions())
+            else:
+                listing = kept[-1]
+            self._listings.update({death: listing for death in deaths if death in self._listings})
+            self._keep_running(self._select)
+
+    def _select(self) -> Job:
+        while death := next((each.death for each in self._orders if self._listings[each.death]), 0):
+            orders = {origin: ports for origin, ports in self._orders.items() if origin.death == death}
+            listing = self._listings[death]
+            assert listing is not None
+            for connection in listing.leading_to({origin.endpoint for origin in orders}):
+                if connection is None:
+                    yield None
+                    continue
+                for port in (0, connection.endpoint_port):
+                    origin = _Origin(death, connection.endpoint[:-4], port)
+                    # A StopResets may have come during a pause.
+                    if origin in orders and connection.client_port not in self._orders.get(
+                        origin, _ALL_PORTS
+                    ):
+                        self._add(connection, origin)
+            self._orders = {key: ports for key, ports in self._orders.items() if orders.get(key) != ports}
+
+    def _sweep(self) -> Job:
+        while self._unanswered:
+            started, endpoints, self._unanswered = monotonic(), self._unanswered, set()
+            yield from conntrack.delete_unanswered(endpoints)
+            yield (monotonic() - started) * (1 / SWEEP_SHARE - 1)
+
+    def _begin_batches(self) -> Job:
+        while self._waiting:
+            if len(self._under_way) >= MAX_UNDER_WAY:
+                yield WAITS_S[0]
+                continue
+            version = next(iter(self._waiting)).version
+            batch = [each for each in itertools.islice(self._waiting, BATCH) if each.version == version]
+            self._under_way.update({connection: self._waiting.pop(connection) for connection in batch})
+            self.jobs.start(self._reset(version, batch))
+            yield None
+
+    def _reset(self, version: int, batch: list[Connection]) -> Job:
+        """Each entry is deleted once its client has sent a packet, or the attempts are used up."""
+        replies: dict[Connection, resetrules.Ends] = {}
+        with suppress(OSError), closing(Netfilter()) as kernel:
+            for connection in self._unstopped(batch):
+                if connection is None:
+                    yield None
+                elif reply := conntrack.reply_if_open(kernel, connection):
+                    replies[connection] = reply
+                else:
+                    del self._under_way[connection]
+            with suppress(OSError):
+                yield from self._attempt(kernel, version, replies)
+            yield from self._finish(kernel, batch, were_reset=False)
+        for connection in batch:
+            self._under_way.pop(connection, None)
+
+    def _attempt(self, kernel: Netfilter, version: int, replies: Mapping[Connection, resetrules.Ends]) -> Job:
+        expires = -math.inf
+        for attempt, wait_s in enumerate(WAITS_S):
+            if not (left := [connection for connection in replies if connection in self._under_way]):
+                return
+            if monotonic() >= expires:
+                expires = monotonic() + resetrules.TIMEOUT_S
+                nftables.write(kernel, version, [_addition(left)], {})
+            ends = (each and (each.client, each.server, replies[each]) for each in self._unstopped(left))
+            yield from keepalives.send_tracked(version, ends, attempt)
+            yield wait_s
+            answered = []
+            for connection in self._unstopped(left):
+                if connection is None:
+                    yield None
+                elif not nftables.has_element(kernel, version, resetrules.SET, connection.key):
+                    # An element that has expired proves nothing.
+                    answered += [connection] if monotonic() < expires else []
+            yield from self._finish(kernel, answered, were_reset=True)
+
+    def _finish(self, kernel: Netfilter, connections: list[Connection], *, were_reset: bool) -> Job:
+        counts = Counter(filter(None, map(self._under_way.get, connections))).items()
+        self._report(
+            *(
+                ConnectionsReset(*origin, *((count, 0) if were_reset else (0, count)))
+                for origin, count in counts
+            )
+        )
+        for connection in self._unstopped(connections):
+            if connection is None:
+                yield None
+            else:
+                del self._under_way[connection]
+                conntrack.delete(kernel, connection)
+
+    def _unstopped(self, connections: list[Connection]) -> Iterator[Connection | None]:
+        """Those that are still under way, and None for each pause."""
+        for number, connection in enumerate(connections, 1):
+            if not number % _A_STEP:
+                yield None
+            if connection in self._under_way:
+                yield connection
+
+
+def _addition(connections: Iterable[Connection]) -> Change:
+    return Change(resetrules.SET, False, [], [(key, b"") for key in {each.key for each in connections}])

@@ -1,0 +1,138 @@
+"""The chains that find one hop of a packet's bucket, in the elements that announcer/relay/ruleset/buckets.py writes.
+
+The packet's priority holds each step: the bucket, the word with its code, the code, and at last the neighbour's number.
+A key has the bucket or the code in its lowest bits, then the map's number, and then which hop is wanted.
+"""
+
+from typing import Final
+
+from announcer.relay.messages import BUCKETS, HOP_BITS, MAX_MAPS
+
+HOPS: Final = {
+    name: (1 << HOP_BITS) - 1 << HOP_BITS * place for place, name in enumerate(("target", "first", "next"))
+}
+"""The bits of each hop, in a BucketMap and in the priority."""
+WORD_BITS: Final = 32
+WIDTHS: Final = (2, 4, 8, 16)
+"""The bits of a code. A hop of a map gets the fewest that tell its neighbours apart."""
+CODES: Final = "bucket_codes"
+UNPACKED: Final = "buckets"
+
+_ALL: Final = 2**WORD_BITS - 1
+_MOST_SLOTS: Final = WORD_BITS // min(WIDTHS)
+_WORD_MAPS: Final = tuple(f"bucket_words_{each:02}" for each in range(16))
+"""The time for listing one map grows with the square of its elements, so there are several."""
+_MAP_NUMBERS: Final = range(1, MAX_MAPS + 1)
+_SLOTS: Final = tuple((width, slot) for width in WIDTHS for slot in range(WORD_BITS // width))
+
+
+def map_chain(number: int) -> str:
+    """The chain that selects a map. All have names of one length."""
+    return f"map_{number:03}"
+
+
+def hop_flag(hop: str) -> int:
+    """The part of a key that says which of the HOPS is wanted."""
+    return list(HOPS).index(hop) + 1 << 24
+
+
+def width_set(width: int) -> str:
+    """The set of the maps and hops whose codes have so many bits."""
+    return f"bucket_width_{width}"
+
+
+def word_map(key: int) -> str:
+    """The map that has the word with this key."""
+    return _WORD_MAPS[key // _MOST_SLOTS % len(_WORD_MAPS)]
+
+
+def _slot_chain(width: int, slot: int) -> str:
+    return f"code_{width}_{slot}"
+
+
+PACKED_SETS: Final = (CODES, *_WORD_MAPS, *map(width_set, WIDTHS))
+SETS: Final = (UNPACKED, *PACKED_SETS)
+CHAINS: Final = (
+    *(f"find_{hop}" for hop in HOPS),
+    "find_code",
+    *(_slot_chain(*each) for each in _SLOTS),
+    "find_word",
+    *map(map_chain, _MAP_NUMBERS),
+)
+"""Each stands before those to which it jumps."""
+
+
+def sets() -> str:
+    """The declarations of the SETS."""
+    widths = "\n".join(f"set {width_set(width)} {{ type classid; }}" for width in WIDTHS)
+    words = "\n".join(f"map {name} {{ type classid : classid; }}" for name in _WORD_MAPS)
+    return f"""# A map's number and a hop, by the bits of its codes.
+    {widths}
+    # Those and the first of several buckets : their codes. A word that is 0 is left out.
+    {words}
+    # Those and a code : a neighbour's number, in that hop's {HOP_BITS} bits.
+    map {CODES} {{ type classid : classid; }}
+    # A map's number and a bucket : all three hops. Releases up to 0.3.0 read it, so it has elements between two speakers.
+    map {UNPACKED} {{ type classid : classid; }}"""
+
+
+def text(add_map_number: str) -> str:
+    """The CHAINS. `add_map_number` is the rule that jumps to the `map_chain` of the packet's address."""
+    selectors = "\n".join(
+        f"chain {map_chain(number)} {{ meta priority set meta priority | {number * BUCKETS:#x}; }}"
+        for number in _MAP_NUMBERS
+    )
+    by_width = "\n".join(
+        f"meta priority & {_ALL - (BUCKETS - 1):#x} @{width_set(width)} "
+        f"meta priority & {WORD_BITS // width - 1:#x} vmap {{ {_slots(width)} }}"
+        for width in WIDTHS
+    )
+    words = "\n".join(
+        f"meta priority & {(len(_WORD_MAPS) - 1) * _MOST_SLOTS:#x} == {place * _MOST_SLOTS:#x} "
+        f"meta priority set meta priority map @{name} return"
+        for place, name in enumerate(_WORD_MAPS)
+    )
+    return f"""# Each adds its map's number to the bucket, or to the code.
+    {selectors}
+    {"".join(_find(hop, add_map_number) for hop in HOPS).strip()}
+    # Replaces the bucket with its code.
+    chain find_code {{
+        {by_width}
+        meta priority set 0
+    }}
+    {"".join(_code(*each) for each in _SLOTS).strip()}
+    # Replaces the first bucket of a word with that word.
+    chain find_word {{
+        {words}
+        meta priority set 0
+    }}"""
+
+
+def _find(hop: str, add_map_number: str) -> str:
+    add_hop = f"meta priority set meta priority | {hop_flag(hop):#x}"
+    return f"""
+    # Puts the bucket's hop "{hop}" into the packet's priority, or 0.
+    chain find_{hop} {{
+        meta priority set 0
+        jump hash
+        {add_map_number}
+        meta priority set meta priority map @{UNPACKED} return
+        {add_hop} jump find_code
+        {add_hop} {add_map_number}
+        meta priority set meta priority map @{CODES} return
+        meta priority set 0
+    }}"""
+
+
+def _slots(width: int) -> str:
+    return ", ".join(f"{slot:#x} : goto {_slot_chain(width, slot)}" for slot in range(WORD_BITS // width))
+
+
+def _code(width: int, slot: int) -> str:
+    shift = f"meta priority set meta priority >> {slot * width} " if slot else ""
+    return f"""
+    # Takes the code from bit {slot * width} of its word.
+    chain {_slot_chain(width, slot)} {{
+        meta priority set meta priority & {_ALL - (WORD_BITS // width - 1):#x} jump find_word
+        {shift}meta priority set meta priority & {(1 << width) - 1:#x}
+    }}"""

@@ -1,0 +1,223 @@
+"""Turns the speaker's entries into the elements of the sets in announcer/relay/ruleset/rules.py.
+
+They have the kernel's layout, except that interfaces are still indexes: see announcer/relay/ruleset/names.py.
+"""
+
+import struct
+import sys
+from collections.abc import Callable, Collection
+from typing import Final, NamedTuple
+
+from announcer.relay.messages import (
+    HOP_BITS,
+    Avoided,
+    ClientList,
+    Dropped,
+    Entry,
+    InGrace,
+    NeighbourNumber,
+    NextHop,
+    Origin,
+    OtherPort,
+    Rejected,
+    ServiceAddress,
+    SingleDatagrams,
+    SpreadAddress,
+)
+from announcer.relay.probes import version_of
+from announcer.relay.ruleset import clientrules
+from announcer.relay.ruleset.bucketrules import map_chain
+from announcer.relay.ruleset.spreadrules import FLAGS
+from announcer.relay.ruleset.unknown import TAGS
+
+ADDRESSES: Final = "service_addresses"
+_SETS: Final = (
+    ADDRESSES,
+    "next_hops",
+    "large_groups",
+    "search_origins",
+    "in_grace",
+    "avoided_pairs",
+    "single_datagrams",
+    "dropped",
+    "rejected_pairs",
+    "avoided",
+    "rejected_endpoints",
+    clientrules.MAP,
+)
+SPREADING_SETS: Final = ("spread", *FLAGS, "other_ports", "map_of", "neighbours")
+"""These exist only while the table spreads."""
+JUMPS: Final = "map_of"
+CHAIN_MAPS: Final = (JUMPS, clientrules.MAP)
+"""The maps whose values are the names of chains."""
+_SEGMENTS: Final = "segments"
+AWAITING: Final = "awaiting_map"
+BY_INTERFACE: Final = (_SEGMENTS, "next_hops", "large_groups", "spread", *FLAGS, JUMPS)
+"""The keys of these begin with an interface."""
+
+
+class Change(NamedTuple):
+    """What to do to one set, in this order. Only a map's values are not empty."""
+
+    name: str
+    flush: bool
+    delete: list[bytes]
+    add: list[tuple[bytes, bytes]]
+    jumps: bool = False
+    """The values are the names of chains, as those of CHAIN_MAPS always are."""
+
+
+class Entries:
+    """The entries of one IP version. A commit costs time in proportion to its entries, not to the whole state."""
+
+    def __init__(self) -> None:
+        self._committed: dict[str, dict[bytes, bytes]] = {
+            name: {} for name in (*_SETS, *SPREADING_SETS, _SEGMENTS)
+        }
+        self._staged: dict[str, dict[bytes, bytes | None]] = {name: {} for name in self._committed}
+        self._client_lists: frozenset[int] | None = None
+
+    @property
+    def addresses(self) -> Collection[bytes]:
+        """The Services' addresses."""
+        return self._committed[ADDRESSES]
+
+    @property
+    def spreading(self) -> bool:
+        """Whether any address is spread."""
+        return bool(self._committed["spread"])
+
+    @property
+    def in_grace(self) -> bool:
+        """Whether unknown connections to any address wait for a silent node."""
+        return bool(self._committed["in_grace"])
+
+    @property
+    def client_lists(self) -> frozenset[int]:
+        """The numbers of the client lists that any address uses."""
+        if self._client_lists is None:
+            self._client_lists = clientrules.numbers(self._committed[clientrules.MAP].values())
+        return self._client_lists
+
+    @property
+    def gateways(self) -> set[bytes]:
+        """The neighbours to which any entry relays."""
+        maps = (self._committed[name] for name in ("next_hops", "search_origins", "neighbours"))
+        return set[bytes]().union(*(each.values() for each in maps))
+
+    def stage(self, *entries: Entry) -> None:
+        """Add, replace or remove these entries at the next commit."""
+        staged = self._staged
+        for entry in entries:
+            value = b"" if entry.present else None
+            if isinstance(entry, Dropped):
+                staged["dropped"][entry.address + entry.endpoint] = value
+            elif isinstance(entry, Avoided):
+                name = "avoided_pairs" if entry.address else "avoided"
+                staged[name][entry.address + entry.endpoint] = value
+            elif isinstance(entry, Rejected):
+                name = "rejected_pairs" if entry.address else "rejected_endpoints"
+                staged[name][entry.address + entry.endpoint] = value
+            elif isinstance(entry, InGrace):
+                staged["in_grace"][entry.address] = value
+            elif isinstance(entry, Origin):
+                self._stage_origin(entry)
+            elif isinstance(entry, NextHop):
+                key = _index(entry.interface) + entry.address
+                staged["next_hops"][key] = entry.via if entry.present else None
+                staged["large_groups"][key] = value if entry.large else None
+            elif isinstance(entry, ServiceAddress):
+                staged[ADDRESSES][entry.address] = value
+            elif isinstance(entry, ClientList):
+                staged[clientrules.MAP][entry.address] = (
+                    None if value is None else clientrules.name(entry.number).encode()
+                )
+            elif isinstance(entry, SingleDatagrams):
+                staged["single_datagrams"][entry.address + struct.pack("!H2x", entry.port)] = value
+            elif isinstance(entry, SpreadAddress):
+                self._stage_spread(entry, value)
+            elif isinstance(entry, OtherPort):
+                key = entry.address + struct.pack("!B3xH2x", entry.protocol, entry.port)
+                staged["other_ports"][key] = value
+            elif isinstance(entry, NeighbourNumber):
+                self._stage_neighbour(entry)
+            else:
+                staged[_SEGMENTS][_index(entry.interface) + entry.address] = value
+
+    def _stage_origin(self, entry: Origin) -> None:
+        for number in (entry.number, TAGS[entry.number]):
+            self._staged["search_origins"][number.to_bytes(2)] = entry.via if entry.present else None
+
+    def _stage_neighbour(self, entry: NeighbourNumber) -> None:
+        via = entry.via if entry.present else None
+        for place in range(3):
+            self._staged["neighbours"][_index(entry.number << HOP_BITS * place)] = via
+
+    def _stage_spread(self, entry: SpreadAddress, value: bytes | None) -> None:
+        staged = self._staged
+        key = _index(entry.interface) + entry.address
+        staged["spread"][key] = value
+        staged[JUMPS][key] = map_chain(entry.number).encode() if entry.present and entry.number else None
+        for flag in FLAGS:
+            staged[flag][key] = value if getattr(entry, flag) else None
+        # An earlier release's rules cannot read a packed map. After a rollback they wait, and cause no reset.
+        staged[AWAITING][key] = value if entry.awaiting_map or entry.number else None
+
+    def commit(self, *, replace: bool = False) -> list[Change]:
+        """Apply the staged entries, and return what they change, except in `segments`. With `replace` they are all."""
+        if replace or self._staged[clientrules.MAP]:
+            self._client_lists = None
+        changes = []
+        for name, committed in self._committed.items():
+            staged, self._staged[name] = self._staged[name], {}
+            if replace:
+                staged = dict.fromkeys(committed) | staged
+            delete = [key for key, value in staged.items() if committed.get(key, value) != value]
+            for key in delete:
+                del committed[key]
+            add = [
+                (key, value) for key, value in staged.items() if value is not None and key not in committed
+            ]
+            committed.update(add)
+            if name != _SEGMENTS and (delete or add):
+                changes.append(Change(name, False, delete, add))
+        return changes
+
+    def stop_awaiting(self, numbers: Collection[int]) -> Change:
+        """Let an earlier release's rules use the maps with these numbers."""
+        chains = {map_chain(number).encode() for number in numbers}
+        for key, chain in self._committed[JUMPS].items():
+            if chain in chains:
+                self._committed[AWAITING].pop(key, None)
+        return Change(AWAITING, True, [], list(self._committed[AWAITING].items()))
+
+    def whole(self) -> list[Change]:
+        """What turns unknown elements into the committed ones, except in `segments`."""
+        return [
+            Change(name, True, [], list(self._committed[name].items())) for name in (*_SETS, *SPREADING_SETS)
+        ]
+
+    def segments(self, mac_of: Callable[[int], bytes | None]) -> Change:
+        """All of the map `segments`. `mac_of` takes an interface's index, and gives None if the interface is gone."""
+        # Proofs are answered from one of an interface's addresses.
+        elements = {
+            key[:4] + mac + bytes(2): key[4:]
+            for key in sorted(self._committed[_SEGMENTS])
+            if (mac := mac_of(int.from_bytes(key[:4], sys.byteorder)))
+        }
+        return Change(_SEGMENTS, True, [], list(elements.items()))
+
+
+def version_of_entry(entry: Entry) -> int | None:
+    """The IP version of an entry, or None if its addresses differ in it."""
+    if isinstance(entry, (Avoided, Dropped, Rejected)):
+        first, second = entry.address or entry.endpoint, entry.endpoint
+    elif isinstance(entry, (NeighbourNumber, Origin)):
+        first = second = entry.via
+    else:
+        first, second = entry.address, entry.via if isinstance(entry, NextHop) else entry.address
+    return version_of(first) if len(first) == len(second) else None
+
+
+def _index(interface: int) -> bytes:
+    return interface.to_bytes(4, sys.byteorder)

@@ -1,0 +1,54 @@
+"""Turns elements that begin with an interface's index into the kernel's, which begin with its name.
+
+`nft list ruleset` prints an index as a name, and cannot load it again before that interface exists. A name always loads.
+"""
+
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final
+
+from announcer.relay.ruleset.elements import BY_INTERFACE, Change
+from announcer.relay.ruleset.words import NAMED
+
+_NAME_BYTES: Final = 16
+_KEY_SETS: Final = {"next_hops": "iif_addresses", "segments": "iif_macs"}
+"""Before Linux 6.5, a rule cannot ask whether a map has a key. So a set repeats the keys of each of these maps."""
+
+
+class Names:
+    """The names under which elements were written. `name_of` takes an index, and gives None if the interface is gone."""
+
+    def __init__(self, name_of: Callable[[int], bytes | None]) -> None:
+        self._name_of = name_of
+        self._known: dict[bytes, bytes | None] = {}
+
+    @property
+    def outdated(self) -> bool:
+        """Whether one of those interfaces was renamed or deleted. Then write all elements again, with new Names."""
+        return any(self._look_up(index) != name for index, name in self._known.items())
+
+    def applied(self, changes: Iterable[Change]) -> Iterator[Change]:
+        """The changes for the kernel. Elements of an interface that is gone are left out."""
+        for change in changes:
+            if change.name not in BY_INTERFACE:
+                yield change
+                continue
+            delete = [named for key in change.delete if (named := self._key(key))]
+            add = [(named, value) for key, value in change.add if (named := self._key(key))]
+            yield Change(NAMED + change.name, change.flush, delete, add)
+            if change.name in _KEY_SETS:
+                # A key stays if only its value changes, as that of most next hops does after a death.
+                stay = {key for key, _ in add}.intersection(delete)
+                gone = [key for key in delete if key not in stay]
+                new = [(key, b"") for key, _ in add if key not in stay]
+                yield Change(_KEY_SETS[change.name], change.flush, gone, new)
+
+    def _key(self, key: bytes) -> bytes | None:
+        index = key[:4]
+        if index not in self._known:
+            self._known[index] = self._look_up(index)
+        name = self._known[index]
+        return name and name.ljust(_NAME_BYTES, b"\0") + key[4:]
+
+    def _look_up(self, index: bytes) -> bytes | None:
+        return self._name_of(int.from_bytes(index, sys.byteorder))

@@ -1,0 +1,83 @@
+"""The rules and the packets that reset a TCP connection in its dead server's name, also an idle one. Pure.
+
+A reset needs the client's exact sequence number, which conntrack does not reveal. So the client gets a keepalive probe,
+which it must acknowledge (RFC 9293, 3.10.7.4). A rule rejects that ACK, and the kernel takes the number from it.
+
+A stateful firewall may drop that probe, because it is outside the window. So a client that does not answer also gets a SYN-ACK,
+which it answers with a challenge ACK (RFC 5961, 4.2). Conntrack passes that as part of the connection, whatever its numbers are.
+It neither changes the entry's state nor creates an entry (linux/net/netfilter/nf_conntrack_proto_tcp.c, TCP_CONNTRACK_IGNORE).
+"""
+
+import struct
+from typing import Final, TypeAlias
+
+from announcer.relay.probes import ip_packet
+from announcer.relay.ruleset.words import Words
+
+Ends: TypeAlias = tuple[bytes, bytes]
+"""A packet's source and destination."""
+
+SET: Final = "to_reset"
+TIMEOUT_S: Final = 3
+"""An element expires after this time, so a process that has crashed leaves none. It must outlast all attempts."""
+CHAIN: Final = "reset_listed"
+
+_ACKNOWLEDGED: Final = int.from_bytes(b"vipr")
+_WINDOW, _TRACKED_WINDOW = int.from_bytes(b"in"), int.from_bytes(b"ct")
+UNTRACK: Final = f"tcp ackseq & 0x7fffffff == {_ACKNOWLEDGED:#x} tcp window {_WINDOW:#x} notrack"
+"""Conntrack would call a keepalive probe invalid, or translate it. The rule knows it by two fields that the client ignores."""
+_SEGMENT: Final = struct.Struct("!2s2sIIBBHHH")
+_TCP: Final = 6
+_SYN, _ACK = 0x02, 0x10
+
+
+def text(words: Words) -> str:
+    """The set and the chains. The forward hook must jump to CHAIN too."""
+    end = f"{words.address} . inet_service"
+    connection = f"{words.ip} saddr . tcp sport . {words.ip} daddr . tcp dport"
+    return f"""
+    # The connections to reset: the client, and the endpoint that kube-proxy has picked.
+    set {SET} {{ type {end} . {end}; flags dynamic, timeout; timeout {TIMEOUT_S}s; }}
+    # The client's next packet removes the element. A SYN is never rejected, because a refusal is a sign of life.
+    chain {CHAIN} {{
+        # A NAT router may reject a probe itself. The client has not heard of that, so it needs the next probe.
+        tcp flags & rst != 0 tcp sequence & 0x7fffffff == {_ACKNOWLEDGED:#x} return
+        {connection} @{SET} delete @{SET} {{ {connection} }} tcp flags & (syn | rst) == 0 goto reset_client
+    }}
+    # With br_netfilter, a reset leaves by the bridge and skips NAT. So it must answer the packet as the client sent it.
+    chain reset_client {{
+        ct status dnat {words.undo_dnat}
+        meta l4proto tcp reject with tcp reset
+    }}
+    # The node's own programs, after kube-proxy's DNAT (-100).
+    chain reset_local {{
+        type filter hook output priority -85;
+        meta l4proto tcp jump {CHAIN}
+    }}
+    """
+
+
+def probes(client: bytes, server: bytes, attempt: int, reply: Ends | None = None) -> list[bytes]:
+    """The IP packets of one attempt. Each end is an address, a port, and two bytes of padding.
+
+    `reply` is the reply tuple of this node's conntrack entry, if it has one. The SYN-ACK then passes that entry and its NAT.
+    """
+    keepalive = _segment((server, client), attempt, _ACK, _WINDOW)
+    if not attempt:
+        # Most clients answer this one. Before Linux 6.0, a host sends only about 1,000 challenge ACKs a second.
+        return [keepalive]
+    window = _WINDOW if reply is None else _TRACKED_WINDOW
+    return [keepalive, _segment(reply or (server, client), attempt, _SYN | _ACK, window)]
+
+
+def _segment(ends: Ends, attempt: int, flags: int, window: int) -> bytes:
+    """The client ignores an empty segment that happens to fall into its window. So each attempt has a very different sequence number.
+
+    Conntrack on a NAT router passes only an acknowledgement of the past. So that number changes by half of its range.
+    """
+    source, destination = (end[:-4] for end in ends)
+    numbers = (attempt << 30) % 2**32, _ACKNOWLEDGED | attempt % 2 << 31
+    fields = *(end[-4:-2] for end in ends), *numbers, _SEGMENT.size // 4 << 4, flags, window
+    pseudo_header = source + destination + struct.pack("!HH", _TCP, _SEGMENT.size)
+    checksum = -int.from_bytes(pseudo_header + _SEGMENT.pack(*fields, 0, 0)) % 0xFFFF
+    return ip_packet(source, destination, _TCP, 64, _SEGMENT.pack(*fields, checksum, 0))

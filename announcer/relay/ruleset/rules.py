@@ -1,0 +1,272 @@
+"""The text of the relay's nftables tables. It is constant: addresses reach the kernel only as elements of its sets.
+
+docs/internals/rules/ has the rendered tables, and docs/internals/relay.md draws a packet's way through them.
+
+A Pod that is attached directly to the segment counts as a client.
+"""
+
+from collections.abc import Collection
+from typing import Final
+
+from announcer.relay import probes
+from announcer.relay.ruleset import clientrules, indexsets, ipvsrules, resetrules, spreadrules, unknown
+from announcer.relay.ruleset.ttl import (
+    SECOND_CHANCE_LARGE,
+    SECOND_CHANCE_SMALL,
+    SECOND_CHOICE,
+    SMALL_GROUP,
+    Band,
+)
+from announcer.relay.ruleset.words import FROM_SEGMENT, WORDS, Words
+
+TABLE: Final = "vipring_relay"
+
+
+def script(
+    version: int,
+    *,
+    timeouts: unknown.Timeouts,
+    tag: int,
+    keep_elements: bool,
+    spreading: bool = False,
+    was_spreading: bool = False,
+    inherited: bool = False,
+    ipvs: bool = False,
+    client_lists: Collection[int] = (),
+) -> str:
+    """One transaction that writes the table of an IP version.
+
+    `tag` is one of `unknown.TAGS`. `was_spreading`: the table has sets or chains of spreading now.
+    `inherited`: it has those of announcer/relay/ruleset/indexsets.py. `ipvs`: kube-proxy runs in that mode.
+    `client_lists` has the numbers of those of announcer/relay/ruleset/clientrules.py.
+    """
+    words = WORDS[version]
+    name = f"{words.ip} {TABLE}"
+    start = f"add table {name}\n{'flush' if keep_elements else 'delete'} table {name}\n"
+    inherited &= keep_elements
+    if inherited:
+        start += indexsets.chain_removal(name)
+    if keep_elements and was_spreading and not spreading:
+        # The library does not read these sets, and flushes only what it knows.
+        start += f"table {name} {{{spreadrules.sets(words)}}}\n"
+        if inherited:
+            start += f"table {name} {{{indexsets.spreading_sets(words)}}}\n"
+            start += indexsets.spreading_removal(name)
+        start += spreadrules.removal(name)
+    body = _sets(words, spreading=spreading)
+    if inherited and spreading:
+        body += indexsets.spreading_sets(words)
+    body += unknown.text(words, timeouts, tag) + (spreadrules.text(words, tag) if spreading else "")
+    clients = clientrules.entries(words, tag) if client_lists else clientrules.Entries()
+    body += _relay(words, timeouts, tag, clients, spreading=spreading) + _proof(words, version, clients)
+    body += resetrules.text(words) + clientrules.text(words, client_lists)
+    return start + _table(words, body + (ipvsrules.text(words) if ipvs else ""))
+
+
+def sets_script(version: int, *, spreading: bool) -> str:
+    """One transaction that adds the sets to a table, and leaves its rules alone."""
+    return _table(WORDS[version], _sets(WORDS[version], spreading=spreading))
+
+
+def _table(words: Words, body: str) -> str:
+    """A final `list set` makes the library read that set alone. It would crash on any set of nft 1.1.2 or later."""
+    name = f"{words.ip} {TABLE}"
+    return f"table {name} {{{body}}}\nlist set {name} live\n"
+
+
+def _sets(words: Words, *, spreading: bool) -> str:
+    """announcer/relay/ruleset/elements.py and names.py fill them."""
+    address = words.address
+    return f"""
+    # Expiry switches. Each has the one element "host" while a speaker renews it.
+    # So "meta pkttype @live" stops the relaying after an uninstall, and "@answering" stops the proofs' answers before.
+    set live {{ type pkt_type; flags timeout; }}
+    set answering {{ type pkt_type; flags timeout; }}
+    # This one ends a grace period that a speaker has left behind.
+    set just_renewed {{ type pkt_type; flags timeout; }}
+    # An interface and its MAC : this node's address there.
+    map iif_segments {{ type ifname . ether_addr : {address}; }}
+    # An interface and a Service's address : the next node of its relay group.
+    map iif_next_hops {{ type ifname . {address} : {address}; }}
+    # The keys of those two maps. Before Linux 6.5, a rule cannot ask whether a map has a key.
+    set iif_macs {{ type ifname . ether_addr; }}
+    set iif_addresses {{ type ifname . {address}; }}
+    # The addresses whose group may have more than {SMALL_GROUP} nodes.
+    set iif_large_groups {{ type ifname . {address}; }}
+    # The number or tag of a proven neighbour : its address.
+    map search_origins {{ typeof tcp urgptr : {words.ip} daddr; }}
+    # The addresses of all Services, and those whose connections may be on a node that has just become silent.
+    set service_addresses {{ type {address}; }}
+    set in_grace {{ type {address}; }}
+    # A Service's address and its endpoint on a silent node. The address keeps one Service's endpoints from affecting another.
+    set avoided_pairs {{ type {address} . {address}; }}
+    # Those of them whose node's grace period is over.
+    set rejected_pairs {{ type {address} . {address}; }}
+    # Those of them whose node is dead, if the Service has another endpoint.
+    set dropped {{ type {address} . {address}; }}
+    # A Service's address and a UDP port on which each datagram stands alone.
+    set single_datagrams {{ type {address} . inet_service; }}
+    # Endpoints without a Service's address, from a speaker up to 0.3.0. They hold until its successor has a complete state.
+    set avoided {{ type {address}; }}
+    set rejected_endpoints {{ type {address}; }}
+    # A Service's address : the chain of its namespace's client list.
+    map {clientrules.MAP} {{ type {address} : verdict; }}
+    counter relayed {{ }}
+    counter second_choices {{ }}
+    counter unknown {{ }}
+    counter dropped {{ }}
+    counter held {{ }}
+    {spreadrules.sets(words) if spreading else ""}
+    """
+
+
+def _relay(
+    words: Words, timeouts: unknown.Timeouts, tag: int, clients: clientrules.Entries, *, spreading: bool
+) -> str:
+    ip, ttl = words.ip, words.ttl
+    key, original = f"iifname . {ip} daddr", f"ct original {ip} daddr"
+    send = f"dup to {key} map @iif_next_hops drop"
+    for_service = f"{original} @service_addresses meta pkttype @live {FROM_SEGMENT}"
+    floor = SECOND_CHANCE_SMALL.floor
+    pair = f"{original} . {ip} daddr"
+    pick_again = (
+        f"ct status dnat {ttl} > {SECOND_CHOICE.floor} "
+        f"iifname . {original} @iif_addresses meta pkttype @live {FROM_SEGMENT} goto second_choice"
+    )
+    reset = f"tcp flags & syn == 0 {for_service} reject with tcp reset"
+
+    def go_on(band: Band) -> str:
+        return f"""
+        {ttl} > {band.top} {ttl} set {band.top}
+        counter name relayed {send}"""
+
+    return f"""
+    # After conntrack (-200), and before mangle (-150), where some firewalls drop invalid packets.
+    chain before_mangle {{
+        type filter hook prerouting priority -155;{unknown.accept_known(timeouts, clients.prerouting)}
+        # This packet's connection may be on the silent node, which the search skips.
+        {ip} daddr @in_grace meta pkttype @just_renewed {FROM_SEGMENT} {unknown.tag_untagged(tag)}
+        {spreadrules.entry(words) if spreading else ""}
+        {key} @iif_addresses meta pkttype @live {FROM_SEGMENT} goto unconfirmed
+    }}
+    # A packet from the segment for a Service's address, of no connection that this node has.
+    chain unconfirmed {{{unknown.relay_others(words, "second_chance")}
+    }}
+    # Passes it round the relay group. "dup" sends a copy with a lower TTL, and the original is dropped.
+    # So the TTL counts the hops.
+    chain second_chance {{
+        # No node has the connection. One more hop takes the packet back to where its search began, unless that is here.
+        {ttl} {floor} dup to tcp urgptr map @search_origins counter name relayed drop
+        {ttl} <= {floor} counter name unknown accept
+        {unknown.begin_search(tag)}
+        {key} @iif_large_groups goto second_chance_large{go_on(SECOND_CHANCE_SMALL)}
+    }}
+    # The same with more hops.
+    chain second_chance_large {{{go_on(SECOND_CHANCE_LARGE)}
+    }}
+    # After kube-proxy's DNAT (-100). Conntrack confirms an entry only when its first packet leaves the node.
+    # So a packet that is dropped here leaves no entry, and kube-proxy picks again for the next one.
+    chain after_dnat {{
+        type filter hook prerouting priority -90;
+        ct status confirmed accept
+        {pair} @avoided_pairs tcp flags & syn != 0 {pick_again}
+        {ip} daddr @avoided tcp flags & syn != 0 {pick_again}
+        # This node keeps no trace of a relayed datagram, so the next of its flow may reach another Pod.
+        {pair} @avoided_pairs meta l4proto udp {original} . ct original proto-dst @single_datagrams {pick_again}
+        # No node has a tagged packet's connection, but a reset might still hit one that is open.
+        {unknown.TAGGED} {for_service} counter name held drop
+        {pair} @dropped meta pkttype @live goto dead_endpoint
+        {spreadrules.not_forwarded(words) if spreading else ""}
+    }}
+    # Undoes the DNAT of a SYN or a datagram, and lets the next node's kube-proxy pick.
+    chain second_choice {{
+        {ttl} > {SECOND_CHOICE.top} {ttl} set {SECOND_CHOICE.top}
+        {words.undo_dnat_of("tcp")}
+        # A checksum of 0 means that there is none. libnftables 1.0.6 would adjust it all the same.
+        udp checksum 0 {words.undo_dnat_of("udp")} udp checksum set 0
+        udp checksum != 0 {words.undo_dnat_of("udp")}
+        {spreadrules.second_choice(words) if spreading else ""}
+        counter name second_choices {send}
+    }}
+    # The first packet of a flow to a dead node's Pod, which could not be relayed.
+    chain dead_endpoint {{
+        tcp flags & syn != 0 counter name dropped drop
+        meta l4proto udp counter name dropped drop
+    }}
+    # kube-proxy has picked a dead Pod for an unknown connection. A living one would answer with a reset, so this does.
+    # Before Linux 5.11, "reject" does not work in prerouting.
+    chain reset_unknown {{
+        type filter hook forward priority -445;
+        meta l4proto tcp jump {resetrules.CHAIN}
+        ct state new {pair} @rejected_pairs {reset}
+        ct state new {ip} daddr @rejected_endpoints {reset}
+    }}
+    """
+
+
+def _proof(words: Words, version: int, clients: clientrules.Entries) -> str:
+    """A proof leaves like a relayed packet, addressed to its sender. The neighbour's forward chain answers it."""
+    ip, ttl, icmp = words.ip, words.ttl, words.icmp
+    foreign = probes.FOREIGN[version]
+    tag = f"@th,{probes.TAG_OFFSET * 8},64"
+    is_proof = f"{icmp} type echo-request {tag} 0x{probes.Kind.PROOF.value.hex()}"
+    path_tag = f"0x{probes.Kind.PATH.value.hex()}"
+    is_path_proof = f"{icmp} type echo-request {tag} {path_tag}"
+    # Only IPv6 sends a redirect by another interface. It quotes the proof after one option or two.
+    starts = (88, 96) if version == 6 else ()
+    no_redirect = "".join(
+        f"\nicmpv6 type nd-redirect @th,{(start + probes.TAG_OFFSET) * 8},64 {path_tag} drop"
+        for start in starts
+    )
+    return f"""
+    # The interfaces on which the firewall test has just got through.
+    set oif_unfiltered {{ type ifname; size 1024; flags dynamic, timeout; timeout 1s; }}
+    # Those on which the latest test has failed. This node could not pass a packet on there, so it answers no proofs.
+    set oif_filtered {{ type ifname; size 1024; flags dynamic, timeout; timeout 10m; }}
+    # The firewall test is a TCP packet to a Service's address, before each proof. It is untracked, as every copy of "dup" is.
+    chain before_raw {{
+        type filter hook output priority -455;
+        {ip} saddr {foreign} meta l4proto tcp notrack
+        # So is a path proof. The speaker has given it a source address from the network of another interface.
+        {is_path_proof} notrack
+        # And the keepalive probe that precedes a reset.
+        {resetrules.UNTRACK}
+        {clients.output}
+    }}
+    # After all standard chains. The test ends here, and never leaves the node.
+    chain after_firewall {{
+        type filter hook postrouting priority 450;
+        {ip} saddr {foreign} meta l4proto tcp update @oif_unfiltered {{ oifname }} \
+            delete @oif_filtered {{ oifname }} drop
+        {clients.postrouting}
+    }}
+    # After conntrack (-200), which remembers the neighbour as a proof's original destination.
+    chain output {{
+        type filter hook output priority -190;
+        meta l4proto {icmp} {ip} saddr != {foreign} goto send_proof
+    }}
+    # Turns the speaker's tagged ping into a packet from a foreign source to this node, sent by way of the neighbour.
+    chain send_proof {{
+        # No ICMP error about a proof, such as a redirect.
+        {ip} daddr {foreign} drop{no_redirect}
+        # A neighbour without these rules forwards a path proof. Its source, which may be any host, gets no reply.
+        {icmp} type echo-reply {tag} {path_tag} drop
+        {is_proof} oifname @oif_unfiltered {ip} daddr set {ip} saddr {ip} saddr set {foreign} {ttl} set 255 \
+            dup to ct original {ip} daddr
+        {is_proof} oifname != @oif_unfiltered update @oif_filtered {{ oifname }}
+        {is_proof} drop
+    }}
+    # Before any firewall: a proof has no DNAT, so its fate there would not tell that of a client's packet.
+    chain forward {{
+        type filter hook forward priority -450;
+        {ip} saddr {foreign} {is_proof} goto answer_proof
+        {is_path_proof} goto answer_proof
+    }}
+    # Turns a proof into an echo reply. Only a neighbour's packet can have the TTL 254 here.
+    chain answer_proof {{
+        iifname @oif_filtered drop
+        {ttl} 254 meta pkttype @answering {ip} saddr set iifname . ether daddr map @iif_segments \
+            {icmp} type set echo-reply {tag} set 0x{probes.PROVEN.hex()} dup to {ip} daddr
+        drop
+    }}
+    """  # noqa: S608 - not SQL

@@ -1,0 +1,189 @@
+"""The part of the relay's tables that spreads connections. It is there only while an address is spread.
+
+nftables cannot use the result of one lookup as the key of another. So the packet's priority carries it, which the kernel
+sets anew when it forwards. The mark stays untouched, because other programs route by it.
+
+Limits:
+
+* A node without an endpoint drops packets that arrive with a TTL below 9.
+* A connection whose conntrack entry is lost is reset if its bucket has another target by then.
+"""
+
+from typing import Final
+
+from announcer.relay.messages import BUCKETS
+from announcer.relay.ruleset import bucketrules, unknown
+from announcer.relay.ruleset.ttl import BUCKET_SEARCH, SECOND_CHANCE_LARGE, SECOND_CHOICE, SPREADING
+from announcer.relay.ruleset.words import FROM_SEGMENT, NAMED, Words
+
+CHAIN: Final = "spreading"
+"""It has rules while the table spreads."""
+SEED: Final = 0x76697072
+"""Without a seed, each kernel would choose its own."""
+FLAGS: Final = ("by_client", "without_endpoint", "lingering", "awaiting_map")
+"""The fields of a SpreadAddress that each have a set."""
+
+_TARGET, _FIRST, _NEXT = (f"meta priority & {mask:#x}" for mask in bucketrules.HOPS.values())
+_OBJECTS: Final = {
+    "map": ("iif_map_of", "neighbours"),
+    "set": ("iif_spread", *(NAMED + flag for flag in FLAGS), "other_ports", *bucketrules.SETS),
+    "counter": ("spread",),
+}
+_CHAINS: Final = (
+    CHAIN,
+    "not_forwarded",
+    "spread_new",
+    "pass_on",
+    "search",
+    "choose_in_bucket",
+    *bucketrules.CHAINS,
+    "hash",
+    "reset_priority",
+)
+EARLIER_CHAIN: Final = "look_up"
+"""Releases up to 0.3.0 have it."""
+
+
+def removal(table: str) -> str:
+    """The commands that delete what `sets` and `text` declare, from a table without rules. `table` is its family and name.
+
+    The table may be an earlier release's, which has other chains.
+    """
+    objects = (f"delete {kind} {table} {name}\n" for kind, names in _OBJECTS.items() for name in names)
+    chains = (
+        f"add chain {table} {name}\ndelete chain {table} {name}\n" for name in (EARLIER_CHAIN, *_CHAINS)
+    )
+    return f"flush map {table} iif_map_of\n{''.join(objects)}{''.join(chains)}"
+
+
+def entry(words: Words) -> str:
+    """The rule that leads here from the chain `before_mangle`."""
+    return f"{_for_spread_address(words)} jump {CHAIN}"
+
+
+def not_forwarded(words: Words) -> str:
+    """The rule of the chain `after_dnat` for a SYN that kube-proxy has left alone. It may not know this node's endpoint yet."""
+    syn = f"tcp flags & syn != 0 ct state new {words.ttl} > {SECOND_CHOICE.floor}"
+    return f"{syn} {_for_spread_address(words)} goto not_forwarded"
+
+
+def _for_spread_address(words: Words) -> str:
+    return f"iifname . {words.ip} daddr @iif_spread meta pkttype @live {FROM_SEGMENT}"
+
+
+def second_choice(words: Words) -> str:
+    """The rule that leads here from the chain `second_choice`, after the DNAT was undone."""
+    return f"iifname . {words.ip} daddr @iif_spread jump choose_in_bucket"
+
+
+def sets(words: Words) -> str:
+    """The sets and the counter."""
+    address = words.address
+    place = f"ifname . {address}"
+    flags = "\n".join(f"set {NAMED}{flag} {{ type {place}; }}" for flag in FLAGS)
+    return f"""
+    # The spread addresses, and a set for each flag of a SpreadAddress in announcer/relay/messages.py.
+    set iif_spread {{ type {place}; }}
+    {flags}
+    # The ports of Services that share a spread address, but are not spread.
+    set other_ports {{ type {address} . inet_proto . inet_service; }}
+    # A spread address : the chain that selects its map.
+    map iif_map_of {{ type {place} : verdict; }}
+    {bucketrules.sets()}
+    # A neighbour's number, in the bits of any hop : its address.
+    map neighbours {{ type classid : {address}; }}
+    counter spread {{ }}
+    """
+
+
+def text(words: Words, tag: int = unknown.TAGS.start) -> str:
+    """The chains. `tag` is this node's."""
+    ttl, key = words.ttl, f"iifname . {words.ip} daddr"
+    add_map_number = f"{key} vmap @iif_map_of"
+    not_spread = f"{key} @iif_lingering", f"{words.ip} daddr . meta l4proto . th dport @other_ports"
+    exempt = "".join(f"\n{each} return" for each in not_spread)
+    begin_search = unknown.begin_search(tag)
+    begin_here = "\n".join(f"{each} {begin_search}" for each in not_spread)
+
+    def send(hop: str, counter: str) -> str:
+        """The rule ends without effect if the bucket has no such hop, or if that neighbour is no longer proven."""
+        return f"dup to {hop} map @neighbours counter name {counter} drop"
+
+    to_target = f"{ttl} > {SPREADING.floor} {ttl} set {SPREADING.top} {send(_TARGET, 'spread')}"
+    return f"""
+    # A packet from the segment for a spread address, of no connection that this node has.
+    chain {CHAIN} {{{unknown.relay_others(words, "search")}
+        tcp flags & syn != 0 ct state new goto spread_new
+        meta l4proto udp goto spread_new
+    }}
+    # A SYN that kube-proxy has left alone. It may not know this node's endpoint yet.
+    chain not_forwarded {{{exempt}
+        goto second_choice
+    }}
+    # Sends a new connection to its bucket's target. A "dup" does nothing if the bucket has no such hop.
+    chain spread_new {{{exempt}
+        jump find_target
+        {to_target}
+        {key} @iif_without_endpoint jump pass_on
+        meta priority set 0
+    }}
+    # This node has no endpoint: on to its own target, round the bucket's group, and at last round the address's.
+    chain pass_on {{
+        {ttl} > {SECOND_CHOICE.top} {ttl} set {SECOND_CHOICE.top}
+        {ttl} {SECOND_CHOICE.top} {send(_TARGET, "spread")}
+        jump find_next
+        {ttl} > {SECOND_CHOICE.floor} {send(_NEXT, "spread")}
+        {ttl} > {SECOND_CHANCE_LARGE.floor} dup to {key} map @iif_next_hops counter name spread drop
+    }}
+    # Looks for an open connection: at the target, at the start of the bucket's group, and round that.
+    # Afterwards the packet returns to before_mangle, and goes round the address's group.
+    chain search {{
+        # The set also has addresses whose map is there, for the rules of earlier releases.
+        meta priority set 0 {add_map_number}
+        meta priority 0 {key} @iif_awaiting_map drop
+        # The search begins, and ends, where a new connection would go: here if that is not spread, or else at the target.
+        {begin_here}
+        {ttl} > {SPREADING.floor} jump find_target
+        {to_target}
+        {begin_search}
+        {ttl} > {BUCKET_SEARCH.top} {ttl} set {BUCKET_SEARCH.top}
+        {ttl} {BUCKET_SEARCH.top} jump find_first
+        {ttl} {BUCKET_SEARCH.top} {send(_FIRST, "relayed")}
+        {ttl} > {BUCKET_SEARCH.floor} jump find_next
+        {ttl} > {BUCKET_SEARCH.floor} {send(_NEXT, "relayed")}
+        # The map still names a neighbour that is gone. The client sends the packet again.
+        {ttl} > {BUCKET_SEARCH.floor} {_NEXT} != 0 drop
+        meta priority set 0
+    }}
+    # The second choice of a spread address stays in the bucket's group, where later packets look for it.
+    chain choose_in_bucket {{
+        jump find_next
+        {send(_NEXT, "second_choices")}
+        meta priority set 0
+    }}
+    {bucketrules.text(add_map_number)}
+    # Puts the bucket into the priority. An ICMP error is hashed by the client in the reply that it quotes.
+    chain hash {{{_hash(words)}
+    }}
+    # A copy must not leave with the hops as its priority, which selects a queue.
+    chain reset_priority {{
+        type filter hook output priority -455;
+        meta priority != 0 ct state untracked oifname . {words.ip} daddr @iif_spread meta priority set 0
+    }}
+    """
+
+
+def _hash(words: Words) -> str:
+    """An ICMP error quotes a reply, so the client is the destination there. Replies have no IP options."""
+    by_client, client = f"iifname . {words.ip} daddr @iif_by_client", f"{words.ip} saddr"
+    error, quoted = f"meta l4proto {words.icmp}", words.quoted_client
+    cases = [
+        (f"meta l4proto != {words.icmp} {by_client}", client),
+        (f"meta l4proto != {words.icmp}", f"{client} . th sport"),
+        (f"{error} {by_client}", quoted),
+        *((f"{error} {match}", f"{quoted} . {port}") for match, port in words.quoted_ports),
+    ]
+    return "".join(
+        f"\n{match} meta priority set jhash {fields} mod {BUCKETS} seed {SEED:#x} return"
+        for match, fields in cases
+    )

@@ -1,0 +1,129 @@
+"""The rules that recognise a TCP packet or an ICMP error whose connection this node does not have.
+
+Mostly conntrack has no entry for it. But the entry of a closed connection stays for two minutes, and matches a later one
+with the same ports on another node. Conntrack then calls the packet invalid, or ignores it. It does the same to a stray
+packet of an open connection. So such a packet is relayed with a tag, which keeps other nodes from answering it with a reset.
+
+Limits:
+
+* Pods see the urgent pointer of a relayed packet, without the flag URG. Only Linux was tried as the receiver.
+* A closed entry looks renewed for 0.25 s whenever it counts down past a shorter timeout. A connection whose
+  first packet on that node arrives just then may be reset. A first packet that is a reset is always lost.
+* Each of MISMATCH_SETS holds 16,384 connections. For further ones, that risk applies to every packet, not only
+  the first.
+* A dead node's connection hangs if another node has a closed entry with its ports, unless it began a search
+  during the grace period. Idle connections begin none, nor do those that reach a dead Pod through a living
+  node. Where the relay cannot work, such an entry can also make a moved connection hang.
+* A Pod's own TIME_WAIT has the same effect under Local. Under Cluster it does if SNAT happens to pick that
+  port, which is possible once the relay has deleted the closed entry.
+* With more than 8 nodes, a closed entry can still catch a spread connection whose node is late in the bucket's
+  group. A conntrack timeout policy of less than two minutes then loses packets.
+"""
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple, Self
+
+from announcer.relay.ruleset.ttl import BUCKET_SEARCH
+from announcer.relay.ruleset.words import Words
+
+TAGS: Final = range(0x8000, 0x10000)
+"""Values of the urgent pointer, which means nothing without the flag URG. A node's tag is its number with the highest bit set.
+
+Without that bit, the number only says where a search began.
+"""
+MISMATCH_SETS: Final = ("invalid_packets", "ignored_packets")
+"""They have the addresses and ports of the packets that did not fit their entries."""
+_TAGGABLE: Final = "tcp flags & (syn | urg) == 0"
+TAGGED: Final = f"{_TAGGABLE} tcp urgptr >= {TAGS.start:#x}"
+_RETURNED_TTL: Final = (BUCKET_SEARCH.top + BUCKET_SEARCH.floor) // 2
+"""A bucket's search can pass a node twice. Below this TTL it has been round a group of up to 8 nodes."""
+_JUST_NOW_MS: Final = 250
+
+
+class Timeouts(NamedTuple):
+    """Conntrack's timeouts for TCP in seconds: the longest of a closed connection, and all that are shorter."""
+
+    closed: int = 0
+    shorter: tuple[int, ...] = ()
+
+    @classmethod
+    def of(cls, states: Mapping[str, int]) -> Self:
+        """From the timeout of each state, as the sysctls name it."""
+        closed = max(states.get("time_wait", 0), states.get("close", 0))
+        return cls(closed, tuple(sorted({each for each in states.values() if 0 < each < closed})))
+
+
+def accept_known(timeouts: Timeouts, unless_open: str = "") -> str:
+    """The rules that accept a packet of this node's connections. Only the others see the rule `unless_open`.
+
+    An entry that has seen no reply proves nothing. kube-proxy may have led another node's connection to a silent Pod.
+    """
+    return f"""
+        # An open connection: it has had a reply, and its entry lives at least as long as that of one that has just closed.
+        ct status seen-reply ct expiration >= {_renewed(timeouts.closed)} accept
+        {unless_open}
+        ct status confirmed jump expiring"""
+
+
+def relay_others(words: Words, chain: str) -> str:
+    """The rules that lead the remaining packets to a chain, if they cannot begin a connection. A SYN must pass them too."""
+    connection = _connection(words)
+    return f"""
+        # A SYN begins another connection with these ports.
+        tcp flags & syn != 0 delete @invalid_packets {{ {connection} }} delete @ignored_packets {{ {connection} }}
+        {_TAGGABLE} ct state invalid,established jump set_tag
+        tcp flags & syn == 0 ct state != untracked goto {chain}
+        {words.icmp} type {words.errors} ct state invalid goto {chain}"""
+
+
+def tag_untagged(tag: int) -> str:
+    """The end of a rule that tags a packet, unless another node has."""
+    return f"{_TAGGABLE} tcp urgptr < {TAGS.start:#x} tcp urgptr set {tag:#x}"
+
+
+def begin_search(tag: int) -> str:
+    """The end of a rule that writes this node's number into a packet that has none."""
+    return f"{_TAGGABLE} tcp urgptr 0 tcp urgptr set {tag - TAGS.start:#x}"
+
+
+def text(words: Words, timeouts: Timeouts, tag: int) -> str:
+    """The sets and chains that those rules use.
+
+    A packet that fits its entry has just renewed the timeout. But so has any reset, and an old entry counts down through
+    the shorter timeouts. So two sets remember the connections that did not fit, until a SYN ends their entries.
+    A packet that returns with this node's tag is accepted, because its entry may have a timeout policy of its own.
+    """
+    connection, end = _connection(words), f"{words.address} . inet_service"
+    kind = f"type {end} . {end}; size 16384; flags dynamic, timeout; timeout 2m;"
+    renewed = "\n".join(f"ct expiration {_renewed(each)}-{each}s accept" for each in timeouts.shorter)
+    return f"""
+    # The connections of which a packet did not fit the entry of conntrack.
+    set invalid_packets {{ {kind} }}
+    set ignored_packets {{ {kind} }}
+    # The entry expires soon. Accepts a packet that belongs to it, and returns for one that may not.
+    chain expiring {{
+        meta l4proto != tcp accept
+        tcp flags & (syn | urg) != 0 accept
+        # This node has tagged it, and no other has taken it.
+        tcp urgptr {tag:#x} {words.ttl} < {_RETURNED_TTL} accept
+        {connection} @ignored_packets return
+        tcp flags & rst != 0 {connection} @invalid_packets return
+        # Conntrack has just renewed the entry to one of its timeouts, so the packet fits.
+        {renewed}
+    }}
+    # Tags a packet in its urgent pointer, which means nothing without the flag URG.
+    chain set_tag {{
+        {tag_untagged(tag)}
+        tcp flags & (fin | rst) != 0 return
+        ct state invalid update @invalid_packets {{ {connection} }}
+        ct state established update @ignored_packets {{ {connection} }}
+    }}"""
+
+
+def _connection(words: Words) -> str:
+    return f"{words.ip} saddr . tcp sport . {words.ip} daddr . tcp dport"
+
+
+def _renewed(seconds: int) -> str:
+    whole, rest = divmod(max(1000 * seconds - _JUST_NOW_MS, 0), 1000)
+    return f"{whole}s{rest}ms"

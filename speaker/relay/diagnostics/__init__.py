@@ -1,0 +1,1 @@
+"""What /status, the metrics and the log say about the relay."""

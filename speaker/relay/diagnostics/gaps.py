@@ -1,0 +1,76 @@
+"""Why the relay cannot keep the connections to an address that this node announces. Pure, and it changes no rule."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+
+from cluster.address import Address
+from speaker.relay.core import RelayCore, SecondNetwork
+from speaker.relay.probing.verdicts import ProbedNeighbour, State
+from speaker.status import Gap, UnprotectedStatus
+
+
+class Gaps:
+    """The gaps at one moment. Most addresses are alike, so each costs only a look-up. `versions` are those that are relayed."""
+
+    def __init__(self, core: RelayCore, versions: Collection[int]) -> None:
+        self._core = core
+        self._versions = versions if core.complete else ()
+        self._on: dict[tuple[str, int], list[ProbedNeighbour]] = {}
+        for each in core.neighbours():
+            if each.interface:
+                self._on.setdefault((each.interface, each.address.version), []).append(each)
+        self._second = {(each.interface, each.version): each for each in core.second_networks()}
+        self._known: dict[tuple[str, int, str | None], UnprotectedStatus | None] = {}
+
+    def of_owned(
+        self, address: Address, interfaces: Collection[str], successor: str | None
+    ) -> Iterator[UnprotectedStatus]:
+        """The gap of a layer 2 address on each of the announcing `interfaces` where clients are expected.
+
+        Those are the ones whose subnet contains it, or else all. `successor` would own it next.
+        """
+        grouped = self._core.interfaces(address) if address.version in self._versions else None
+        if grouped is None:
+            return
+        subnets = self._core.interfaces_containing(address)
+        for name in [each for each in interfaces if each in subnets] or interfaces:
+            alike = name, address.version, successor
+            if name not in grouped:
+                yield UnprotectedStatus(Gap.NO_GROUP, address.version, name)
+                continue
+            if alike not in self._known:
+                second = self._second.get((name, address.version))
+                neighbours = self._on.get((second.by_way_of if second else name, address.version), [])
+                self._known[alike] = _gap(neighbours, *alike) or _filtered(second)
+            if (gap := self._known[alike]) is not None:
+                yield gap
+
+    def of_routes(self, versions: Iterable[int]) -> Iterator[UnprotectedStatus]:
+        """The gap of all BGP addresses of each IP version. Their packets may arrive anywhere, so any neighbour will do."""
+        for version in versions:
+            neighbours = [each for (_, of), found in self._on.items() if of == version for each in found]
+            routed = (each for each in self._second.values() if each.version == version and each.has_router)
+            gap = _gap(neighbours, "", version, None) or next(filter(None, map(_filtered, routed)), None)
+            if version in self._versions and gap is not None:
+                yield gap
+
+
+def _filtered(second: SecondNetwork | None) -> UnprotectedStatus | None:
+    if second is None or not second.filtering:
+        return None
+    return UnprotectedStatus(
+        Gap.PATH_FILTERED, second.version, second.interface, second.filtering, by_way_of=second.by_way_of
+    )
+
+
+def _gap(
+    neighbours: list[ProbedNeighbour], interface: str, version: int, successor: str | None
+) -> UnprotectedStatus | None:
+    """A neighbour that is silent, or still being probed, proves nothing about the network."""
+    if not neighbours:
+        return UnprotectedStatus(Gap.NO_NEIGHBOUR, version, interface)
+    failing = {each.node for each in neighbours if each.state is State.ALIVE}
+    if any(each.state is State.PROVEN for each in neighbours):
+        failing &= {successor}
+    return UnprotectedStatus(Gap.PROOFS_FAIL, version, interface, tuple(sorted(failing))) if failing else None

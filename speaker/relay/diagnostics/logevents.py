@@ -1,0 +1,37 @@
+"""Builds the relay's log events. Those of its availability are in speaker/relay/availability.py. Pure."""
+
+from __future__ import annotations
+
+from announcer.relay.messages import FlowsDeleted, Restored
+from speaker.logevents import Line
+from speaker.relay.probing.verdicts import NeighbourChanged
+from speaker.relay.resetting.resetcounts import DeathSummary
+
+
+def neighbour_line(change: NeighbourChanged) -> Line:
+    """The probes of another node's address have a new result."""
+    fields = {"neighbour": change.node, "address": str(change.address), "state": str(change.state)}
+    return Line("info", "relayNeighbour", {**fields})
+
+
+def restored_line(event: Restored) -> Line:
+    """The rules were written again."""
+    message = f"another program deleted the relay's IPv{event.version} rules; they were written again"
+    return Line("warning", "relayRestored", {"msg": message})
+
+
+def resets_line(summary: DeathSummary) -> Line:
+    """What became of a dead node's connections. The targets' counts include the `unanswered`."""
+    withheld = {"withheld": " ".join(sorted(summary.withheld))} if summary.withheld else {}
+    fields: dict[str, str | int | None] = {
+        "member": summary.node,
+        **summary.counts,
+        "unanswered": summary.unanswered,
+        **withheld,
+    }
+    return Line("info", "connectionsReset", fields)
+
+
+def flows_line(event: FlowsDeleted) -> Line:
+    """Conntrack entries were deleted after a node's death."""
+    return Line("info", "relayFlowsDeleted", {"tcp": event.tcp, "udp": event.udp})

@@ -1,0 +1,241 @@
+"""Which endpoints to avoid or drop, and whose conntrack entries to delete. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from ipaddress import ip_address
+from itertools import islice
+from socket import AF_INET, AF_INET6, inet_pton  # noqa: TID251 - it only parses text
+from typing import Final, NamedTuple, TypeAlias
+
+import msgspec
+
+from announcer.relay.messages import Avoided, Command, DeleteFlows, Dropped, Rejected
+from cluster.address import Address
+from cluster.objects import Endpoint
+from speaker.relay.probing.podprobes import NamespaceVerdicts, OwnVerdicts
+
+PROXY_LAG_S: Final = 5.0
+"""How long an endpoint stays avoided after it has left its EndpointSlice.
+kube-proxy applies the change up to a second after this process, and later on a busy node. If it lags behind for
+longer than this, it may pick the dead Pod again."""
+MAX_A_NAMESPACE: Final = 20_000
+"""The most avoided endpoints of one namespace's addresses. Each takes memory in two processes, and in the kernel."""
+
+
+class AvoidedEndpoint(NamedTuple):
+    """An endpoint on a node that the ring has given up. `dropped`: a first packet that cannot be relayed is dropped."""
+
+    address: Address
+    node: str
+    dropped: bool
+
+
+class User(msgspec.Struct, frozen=True, gc=False):
+    """A Service with policy Cluster that uses an address."""
+
+    key: str
+    namespace: str
+    only_tcp: bool
+    endpoints: Sequence[Endpoint]
+
+
+Found: TypeAlias = Mapping[bytes, tuple[str, bool, bool]]
+"""The node of each avoided endpoint, whether it is dropped, and whether it is rejected, by its packed address."""
+
+_NOTHING: Final[tuple[str, Found]] = "", {}
+_NEW: Final = "", False, False
+_ANY: Final = "", True, True
+_FAMILIES: Final = {4: AF_INET, 16: AF_INET6}
+"""By the length of a packed address."""
+
+
+def avoided_endpoints(
+    users: Sequence[User], verdicts: NamespaceVerdicts, family: int
+) -> tuple[Found, set[str]]:
+    """The endpoints to avoid for one address, and the addresses of its serving endpoints on other nodes.
+
+    Endpoints that are not ready count too, since kube-proxy may learn of that later than this process.
+    """
+    found: dict[bytes, tuple[str, bool, bool]] = {}
+    texts: list[str] = []
+    living: list[str] = []
+    default, own = verdicts
+    for user in users:
+        avoided, dead, in_grace, disputed = own.get(user.namespace, default)
+        elsewhere, silent = False, []
+        for each in user.endpoints:
+            if each.node_name in avoided:
+                silent.append(each)
+            elif each.conditions.ready is not False:
+                living += each.addresses
+                if not elsewhere and each.addresses:
+                    elsewhere = (":" in each.addresses[0]) == (family == AF_INET6)
+            elif each.conditions.serving:
+                living += each.addresses
+        for each in silent:
+            node = each.node_name or ""
+            dropped = elsewhere and node in dead and (user.only_tcp or node not in disputed)
+            texts += each.addresses
+            for text in each.addresses:
+                if packed := _packed(text, family):
+                    # The rules cannot tell apart the Services of a shared address, so all must agree.
+                    _, may_drop, may_reject = found.get(packed, _ANY)
+                    found[packed] = node, dropped and may_drop, may_reject and node not in in_grace
+    # A Pod on another node may get an address while the old endpoint is still listed.
+    reused = set(living)
+    if not reused.isdisjoint(texts):
+        for text in reused.intersection(texts):
+            found.pop(_packed(text, family), None)
+    return found, reused
+
+
+def _packed(text: str, family: int) -> bytes:
+    """Empty unless `text` is an address of this IP version. `ipaddress` is too slow for thousands of them at a verdict."""
+    try:
+        return inet_pton(family, text)
+    except (OSError, ValueError):
+        return b""
+
+
+class Avoidance:
+    """The avoided endpoints of all addresses, and the entries that change them.
+
+    No entry is shared between two addresses: an EndpointSlice may list another namespace's Pod, and with any node.
+    """
+
+    def __init__(self) -> None:
+        self._by_address: dict[bytes, tuple[str, Found]] = {}
+        """The namespace for which an address's endpoints count, and those endpoints."""
+        self._counts: dict[str, int] = {}
+        self._flows: dict[bytes, DeleteFlows] = {}
+        """By address and endpoint."""
+        self._removed: dict[bytes, dict[bytes, float]] = {}
+        """Until when each endpoint that a Service's address has lost stays avoided."""
+        self._expires: dict[bytes, float] = {}
+        """The earliest of those times for each address."""
+
+    def __len__(self) -> int:
+        """The number of avoided endpoints. One that several addresses have counts once."""
+        return len(set[bytes]().union(*(found for _, found in self._by_address.values())))
+
+    def __contains__(self, address: bytes) -> bool:
+        """Whether a Service's address has avoided endpoints."""
+        return address in self._by_address
+
+    def describe(self, address: bytes) -> list[AvoidedEndpoint]:
+        """The avoided endpoints of a Service's address, in numerical order."""
+        _, found = self._by_address.get(address, _NOTHING)
+        return [AvoidedEndpoint(ip_address(endpoint), *found[endpoint][:2]) for endpoint in sorted(found)]
+
+    def node_of(self, address: bytes, endpoint: bytes) -> str:
+        """The node of an avoided endpoint of a Service's address. Empty for another endpoint."""
+        return self._by_address.get(address, _NOTHING)[1].get(endpoint, _NEW)[0]
+
+    def update(
+        self,
+        address: bytes,
+        users: Sequence[User],
+        verdicts: NamespaceVerdicts,
+        commands: list[Command],
+        now: float,
+        *,
+        same_verdicts: bool = False,
+    ) -> None:
+        """Bring an address up to date with the endpoints of its Services. Adds the changes of the rules to `commands`.
+
+        New flows are steered away at once. Open ones are deleted or reset only once their node's grace period is over.
+        With `same_verdicts`, a further endpoint has just been listed. It has had no SYN yet, so it keeps its answered flows.
+        """
+        former, before = self._by_address.pop(address, _NOTHING)
+        after: Found = {}
+        # No namespace avoids a node that the default does not.
+        if verdicts.default.avoided:
+            after, living = avoided_endpoints(users, verdicts, _FAMILIES[len(address)])
+            if before:
+                own = {verdicts.of(each.namespace) for each in users}
+                after = {**after, **self._lingering(address, before, after, living, own, now)}
+        if before:
+            self._counts[former] -= len(before)
+            if not self._counts[former]:
+                del self._counts[former]
+        namespace = users[0].namespace if users else ""
+        used = self._counts.get(namespace, 0)
+        if used + len(after) > MAX_A_NAMESPACE:
+            after = dict(islice(after.items(), MAX_A_NAMESPACE - used))
+        if after:
+            self._by_address[address], self._counts[namespace] = (namespace, after), used + len(after)
+        elif self._expires.pop(address, None) is not None:
+            del self._removed[address]
+        self._change(address, before, after, commands, spare_new=same_verdicts)
+
+    def expired(self, now: float) -> list[bytes]:
+        """The addresses for which `update` has another result by now."""
+        return [address for address, until in self._expires.items() if until <= now]
+
+    def next_deadline(self) -> float | None:
+        """When `expired` has an address."""
+        return min(self._expires.values(), default=None)
+
+    def take_flows(self) -> list[DeleteFlows]:
+        """The conntrack entries to delete once the changes so far are committed."""
+        flows, self._flows = self._flows, {}
+        return list(flows.values())
+
+    def _change(
+        self, address: bytes, before: Found, after: Found, entries: list[Command], *, spare_new: bool
+    ) -> None:
+        for endpoint, (_, dropped, rejected) in after.items():
+            old = before.get(endpoint)
+            _, was_dropped, was_rejected = old or _NEW
+            if old is None:
+                entries.append(Avoided(endpoint, True, address))
+            if dropped != was_dropped:
+                entries.append(Dropped(address, endpoint, dropped))
+            if rejected != was_rejected:
+                entries.append(Rejected(endpoint, rejected, address))
+            # A flow gains from a new choice only if that cannot be the same endpoint again.
+            unreplied_udp = dropped and not was_dropped
+            spared = spare_new if old is None else was_dropped and was_rejected
+            every_flow = dropped and rejected and not spared
+            if unreplied_udp or every_flow or old is None:
+                flows = DeleteFlows(endpoint, every_flow, every_flow, unreplied_udp, address)
+                if (waiting := self._flows.setdefault(address + endpoint, flows)) is not flows:
+                    self._flows[address + endpoint] = flows.merged(waiting)
+        for endpoint, (_, was_dropped, was_rejected) in before.items():
+            if endpoint not in after:
+                self._flows.pop(address + endpoint, None)
+                entries.append(Avoided(endpoint, False, address))
+                if was_dropped:
+                    entries.append(Dropped(address, endpoint, False))
+                if was_rejected:
+                    entries.append(Rejected(endpoint, False, address))
+
+    def _lingering(
+        self,
+        address: bytes,
+        before: Found,
+        after: Found,
+        living: set[str],
+        verdicts: set[OwnVerdicts],
+        now: float,
+    ) -> Found:
+        """For PROXY_LAG_S, the former endpoints whose nodes are still avoided, unless a living Pod has their address.
+
+        They are not dropped. After a quick reboot, the kubelet withdraws Pods that kube-proxy still takes for ready.
+        """
+        so_far = self._removed.pop(address, {})
+        self._expires.pop(address, None)
+        if not verdicts or before.keys() <= after.keys():
+            return {}
+        reused = {_packed(text, _FAMILIES[len(address)]) for text in living}
+        found, removed = {}, {}
+        for endpoint, (node, _, _) in before.items():
+            if endpoint in after or endpoint in reused or any(node not in each.avoided for each in verdicts):
+                continue
+            if now < (until := so_far.get(endpoint, now + PROXY_LAG_S)):
+                found[endpoint] = node, False, all(node not in each.in_grace for each in verdicts)
+                removed[endpoint] = until
+        if removed:
+            self._removed[address], self._expires[address] = removed, min(removed.values())
+        return found

@@ -1,0 +1,152 @@
+"""Plans the avoided endpoints of each address by the verdicts of its own namespace. Pure."""
+
+from __future__ import annotations
+
+import sys
+import zlib
+from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
+from typing import Final
+
+import msgspec
+
+from announcer.relay.messages import Command
+from announcer.relay.probes import EndpointAddress
+from election.model import ServiceView
+from speaker.decide.readonly import DecisionView
+from speaker.relay.planning.avoidance import Avoidance, User
+from speaker.relay.probing.endpoints import endpoints_to_try, trusted_slices
+from speaker.relay.probing.podprobes import NamespaceVerdicts
+
+MAX_AN_ADDRESS: Final = 10_000
+"""The Services of a shared address are planned in one step. If they have more endpoints together, none is avoided."""
+_AVOID_WORK: Final = 5
+_COPIES_A_UNIT: Final = 20
+
+
+class _Address(msgspec.Struct, eq=False, gc=False):
+    packed: bytes
+    users: tuple[User, ...]
+    work: int
+    hosts: int
+    """The `_bits` of the nodes on which kube-proxy may pick an endpoint."""
+
+
+class Namespaces:
+    """The inputs queue work, and `step` does it. Namespaces take turns, so a large one does not keep the others waiting."""
+
+    def __init__(self, view: DecisionView) -> None:
+        self._view = view
+        self.verdicts = NamespaceVerdicts()
+        self.avoidance: Final = Avoidance()
+        self._addresses: dict[bytes, _Address] = {}
+        self._by_namespace: dict[str, dict[_Address, None]] = {}
+        self._queued: dict[str, dict[_Address, None]] = {}
+        self._touched: dict[str, int] = {}
+        """The `_bits` of the nodes on which each namespace's endpoints may have changed."""
+
+    @property
+    def pending(self) -> bool:
+        """Whether `step` has work to do."""
+        return bool(self._queued)
+
+    def set_address(
+        self, packed: bytes, views: Sequence[ServiceView], commands: list[Command], now: float
+    ) -> int:
+        """Set an address's Services with policy Cluster. Adds the changes of the rules to `commands`, and returns the work done."""
+        old = self._addresses.pop(packed, None)
+        planned = old is not None and not any(
+            old in self._queued.get(each.namespace, ()) for each in old.users
+        )
+        if old is not None:
+            for namespace in {each.namespace for each in old.users}:
+                self._touched[namespace] = self._touched.get(namespace, 0) | old.hosts
+                for index in (self._by_namespace, self._queued):
+                    index.get(namespace, {}).pop(old, None)
+                    if not index.get(namespace):
+                        index.pop(namespace, None)
+        hosts = {each.node for view in views for each in view.endpoints if each.node is not None}
+        users, count = self._users(views)
+        new = _Address(packed, users, _AVOID_WORK + count, _interned(_bits(hosts)))
+        for user in new.users:
+            self._addresses[packed] = new
+            self._by_namespace.setdefault(user.namespace, {})[new] = None
+            self._touched[user.namespace] = self._touched.get(user.namespace, 0) | new.hosts
+        if packed in self.avoidance or not hosts.isdisjoint(self.verdicts.default.avoided):
+            self.avoidance.update(packed, users, self.verdicts, commands, now, same_verdicts=planned)
+            return len(hosts) + new.work
+        return len(hosts) + count // _COPIES_A_UNIT
+
+    def set_verdicts(self, verdicts: NamespaceVerdicts) -> None:
+        """Use the latest verdicts."""
+        before, self.verdicts = self.verdicts, verdicts
+        if verdicts is before:
+            return
+        for namespace, addresses in self._by_namespace.items():
+            old, new = before.of(namespace), verdicts.of(namespace)
+            if old != new:
+                changed = _bits(node for one, other in zip(old, new, strict=True) for node in one ^ other)
+                if queued := {each: None for each in addresses if each.hosts & changed}:
+                    self._queued.setdefault(namespace, {}).update(queued)
+
+    def step(self, limit: int, commands: list[Command], now: float) -> int:
+        """Do about so much work. Adds the changes of the rules to `commands`, and returns the work done."""
+        work = 0
+        while self._queued and work < limit:
+            namespace = next(iter(self._queued))
+            queued = self._queued.pop(namespace)
+            until = min(limit, work + 1 + limit // (1 + len(self._queued)))
+            while queued and work < until:
+                address = queued.popitem()[0]
+                self.avoidance.update(address.packed, address.users, self.verdicts, commands, now)
+                work += address.work
+            if queued:
+                self._queued[namespace] = queued
+        return work
+
+    def take_touched(self, nodes: Iterable[str]) -> list[tuple[str, str]]:
+        """Each of these nodes with each namespace whose endpoints there may have changed since the last call."""
+        touched, self._touched = self._touched, {}
+        bits = ((node, _bits([node])) for node in (nodes if touched else ()))
+        return [
+            (node, namespace) for node, bit in bits for namespace, hosts in touched.items() if hosts & bit
+        ]
+
+    def on(self, node: str) -> Iterator[str]:
+        """The namespaces that may have an endpoint on this node."""
+        bit = _bits([node])
+        return (name for name, found in self._by_namespace.items() if any(each.hosts & bit for each in found))
+
+    def endpoints_on(self, node: str, namespace: str) -> list[EndpointAddress] | None:
+        """A namespace's endpoints to try on a node. None if `on` does not give that namespace."""
+        bit, addresses = _bits([node]), self._by_namespace.get(namespace, ())
+        if not any(each.hosts & bit for each in addresses):
+            return None
+        users = (user for each in addresses if each.hosts & bit for user in each.users)
+        keys = (user.key for user in users if user.namespace == namespace)
+        return endpoints_to_try(node, trusted_slices(self._view, keys))
+
+    def _users(self, views: Sequence[ServiceView]) -> tuple[tuple[User, ...], int]:
+        """An address's Services, and the number of their endpoints."""
+        users, count = [], 0
+        for view in views:
+            service, endpoints = self._view.services.get(view.key), self._view.endpoints(view.key)
+            if (count := count + len(endpoints)) > MAX_AN_ADDRESS:
+                return (), 0
+            only_tcp = service is not None and all(each.protocol == "TCP" for each in service.spec.ports)
+            users.append(User(view.key, sys.intern(view.key.partition("/")[0]), only_tcp, tuple(endpoints)))
+        return tuple(users), count
+
+
+@lru_cache(maxsize=1024)
+def _interned(bits: int) -> int:
+    """Addresses with the same nodes share one number, which takes up to 96 bytes."""
+    return bits
+
+
+def _bits(nodes: Iterable[str]) -> int:
+    """A Bloom filter of node names. It finds the addresses with endpoints on a node, in far less memory than an index."""
+    bits = 0
+    for node in nodes:
+        bits |= 1 << zlib.crc32(node.encode()) % 512
+    return bits

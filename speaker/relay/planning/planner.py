@@ -1,0 +1,492 @@
+"""Turns the decisions and the neighbours' verdicts into changes of the relay's rules. Pure.
+
+The work is done in slices of about 10 ms. An address's old entries stay until a Commit replaces them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from functools import lru_cache
+from ipaddress import ip_address
+from operator import attrgetter
+from typing import Final, NamedTuple, TypeAlias
+
+import msgspec
+
+from announcer.relay.messages import (
+    Command,
+    Commit,
+    DeleteClosed,
+    InGrace,
+    NextHop,
+    OtherPort,
+    Segment,
+    ServiceAddress,
+    SingleDatagrams,
+)
+from announcer.relay.ruleset.ttl import SMALL_GROUP
+from announcer.relay.segments import LocalSegment
+from cluster.address import Address
+from cluster.services.datagrams import single_datagram_ports
+from election.model import ServiceView
+from election.relay import LARGE, GroupRule, Shortlist
+from election.spread import Spread
+from speaker.decide.readonly import DecisionView
+from speaker.relay.planning.avoidance import AvoidedEndpoint
+from speaker.relay.planning.clientlists import ClientLists
+from speaker.relay.planning.formerowners import FormerOwners
+from speaker.relay.planning.namespaces import Namespaces
+from speaker.relay.planning.networks import Networks
+from speaker.relay.planning.origins import Origins
+from speaker.relay.planning.spreading import SpreadPlanner
+from speaker.relay.probing.verdicts import Verdicts
+from speaker.relay.topology import Link
+
+WORK_A_SLICE: Final = 10_000
+"""In units of one hash, which takes about a microsecond.
+With a much higher value, planning would delay the heartbeats."""
+START_SLICES: Final = 40
+"""The first Commit waits for so many slices of spreading's maps. The other maps follow it."""
+_READ_WORK: Final = 40
+_VISIT_WORK: Final = 3
+_PROTOCOLS: Final = {"TCP": 6, "UDP": 17}
+"""Those that are spread, with their numbers."""
+_NOBODY: Final = frozenset[str]()
+_NO_PORTS: Final = frozenset[int]()
+_TYPE_NAME: Final = attrgetter("__class__.__name__")
+
+_Nodes: TypeAlias = tuple[str, ...] | frozenset[str]
+
+
+class Group(NamedTuple):
+    """An address's relay group on one interface, in the order of the visits, and the member to which this node relays."""
+
+    interface: str
+    members: tuple[str, ...]
+    next_hop: str | None
+    by_way_of: str = ""
+    """The interface that carries the packets, if this one is a second network."""
+
+
+class _Hop(msgspec.Struct, gc=False):
+    """An address on one link, and the NextHop entry that the rules have for it."""
+
+    link: Link
+    shortlist: Shortlist
+    successor: str | None = None
+    via: bytes | None = None
+    large: bool = False
+    before_loss: tuple[str, ...] = ()
+    """The group as it was, while one of its members is awaited."""
+
+    def group(self) -> tuple[str, ...]:
+        """No node stands in for an awaited one, unless it is needed for the second choice. Its connections would be lost at the return."""
+        members = self.shortlist.group()
+        return _without_stand_ins(members, self.before_loss) if self.before_loss else members
+
+
+class _Planned(msgspec.Struct, eq=False, gc=False):
+    """One address of a Service."""
+
+    address: Address
+    packed: bytes
+    rule: GroupRule | None = None
+    owner: str | None = None
+    ending: frozenset[str] = _NOBODY
+    """The nodes whose connections end with their Pods."""
+    former_owners: tuple[str, ...] = ()
+    hops: tuple[_Hop, ...] = ()
+    awaited: frozenset[str] = _NOBODY
+    """The silent nodes for which its unknown connections wait."""
+    single_datagram_ports: frozenset[int] = _NO_PORTS
+
+
+@dataclass(slots=True)
+class _Members:
+    """The nodes that can be in the groups of one link: the proven neighbours with their addresses, and this node."""
+
+    nodes: frozenset[str]
+    addresses: Mapping[str, bytes] = field(default_factory=dict)
+    silent: frozenset[str] = _NOBODY
+    """The other nodes that are awaited."""
+
+
+class Planner:
+    """Holds what the rules contain. The inputs only queue work; `step` does it."""
+
+    def __init__(self, view: DecisionView, *, client_lists: bool = True) -> None:
+        self._view = view
+        self.verdicts = Verdicts()
+        self.maps_wait = False
+        """Whether to compute no map for now, except for the first Commit."""
+        self.networks: Final = Networks(view)
+        self._written_segments: set[Segment] = set()
+        self._links: dict[Link, _Members] = {}
+        self._uncounted: frozenset[str] = frozenset()
+        self.second_chance_only: frozenset[int] = frozenset()
+        self._planned: dict[Address, _Planned] = {}
+        self.namespaces: Final = Namespaces(view)
+        self._avoidance = self.namespaces.avoidance
+        self.origins: Final = Origins(view.node)
+        self._client_lists = ClientLists() if client_lists else None
+        self._unproven = _NOBODY
+        """The awaited nodes that were in no group. The relay cannot reach their connections, but a reset would end them."""
+        self._spreading = SpreadPlanner(view.node)
+        self._former_owners = FormerOwners()
+        self._to_read: dict[Address, None] = {}
+        self._to_regroup: list[_Planned] = []
+        self._commands: list[Command] = []
+        self._uncommitted = True
+        self._delete_closed = False
+        self._now = 0.0
+        self._serial = 0
+        self._start_slices = 0
+
+    # Input
+
+    def touch(self, addresses: Iterable[Address]) -> None:
+        """The Services of these addresses may have changed."""
+        self._to_read.update(dict.fromkeys(addresses))
+
+    def touch_routed(self) -> None:
+        """Other nodes may have BGP peers now."""
+        self.touch(each.address for each in self._planned.values() if each.rule and each.rule.size == LARGE)
+
+    def set_names(self, nodes: Iterable[str]) -> None:
+        """Set the names of all Nodes."""
+        self._commands += self.origins.set_names(nodes)
+
+    def set_uncounted(self, nodes: frozenset[str]) -> None:
+        """Set the nodes that do not count towards a group's size."""
+        if nodes != self._uncounted:
+            self._uncounted = nodes
+            self._to_regroup = list(self._planned.values())
+
+    def set_second_chance_only(self, versions: frozenset[int]) -> None:
+        """Set the IP versions for which no endpoint is avoided and nothing is spread."""
+        if versions != self.second_chance_only:
+            self.second_chance_only = versions
+            self.touch(self._planned)
+
+    def set_time(self, now: float) -> None:
+        """Call it before `step`, and every few seconds."""
+        self._now = now
+        self._spreading.set_time(now)
+        self.touch(map(ip_address, self._avoidance.expired(now)))
+        self.touch(self._former_owners.expire(now))
+
+    def read_nodes(self) -> None:
+        """Other nodes may be eligible or in maintenance now. That matters only to spread addresses."""
+        if self._spreading:
+            view = self._view
+            self._spreading.set_nodes(
+                frozenset(view.eligible_nodes()), view.maintenance_nodes(), view.cordoned_nodes()
+            )
+
+    def set_segments(
+        self,
+        segments: Collection[LocalSegment],
+        used: Collection[LocalSegment],
+        interfaces: Mapping[int, str],
+    ) -> None:
+        """See `Networks.set_segments`."""
+        if self.networks.set_segments(segments, used, interfaces):
+            self._settle_links()
+            self.touch(self._view.in_use())
+
+    def set_verdicts(self, verdicts: Verdicts) -> None:
+        """Use the latest verdicts."""
+        before, self.verdicts = self.verdicts, verdicts
+        if verdicts is before:
+            return
+        self._settle_members()
+        self._spreading.set_proven(verdicts.proven)
+        self._commands += self.origins.set_proven(verdicts.proven)
+        # Even if no group changes: the speaker tells the ring of its proven neighbours when a Commit is applied.
+        self._uncommitted |= before.proven != verdicts.proven
+        # Closed entries with the same ports would keep a dead node's connections from their resets.
+        self._delete_closed |= bool((before.in_grace - verdicts.in_grace) & verdicts.avoided)
+        unproven = (verdicts.awaited - before.awaited).difference(*before.proven.values())
+        self._unproven = self._unproven & verdicts.awaited | unproven
+        if unproven:
+            self._to_regroup = list(self._planned.values())
+        elif ended := before.awaited - verdicts.awaited:
+            self._to_regroup += (each for each in self._planned.values() if each.awaited & ended)
+
+    # Results
+
+    @property
+    def pending(self) -> bool:
+        """Whether `step` has work to do. The first maps do not count: they wait until a Commit is allowed."""
+        return self._pending(maps=self.committed and not self.maps_wait)
+
+    @property
+    def behind(self) -> bool:
+        """Whether the rules still lack a part of the latest verdicts."""
+        return bool(self._to_regroup) or self.namespaces.pending
+
+    @property
+    def committed(self) -> bool:
+        """Whether the first state is complete and committed."""
+        return self._serial > 0
+
+    def next_deadline(self) -> float | None:
+        """When `set_time` is due."""
+        return self._avoidance.next_deadline()
+
+    def step(self, *, may_commit: bool) -> list[Command]:
+        """Do one slice of the work, and return its entries. A Commit follows if no work is left.
+
+        A verdict goes first, and does not wait for the addresses that are still to be read. All its groups change in one
+        Commit. Its avoided endpoints follow with a Commit for each slice, so that the kernel works while this plans.
+        The maps of spreading have a slice of their own, and a Commit follows each one. Only the first Commit waits for them.
+        """
+        work, paths = 0, self.networks.paths
+        # Hashing an address is slow, and a death regroups all of them.
+        any_spread = bool(self._spreading)
+        while self._to_regroup and work < WORK_A_SLICE:
+            planned = self._to_regroup.pop()
+            work += self._regroup(planned, spread=any_spread and planned.address in self._spreading)
+        work += self.namespaces.step(WORK_A_SLICE - work, self._commands, self._now)
+        urgent = self.committed and work > 0 and not self._to_regroup
+        while self._to_read and work < WORK_A_SLICE and not urgent:
+            work += self._read(self._to_read.popitem()[0])
+        # The first Commit waits for the proofs of second networks too.
+        may_commit &= self.committed or paths == self.networks.paths
+        if self.committed:
+            urgent |= not self.maps_wait and self._spreading.step(WORK_A_SLICE) and not self._to_regroup
+        elif may_commit and not (self.behind or self._to_read):
+            self._spreading.step(WORK_A_SLICE)
+            self._start_slices += 1
+            urgent = self._start_slices >= START_SLICES
+        self._commands += self._spreading.take_commands()
+        # Only neighbours of one type share a frame. Entries of different types do not depend on each other.
+        commands, self._commands = sorted(self._commands, key=_TYPE_NAME), []
+        self._uncommitted |= bool(commands)
+        if may_commit and self._uncommitted and (urgent or not self._pending(maps=not self.committed)):
+            self._serial += 1
+            self._uncommitted = False
+            commands.append(Commit(self._serial, replace=self._serial == 1))
+        # All deletions share one pass over the conntrack table.
+        if not (self._uncommitted or self.namespaces.pending):
+            commands += self._avoidance.take_flows()
+            if self._delete_closed:
+                self._delete_closed = False
+                commands.append(DeleteClosed())
+        return commands
+
+    def groups(self, address: Address) -> list[Group]:
+        """The address's group on each of its links."""
+        names = self.networks.names
+        carriers = {link: names[carrier.interface] for link, carrier in self.networks.paths.items()}
+        hops = self._planned[address].hops if address in self._planned else ()
+        return [
+            Group(
+                names[hop.link.interface],
+                members,
+                hop.shortlist.next_hop(members, self._view.node),
+                carriers.get(hop.link, ""),
+            )
+            for hop in hops
+            if hop.link in self._links
+            for members in [hop.group()]
+        ]
+
+    def interfaces(self, address: Address) -> list[str] | None:
+        """The interfaces on which the address has a group. None if it is not relayed, or not planned yet."""
+        if address not in self._planned or address in self._to_read:
+            return None
+        return [self.networks.names[hop.link.interface] for hop in self._planned[address].hops]
+
+    def shares(self, address: Address) -> dict[str, dict[str, float]]:
+        """Each node's fraction of the address's new connections, on each interface where it is spread."""
+        names = self.networks.names
+        found = self._spreading.shares(address)
+        return {names[link.interface]: shares for link, shares in found.items() if link in self._links}
+
+    def lacks_map(self, address: Address) -> bool:
+        """Whether the address asks for spreading, but is beyond the limit on maps."""
+        return self._spreading.lacks_map(address)
+
+    def avoided(self, address: Address) -> list[AvoidedEndpoint]:
+        """The avoided endpoints of the address's Services."""
+        return self._avoidance.describe(address.packed)
+
+    @property
+    def avoided_count(self) -> int:
+        """The number of avoided endpoints."""
+        return len(self._avoidance)
+
+    # Internals
+
+    def _pending(self, *, maps: bool) -> bool:
+        work = self._to_read or self.behind or self._commands
+        return bool(work) or (maps and self._spreading.pending)
+
+    def _settle_links(self) -> None:
+        wanted = self.networks.entries
+        self._commands += [each._replace(present=False) for each in sorted(self._written_segments - wanted)]
+        self._commands += sorted(wanted - self._written_segments)
+        self._written_segments = wanted
+        alone = frozenset({self._view.node})
+        self._links = {link: self._links.get(link) or _Members(alone) for link in self.networks.links}
+        self._settle_members()
+
+    def _settle_members(self) -> None:
+        for link, members in self._links.items():
+            proven = self.verdicts.proven.get(link, {})
+            if proven != members.addresses:
+                self._links[link] = _Members(frozenset({self._view.node, *proven}), proven)
+                self._to_regroup = list(self._planned.values())
+            self._links[link].silent = self.verdicts.awaited - self._links[link].nodes
+
+    def _links_of(self, address: Address, rule: GroupRule | None, spread: Spread | None) -> list[Link]:
+        links = []
+        if rule is None:
+            self.networks.forget(address)
+        else:
+            links = self.networks.assign(address, routed=rule.size == LARGE, spread=spread is not None)
+        if self._links.keys() ^ self.networks.links:
+            self._settle_links()
+        return links
+
+    def _read(self, address: Address) -> int:
+        """Bring an address up to date with the decisions. Returns the work done."""
+        rule = self._view.group_rule(address)
+        if any(address == each.address.ip for each in self.networks.segments):
+            rule = None
+        planned = self._planned.get(address)
+        if planned is None:
+            if rule is None:
+                return _READ_WORK
+            planned = self._planned[address] = _Planned(address, address.packed)
+            self._commands.append(ServiceAddress(planned.packed))
+        all_parts = rule is not None and address.version not in self.second_chance_only
+        spread = self._view.spread(address) if all_parts else None
+        self._set_rule(planned, rule)
+        links = self._links_of(address, rule, spread)
+        self._spread(address, links if all_parts else [], spread)
+        hops = {hop.link: hop for hop in planned.hops}
+        for link in hops.keys() - links:
+            self._write(planned, hops.pop(link), None, large=False)
+        if rule is None:
+            self._commands.append(ServiceAddress(planned.packed, present=False))
+            del self._planned[address]
+        else:
+            for link in links:
+                if link not in hops:
+                    hops[link] = _Hop(link, Shortlist(rule, planned.former_owners))
+        planned.hops = tuple(hops.values())
+        views = self._view.cluster_views(address) if all_parts else []
+        self._write_ports(planned, views)
+        if self._client_lists is not None:
+            users = self._view.users(address) if rule is not None else ()
+            self._commands += self._client_lists.set_address(planned.packed, users)
+        work = self.namespaces.set_address(planned.packed, views, self._commands, self._now)
+        return _READ_WORK + work + self._regroup(planned, spread=address in self._spreading)
+
+    def _set_rule(self, planned: _Planned, rule: GroupRule | None) -> None:
+        """Another rule means an edit. Under Local its move comes later, once the new endpoints are ready and warm."""
+        address, before = planned.address, planned.rule
+        if rule is None:
+            self._former_owners.forget(address)
+            planned.rule = None
+            return
+        owner, edited = self._view.owner(address), rule != before
+        local = rule.candidates is not None
+        ending = (self._view.ending_nodes(address) or _NOBODY) if local else _NOBODY
+        # Until the first Commit, rules and owners change because the speaker is still reading the cluster.
+        if before is not None and self.committed:
+            moved = {planned.owner} if planned.owner is not None and planned.owner != owner else _NOBODY
+            if edited:
+                left = self._left_behind(planned, before, rule) | moved
+                self._former_owners.add(address, left - planned.ending, self._now)
+            elif local:
+                self._former_owners.add(address, moved - ending, self._now)
+        planned.owner, planned.ending, former = owner, ending, self._former_owners.of(address)
+        if edited or former != planned.former_owners:
+            planned.rule, planned.former_owners = rule, former
+            for hop in planned.hops:
+                hop.shortlist = Shortlist(rule, former)
+
+    def _left_behind(self, planned: _Planned, before: GroupRule, after: GroupRule) -> frozenset[str]:
+        """The nodes that got connections by BGP or by spreading, and that the search may miss after this edit."""
+        groups = (hop.shortlist.group() for hop in planned.hops if before.size == LARGE)
+        routed = before.candidates_among(_NOBODY.union(*groups))
+        serving = routed | self._spreading.targets(planned.address)
+        return serving if after.size < before.size else serving - after.candidates_among(serving)
+
+    def _write_ports(self, planned: _Planned, views: Iterable[ServiceView]) -> None:
+        services = filter(None, (self._view.services.get(each.key) for each in views))
+        before, ports = planned.single_datagram_ports, _NO_PORTS.union(*map(single_datagram_ports, services))
+        if ports != before:
+            planned.single_datagram_ports = ports
+            self._commands += (
+                SingleDatagrams(planned.packed, each, each in ports) for each in ports ^ before
+            )
+
+    def _spread(self, address: Address, links: list[Link], spread: Spread | None) -> None:
+        keys = self._view.users(address) if spread is not None else ()
+        services = (self._view.services.get(key) for key in keys if spread and key not in spread.services)
+        other_ports = frozenset(
+            OtherPort(address.packed, _PROTOCOLS[each.protocol], each.port)
+            for service in services
+            for each in (service.spec.ports if service is not None else ())
+            if each.protocol in _PROTOCOLS and 0 < each.port <= 0xFFFF
+        )
+        first = not self._spreading
+        self._spreading.set_address(address, links, spread, other_ports)
+        if first:
+            self.read_nodes()
+
+    def _regroup(self, planned: _Planned, *, spread: bool) -> int:
+        work = _VISIT_WORK
+        awaited = planned.awaited and planned.awaited & self.verdicts.awaited if planned.rule else _NOBODY
+        if self._unproven and planned.rule is not None:
+            awaited |= planned.rule.candidates_among(self._unproven)
+        for hop in planned.hops:
+            # A link that has gone is removed by `_read`.
+            if (members := self._links.get(hop.link)) is None:
+                continue
+            shortlist, nodes = hop.shortlist, members.nodes
+            if released := bool(hop.before_loss) and not awaited:
+                hop.before_loss = ()
+            if spread:
+                awaited |= _among(members.silent, shortlist.leaving(nodes))
+            elif not released and shortlist.loses_only_others(nodes, self._uncounted):
+                if hop.successor is None or members.addresses[hop.successor] == hop.via:
+                    continue
+            elif members.silent and (found := _among(members.silent, group := shortlist.group())):
+                awaited = awaited | found if awaited else found
+                hop.before_loss = hop.before_loss or group
+            work += shortlist.update(nodes, self._uncounted)
+            group = hop.group()
+            hop.successor = node = shortlist.next_hop(group, self._view.node)
+            via = members.addresses[node] if node is not None else None
+            large = via is not None and len(group) > SMALL_GROUP
+            if via != hop.via or large != hop.large:
+                self._write(planned, hop, via, large=large)
+        if (not awaited) != (not planned.awaited):
+            self._commands.append(InGrace(planned.packed, bool(awaited)))
+        planned.awaited = awaited or _NOBODY
+        return work
+
+    def _write(self, planned: _Planned, hop: _Hop, via: bytes | None, *, large: bool) -> None:
+        if via != hop.via or large != hop.large:
+            hop.via, hop.large = via, large
+            entry = NextHop(hop.link.interface, planned.packed, via or planned.packed, large, via is not None)
+            self._commands.append(entry)
+
+
+@lru_cache(maxsize=256)
+def _without_stand_ins(members: tuple[str, ...], before_loss: tuple[str, ...]) -> tuple[str, ...]:
+    """A small cluster has few different groups, and there a death changes that of every address."""
+    kept = tuple(filter(before_loss.__contains__, members))
+    return kept if len(kept) > 1 else members
+
+
+@lru_cache(maxsize=256)
+def _among(silent: frozenset[str], nodes: _Nodes) -> frozenset[str]:
+    """The silent ones of these nodes. Thousands of addresses share one result."""
+    return silent.intersection(nodes)

@@ -1,0 +1,1 @@
+"""Probes the other nodes and their Pods, and reaches the verdicts on them. Sans-IO."""

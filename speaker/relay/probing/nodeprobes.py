@@ -1,0 +1,573 @@
+"""Which node to probe when, and the verdicts: which neighbours can relay, and whose endpoints to avoid. Sans-IO.
+
+Verdicts count unanswered probes, never elapsed time. So a stall of this process cannot make a node silent.
+No Service has a say in them. speaker/relay/probing/podprobes.py adds what each namespace's own endpoints show.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from announcer.relay.probes import Kind, Probe
+from announcer.relay.segments import LocalSegment
+from gossip.member import MemberState
+from speaker.options import DEFAULT_GRACE_S
+from speaker.relay.probing import majority
+from speaker.relay.probing.grace import DETECTION_S, LAST_MISSES, Grace
+from speaker.relay.probing.pathproofs import PathProofs
+from speaker.relay.probing.verdicts import NeighbourChanged, ProbedNeighbour, State, Verdicts
+from speaker.relay.topology import Link, NodeAddresses, Place, places
+
+RETRY_S: Final = 0.02
+"""The interval between the first probes of a silence.
+A higher value delays every verdict. A lower one takes a shorter loss of packets for a death."""
+QUICK_MISSES: Final = 5
+"""A node that the ring has lost, and that has not answered since, is silent after this many probes, RETRY_S apart."""
+PATIENT_MISSES: Final = 12
+"""Any other node is silent after this many, the later ones WATCH_S apart. A wrong verdict resets its connections."""
+WATCH_S: Final = 0.1
+"""The interval for a node that answers but is not in the ring: nobody else would notice its death."""
+WATCHED_AT_FULL_RATE: Final = 10
+SILENT_S: Final = 0.5
+"""The interval for a silent node. It grows to STEADY_S."""
+SLOW_REPLY_S: Final = 0.4
+"""A majority that returns within this time was never away. Its replies only took longer than three quick pings."""
+STEADY_S: Final = 10.0
+"""The interval for ring members, and for proofs.
+With a higher value, a neighbour that can no longer relay is noticed later. A lower one costs probes at rest."""
+STEADY_AT_FULL_RATE: Final = 50
+"""With more addresses to probe, STEADY_S grows in proportion. So this bounds the rate of probes at rest."""
+NO_RING_SHARE: Final = 0.1
+"""Without a ring, probes alone notice a death. Their interval is this share of the steady one."""
+PROOF_RETRY_S: Final = 0.05
+PROOF_MISSES: Final = 5
+"""A neighbour is not proven after it has answered the echo, but not the proof, this many times in a row.
+With fewer, a few lost packets take a working neighbour out of the relay."""
+BACKOFF: Final = 0.25
+"""The interval between failing probes, as a share of the time for which they have failed."""
+BOOT_S: Final = 60.0
+"""A silent node that answers again may have rebooted. Its endpoints stay avoided until it relays or joins, or this long."""
+DELETED_S: Final = 300.0
+"""How long a deleted Node is still probed if it is not in the ring. Kubernetes removes its endpoints later than the Node."""
+LATE_S: Final = 0.05
+"""A timer that is later than this shows a stall. Replies may be waiting, so the probe gets more time."""
+BURST: Final = 32
+BURST_GAP_S: Final = 0.002
+"""At most BURST nodes are probed at once, so that the replies fit the socket's buffer."""
+_REPLY_WINDOW: Final = 64
+"""A reply counts if it answers one of this many latest probes."""
+
+
+@dataclass(slots=True)
+class _Target:
+    """The probes of one address."""
+
+    place: Place
+    due: float
+    failing_since: float
+    """The start of the backoff, for echoes while it is silent and for proofs otherwise."""
+    state: State = State.PROBING
+    shown: State = State.PROBING
+    """The same for people: a node without a verdict, or a silent one, is alive while any endpoint on it answers."""
+    sequence: int = 0
+    sent: float = -math.inf
+    misses: int = 0
+    echo_pending: bool = False
+    excused: bool = False
+    """The pending probe has had more time after a stall."""
+    answered_at: float = -math.inf
+    outlives_speaker: bool = False
+    """It has answered since the ring lost its member."""
+    proof_due: float = -math.inf
+    proof_misses: int = 0
+    proof_pending: bool = False
+    booting_until: float | None = None
+    grace: Grace | None = None
+    paths: PathProofs = field(default_factory=PathProofs)
+
+    @property
+    def answered(self) -> bool:
+        return self.answered_at > -math.inf
+
+
+def _new_target(place: Place, before: _Target | None, now: float) -> _Target:
+    """This node may lose its own address with the carrier. The others then change their links, but stay awaited."""
+    if before is None or before.place.node != place.node:
+        return _Target(place, due=now, failing_since=now)
+    if before.state is State.SILENT:
+        return replace(before, place=place, due=now)
+    return _Target(place, due=now, failing_since=now, answered_at=before.answered_at, grace=before.grace)
+
+
+class Neighbours:
+    """Probes the other Nodes. Until `set_members` is called the ring counts as off, and no node is avoided.
+
+    `service_on` returns the address of any Service of a link.
+    `client_of` gives the source address for a second network's path proof.
+    `grace_s` is the grace period, from a node's last answer.
+    """
+
+    def __init__(
+        self,
+        node: str,
+        service_on: Callable[[Link], bytes | None] = lambda _: None,
+        client_of: Callable[[Link], bytes] = lambda _: b"",
+        grace_s: float = DEFAULT_GRACE_S,
+    ) -> None:
+        self.spared_s: Final = grace_s - DETECTION_S
+        """What is left of the grace period when a node is found silent."""
+        self._client_of = client_of
+        self._paths: Mapping[Link, Link] = {}
+        self._node = node
+        self._service_on = service_on
+        self._unpinged: Mapping[str, bytes] | None = None
+        self._forwarding: set[str] = set()
+        self._nodes: Mapping[str, NodeAddresses] = {}
+        self._deleted: dict[str, tuple[NodeAddresses, float]] = {}
+        self._segments: Collection[LocalSegment] = ()
+        self._versions: frozenset[int] = frozenset()
+        self._ring = False
+        self._present: set[str] = set()
+        self._lost: set[str] = set()
+        """Former members of the ring."""
+        self._left: set[str] = set()
+        """Those of them whose speaker has shut down in order."""
+        self._majority, self._recount = True, False
+        self._minority_at = -math.inf
+        self._pinged_all = -math.inf
+        self._clients_since = math.inf
+        """Since when clients reach this node, although it has no majority."""
+        self._speakers: frozenset[str] = frozenset()
+        self._targets: dict[bytes, _Target] = {}
+        self._by_node: dict[str, list[_Target]] = {}
+        self._shared_addresses = False
+        self._next_burst = -math.inf
+        self._verdicts: Verdicts | None = None
+        self._outputs: list[Probe | NeighbourChanged] = []
+
+    # Input
+
+    def set_nodes(self, nodes: Mapping[str, NodeAddresses], now: float) -> None:
+        """Replace the list of Nodes."""
+        if nodes == self._nodes:
+            return
+        for name in self._nodes.keys() - nodes.keys() - {self._node}:
+            self._deleted[name] = self._nodes[name], now + DELETED_S
+        self._deleted = {name: each for name, each in self._deleted.items() if name not in nodes}
+        self._nodes = nodes
+        self._place(now)
+
+    def set_segments(self, segments: Collection[LocalSegment], now: float) -> None:
+        """Replace the list of this node's segments."""
+        self._segments = segments
+        self._place(now)
+
+    def set_paths(self, paths: Mapping[Link, Link], now: float) -> None:
+        """Set the second networks, each with the link that would carry its packets."""
+        if paths != self._paths:
+            self._paths = paths
+            self._place(now)
+            for target in self._targets.values():
+                target.due = min(target.due, max(now, self._proof_due(target)))
+
+    def set_versions(self, versions: Iterable[int], now: float) -> None:
+        """Set the IP versions whose rules are in the kernel. Only their addresses are probed."""
+        self._versions = frozenset(versions)
+        self._place(now)
+
+    def set_speakers(self, nodes: Iterable[str]) -> None:
+        """Set the nodes that have a speaker Pod. They should be in the ring, even if this speaker never saw them there."""
+        speakers = frozenset(nodes)
+        if speakers != self._speakers:
+            self._speakers, self._verdicts, self._recount = speakers, None, True
+
+    def set_members(self, members: Mapping[str, MemberState], now: float) -> None:
+        """Replace the list of ring members."""
+        self._ring, self._verdicts = True, None
+        for name in sorted(self._present | members.keys()):
+            state = members.get(name, MemberState.DEAD)
+            if name not in (self._present if state.present else self._lost):
+                self.member_changed(name, state, now)
+
+    def member_changed(self, name: str, state: MemberState, now: float) -> None:
+        """A member joined, changed, is suspected or is lost. It is probed at once."""
+        moved = state.present != (name in self._present)
+        self._verdicts, self._recount = None, True
+        if state.present:
+            self._present.add(name)
+            self._lost.discard(name)
+        else:
+            self._present.discard(name)
+            if name in self._nodes or name in self._deleted:
+                self._lost.add(name)
+        (self._left.add if state is MemberState.LEFT and name in self._lost else self._left.discard)(name)
+        if moved and self._shared_addresses:
+            self._place(now)
+        for target in self._by_node.get(name, ()):
+            if state is MemberState.ALIVE:
+                target.booting_until, target.failing_since = None, now
+            target.outlives_speaker &= not moved
+            target.proof_due = min(target.proof_due, now)
+            self._judge_silence(target, now)
+        self.doubt(name, now)
+
+    def doubt(self, name: str, now: float) -> None:
+        """A member has missed a heartbeat. It is probed at once."""
+        for target in self._by_node.get(name, ()):
+            target.due = min(target.due, max(now, target.sent + RETRY_S))
+
+    def ping_all(self, now: float) -> None:
+        """Probe at once the nodes that count as answering, so that `has_majority` has fresh answers."""
+        if now > self._pinged_all + RETRY_S:
+            self._pinged_all = now
+            for name in self._voters():
+                if any(each.misses < majority.MISSES for each in self._by_node[name]):
+                    self.doubt(name, now)
+
+    def clients_arrive(self, now: float) -> None:
+        """Packets of clients have waited for a node. If no majority follows in a grace period, this node is the last survivor."""
+        if not self._majority:
+            self._clients_since = min(self._clients_since, now)
+
+    def set_forwarding(self, name: str, *, forwards: bool) -> None:
+        """Set whether any endpoint on a node answers. That changes what is shown, and no verdict."""
+        (self._forwarding.add if forwards else self._forwarding.discard)(name)
+        for target in self._by_node.get(name, ()):
+            self._show(target)
+
+    def retry_proofs(self, now: float) -> None:
+        """Restart the backoff of the neighbours that are not proven. They may have just written their rules."""
+        for target in self._targets.values():
+            if target.state is State.ALIVE and target.place.link is not None:
+                target.failing_since = now
+                target.proof_due = min(target.proof_due, now + PROOF_RETRY_S)
+                target.due = min(target.due, target.proof_due)
+
+    def receive_reply(self, reply: Probe, now: float) -> None:
+        """A probe was answered."""
+        target = self._targets.get(reply.address)
+        if target is None or (target.sequence - reply.sequence) & 0xFFFF >= _REPLY_WINDOW:
+            return
+        if target.misses:
+            self._unpinged, self._recount = None, True
+        target.misses, target.echo_pending, target.answered_at = 0, False, now
+        target.outlives_speaker = target.place.node in self._lost
+        if target.state is State.SILENT:
+            target.failing_since = target.proof_due = now
+            if self.given_up(target.place.node):
+                target.booting_until = now + BOOT_S
+            if target.grace is not None:
+                target.grace.answered(now)
+            self._set_state(target, State.ALIVE)
+        if target.place.link is None:
+            self._set_state(target, State.ALIVE)
+        elif reply.kind is Kind.PROOF:
+            target.proof_misses, target.proof_pending, target.booting_until = 0, False, None
+            target.failing_since = now
+            if target.grace is not None:
+                target.grace.proven(now)
+            watched = self._ring and target.place.node not in self._present
+            target.proof_due = now + self.steady_s() * NO_RING_SHARE if watched else self._next_round(now)
+            self._set_state(target, State.PROVEN)
+        elif reply.kind is Kind.PATH:
+            links = [link for link in target.paths.works if self._client_of(link) == reply.source]
+            if target.paths.answered(links):
+                self._verdicts = None
+        target.due = self._next_probe(target)
+        self._follow_majority(now)
+
+    def handle_timer(self, now: float) -> None:
+        """Count the unanswered probes, and send those that are due."""
+        if expired := [name for name, (_, until) in self._deleted.items() if until <= now]:
+            for name in expired:
+                del self._deleted[name]
+                self._lost.discard(name)
+                self._left.discard(name)
+            self._place(now)
+        if now < self._next_burst:
+            return
+        due = sorted((each for each in self._targets.values() if each.due <= now), key=lambda each: each.due)
+        if len(due) > BURST:
+            self._next_burst = now + BURST_GAP_S
+        for target in due[:BURST]:
+            if target.echo_pending and now - target.due > LATE_S and not target.excused:
+                target.excused, target.due = True, now + RETRY_S
+            else:
+                self._count_miss(target, now)
+                self._send(target, now)
+        self._follow_majority(now)
+
+    # Results
+
+    def next_deadline(self) -> float | None:
+        """When `handle_timer` is due."""
+        deadlines = [until for _, until in self._deleted.values()]
+        if self._targets:
+            deadlines.append(max(self._next_burst, min([each.due for each in self._targets.values()])))
+        return min(deadlines, default=None)
+
+    def take_outputs(self) -> list[Probe | NeighbourChanged]:
+        """The probes to send, and the changes of state."""
+        outputs, self._outputs = self._outputs, []
+        return outputs
+
+    @property
+    def settled(self) -> bool:
+        """Whether every neighbour on a segment has its verdicts."""
+        return not any(
+            each.state is State.PROBING or (each.state is State.PROVEN and None in each.paths.works.values())
+            for each in self._targets.values()
+            if each.place.link
+        )
+
+    @property
+    def verdict_is_near(self) -> bool:
+        """Whether a node that the ring has lost is still proven, but has not answered since."""
+        targets = (each for name in self._lost for each in self._by_node.get(name, ()))
+        return any(each.state is State.PROVEN and not each.outlives_speaker for each in targets)
+
+    def unpinged(self) -> Mapping[str, bytes]:
+        """The nodes that have missed their latest ping on every address, each with one. The same object until that may change."""
+        if self._unpinged is None:
+            self._unpinged = {
+                name: targets[0].place.address.packed
+                for name, targets in self._by_node.items()
+                if all(each.misses for each in targets)
+            }
+        return self._unpinged
+
+    def has_majority(self, since: float = -math.inf) -> bool:
+        """Whether at least half of the speakers' nodes answer, and have done so from `since` on. `ping_all` asks them."""
+        return majority.is_majority(
+            [
+                majority.answers(self._by_node[name], in_ring=name in self._present, since=since)
+                for name in self._voters()
+            ]
+        )
+
+    def given_up(self, name: str) -> bool:
+        """Whether a node should be in the ring, and is not."""
+        return self._ring and name not in self._present and (name in self._lost or name in self._speakers)
+
+    def steady_s(self) -> float:
+        """The interval for a node that is in order."""
+        return STEADY_S * max(1.0, len(self._targets) / STEADY_AT_FULL_RATE)
+
+    def verdicts(self) -> Verdicts:
+        """The current verdicts. It is the same object while nothing has changed."""
+        if self._verdicts is None:
+            proven: dict[Link, dict[str, bytes]] = {}
+            filtering: dict[Link, frozenset[str]] = {}
+            passing: set[Link] = set()
+            for address, target in self._targets.items():
+                node, _, link = target.place
+                if target.state is State.PROVEN and link is not None and node in self._nodes:
+                    proven.setdefault(link, {})[node] = address
+                    for second, works in target.paths.works.items():
+                        if works:
+                            passing.add(second)
+                        elif works is not None:
+                            filtering[second] = filtering.get(second, frozenset()) | {node}
+            proven.update({second: proven[self._paths[second]] for second in passing - filtering.keys()})
+            avoided = {
+                name: targets
+                for name, targets in self._by_node.items()
+                if self.given_up(name)
+                and all(each.state is State.SILENT or each.booting_until is not None for each in targets)
+            }
+            silent = (
+                name for name, found in avoided.items() if all(each.state is State.SILENT for each in found)
+            )
+            heard = (name for name, found in avoided.items() if any(each.answered for each in found))
+            graces = [(each.place.node, each.grace) for each in self._targets.values() if each.grace]
+            self._verdicts = Verdicts(
+                proven,
+                frozenset(avoided),
+                frozenset(silent),
+                frozenset(node for node, grace in graces if not grace.overdue),
+                filtering,
+                frozenset(heard),
+                frozenset(node for node, grace in graces if grace.awaited),
+                self._majority,
+            )
+        return self._verdicts
+
+    def describe(self) -> list[ProbedNeighbour]:
+        """Every probed address, ordered by node."""
+        names = {segment.interface: segment.name for segment in self._segments}
+        avoided = self.verdicts().avoided - self._forwarding
+        return [
+            ProbedNeighbour(node, address, names[link.interface] if link else "", each.shown, node in avoided)
+            for _, targets in sorted(self._by_node.items())
+            for each in targets
+            for node, address, link in [each.place]
+        ]
+
+    # Internals
+
+    def _place(self, now: float) -> None:
+        """Bring the targets up to date. One that stays keeps its verdict."""
+        listed = {address for node in self._nodes.values() for address in node.addresses}
+        self._shared_addresses = len(listed) < sum(len(node.addresses) for node in self._nodes.values())
+        nodes = {name: node for name, (node, _) in self._deleted.items() if listed.isdisjoint(node.addresses)}
+        found = places(self._node, {**nodes, **self._nodes}, self._segments, self._present)
+        if self._shared_addresses:
+            # A Node keeps a shared address while its speaker restarts, unless the other Node's speaker has joined.
+            taken = {place.address for place in found}
+            kept = (each.place for each in self._targets.values() if each.place.address not in taken)
+            before = places(self._node, self._nodes, self._segments, {place.node for place in kept})
+            found += [place for place in before if place.address not in taken]
+        known, self._targets, self._by_node, self._verdicts = self._targets, {}, {}, None
+        self._unpinged, self._recount = None, True
+        for place in found:
+            if place.address.version in self._versions:
+                target = known.get(place.address.packed)
+                if target is None or target.place != place:
+                    target = _new_target(place, target, now)
+                target.paths.set_links(
+                    [link for link, carrier in self._paths.items() if carrier == place.link]
+                )
+                self._targets[place.address.packed] = target
+                self._by_node.setdefault(place.node, []).append(target)
+
+    def _has_speaker(self, name: str) -> bool:
+        """Whether a node should run a speaker. Former members stand in for the speakers' Pods if none is known."""
+        return name in self._present or name in (self._speakers or self._lost)
+
+    def _voters(self) -> list[str]:
+        return [name for name in self._by_node if name in self._nodes and self._has_speaker(name)]
+
+    def _follow_majority(self, now: float) -> None:
+        """When this node's network returns, the others answer one after the other. The later ones need a grace period then."""
+        recount, self._recount = self._recount, False
+        if not recount or self.has_majority() == self._majority:
+            return
+        self._majority, self._verdicts, self._clients_since = not self._majority, None, math.inf
+        if not self._majority:
+            self._minority_at = now
+        for target in self._targets.values() if now > self._minority_at + SLOW_REPLY_S else ():
+            if target.state is State.SILENT:
+                self._begin_grace(target, now, awaited=target.grace is not None and target.grace.awaited)
+                target.due = min(target.due, now + RETRY_S)
+
+    def _begin_grace(self, target: _Target, now: float, *, awaited: bool) -> None:
+        target.grace = Grace(now + self.spared_s - LAST_MISSES * RETRY_S, awaited)
+
+    def _follow_grace(self, target: _Target, grace: Grace, now: float) -> None:
+        """Call it before each probe, once the time is over."""
+        if target.state is not State.SILENT:
+            ends = not target.misses
+        elif grace.overdue:
+            ends = now >= self._clients_since + self.spared_s
+        elif grace.count_last_miss(now):
+            self.ping_all(now)
+            return
+        elif grace.last_misses < LAST_MISSES:
+            return
+        elif self._majority:
+            ends = self.has_majority(grace.last_pings_at - RETRY_S)
+        elif now <= self._minority_at + SLOW_REPLY_S:
+            return
+        else:
+            ends, grace.overdue, self._verdicts = not grace.awaited, True, None
+        if ends:
+            target.grace = self._verdicts = None
+
+    def _set_state(self, target: _Target, state: State) -> None:
+        if state is not target.state:
+            target.state, self._verdicts = state, None
+            self._show(target)
+
+    def _show(self, target: _Target) -> None:
+        node, address, _ = target.place
+        forwards = node in self._forwarding and target.state in {State.PROBING, State.SILENT}
+        state = State.ALIVE if forwards else target.state
+        if state is not target.shown:
+            target.shown = state
+            self._outputs.append(NeighbourChanged(node, address, state))
+
+    def _count_miss(self, target: _Target, now: float) -> None:
+        if target.echo_pending:
+            target.misses += 1
+            if target.misses == 1:
+                self._unpinged = None
+            # By the time of its verdict, the others have then missed enough pings if this node is the one that is cut off.
+            if target.misses == QUICK_MISSES - majority.MISSES:
+                self.ping_all(now)
+            self._recount |= target.misses == majority.MISSES
+            self._judge_silence(target, now)
+        elif target.proof_pending:
+            target.proof_misses += 1
+            if target.proof_misses >= PROOF_MISSES:
+                self._set_state(target, State.ALIVE)
+        elif target.state is State.PROVEN and target.paths.count_misses():
+            self._verdicts = None
+        if target.booting_until is not None and target.booting_until <= now:
+            target.booting_until = self._verdicts = None
+        if target.grace is not None and now >= target.grace.until:
+            self._follow_grace(target, target.grace, now)
+
+    def _judge_silence(self, target: _Target, now: float) -> None:
+        quick = target.answered and target.place.node in self._lost and not target.outlives_speaker
+        if target.state is not State.SILENT and target.misses >= (QUICK_MISSES if quick else PATIENT_MISSES):
+            target.failing_since, target.booting_until = now, None
+            node = target.place.node
+            self._begin_grace(
+                target, now, awaited=target.answered and self._has_speaker(node) and node not in self._left
+            )
+            self._set_state(target, State.SILENT)
+
+    def _send(self, target: _Target, now: float) -> None:
+        address = target.place.address.packed
+        target.sequence = (target.sequence + 1) & 0xFFFF
+        silent, link = target.state is State.SILENT, target.place.link
+        target.proof_pending = link is not None and not silent and self._proof_due(target) <= now
+        target.sent, target.echo_pending, target.excused = now, True, False
+        self._outputs.append(Probe(Kind.ECHO, address, target.sequence))
+        if link is not None and target.proof_pending:
+            self._outputs.append(Probe(Kind.PROOF, address, target.sequence, service=self._service_on(link)))
+            sources = sorted(set(map(self._client_of, target.paths.works)))
+            self._outputs += (Probe(Kind.PATH, address, target.sequence, source=each) for each in sources)
+            target.paths.sent()
+            failing = target.state is State.ALIVE
+            target.proof_due = now + (self._backoff(target, PROOF_RETRY_S) if failing else PROOF_RETRY_S)
+        if silent and target.grace is None:
+            target.due = now + self._backoff(target, SILENT_S)
+        elif silent and target.grace is not None:
+            last_pings = math.inf if target.grace.overdue else max(target.grace.until, now + RETRY_S)
+            target.due = min(now + SILENT_S, last_pings)
+        else:
+            target.due = now + (RETRY_S if target.misses < QUICK_MISSES else WATCH_S)
+
+    def _proof_due(self, target: _Target) -> float:
+        hurry = target.state is State.PROVEN and target.paths.undecided
+        return min(target.proof_due, target.sent + PROOF_RETRY_S) if hurry else target.proof_due
+
+    def _backoff(self, target: _Target, least_s: float) -> float:
+        return min(max(least_s, (target.sent - target.failing_since) * BACKOFF), self.steady_s())
+
+    def _next_round(self, after: float) -> float:
+        """The last round within the steady interval. The probes of a round share one wakeup."""
+        rounds = math.ceil(self.steady_s() / STEADY_S)
+        gap_s = self.steady_s() / rounds
+        return (math.floor(round(after / gap_s, 6)) + rounds) * gap_s
+
+    def _next_probe(self, target: _Target) -> float:
+        """When to probe an address that has answered."""
+        name = target.place.node
+        if not self._ring:
+            interval = self.steady_s() * NO_RING_SHARE
+        elif name in self._present or not (self.given_up(name) or target.state is State.PROVEN):
+            if target.place.link is None and target.grace is None:
+                return self._next_round(target.sent)
+            interval = self.steady_s()
+        else:
+            outside = len((self._lost | self._speakers) - self._present)
+            interval = WATCH_S * max(1.0, outside / WATCHED_AT_FULL_RATE)
+        if target.grace is not None:
+            interval = min(interval, SILENT_S)
+        due = target.sent + interval
+        return due if target.place.link is None else min(due, self._proof_due(target))

@@ -1,0 +1,356 @@
+"""Who announces each address, from one speaker's table and the owners' own words, and the findings that follow. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.text import few
+from speaker.decide.diagnosis import why_nobody
+from speaker.decide.unannounced import POD_START_S
+from speaker.status import ESTABLISHED, AddressStatus, ServiceDiagnosis, SpeakerStatus, Unready, VipStatus
+from vipring.health.announcements import by_owner
+from vipring.health.catalog import Finding, finding
+from vipring.health.checks.speakers import FIRST_S, WAITING_S, conditions
+from vipring.health.checks.spreading import shares_by_address
+from vipring.health.snapshot import ResourceFacts, Snapshot, seconds_between
+from vipring.health.wording.sentences import missing
+from vipring.health.wording.words import WAIT, counted, grouped, named
+from vipring.kube import codes
+
+MOVE_S: Final = 3.0
+"""For this long after a move, two speakers may contradict each other: each answer may have been cached for a second."""
+NO_SESSION: Final = "no BGP session"
+_NO_OWNER: Final = "no node may announce it"
+_NO_PEER: Final = "no node that may announce it has a BGP peer for it"
+_NO_SPEAKER: Final = "no speaker runs"
+_TWO_OWNERS: Final = "two owners"
+_STRANGER: Final = "another machine answers"
+
+
+class AddressRow(msgspec.Struct, frozen=True, kw_only=True):
+    """One address. `protocol` is layer2, bgp, layer2+bgp, or empty if nothing advertises it.
+
+    `state` is announced, moving, conflict, unannounced or unknown; `reason` says why. `owner`, `successor` and `since` are
+    those of layer 2. `node_count` nodes announce it by BGP, and `nodes` are the first few of them. `shares` has each
+    node's fraction of new connections, if the address is spread.
+    """
+
+    address: str
+    services: tuple[str, ...]
+    pool: str = ""
+    protocol: str
+    state: str
+    reason: str = ""
+    owner: str | None = None
+    successor: str | None = None
+    since: str = ""
+    nodes: tuple[str, ...] = ()
+    node_count: int = 0
+    shares: dict[str, float] = {}
+
+
+class _Words:
+    """What the speakers say of addresses. An age is in seconds before the snapshot, so their clocks may differ."""
+
+    def __init__(self, snapshot: Snapshot) -> None:
+        self.heard = snapshot.heard()
+        self.of: dict[str, dict[str, VipStatus]] = {}
+        """By address and node."""
+        for node, status in self.heard.items():
+            for vip in status.vips:
+                self.of.setdefault(vip.address, {})[node] = vip
+        known = conditions(snapshot)
+        self.leaving = {
+            node
+            for node, status in self.heard.items()
+            if codes.unready(status) == Unready.LEAVING and known[node].state == "starting"
+        }
+        """These still name themselves as the owners of what they have handed over. A Pod that is stuck in Terminating is left out."""
+        self.gone = {node for node, each in known.items() if each.state in {"down", "absent"}}
+        self.gone |= snapshot.missed().keys() - self.heard.keys()
+        self._answer_s = {each.node: snapshot.age_s(each.answered) for each in snapshot.speakers}
+        self._table_s = snapshot.age_s(snapshot.table_answered)
+        moves = [self._age_s(node, each.last_move) for node, each in self.heard.items()]
+        if snapshot.table is not None:
+            moves.append(self._table_s + seconds_between(snapshot.table.last_move, snapshot.table.now))
+        self._move_s = min(moves, default=math.inf)
+        self._routed: dict[tuple[int | tuple[str, ...], int], tuple[str, str]] = {}
+        self.unheard = len(snapshot.speakers) > len(self.heard.keys() | self.gone) or snapshot.by_url
+
+    def routed(self, row: AddressStatus, table: SpeakerStatus) -> tuple[str, str]:
+        """The state and reason of a BGP address. Most addresses share them."""
+        alike = row.nodes if row.node_set is None else row.node_set, 6 if ":" in row.address else 4
+        if alike not in self._routed:
+            self._routed[alike] = self._by_sessions(routing_nodes(row, table), alike[1])
+        return self._routed[alike]
+
+    def _by_sessions(self, nodes: Sequence[str], version: int) -> tuple[str, str]:
+        heard = [self.heard[node] for node in nodes if node in self.heard]
+        if not nodes:
+            return "unannounced", _NO_PEER
+        if any(_carries(each, version) for each in heard):
+            return "announced", ""
+        if not heard and self.gone.issuperset(nodes):
+            return "moving", ""
+        if any(node not in self.heard and node not in self.gone for node in nodes):
+            return "unknown", "no node has confirmed a session"
+        if any(session.state != ESTABLISHED for each in heard for session in each.peers):
+            return "unannounced", NO_SESSION
+        return "unannounced", f"no router takes IPv{version} routes"
+
+    def _age_s(self, node: str, moment: str) -> float:
+        return self._answer_s[node] + seconds_between(moment, self.heard[node].now)
+
+    def are_settled(self, views: dict[str, VipStatus]) -> bool:
+        """Whether all of these were said well after the last of them began."""
+        began_s = min(
+            self._age_s(node, each.claim.since if each.claim else each.since) for node, each in views.items()
+        )
+        return began_s - max(self._answer_s[node] for node in views) >= MOVE_S
+
+    def is_settled_with_table(self, node: str) -> bool:
+        """Whether a node's answer and the table both came well after the last move of any address."""
+        return self._move_s - max(self._answer_s[node], self._table_s) >= MOVE_S
+
+
+def routing_nodes(row: AddressStatus, table: SpeakerStatus) -> tuple[str, ...]:
+    """All nodes that should announce an address by BGP."""
+    return row.nodes if row.node_set is None else table.node_sets[row.node_set]
+
+
+def _carries(status: SpeakerStatus, version: int) -> bool:
+    if status.routed_versions is None:
+        return any(each.state == ESTABLISHED for each in status.peers)
+    return version in status.routed_versions
+
+
+def _without_speakers(snapshot: Snapshot) -> list[AddressRow]:
+    """No speaker answers, and a table is from before that. What Kubernetes knows of addresses is all there is."""
+    ours = {key for row in (snapshot.table.addresses if snapshot.table else ()) for key in row.services}
+    services = (each for each in snapshot.services if each.lb_class is None or each.key in ours)
+    hidden = any(each.state in {"silent", "down", "metallb"} for each in conditions(snapshot).values())
+    state, reason = (
+        ("unknown", "no speaker answers") if hidden or snapshot.failure else ("unannounced", _NO_SPEAKER)
+    )
+    return _unadvertised(
+        ((address, each.key) for each in services for address in each.addresses), state, reason
+    )
+
+
+def _unadvertised(pairs: Iterable[tuple[str, str]], state: str, reason: str) -> list[AddressRow]:
+    """A row for each address that no table has. The pairs are an address and a Service."""
+    return [
+        AddressRow(address=address, services=tuple(keys), protocol="", state=state, reason=reason)
+        for address, keys in grouped(pairs)
+    ]
+
+
+def address_rows(snapshot: Snapshot) -> list[AddressRow]:
+    """Every address of the table, and those of Services that nothing advertises."""
+    table = snapshot.table
+    if not snapshot.heard():
+        return _without_speakers(snapshot)
+    if table is None:
+        return []
+    words = _Words(snapshot)
+    unserved = {each.service: each for each in table.unserved if each.problem}
+    rows, shares = [], shares_by_address(snapshot)
+    for each in table.addresses:
+        row = _by_layer2(each, words, table) if each.elected else _by_bgp(each, words, table)
+        if problem := next((unserved[key] for key in each.services if key in unserved), None):
+            reason = why_nobody(problem.problem, problem.endpoints).partition(";")[0]
+            row = replace(row, state="unannounced", reason=reason)
+        rows.append(replace(row, shares=shares[row.address]) if row.address in shares else row)
+    listed = {row.address for row in rows}
+    unlisted = ((address, each.service) for each in table.unserved for address in each.addresses)
+    others = (pair for pair in unlisted if pair[0] not in listed)
+    return rows + _unadvertised(others, "unannounced", "nothing advertises it")
+
+
+def _by_layer2(row: AddressStatus, words: _Words, table: SpeakerStatus) -> AddressRow:
+    views = words.of.get(row.address, {})
+    announcing = {node: each for node, each in views.items() if each.announcing}
+    elected = [node for node, each in views.items() if each.owner == node]
+    owner = row.owner if row.owner in announcing else next(iter((*announcing, *elected)), row.owner)
+    view = views.get(owner or "")
+    if len(announcing) > 1:
+        state, reason = ("conflict", _TWO_OWNERS) if words.are_settled(announcing) else ("moving", "")
+    elif view is not None and view.claim is not None and view.claim.mac:
+        state, reason = "conflict", _STRANGER
+    else:
+        state, reason = _state(owner, view, words, ring=table.ring.enabled)
+    return replace(
+        _row(row, "layer2+bgp" if row.routed else "layer2", state, reason),
+        owner=owner,
+        successor=next((node for node in view.ranking if node != owner), None) if view is not None else None,
+        since=view.since if view is not None else row.since,
+    )
+
+
+def _state(owner: str | None, view: VipStatus | None, words: _Words, *, ring: bool) -> tuple[str, str]:
+    """The state and reason of an address that nobody contests."""
+    if owner is None:
+        return "unannounced", _NO_OWNER
+    own = words.heard.get(owner)
+    if own is None and (owner in words.gone or not (ring or words.unheard)):
+        return ("moving", "") if ring else ("unannounced", "its owner is down")
+    if own is None or (view is None and not own.view):
+        return "unknown", "its owner has not confirmed that it announces"
+    known = by_owner(owner, view, own)
+    if known.announcing:
+        return "announced", ""
+    settled = words.are_settled({owner: view}) if view is not None else words.is_settled_with_table(owner)
+    # While a claim is held, another speaker answers.
+    if not settled or known.reason == "held" or owner in words.leaving:
+        return "moving", known.reason
+    detail = (
+        f", {known.claim.reason}" if known.claim is not None and known.claim.state == known.reason else ""
+    )
+    return "unannounced", known.reason + detail
+
+
+def _by_bgp(row: AddressStatus, words: _Words, table: SpeakerStatus) -> AddressRow:
+    state, reason = words.routed(row, table) if row.routed else ("unannounced", _NO_OWNER)
+    return _row(row, "bgp" if row.routed else "", state, reason)
+
+
+def _row(row: AddressStatus, protocol: str, state: str, reason: str) -> AddressRow:
+    return AddressRow(
+        address=row.address,
+        services=row.services,
+        pool=row.pool,
+        protocol=protocol,
+        state=state,
+        reason=reason,
+        nodes=row.nodes,
+        node_count=row.node_count,
+    )
+
+
+def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
+    """Conflicts, two owners, owners that do not announce, and moves."""
+    rows = {row.address: row for row in address_rows(snapshot) if row.state not in {"announced", "unknown"}}
+    if not rows:
+        return
+    if snapshot.table is None or not snapshot.heard():
+        yield finding(
+            "AddressNotAnnounced",
+            named("address", [*rows]),
+            _NO_SPEAKER,
+            f"see `kubectl get pods -n {snapshot.namespace}`",
+            nodes=(each.node for each in snapshot.speakers),
+            services=(key for row in rows.values() for key in row.services),
+        )
+        return
+    views, unserved = _Words(snapshot).of, {each.service for each in snapshot.table.unserved if each.problem}
+
+    def found(kind: str, addresses: list[str], cause: str, remedy: str, nodes: list[str]) -> Finding:
+        keys = [key for address in addresses for key in rows[address].services]
+        return finding(kind, named("address", addresses), cause, remedy, nodes=nodes, services=keys)
+
+    def owners(addresses: list[str]) -> list[str]:
+        return sorted({rows[address].owner or "" for address in addresses} - {""})
+
+    taken = [address for address, row in rows.items() if row.reason == _STRANGER]
+    macs = ((view.claim.mac, address) for address in taken for view in views[address].values() if view.claim)
+    for mac, addresses in grouped(pair for pair in macs if pair[0]):
+        cause = f"the machine with the MAC address {mac} answers too, as {few(owners(addresses))} has seen"
+        remedy = "take the address out of the pool, or find that machine in your switch or DHCP server and change its address"
+        yield found("AddressConflict", addresses, cause, remedy, owners(addresses))
+    if twice := [address for address, row in rows.items() if row.reason == _TWO_OWNERS]:
+        nodes = sorted(
+            {node for address in twice for node, view in views[address].items() if view.announcing}
+        )
+        cause, remedy = _of_two_owners(nodes, [views[address] for address in twice])
+        yield found("TwoOwners", twice, cause, remedy, nodes)
+    silent = (
+        row for row in rows.values() if row.state == "unannounced" and unserved.isdisjoint(row.services)
+    )
+    for why, addresses in grouped((row.reason, row.address) for row in silent if row.reason != NO_SESSION):
+        nodes = owners(addresses)
+        cause = f"the owner {few(nodes)} does not announce ({why})" if nodes else why
+        yield found("AddressNotAnnounced", addresses, cause, f"see `vipring explain {addresses[0]}`", nodes)
+    if moving := [address for address, row in rows.items() if row.state == "moving"]:
+        yield found("AddressMoving", moving, "a new owner is taking over", WAIT, [])
+
+
+def _of_two_owners(nodes: list[str], views: list[dict[str, VipStatus]]) -> tuple[str, str]:
+    """Cause and remedy. A speaker that hands an address over agrees on its owner."""
+    cause = f"more than one node announces: {few(nodes)}"
+    claims = ((node, view.claim) for each in views for node, view in each.items() if view.announcing)
+    if former := sorted({node for node, claim in claims if claim and claim.state == "handingOver"}):
+        return (
+            f"{cause}; the handover from {few(former)} has not ended",
+            f"if that lasts, check that the nodes share a segment, and delete the speaker Pod on {few(former)}",
+        )
+    return cause, "the speakers disagree: `vipring doctor` compares their views"
+
+
+def check_services(snapshot: Snapshot) -> Iterator[Finding]:
+    """Services that nobody announces, unless the controller or the configuration has a finding for them."""
+    table, leader = snapshot.table, snapshot.leader()
+    if table is None or not table.unserved or not snapshot.heard():
+        return
+    created = {each.key: each.created for each in snapshot.services}
+    # One that the list lacks is newer than the list.
+    unlisted_s = snapshot.age_s(snapshot.services_listed)
+    patience_s = {"noIPAllocated": FIRST_S if leader is None else WAITING_S, "noReadyEndpoint": POD_START_S}
+    alike: dict[tuple[str, bool], list[ServiceDiagnosis]] = {}
+    for each in table.unserved:
+        age_s = snapshot.age_s(created[each.service]) if each.service in created else unlisted_s
+        problem = each.problem or ("" if each.ready_endpoints else "noReadyEndpoint")
+        if problem in {"", "noConfig", "noPools"} or (leader is not None and each.service in leader.pending):
+            continue
+        in_grace = problem == "noIPAllocated" and leader is not None and each.service in leader.waiting
+        if in_grace or age_s < patience_s.get(problem, -math.inf):
+            problem = ""
+        alike.setdefault((problem, problem == "noReadyEndpoint" and not each.endpoints), []).append(each)
+    for (problem, empty), services in alike.items():
+        keys = [each.service for each in services]
+        what, first = named("Service", keys), replace(services[0], problem=problem)
+        if not problem:
+            cause = "it is new, and waits for its address or a ready Pod"
+            yield finding("ServiceStarting", what, cause, WAIT, services=keys)
+            continue
+        kind = {"noReadyEndpoint": "NoEndpoints", "noIPAllocated": "ServicePending"}.get(
+            problem, "ServiceNotAnnounced"
+        )
+        remedy = _remedy(snapshot, first)
+        if empty:
+            cause = "it has no endpoint: it is scaled to zero, its selector is wrong or missing, or no Pod has started"
+        elif problem == "noIPAllocated" and leader is not None and leader.waiting_writes:
+            cause = f"no address: the controller has {counted(leader.waiting_writes, 'write')} waiting for the API server"
+            remedy = (
+                "read the controller's log, and check its right to services/status and any admission webhook"
+            )
+        elif problem == "noMatchingAdvertisement" and (stray := _naming_unknown_pool(snapshot)):
+            cause = (
+                f"{missing(first, table, snapshot.namespace)}; "
+                f"{stray.kind} {stray.name} names {few(stray.unknown_pools)}, but there is no such pool"
+            )
+            remedy = f"put {few(first.pools) or 'its pool'} into spec.ipAddressPools of an advertisement"
+        elif services[0].problem:
+            cause = missing(first, table, snapshot.namespace)
+        else:
+            cause = why_nobody(problem, first.endpoints)
+        example = f"for example {keys[0]}: " if len(keys) > 1 else ""
+        yield finding(kind, what, example + cause, remedy, services=keys, severity="note" if empty else None)
+
+
+def _naming_unknown_pool(snapshot: Snapshot) -> ResourceFacts | None:
+    return next((each for each in snapshot.resources if each.is_read and each.unknown_pools), None)
+
+
+def _remedy(snapshot: Snapshot, diagnosis: ServiceDiagnosis) -> str:
+    service = next((each for each in snapshot.services if each.key == diagnosis.service), None)
+    if diagnosis.problem != "noReadyEndpoint" or service is None:
+        return f"see `vipring explain {diagnosis.service}`"
+    if not service.selector:
+        return "it has no selector: add spec.selector, or give it an EndpointSlice with a ready endpoint"
+    labels = ",".join(f"{key}={value}" for key, value in service.selector.items())
+    return f"see what its selector finds: `kubectl get pods -n {service.key.partition('/')[0]} -l {labels}`"

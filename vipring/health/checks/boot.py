@@ -1,0 +1,58 @@
+"""The findings for speakers that wait after their node's boot, or for kube-proxy's lost rules. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import product
+from typing import Final
+
+from cluster.text import few
+from speaker.status import BOOT_WAIT_S, KUBE_PROXY, KUBE_PROXY_LOST, POD_NETWORK, SERVICE_PROXY
+from vipring.health.catalog import Finding
+from vipring.health.snapshot import Snapshot
+from vipring.health.wording.words import of_nodes
+
+_AWAITED: Final = {
+    KUBE_PROXY: ("kube-proxy", "kube-proxy's Pod"),
+    SERVICE_PROXY: ("its node's service proxy", "the Pod of kube-proxy or of its replacement"),
+    POD_NETWORK: ("the Pod network", "the network plugin's Pod"),
+}
+"""What a speaker waits for, and what to check."""
+_RESTART: Final = "kubectl delete pod -n kube-system -l k8s-app=kube-proxy --field-selector spec.nodeName={}"
+
+
+def check_boot_waits(snapshot: Snapshot) -> Iterator[Finding]:
+    """One finding for each thing that nodes wait for, and another for those that announce meanwhile."""
+    waits = {node: each.wait for node, each in snapshot.heard().items() if each.wait is not None}
+    for (reason, (awaited, suspect)), keeps in product(_AWAITED.items(), (False, True)):
+        if nodes := [
+            node for node, each in waits.items() if (each.reason, each.keeps_addresses) == (reason, keeps)
+        ]:
+            effect = (
+                "but announces its layer 2 addresses" if keeps else "and leaves its addresses to other nodes"
+            )
+            silent = sorted({other for node in nodes for other in waits[node].nodes})
+            detail = f": the Pods on {few(silent)} do not answer" if silent else ""
+            yield of_nodes(
+                "BootWait",
+                nodes,
+                f"the speaker waits for {awaited}, {effect}{detail}",
+                f"the wait ends within {BOOT_WAIT_S} s; check {suspect} there",
+            )
+
+
+def check_lost_rules(snapshot: Snapshot) -> Iterator[Finding]:
+    """Nodes that cannot forward. It is an error even if their addresses have moved, because their Pods reach no Service."""
+    waits = {node: each.wait for node, each in snapshot.heard().items() if each.wait is not None}
+    if nodes := [node for node, each in waits.items() if each.reason == KUBE_PROXY_LOST]:
+        effect = (
+            "no other node can take over its addresses"
+            if any(waits[node].keeps_addresses for node in nodes)
+            else "it leaves its addresses to other nodes, where they can announce them"
+        )
+        yield of_nodes(
+            "KubeProxyRulesLost",
+            nodes,
+            f"kube-proxy's rules are missing, as after a firewall's reload, so the node forwards to no Service; {effect}",
+            f"restart kube-proxy there: `{_RESTART.format(nodes[0])}`; keep the firewall from running `nft flush ruleset`",
+        )

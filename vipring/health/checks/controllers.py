@@ -1,0 +1,182 @@
+"""How each controller fares, and the findings on controllers, pools and Services without an address. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.text import few, shown
+from controller.status import ControllerStatus
+from vipring.health.catalog import Finding, finding
+from vipring.health.checks.speakers import WAITING_S, Condition, State, down_nodes, is_ending, unanswered
+from vipring.health.snapshot import Controller, Difference, Snapshot
+from vipring.health.wording.words import WAIT, counted, grouped, named, of_services, pod_commands
+from vipring.kube import codes
+
+ALMOST_FULL: Final = 0.9
+"""The share of a pool's addresses beyond which it is almost full."""
+_NO_ADDRESS: Final = "no new Service gets an address"
+_UNKNOWN_PENDING: Final = "it does not know the pending {}"
+
+_PENDING: Final = {
+    "unknownPool": ("UnknownPool", "correct the annotation metallb.io/address-pool, or create the pool"),
+    "poolExhausted": ("PoolExhausted", "extend the pool, or free an address"),
+    "notInPool": (
+        "ServicePending",
+        "no pool gives out the address that it asks for: correct loadBalancerIP or metallb.io/loadBalancerIPs, or extend a pool",
+    ),
+}
+"""The finding and the remedy for a code of the controller."""
+_OTHER: Final = ("ServicePending", "change what the Service asks for, or the pools")
+
+
+def controller_conditions(snapshot: Snapshot) -> dict[str, Condition]:
+    """The condition of each controller, by Pod. The states are those of a `ControllerRow`."""
+    down = down_nodes(snapshot)
+    return {
+        each.pod.name: _condition(snapshot, each, down=each.pod.node in down) for each in snapshot.controllers
+    }
+
+
+def _condition(snapshot: Snapshot, controller: Controller, *, down: bool) -> Condition:
+    pod, status = controller.pod, controller.status
+    if status is not None:
+        if status.ready:
+            return Condition("leader" if status.at_work else "standby")
+        starting = is_ending(snapshot, pod) or snapshot.age_s(pod.changed) < WAITING_S
+        return Condition("starting" if starting else "notReady", "it has not read everything yet")
+    return unanswered(snapshot, pod, controller.silence, down=down)
+
+
+def check_controllers(snapshot: Snapshot) -> Iterator[Finding]:
+    """No controller, no leader, or one that is not well beside the leader."""
+    if snapshot.by_url:
+        return
+    known = controller_conditions(snapshot)
+    pods = {each.pod.name: each.pod for each in snapshot.controllers}
+
+    def having(*states: State) -> list[str]:
+        return [name for name, each in known.items() if each.state in states]
+
+    if silent := having("silent"):
+        cause = f"it is ready, but does not answer through the API server: {known[silent[0]].reason}"
+        yield finding(
+            "NotChecked", named("controller", silent), cause, "open its port 7472 to the API server"
+        )
+    if starting := having("starting"):
+        cause = f"it is starting or being replaced: {known[starting[0]].reason}"
+        yield finding("PodStarting", named("controller", starting), cause, WAIT)
+    if not pods and any(snapshot.age_s(each.created) < WAITING_S for each in snapshot.daemon_sets):
+        yield finding("PodStarting", "the controller", "it has no Pod yet", WAIT)
+        return
+    if not having("leader", "standby", "starting", "silent", "notReady"):
+        yield _absent(snapshot, known)
+        return
+    for name in having("absent", "notReady"):
+        cause = f"it is not ready: {known[name].reason}"
+        remedy = pod_commands(snapshot.namespace, pods[name])
+        yield finding(
+            "ControllerNotReady", f"controller {name}", cause, remedy, nodes=filter(None, [pods[name].node])
+        )
+    if snapshot.leader() is None and not silent and not starting:
+        yield from _without_leader(snapshot, known)
+
+
+def _absent(snapshot: Snapshot, known: dict[str, Condition]) -> Finding:
+    """A Pod on a node that is down has no log to read. It stays for minutes, and under Recreate it holds up an update."""
+    pods, namespace = [each.pod for each in snapshot.controllers], snapshot.namespace
+    cause = f"none runs, so {_NO_ADDRESS}"
+    if not pods:
+        remedy = f"see `kubectl describe deployment -n {namespace}`"
+        return finding("ControllerAbsent", "the controller", cause, remedy)
+    names = [pod.name for pod in pods]
+    first = next((pod for pod in pods if known[pod.name].state != "down"), pods[0])
+    remedy = pod_commands(namespace, first)
+    if known[first.name].state == "down":
+        remedy = f"start the node, or run `kubectl delete pod --force -n {namespace} {' '.join(names)}`"
+    return finding(
+        "ControllerAbsent", named("controller", names), f"{cause}: {known[first.name].reason}", remedy
+    )
+
+
+def _without_leader(snapshot: Snapshot, known: dict[str, Condition]) -> Iterator[Finding]:
+    standby = next((each for each in snapshot.controllers if each.status is not None), None)
+    if standby is None or standby.status is None:
+        return
+    cause = why_no_leader(standby.status)
+    holder = next((each.pod for each in snapshot.controllers if each.pod.name == standby.status.holder), None)
+    young = any(snapshot.age_s(each.pod.created) < WAITING_S for each in snapshot.controllers)
+    if young and not standby.status.api_errors and (holder is None or known[holder.name].state == "standby"):
+        yield finding("PodStarting", "the controller", cause, WAIT)
+        return
+    blamed = holder if holder is not None and not standby.status.api_errors else standby.pod
+    remedy = f"if this lasts, {pod_commands(snapshot.namespace, standby.pod)}"
+    yield finding(
+        "NoLeader", "the controller", f"{cause}; meanwhile {_NO_ADDRESS}", remedy, nodes=[blamed.node]
+    )
+
+
+def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
+    """Services to which the controller cannot give an address, and pools that are almost full."""
+    leader = snapshot.leader()
+    # Without pools, the configuration's finding names the Services.
+    if leader is None or not leader.pools:
+        return
+    exhausted = False
+    for why, keys in grouped((why, key) for key, why in leader.pending.items()):
+        kind, remedy = _PENDING.get(codes.pending(leader, keys[0]), _OTHER)
+        exhausted |= kind == "PoolExhausted"
+        yield of_services(kind, keys, f"no address: {why}", remedy)
+    for why, keys in grouped((why, key) for key, why in leader.lacking.items()):
+        cause = f"no address of the second family: {why}"
+        remedy = "unless one address is enough, give its pool free addresses of that family"
+        yield of_services("ServicePending", keys, cause, remedy, severity="note")
+    # A pool of a few addresses is usually meant to be full.
+    full = [
+        each for each in leader.pools if each.capacity >= 10 and each.addresses > ALMOST_FULL * each.capacity
+    ]
+    if full and not exhausted:
+        cause = f"{full[0].name} has {counted(full[0].capacity - full[0].addresses, 'address')} left of {full[0].capacity}"
+        yield finding("PoolAlmostFull", named("pool", [each.name for each in full]), cause, "extend the pool")
+
+
+def check_staleness(snapshot: Snapshot) -> Iterator[Finding]:
+    """A leader whose Services are not the API server's. One that cannot read them has another finding."""
+    compared, leader = snapshot.compared(), snapshot.leader()
+    if not compared.differences or leader is None or "services" in leader.api_errors:
+        return
+    faults = grouped((_fault(each), each.service) for each in compared.differences)
+    cause = "; ".join(fault.format(few(keys)) for fault, keys in faults)
+    # A Service that only the controller has holds an address back, but has no clients.
+    present = [each.service for each in compared.differences if each.listed is not None]
+    yield finding(
+        "ControllerStale",
+        f"controller {compared.controller}",
+        f"its Services are out of date, as after a restore of etcd, so it can assign an address twice: {cause}",
+        restart_controller(snapshot),
+        services=present,
+        severity="error" if any(fault == _UNKNOWN_PENDING for fault, _ in faults) else None,
+    )
+
+
+def _fault(difference: Difference) -> str:
+    """What is wrong, with {} for the Services."""
+    listed, known = difference.listed, difference.known
+    if listed is None:
+        return "it still has {}, which the API server does not list as a LoadBalancer"
+    if known is not None and known.uid == listed.uid:
+        return "it has another address for {}"
+    return "it does not know {}" if listed.addresses else _UNKNOWN_PENDING
+
+
+def restart_controller(snapshot: Snapshot) -> str:
+    """The remedy for a leader whose view is wrong. The next one lists all Services."""
+    if (pod := snapshot.leader_pod()) is None:
+        return "bring a controller to work"
+    return f"restart the controller with `kubectl delete pod -n {snapshot.namespace} {pod.name}`"
+
+
+def why_no_leader(standby: ControllerStatus) -> str:
+    """Why no controller is at work, by one that stands by."""
+    why = standby.api_errors.get("leases", standby.blocked or "one takes the Lease over within some 10 s")
+    return f"no controller is at work: {shown(why, 500)}"

@@ -1,0 +1,141 @@
+"""Ready endpoints on a dead node that still get the new connections of a Service. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator
+from typing import Final
+
+from cluster.annotations import SINGLE_DATAGRAMS
+from cluster.text import few
+from reporter.status import ReportStatus
+from speaker.status import Gap
+from vipring.health.catalog import Finding, finding
+from vipring.health.checks.addresses import routing_nodes
+from vipring.health.checks.reporters import TURN_ON, current_statuses, marked_pods
+from vipring.health.checks.speakers import conditions, lost_nodes, without_second_choice
+from vipring.health.snapshot import ServiceFacts, Snapshot, seconds_between
+from vipring.health.wording.words import grouped, named
+from vipring.history.reports import spared_in_words
+from vipring.kube.pods import REPORTER_LABELS
+
+MARKING_S: Final = 10.0
+"""How long after its report the reporter may take to change all EndpointSlices.
+With a lower value, a reporter that is still writing is taken for one that has failed."""
+_NO_RELAY: Final = (Gap.NO_GROUP, Gap.NO_NEIGHBOUR)
+_LAST: Final = "last"
+_UNAVOIDED: Final = "unavoided"
+_SCTP: Final = "sctp"
+_UDP: Final = "udp"
+
+
+def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
+    """Services of which some or all new connections fail now.
+
+    With the traffic policy Local, a dead node's endpoints get no connection once the address has moved.
+    """
+    if not snapshot.endpoints or snapshot.table is None:
+        return
+    dead, marked = _dead_nodes(snapshot), _just_marked(snapshot)
+    lacking = set(without_second_choice(snapshot))
+    local = {each.key for each in snapshot.services if each.local}
+    ours: set[str] = set()
+    # With affinity, kube-proxy picks the same Pod again, wherever the relay sends the packet.
+    exposed = {each.key for each in snapshot.services if each.sticky}
+    gaps = (gap for status in snapshot.heard().values() for gap in status.unprotected)
+    unprotected = {address for gap in gaps if gap.reason in _NO_RELAY for address in gap.addresses}
+    for row in snapshot.table.addresses:
+        ours.update(row.services)
+        if row.address in unprotected or (
+            lacking and not lacking.isdisjoint((row.owner, *routing_nodes(row, snapshot.table)))
+        ):
+            exposed.update(row.services)
+    by_protocol = {each.key: _without_second_choice(each) for each in snapshot.services}
+    nodes: dict[str, set[str]] = {}
+    cases = []
+    for each in snapshot.endpoints:
+        nodes[each.service] = {node for node, pod in each.suspect if node in dead and pod not in marked}
+        if nodes[each.service] and each.service in ours and each.service not in local:
+            if not each.others and all(node in dead for node, _ in each.suspect):
+                cases.append((_LAST, each.service))
+            elif each.service in exposed:
+                cases.append((_UNAVOIDED, each.service))
+            elif protocol := by_protocol.get(each.service):
+                cases.append((protocol, each.service))
+    for case, keys in grouped(cases):
+        at_fault = sorted(set().union(*(nodes[key] for key in keys)))
+        cause, remedy = _texts(snapshot, case, at_fault)
+        kind = "FirstDatagramsLost" if case == _UDP else "DeadEndpoints"
+        yield finding(kind, named("Service", keys), cause, remedy, nodes=at_fault, services=keys)
+
+
+def _without_second_choice(service: ServiceFacts) -> str:
+    """_SCTP or _UDP if the relay passes on no packet for one of its ports of that protocol. Otherwise empty."""
+    if any(each.protocol == "SCTP" for each in service.ports):
+        return _SCTP
+    udp = {each.port for each in service.ports if each.protocol == "UDP"}
+    return _UDP if udp.difference(service.single_datagram_ports) else ""
+
+
+def _texts(snapshot: Snapshot, case: str, nodes: list[str]) -> tuple[str, str]:
+    where = f"{few(nodes)}, which {'seems' if len(nodes) == 1 else 'seem'} dead"
+    if case == _LAST:
+        return (
+            f"new connections fail, because all its ready endpoints are on {where}",
+            "start the node, or a Pod on another one; then run replicas on several nodes",
+        )
+    wait = "Kubernetes removes them 40 to 50 s after the death"
+    if case == _UDP:
+        return (
+            f"some new UDP flows lose their first datagram, because it has ready endpoints on {where}",
+            f"{wait}; if each datagram stands alone, list the port in the annotation {SINGLE_DATAGRAMS}",
+        )
+    new = "SCTP associations" if case == _SCTP else "connections"
+    cause = f"some new {new} fail, because it has ready endpoints on {where}, and no relay avoids them"
+    if not snapshot.reporters:
+        return cause, f"{wait}; for the next time, {TURN_ON}"
+    if spared := next((each.spared for each in _open_reports(snapshot, nodes) if each.spared), None):
+        return (
+            f"{cause}; the reporter spares {spared_in_words(spared)}",
+            f"{wait}; for the next time, see which Pods are marked in docs/website.md",
+        )
+    logs = f"kubectl logs -n {snapshot.namespace} -l {REPORTER_LABELS}"
+    return f"{cause}; the reporter has not removed them", f"{wait}; see `{logs}`"
+
+
+def _just_marked(snapshot: Snapshot) -> set[str]:
+    """The Pods whose marks may be newer than the list of endpoints."""
+    within_s = snapshot.age_s(snapshot.endpoints_listed) + MARKING_S
+    nodes = {
+        each.node
+        for status in current_statuses(snapshot)
+        for each in status.reports
+        if seconds_between(each.at, status.now) < within_s
+    }
+    return {pod for pod, node in marked_pods(snapshot).items() if node in nodes}
+
+
+def _open_reports(snapshot: Snapshot, nodes: Collection[str]) -> list[ReportStatus]:
+    reports = (each for status in current_statuses(snapshot) for each in status.reports)
+    return [each for each in reports if each.node in nodes and not each.ending]
+
+
+def _dead_nodes(snapshot: Snapshot) -> set[str]:
+    """The nodes whose speakers are down, unless something shows that only the speaker is."""
+    down = {node for node, each in conditions(snapshot).items() if each.state == "down"}
+    certain = lost_nodes(snapshot) | {each.node for each in _open_reports(snapshot, down)}
+    return {node for node in down if node in certain or not _lives(snapshot, node)}
+
+
+def _lives(snapshot: Snapshot, node: str) -> bool:
+    """A missing report shows nothing, since the reporter never reports a node that it could not reach before."""
+    probes = Counter(
+        each.state
+        for status in snapshot.heard().values()
+        for each in (status.relay.neighbours if status.relay else ())
+        if each.node == node and each.state != "probing"
+    )
+    if probes:
+        return 2 * probes["silent"] < probes.total()
+    # While Kubernetes calls the Node ready, only its kubelet can have found the speaker unready.
+    return any(each.node == node and each.pod and not each.pod.ready for each in snapshot.speakers)

@@ -1,0 +1,145 @@
+"""Findings on addresses that two Services have, or that a Service uses although vipring did not assign them. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from cluster.services.inventory import Use
+from cluster.services.sharing import backend_key
+from cluster.services.uses import Via
+from cluster.text import few, shown
+from controller.pools import Terms
+from speaker.decide.diagnosis import parse
+from vipring.health.catalog import Finding, finding
+from vipring.health.checks.controllers import restart_controller
+from vipring.health.snapshot import ServiceFacts, Snapshot
+from vipring.health.wording.words import grouped, named, of_services
+
+_ANNOTATION: Final = "the annotation metallb.io/loadBalancerIPs"
+
+
+def check_duplicates(snapshot: Snapshot) -> Iterator[Finding]:
+    """A pool address in the status of Services that may not share it."""
+    table = snapshot.table
+    if table is None:
+        return
+    # Another load balancer, such as that of k3s, may write the nodes' addresses into every status.
+    pooled = {row.address for row in table.addresses}
+    pooled.update(address for each in table.unserved if each.pools for address in each.addresses)
+    classes = {each.pod.lb_class or "" for each in snapshot.speakers if each.pod}
+    having: dict[str, list[ServiceFacts]] = {}
+    for each in snapshot.services:
+        if (each.lb_class or "") in classes and each.sharing is not None:
+            for address in pooled.intersection(each.addresses):
+                having.setdefault(address, []).append(each)
+    for address, services in sorted(having.items()):
+        if len(services) > 1 and (why := _why_unrelated(services)):
+            keys = [each.key for each in services]
+            yield finding(
+                "DuplicateAddress",
+                f"address {address}",
+                f"{named('Service', keys)} have it in their status, but {why}, so clients can reach the wrong one",
+                f"if this lasts, {restart_controller(snapshot)}",
+                services=keys,
+            )
+
+
+def _why_unrelated(services: Sequence[ServiceFacts]) -> str:
+    terms = [*map(_terms, services)]
+    if not all(map(terms[0].may_share, terms)):
+        if terms[0].sharing_key and len({each.sharing_key for each in terms}) == 1:
+            return "not the same selector and externalTrafficPolicy, which the policy Local requires"
+        return "no common metallb.io/allow-shared-ip"
+    ports = [port for each in terms for port in each.ports]
+    return "a port in common" if len(set(ports)) < len(ports) else ""
+
+
+def _terms(service: ServiceFacts) -> Terms:
+    ports = frozenset((each.protocol, each.port) for each in service.ports)
+    return Terms(ports, service.sharing or "", backend_key(service.selector, local=service.local))
+
+
+def check_clashes(snapshot: Snapshot) -> Iterator[Finding]:
+    """An assigned address that another Service uses too. On other ports, spec.externalIPs is a known way to share one."""
+    for use in snapshot.compared().uses:
+        if not use.holders:
+            continue
+        how = "has it in spec.externalIPs"
+        effect = "so clients can reach the wrong Service"
+        remedy = f"take it out of spec.externalIPs of {use.service}"
+        if use.via == Via.OTHER_CLASS:
+            how = "has it in its status under another loadBalancerClass"
+            remedy = f"give {use.service} another address"
+        if use.gateway:
+            remedy = f"take it out of spec.addresses of the Gateway {use.gateway}"
+        harmless = use.via == Via.EXTERNAL_IPS and not use.same_port
+        if harmless:
+            effect = "on other ports, and loses it when that assignment ends"
+        yield finding(
+            "DuplicateAddress",
+            f"address {use.address}",
+            f"it is assigned to {few(use.holders)}, but {use.service} {how}, {effect}",
+            f"{'unless that is meant, ' * harmless}{remedy}, or move {few(use.holders)} to another address with {_ANNOTATION}",
+            services=(use.service, *use.holders),
+            severity="note" if harmless else None,
+        )
+
+
+def check_external_ips(snapshot: Snapshot) -> Iterator[Finding]:
+    """Addresses in spec.externalIPs that are neither a Service's nor a Node's: any of vipring's Services, and all in a pool."""
+    rows = snapshot.table.addresses if snapshot.table is not None else ()
+    ours = {key for row in rows for key in row.services}
+    having = {
+        each.key: (each.gateway, [*each.external_ips])
+        for each in snapshot.services
+        if each.external_ips and each.key in ours
+    }
+    for use in _unassigned(snapshot, Via.EXTERNAL_IPS):
+        having.setdefault(use.service, (use.gateway, []))[1].append(use.address)
+    if not having:
+        return
+    answered = {parse(each.address) for each in rows} | {parse(each.address) for each in snapshot.nodes}
+    for key, (gateway, texts) in having.items():
+        if silent := [text for text in dict.fromkeys(texts) if parse(text) not in answered]:
+            remedy = _in_gateway(gateway) if gateway else f"use {_ANNOTATION} instead"
+            if not gateway and key not in ours:
+                remedy += ", with the type LoadBalancer"
+            yield of_services(
+                "ExternalIpNotAnnounced",
+                [key],
+                f"vipring does not announce {few(silent)}, because spec.externalIPs requests no address from it",
+                f"unless something else brings that traffic to the nodes, {remedy}",
+            )
+
+
+def check_other_classes(snapshot: Snapshot) -> Iterator[Finding]:
+    """Pool addresses in the status of another load balancer's Services."""
+    nodes = {each.address for each in snapshot.nodes}
+    uses = [each for each in _unassigned(snapshot, Via.OTHER_CLASS) if each.address not in nodes]
+    classes = {each.key: each.lb_class for each in snapshot.services}
+    for gateway, keys in grouped(dict.fromkeys((each.gateway, each.service) for each in uses)):
+        own = [each for each in uses if each.gateway == gateway]
+        names = sorted({f'"{shown(classes.get(key) or "")}"' for key in keys})
+        remedy = (
+            _in_gateway(gateway) if gateway else "create the Service again with the class that vipring serves"
+        )
+        yield of_services(
+            "OtherClassInPool",
+            keys,
+            f"vipring does not announce {few(each.address for each in own)} of "
+            f"{named('pool', sorted({each.pool for each in own}))}, because it does not serve the loadBalancerClass {few(names)}",
+            f"unless another load balancer announces that, {remedy}",
+        )
+
+
+def _unassigned(snapshot: Snapshot, via: Via) -> list[Use]:
+    """A Service that waits for an address may be about to get this one, and has a finding if it does not."""
+    waiting = {each.key for each in snapshot.services if not each.addresses}
+    uses = snapshot.compared().uses
+    return [each for each in uses if each.via == via and not each.holders and each.service not in waiting]
+
+
+def _in_gateway(name: str) -> str:
+    """The Gateway's controller would undo a change of its Service."""
+    return f"remove spec.addresses from the Gateway {name}, and put {_ANNOTATION} into its spec.infrastructure.annotations"

@@ -1,0 +1,194 @@
+"""Checks of how vipring is installed, and of what runs beside it. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.text import few
+from vipring.health.catalog import Finding, finding
+from vipring.health.checks.speakers import without_relay
+from vipring.health.checks.strictarp import check_strict_arp, needs_kube_proxy
+from vipring.health.inspection import Balancer, Inspection
+from vipring.health.snapshot import Snapshot
+from vipring.health.wording.words import grouped, of_nodes, of_services
+
+METALLB: Final = "MetalLB"
+VIPRING: Final = "vipring"
+SERVICE_LB: Final = "k3s ServiceLB"
+CILIUM: Final = "Cilium"
+STRICT_ARP: Final = "kube-proxy's strictARP"
+BALANCERS: Final = "other load balancers"
+WEBHOOKS_CHECK: Final = "leftover webhooks"
+"""Names of checks in `Inspection.unchecked`."""
+_RIVAL_CAUSES: Final = {
+    CILIUM: "any such pool, even a disabled one, makes Cilium remove other addresses from Services without a class"
+}
+_RIVAL_REMEDIES: Final = {
+    SERVICE_LB: "start k3s with --disable=servicelb",
+    CILIUM: "delete all of Cilium's pools, or give vipring and its Services a loadBalancerClass; see docs/ebpf.md",
+}
+
+
+def check_environment(snapshot: Snapshot) -> Iterator[Finding]:
+    """All checks of this file. Most need an inspection."""
+    seen = snapshot.inspection or Inspection()
+    yield from _obstacles(seen)
+    yield from _other_balancers(snapshot, seen)
+    yield from _kube_vip(seen)
+    yield from _webhooks(seen)
+    yield from _cpu_limits(seen)
+    yield from _versions(snapshot)
+    yield from _relay_off(snapshot)
+    yield from check_strict_arp(snapshot)
+    unchecked = dict(seen.unchecked)
+    if not needs_kube_proxy(snapshot):
+        unchecked.pop(STRICT_ARP, None)
+    elif snapshot.inspection is not None and seen.kube_proxy is None and STRICT_ARP not in unchecked:
+        why = "kube-system has no ConfigMap or Pod of kube-proxy"
+        yield not_checked(STRICT_ARP, why, "if kube-proxy runs in IPVS mode, check that strictARP is true")
+    for why, checks in grouped((why, check) for check, why in unchecked.items()):
+        yield not_checked(", ".join(checks), why)
+
+
+def not_checked(
+    what: str, why: str, remedy: str = "run doctor with the right to read that, or check by hand"
+) -> Finding:
+    """The finding of a check that could not be made."""
+    return finding("NotChecked", what, why, remedy)
+
+
+def _obstacles(seen: Inspection) -> Iterator[Finding]:
+    for obstacle in seen.obstacles:
+        yield finding(
+            "CannotInstall", "cluster", obstacle, "upgrade Kubernetes, or configure vipring by its ConfigMap"
+        )
+    if seen.before_install:
+        for namespace in sorted({each.namespace for each in seen.balancers if each.product == METALLB}):
+            yield finding(
+                "CannotInstall",
+                f"namespace {namespace}",
+                "MetalLB runs there, and its speakers use the same ports",
+                f"replace it in place: `vipring migrate -n {namespace} --dry-run` shows how",
+            )
+
+
+def _rivals(snapshot: Snapshot, seen: Inspection) -> Iterator[Balancer]:
+    """Those that serve the same Services. The MetalLB that vipring is to replace, or is replacing, is none."""
+    own = [each for each in seen.balancers if (each.product, each.namespace) == (VIPRING, snapshot.namespace)]
+    classes = {each.lb_class for each in own} or {""}
+    migrating = any(each.pod and each.pod.metallb for each in snapshot.speakers)
+    for each in seen.balancers:
+        replaced = seen.before_install or (migrating and each.namespace == snapshot.namespace)
+        if each not in own and each.lb_class in classes and not (each.product == METALLB and replaced):
+            yield each
+
+
+def _other_balancers(snapshot: Snapshot, seen: Inspection) -> Iterator[Finding]:
+    leader = snapshot.leader()
+    contested = leader.contested if leader else {}
+    rivals = grouped(
+        (each.product, f"{each.kind} {each.namespace}/{each.name}".replace(" /", " "))
+        for each in _rivals(snapshot, seen)
+    )
+    writes = f"overwrites the status of {few(contested)}"
+    remedy = "disable it, or separate the two by loadBalancerClass"
+    for product, objects in rivals:
+        cause = _RIVAL_CAUSES.get(product, f"{product} serves the same Services")
+        yield finding(
+            "OtherLoadBalancer",
+            few(objects),
+            f"{cause}, and something {writes}" if contested else cause,
+            _RIVAL_REMEDIES.get(product, remedy),
+            services=contested,
+        )
+    if contested and not rivals:
+        written = few(sorted({address for addresses in contested.values() for address in addresses}))
+        cause = f"another load balancer {writes} with {written or 'nothing'}"
+        yield of_services("OtherLoadBalancer", [*contested], cause, remedy)
+
+
+def _kube_vip(seen: Inspection) -> Iterator[Finding]:
+    for each in seen.pooled_vips:
+        yield finding(
+            "KubeVipInPool",
+            f"pool {each.pool}",
+            f"it contains kube-vip's address {each.address}, so a Service could take the API servers' address",
+            f"take {each.address} out of the pool",
+        )
+
+
+def _webhooks(seen: Inspection) -> Iterator[Finding]:
+    served = {each.namespace for each in seen.balancers if each.product == METALLB}
+    for hook in seen.webhooks:
+        if hook.namespace in served:
+            continue
+        if BALANCERS in seen.unchecked:
+            yield not_checked(f"webhook {hook.name}", "whether a MetalLB serves it is unknown")
+            continue
+        if hook.conversion:
+            what, effect = (
+                f"CustomResourceDefinition {hook.name}",
+                "reading or writing these resources can fail",
+            )
+            patch = '{"spec":{"conversion":{"strategy":"None","webhook":null}}}'
+            command = f"kubectl patch crd {hook.name} --type=merge -p '{patch}'"
+        else:
+            what, effect = (
+                f"ValidatingWebhookConfiguration {hook.name}",
+                "changes to metallb.io resources fail",
+            )
+            command = f"kubectl delete validatingwebhookconfiguration {hook.name}"
+        cause = f"it calls MetalLB's webhook in {hook.namespace}, where no MetalLB runs: {effect}"
+        yield finding("LeftoverWebhook", what, cause, f"run `{command}`")
+
+
+def _cpu_limits(seen: Inspection) -> Iterator[Finding]:
+    if nodes := sorted(seen.cpu_limits):
+        limits = few(sorted(set(seen.cpu_limits.values())))
+        yield of_nodes(
+            "CpuLimit",
+            nodes,
+            f"the speaker has a CPU limit of {limits}: while throttled, it can be taken for dead",
+            "remove resources.limits.cpu from the DaemonSet, or the default from the namespace's LimitRange",
+        )
+
+
+def _versions(snapshot: Snapshot) -> Iterator[Finding]:
+    """Builds of one version can differ, so the speakers' images count too."""
+    speakers = [each for each in snapshot.speakers if each.status or (each.pod and each.pod.metallb)]
+    images = len({each.pod.image for each in speakers if each.pod}) > 1
+    groups = grouped(
+        (
+            each.pod.image if each.pod and images else each.status.version if each.status else METALLB,
+            each.node,
+        )
+        for each in speakers
+    )
+    remedy = f"let the update finish; if it has stopped, see `kubectl get pods -n {snapshot.namespace}`"
+    ours = {each.status.version for each in speakers if each.status}
+    if len(groups) > 1:
+        cause = "; ".join(f"{version} on {few(nodes)}" for version, nodes in groups[:3])
+        fewer = [node for _, nodes in groups[1:] for node in nodes]
+        yield of_nodes("MixedVersions", fewer, f"the speakers' versions differ: {cause}", remedy)
+        return
+    versions = {
+        "controller": {each.status.version for each in snapshot.controllers if each.status},
+        "reporter": {each.status.version for each in snapshot.reporters if each.status},
+    }
+    for process, theirs in versions.items():
+        if ours and (others := theirs - ours):
+            cause = f"a {process} runs {few(sorted(others))}, and the speakers {few(sorted(ours))}"
+            yield finding("MixedVersions", process, cause, remedy)
+
+
+def _relay_off(snapshot: Snapshot) -> Iterator[Finding]:
+    if nodes := sorted(
+        node for node, each in snapshot.heard().items() if each.relay and each.relay.state == "off"
+    ):
+        yield of_nodes(
+            "RelayOff",
+            nodes,
+            f"the relay is off, so {without_relay(snapshot)}",
+            "remove --relay=off or VIPRING_RELAY from the speakers",
+        )

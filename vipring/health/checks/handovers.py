@@ -1,0 +1,60 @@
+"""Handovers that do not end, because the successor is on the segment but does not take the address. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.text import few
+from speaker.status import SpeakerStatus, VipStatus
+from vipring.health.announcements import INTERFACE_MISSING, by_owner, missing_interfaces
+from vipring.health.catalog import Finding, finding
+from vipring.health.checks.interfaces import INTERFACE_REMEDY
+from vipring.health.snapshot import Snapshot, seconds_between
+from vipring.health.wording.words import named
+
+PENDING_S: Final = 10.0
+"""A handover that lasts this long is reported. A shorter time reports a successor whose watches are only a little behind."""
+
+
+def check_handovers(snapshot: Snapshot) -> Iterator[Finding]:
+    """One finding for each successor and cause. If the successor announces too, the finding is TwoOwners."""
+    heard = snapshot.heard()
+    views: dict[str, dict[str, VipStatus]] = {}
+    pending: dict[tuple[str, str, str], list[tuple[str, VipStatus]]] = {}
+    for node, status in sorted(heard.items()):
+        for vip in status.vips:
+            claim = vip.claim
+            if not (vip.announcing and claim and claim.state == "handingOver" and claim.holder):
+                continue
+            successor = heard.get(claim.holder)
+            if claim.holder not in views:
+                views[claim.holder] = {each.address: each for each in (successor.vips if successor else ())}
+            view = views[claim.holder].get(vip.address)
+            if seconds_between(claim.since, status.now) >= PENDING_S and not (view and view.announcing):
+                alike = claim.holder, *_why(claim.holder, view, successor)
+                pending.setdefault(alike, []).append((node, vip))
+    for (name, why, remedy), group in pending.items():
+        former = sorted({node for node, _ in group})
+        yield finding(
+            "HandoverPending",
+            named("address", [vip.address for _, vip in group]),
+            f"still announced by {few(former)}, because the successor {name} does not take over: {why}",
+            remedy or f"see `vipring explain {group[0][1].address} --node {name}`",
+            nodes=(*former, name),
+            services=(key for _, vip in group for key in vip.services),
+        )
+
+
+def _why(name: str, view: VipStatus | None, status: SpeakerStatus | None) -> tuple[str, str]:
+    """What keeps a successor from announcing, and the remedy if there is a specific one."""
+    if status is None:
+        return "its speaker was not heard", ""
+    if view is None or view.owner != name:
+        if not status.api.connected:
+            return "it has lost the API server", f"restore the connection from {name} to the API server"
+        return "it does not take itself for the owner", ""
+    known = by_owner(name, view, status)
+    if known.reason == INTERFACE_MISSING:
+        return missing_interfaces(known), INTERFACE_REMEDY
+    return f"it is elected, but does not announce ({known.reason})", ""

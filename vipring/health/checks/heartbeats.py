@@ -1,0 +1,50 @@
+"""What the heartbeats show about the network between the nodes: packet loss, and blocked pings. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+
+from vipring.health.catalog import Finding
+from vipring.health.snapshot import Snapshot
+from vipring.health.wording.words import of_nodes
+
+
+def check_packet_loss(snapshot: Snapshot) -> Iterator[Finding]:
+    """Nodes that answer, but lose many signed heartbeats."""
+    reports = [
+        (frozenset((node, other)), percent)
+        for node, each in snapshot.heard().items()
+        for other, percent in each.ring.loss_percent.items()
+    ]
+    if nodes := _in_most_pairs({pair for pair, _ in reports}):
+        worst = max(percent for pair, percent in reports if not pair.isdisjoint(nodes))
+        remedy = "check the cable, the switch port and the errors in `ip -s link`"
+        yield of_nodes(
+            "PacketLoss",
+            nodes,
+            f"up to {worst} % of the heartbeats to or from other nodes are lost, so requests on that network are slow or fail",
+            remedy if len(nodes) == 1 else f"{remedy} on each; only one of them may be at fault",
+        )
+
+
+def check_echoes(snapshot: Snapshot) -> Iterator[Finding]:
+    """Heartbeats that are all signed."""
+    heard = snapshot.heard()
+    pairs = (
+        (node, other) for node, each in heard.items() for other in each.ring.without_echoes if other in heard
+    )
+    if nodes := _in_most_pairs(pairs):
+        yield of_nodes(
+            "PingBlocked",
+            nodes,
+            "pings to or from other nodes fail, so heartbeats take more CPU time, and a short stall may count as a death",
+            "allow ICMP echo between the nodes without a rate limit, and keep the speakers' capability NET_RAW",
+        )
+
+
+def _in_most_pairs(pairs: Iterable[Iterable[str]]) -> list[str]:
+    """Either end of a pair may be at fault."""
+    counts = Counter(node for pair in pairs for node in pair)
+    most = max(counts.values(), default=0)
+    return sorted(node for node, count in counts.items() if 2 * count > most)

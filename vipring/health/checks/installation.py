@@ -1,0 +1,223 @@
+"""Findings on the installation as a whole: what could not be seen, the API server, the configuration. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from datetime import datetime
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.text import few
+from speaker.status import ServiceDiagnosis, Unready
+from vipring.health.catalog import Finding, finding
+from vipring.health.checks.speakers import NO_CONFIG, conditions
+from vipring.health.snapshot import INVENTORY, RESOURCES, Snapshot, seconds_between
+from vipring.health.wording.sentences import missing, refusal
+from vipring.health.wording.words import grouped, named, of_nodes, of_services
+from vipring.kube import codes
+
+TABLE_S: Final = 30.0
+"""How long the last table of addresses serves while no speaker gives a new one."""
+WRONG_CLOCK_S: Final = 120.0
+"""A speaker whose clock differs from this machine's by more may take a valid certificate for invalid."""
+_BY_URL: Final = "ask a speaker with `vipring status --url http://NODE-IP:7472`"
+_CORRECT: Final = "correct it: a Pod that starts does not know the last valid version"
+_CORRECT_POOLS: Final = (
+    "correct it: no change applies until then, and `vipring plan --live` shows what a Pod starts with"
+)
+
+
+def check_sight(snapshot: Snapshot) -> Iterator[Finding]:
+    """Why nothing can be told."""
+    known = conditions(snapshot)
+    states = {each.state for each in known.values()}
+    if snapshot.failure:
+        remedy = (
+            "check the URL and the port"
+            if snapshot.by_url
+            else f"check the kubeconfig and your rights, or {_BY_URL}"
+        )
+        yield finding("ClusterUnreachable", snapshot.source or "the cluster", snapshot.failure, remedy)
+    elif not snapshot.speakers and not snapshot.daemon_sets:
+        remedy = "install vipring, or name its namespace with -n"
+        yield finding("NotInstalled", f"namespace {snapshot.namespace}", "it has no speaker", remedy)
+    elif states == {"metallb"}:
+        remedy = f"replace it with `vipring migrate -n {snapshot.namespace}`"
+        yield finding("NotInstalled", f"namespace {snapshot.namespace}", "its speakers are MetalLB's", remedy)
+    elif states & {"silent", "down"} and not snapshot.heard():
+        why = next(each.reason for each in known.values() if each.state in {"silent", "down"})
+        refused = any(each.refused for each in snapshot.speakers)
+        remedy = (
+            "get the right to `pods/proxy`, and check --status-from"
+            if refused
+            else "open port 7472 to the API server"
+        )
+        yield finding(
+            "StatusUnavailable",
+            "all speakers",
+            f"none answers through the API server: {why}",
+            f"{remedy}, or {_BY_URL}",
+        )
+
+
+def lacks_table(snapshot: Snapshot) -> bool:
+    """Whether the request for the table of addresses has failed, and no recent one serves."""
+    return "table" in snapshot.unread and snapshot.age_s(snapshot.table_answered) > TABLE_S
+
+
+def check_gaps(snapshot: Snapshot) -> Iterator[Finding]:
+    """What was not seen, though something can be told."""
+    heard = snapshot.heard()
+    if snapshot.by_url and heard:
+        cause = "only this speaker was asked: not the other speakers, nor the controller"
+        yield finding("NotChecked", named("node", [*heard]), cause, "leave --url out")
+    if old := [node for node, each in heard.items() if not each.view]:
+        cause = "the speaker is of an earlier version, so a Service that nobody announces may be missed"
+        yield finding(
+            "NotChecked", named("node", old), cause, "upgrade vipring, or ask `vipring explain SERVICE`"
+        )
+    if foreign := [each.node for each in snapshot.speakers if each.pod is not None and each.pod.metallb]:
+        yield finding(
+            "NotChecked", named("node", foreign), "MetalLB's speaker cannot be asked", "finish the migration"
+        )
+    if refusing := [each for each in snapshot.speakers if each.refused]:
+        what = named("node", [each.node for each in refusing])
+        remedy = "add the API servers to --status-from"
+        yield finding("StatusUnavailable", what, refusing[0].silence, remedy, severity="warning")
+    if heard and lacks_table(snapshot):
+        why = snapshot.unread["table"]
+        yield finding("StatusUnavailable", "the addresses", why, "try again", severity="warning")
+    if why := snapshot.unread.get(INVENTORY, ""):
+        cause = f"they could not be compared with the API server's: {why}"
+        yield finding(
+            "NotChecked", INVENTORY, cause, "try again, and read the controller's log if this lasts"
+        )
+    # `status` works without the right to list resources.
+    optional = {"table", INVENTORY} if snapshot.inspection is not None else {"table", INVENTORY, RESOURCES}
+    if unread := {kind: why for kind, why in snapshot.unread.items() if kind not in optional}:
+        cause = f"they could not be listed: {next(iter(unread.values()))}"
+        yield finding("NotChecked", few(unread), cause, "check your rights")
+
+
+def check_api(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers and controllers whose watches fail."""
+    errors = {node: each.api.error for node, each in snapshot.heard().items() if each.api.error}
+    who = [f"the speaker on {few(errors)}"] if errors else []
+    for each in snapshot.controllers:
+        if each.status is not None and each.status.api_errors:
+            kind, error = min(each.status.api_errors.items())
+            errors.setdefault(each.pod.node, f"{kind}: {error}")
+            who.append(f"the controller {each.pod.name}")
+    if errors:
+        found = of_nodes(
+            "ApiServerUnreachable",
+            sorted(errors),
+            f"{' and '.join(who)} cannot read from the API server, so changes wait: {next(iter(errors.values()))}",
+            "check the API server, the way to it and the roles; do not restart speakers meanwhile",
+        )
+        yield _with_wrong_clock(snapshot, found)
+
+
+def check_starts(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers that have never reached the API server. Unlike others, they have no last known state."""
+    heard = snapshot.heard()
+    blind = {node: each for node, each in heard.items() if codes.unready(each) == Unready.FIRST_LIST}
+    if errors := {node: each.api.error for node, each in blind.items() if each.api.error}:
+        # A speaker that is asked alone knows of others only if they have found it.
+        all_blind = len(blind) == len(heard) and not (
+            snapshot.by_url and any(each.ring.alive > 1 for each in heard.values())
+        )
+        found = of_nodes(
+            "StartedWithoutApi",
+            [*errors],
+            f"the speaker has started without the API server, so it announces nothing: {next(iter(errors.values()))}",
+            "check the node's kube-proxy or its replacement, which serves the API server's ClusterIP, then the API server and the roles; "
+            "do not restart other speakers meanwhile",
+            severity="error" if all_blind else None,
+        )
+        yield _with_wrong_clock(snapshot, found)
+
+
+def _with_wrong_clock(snapshot: Snapshot, found: Finding) -> Finding:
+    """The finding, with the clocks of its nodes if they are wrong."""
+    wrong = {
+        each.node: f"{_minute(each.status.now)} on {each.node}, but {_minute(each.answered)} here"
+        for each in snapshot.speakers
+        if each.node in found.nodes
+        and each.status is not None
+        and WRONG_CLOCK_S < abs(seconds_between(each.status.now, each.answered)) < math.inf
+    }
+    if not wrong:
+        return found
+    return replace(
+        found,
+        cause=f"{found.cause}; the time is {next(iter(wrong.values()))}",
+        remedy=f"correct the clock of {few(wrong)}, because certificates depend on it; if the error stays, {found.remedy}",
+    )
+
+
+def _minute(time: str) -> str:
+    return f"{datetime.fromisoformat(time):%Y-%m-%d %H:%M} UTC"
+
+
+def check_config(snapshot: Snapshot) -> Iterator[Finding]:
+    """A configuration that is refused or missing."""
+    heard, leader = snapshot.heard(), snapshot.leader()
+    home = snapshot.config_namespace or snapshot.namespace
+    unserved = snapshot.table.unserved if snapshot.table is not None else ()
+    waiting = [each.service for each in unserved if each.problem in {"noConfig", "noPools"}]
+    errors = {node: each.config.error for node, each in heard.items() if each.config.error}
+    without = [node for node, each in heard.items() if codes.unready(each) in NO_CONFIG]
+    refused = grouped((error, node) for node, error in errors.items() if codes.is_refused(heard[node].config))
+    for _, nodes in refused:
+        worst = heard[min(nodes, key=lambda node: (heard[node].config.loaded, node not in without))].config
+        unready = [node for node in nodes if node in without]
+        effect = f", so the speaker on {few(unready)} is not ready" if unready else f" on {few(nodes)}"
+        of_pools = worst.source == "resources" and not worst.bgp_only
+        yield finding(
+            "ConfigRefused",
+            "the ConfigMap" if worst.source == "configmap" else "the metallb.io resources",
+            f"it is refused{effect}; {refusal(worst)}",
+            _CORRECT_POOLS if of_pools else _CORRECT,
+            nodes=unready or nodes,
+            services=waiting,
+            severity="error" if waiting or of_pools else None,
+        )
+    if refused:
+        return
+    table = snapshot.table
+    if leader is not None and codes.is_refused(leader.config) and not errors:
+        cause = f"the controller refuses it: {leader.config.error}"
+        yield finding("ConfigRefused", "the configuration", cause, "correct it")
+    elif table is not None and table.api.connected and not table.config.pools:
+        diagnosis = ServiceDiagnosis("", "noPools" if table.config.loaded else "noConfig")
+        yield finding(
+            "ConfigMissing",
+            f"namespace {home}",
+            missing(diagnosis, table, home),
+            "create an IPAddressPool and an advertisement (docs/resources.md)",
+            services=waiting,
+            severity="error" if waiting else "warning" if without else "note",
+        )
+    elif errors or without:
+        effect = f", so the speaker on {few(without)} is not ready" if without else ""
+        yield finding(
+            "ConfigMissing",
+            f"namespace {home}",
+            f"the configuration is gone{effect}; running speakers keep the last one until they restart",
+            "restore it: a Pod that starts has no configuration",
+            nodes=without,
+            severity="warning",
+        )
+
+
+def check_annotations(snapshot: Snapshot) -> Iterator[Finding]:
+    """Bad values of optional annotations, in the configuration and on Services."""
+    remedy = "correct the annotation, or remove it"
+    if (leader := snapshot.leader()) is not None:
+        for line in leader.config.ignored:
+            yield finding("AnnotationIgnored", "the configuration", line, remedy)
+    for line, keys in grouped((line, each.key) for each in snapshot.services for line in each.ignored):
+        yield of_services("AnnotationIgnored", keys, line, remedy)

@@ -1,0 +1,112 @@
+"""Owners that have none of the interfaces that an L2Advertisement names, and interfaces that cannot serve. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from ipaddress import ip_address, ip_network
+from typing import Final
+
+from cluster.text import few
+from speaker.status import BlockedStatus, SpeakerStatus
+from vipring.health.announcements import INTERFACE_MISSING, by_owner, missing_interfaces
+from vipring.health.catalog import Finding, Severity, finding
+from vipring.health.snapshot import Snapshot
+from vipring.health.wording.words import named
+
+INTERFACE_REMEDY: Final = (
+    "correct the L2Advertisement's `interfaces`, or exclude the node with its `nodeSelectors`"
+)
+_LINK_REMEDY: Final = "check the cable, the switch port and the VLAN of {name}"
+_TEXTS: Final = {
+    "down": ("{name} is down or has no carrier", _LINK_REMEDY),
+    "lost": ("{name} has lost its carrier or hears no other node", _LINK_REMEDY),
+    "rpFilter": (
+        "rp_filter on {name} drops every packet, because no route uses that interface",
+        "set the sysctls net/ipv4/conf/{name}/rp_filter and net/ipv4/conf/all/rp_filter to 0, "
+        "or give {name} the node's only address in the clients' subnet",
+    ),
+    "noReturnPath": (
+        "replies to clients on {name} are routed to an interface without a carrier",
+        "repair the other link in the subnet of {name}, or take it down",
+    ),
+}
+"""The cause and the remedy for each reason of `BlockedStatus`."""
+
+
+def check_interfaces(snapshot: Snapshot) -> Iterator[Finding]:
+    """One finding for each list of wanted interfaces. It shows the own ones of the first owner.
+
+    An address that its former owner still announces is a HandoverPending instead.
+    """
+    alike: dict[tuple[str, ...], list[tuple[str, str, tuple[str, ...], str]]] = {}
+    heard = snapshot.heard()
+    announced = {vip.address for status in heard.values() for vip in status.vips if vip.announcing}
+    for node, status in sorted(heard.items()):
+        if not any(each and each.missing_interfaces for each in (status.responder, status.ndp)):
+            continue
+        for vip in status.vips:
+            known = by_owner(node, vip, status)
+            if known.reason == INTERFACE_MISSING and vip.address not in announced:
+                row = node, vip.address, vip.services, missing_interfaces(known)
+                alike.setdefault(known.wanted_interfaces, []).append(row)
+    for rows in alike.values():
+        nodes, addresses, services, causes = zip(*rows, strict=True)
+        yield finding(
+            "InterfaceMissing",
+            named("address", addresses),
+            f"not announced: {causes[0]}",
+            INTERFACE_REMEDY,
+            nodes=nodes,
+            services=(key for keys in services for key in keys),
+        )
+
+
+def blocked(status: SpeakerStatus) -> list[BlockedStatus]:
+    """A node's interfaces that cut off clients, for both IP versions."""
+    return [each for responder in (status.responder, status.ndp) if responder for each in responder.blocked]
+
+
+def unexplained(lost: Iterable[str], status: SpeakerStatus) -> list[str]:
+    """Those of a node's lost prefixes whose cause InterfaceUnusable does not name."""
+    addresses = [ip_address(one) for each in blocked(status) for one in each.addresses]
+    return [each for each in lost if not (addresses and any(map(ip_network(each).__contains__, addresses)))]
+
+
+def check_unusable(snapshot: Snapshot) -> Iterator[Finding]:
+    """One finding for each interface and reason. It is an error if the clients are certain to have no other node."""
+    heard = snapshot.heard()
+    alike: dict[tuple[str, str, bool], dict[str, set[str]]] = {}
+    for node, status in sorted(heard.items()):
+        for each in blocked(status):
+            by_node = alike.setdefault((each.interface, each.reason, each.certain), {})
+            by_node.setdefault(node, set()).update(each.addresses)
+    rows = snapshot.table.addresses if snapshot.table else ()
+    for (name, reason, certain), by_node in alike.items():
+        addresses = set[str]().union(*by_node.values())
+        affected = [row for row in rows if row.address in addresses]
+        stuck = [
+            row.address for row in affected if not row.owner or row.address in by_node.get(row.owner, ())
+        ]
+        cause, remedy = (
+            text.format(name=name) for text in _TEXTS.get(reason, ("{name} is unusable", _LINK_REMEDY))
+        )
+        severity: Severity = "error" if stuck and certain else "warning"
+        if not certain and reason != "lost":
+            severity, effect = "note", f"any clients there cannot reach {few(sorted(addresses))} by that node"
+        elif stuck:
+            effect = f"clients there cannot reach {few(stuck)}"
+        else:
+            effect = f"{few(sorted(addresses))} must use other nodes"
+        if not certain:
+            remedy += (
+                "; if the clients use another interface, name that in the L2Advertisement's `interfaces`"
+            )
+        yield finding(
+            "InterfaceUnusable",
+            named("node", [*by_node]),
+            f"{cause}; {effect}",
+            remedy,
+            nodes=by_node,
+            services=(key for row in affected for key in row.services),
+            severity=severity,
+        )

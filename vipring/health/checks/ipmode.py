@@ -1,0 +1,43 @@
+"""Addresses whose status says `ipMode: Proxy`. kube-proxy has no rules for those (KEP-1860). Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster.text import few
+from vipring.health.catalog import Finding
+from vipring.health.snapshot import Snapshot
+from vipring.health.wording.words import of_services
+
+
+def proxied_addresses(snapshot: Snapshot) -> set[tuple[str, str]]:
+    """Service and address of each that is vipring's."""
+    proxied = {each.key: each.proxied for each in snapshot.services if each.proxied}
+    rows = snapshot.table.addresses if snapshot.table and proxied else ()
+    return {(key, row.address) for row in rows for key in row.services if row.address in proxied.get(key, ())}
+
+
+def check_ip_modes(snapshot: Snapshot) -> Iterator[Finding]:
+    """An error, unless connections have shown that the nodes' proxy ignores the field."""
+    if not (pairs := proxied_addresses(snapshot)):
+        return
+    connections = (snapshot.inspection.connections if snapshot.inspection else None) or ()
+    working = pairs <= {(each.service, each.address) for each in connections if each.opened}
+    key, address = min(pairs)
+    namespace, _, name = key.partition("/")
+    listed = next((each.addresses for each in snapshot.services if each.key == key), ())
+    path = f"/status/loadBalancer/ingress/{listed.index(address) if address in listed else 0}/ipMode"
+    patch = f'[{{"op": "replace", "path": "{path}", "value": "VIP"}}]'
+    effect = (
+        "connections work only while the nodes' proxy ignores that"
+        if working
+        else "kube-proxy does not forward it"
+    )
+    yield of_services(
+        "IpModeProxy",
+        sorted({key for key, _ in pairs}),
+        f"its status has `ipMode: Proxy` for {few(sorted({address for _, address in pairs}))}, so {effect}",
+        "vipring never writes that: stop the controller that does, and set it to VIP, as with "
+        f"`kubectl patch service -n {namespace} {name} --subresource=status --type=json -p '{patch}'`",
+        "warning" if working else None,
+    )

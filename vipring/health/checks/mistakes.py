@@ -1,0 +1,195 @@
+"""Settings that are valid, but probably do not do what was meant. Each can be deliberate, so alone it is a note. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.address import Network
+from cluster.text import few, shown
+from speaker.decide.diagnosis import parse
+from vipring.health.catalog import Finding, finding
+from vipring.health.checks.interfaces import blocked
+from vipring.health.checks.speakers import FIRST_S
+from vipring.health.snapshot import ResourceFacts, Snapshot
+from vipring.health.wording.subnets import subnets_of, without_layer2
+from vipring.health.wording.words import grouped, of_nodes, of_services
+from vipring.kube import codes
+from vipring.kube.scheduling import OF_KUBERNETES
+
+_LACKING: Final = {
+    "IPAddressPool": {"noConfig", "noPools"},
+    "L2Advertisement": {"noMatchingAdvertisement"},
+    "BGPAdvertisement": {"noMatchingAdvertisement"},
+    "BGPPeer": {"noPeers"},
+}
+"""The problems of a Service for which an object of each kind is missing."""
+
+
+def check_subnets(snapshot: Snapshot) -> Iterator[Finding]:
+    """Layer 2 addresses outside the nodes' subnets, and BGP addresses inside them."""
+    table = snapshot.table
+    # The speaker of a node with another subnet may be the one that was not heard.
+    if table is None or snapshot.by_url:
+        return
+    subnets = subnets_of(snapshot.heard().values())
+    by_version = {version: [each for each in subnets if each.version == version] for version in (4, 6)}
+    explained = {
+        one for status in snapshot.heard().values() for each in blocked(status) for one in each.addresses
+    }
+    outside: dict[tuple[str, int], list[tuple[str, tuple[str, ...]]]] = {}
+    inside: dict[tuple[str, Network], list[str]] = {}
+    for row in table.addresses:
+        if row.elected == row.routed or not row.services or (address := parse(row.address)) is None:
+            continue
+        subnet = next((each for each in by_version[address.version] if address in each), None)
+        if row.routed and subnet is not None:
+            inside.setdefault((row.pool, subnet), []).extend(row.services)
+        elif row.elected and subnet is None and by_version[address.version] and row.address not in explained:
+            outside.setdefault((row.pool, address.version), []).append((row.address, row.services))
+    for (pool, version), rows in outside.items():
+        yield finding(
+            "PoolOutsideSubnet",
+            f"pool {pool}",
+            f"no node has a subnet with {few(address for address, _ in rows)}, so clients may never ask for it by "
+            f"{'ARP' if version == 4 else 'NDP'}; the nodes have {few(map(str, by_version[version]))}",
+            "take the pool from a subnet of the nodes, unless the router has the pool's subnet on their link too",
+            services=(key for _, keys in rows for key in keys),
+        )
+    for (pool, subnet), keys in inside.items():
+        cause, remedy = without_layer2("it", subnet, table.config.source)
+        yield finding("BgpPoolInSubnet", f"pool {pool}", cause, remedy, services=keys)
+
+
+def check_host_bits(snapshot: Snapshot) -> Iterator[Finding]:
+    """Pools with a CIDR that begins below the address that is written."""
+    leader = snapshot.leader()
+    for line in leader.config.host_bits if leader is not None else ():
+        yield finding(
+            "PoolHostBits", "the configuration", line, "write the entry as the range FIRST-LAST that you mean"
+        )
+
+
+def check_subnet_ends(snapshot: Snapshot) -> Iterator[Finding]:
+    """Layer 2 addresses that are the network or broadcast address of the nodes' IPv4 subnet."""
+    subnets = [each for each in subnets_of(snapshot.heard().values()) if each.version == 4]
+    ends = {
+        str(address): f"the {name} address of the nodes' subnet {subnet}"
+        for subnet in subnets
+        for name, address in (("network", subnet[0]), ("broadcast", subnet[-1]))
+        if subnet.num_addresses > 2
+    }
+    for row in snapshot.table.addresses if snapshot.table else ():
+        if row.elected and row.services and row.address in ends:
+            yield finding(
+                "PoolOutsideSubnet",
+                f"pool {row.pool}",
+                f"{row.address} is {ends[row.address]}, which clients may not accept as a host's",
+                "write the pool as a range FIRST-LAST without that address",
+                services=row.services,
+            )
+
+
+def check_node_addresses(snapshot: Snapshot) -> Iterator[Finding]:
+    """Services that got a Node's own address. With a single node, that is a common choice."""
+    nodes = {each.address: each.name for each in snapshot.nodes}
+    for row in snapshot.table.addresses if snapshot.table and len(nodes) > 1 else ():
+        if row.services and row.address in nodes:
+            yield finding(
+                "NodeAddressInPool",
+                f"pool {row.pool}",
+                f"{row.address} is the own address of node {nodes[row.address]}, so it cannot fail over",
+                "unless that is meant, take the nodes' addresses out of the pool",
+                services=row.services,
+            )
+
+
+def check_classes(snapshot: Snapshot) -> Iterator[Finding]:
+    """Services without an address that are not vipring's, by their class."""
+    classes = {each.pod.lb_class for each in snapshot.controllers}
+    if not classes or None in classes:
+        return
+    waiting = (each for each in snapshot.services if not (each.addresses or each.has_hostname))
+    others = (each for each in waiting if (each.lb_class or "") not in classes)
+    ours = few(sorted(filter(None, classes)))
+    for name, keys in grouped(
+        (each.lb_class or "", each.key) for each in others if snapshot.age_s(each.created) >= FIRST_S
+    ):
+        has = f'its loadBalancerClass "{shown(name)}"' if name else "Services without a loadBalancerClass"
+        yield of_services(
+            "ClassNotServed",
+            keys,
+            f"no address: nothing seems to serve {has}; vipring serves {f'the class {ours}' if ours else 'Services without a class'}",
+            f"create the Service again {f'with the class {ours}' if ours else 'without the class'}, or check the load balancer that should serve it",
+        )
+
+
+def check_namespaces(snapshot: Snapshot) -> Iterator[Finding]:
+    """Resources in a namespace that nobody reads. They are an error if a Service waits for such an object."""
+    stray: dict[str, list[ResourceFacts]] = {}
+    for each in snapshot.resources:
+        if not each.is_read:
+            stray.setdefault(each.namespace, []).append(each)
+    home = snapshot.config_namespace or snapshot.namespace
+    for namespace, resources in stray.items():
+        waiting = _waiting_for(snapshot, resources)
+        yield finding(
+            "WrongNamespace",
+            few(f"{each.kind} {namespace}/{each.name}" for each in resources),
+            f"nobody reads namespace {namespace}: controller and speakers read only {home}",
+            f"apply the file again with `namespace: {home}`, and delete what is in {namespace}",
+            services=waiting,
+            severity="error" if waiting else None,
+        )
+
+
+def _waiting_for(snapshot: Snapshot, resources: list[ResourceFacts]) -> list[str]:
+    problems = {problem for each in resources for problem in _LACKING.get(each.kind, ())}
+    unserved = snapshot.table.unserved if snapshot.table else ()
+    keys = [each.service for each in unserved if each.problem in problems]
+    pools, leader = {each.name for each in resources if each.kind == "IPAddressPool"}, snapshot.leader()
+    if leader is not None:
+        unknown = {key for key in leader.pending if codes.pending(leader, key) == "unknownPool"}
+        keys += (each.key for each in snapshot.services if each.key in unknown and each.pool in pools)
+    return keys
+
+
+def check_near_misses(snapshot: Snapshot) -> Iterator[Finding]:
+    """Annotations and labels that have no effect."""
+    remedy = "correct it, or remove it"
+    for line, keys in grouped((line, each.key) for each in snapshot.services for line in each.near_misses):
+        yield of_services("MisspeltKey", keys, line, remedy)
+    for line, nodes in grouped((line, each.name) for each in snapshot.nodes for line in each.near_misses):
+        yield of_nodes("MisspeltKey", nodes, line, remedy)
+    for each in snapshot.resources:
+        for line in each.near_misses:
+            yield finding("MisspeltKey", f"{each.kind} {each.name}", line, remedy)
+
+
+def check_unused(snapshot: Snapshot) -> Iterator[Finding]:
+    """A ConfigMap beside resources, of which only one is active."""
+    if snapshot.table is not None and snapshot.table.config.unused:
+        remedy = "delete the one that you no longer want; `vipring plan --live` shows which is active"
+        yield finding("ConfigUnused", "the configuration", snapshot.table.config.unused, remedy)
+
+
+def check_taints(snapshot: Snapshot) -> Iterator[Finding]:
+    """Nodes that a taint keeps without a speaker, now or from the next update on."""
+    having = {each.node for each in snapshot.speakers if each.pod and not each.pod.terminating}
+    remedy = "unless that is meant, add a toleration to the speakers (Helm: speaker.tolerations)"
+    tainted = [each for each in snapshot.nodes if each.taint]
+    for taint, nodes in grouped((each.taint, each.name) for each in tainted if each.name not in having):
+        yield of_nodes(
+            "NodeWithoutSpeaker",
+            nodes,
+            f"it has no speaker because of its taint {taint}, so it neither announces nor relays",
+            "start the node, or delete it" if taint.startswith(OF_KUBERNETES) else remedy,
+        )
+    lasting = (each for each in tainted if each.name in having and not each.taint.startswith(OF_KUBERNETES))
+    for taint, nodes in grouped((each.taint, each.name) for each in lasting):
+        yield of_nodes(
+            "SpeakerNotTolerated",
+            nodes,
+            f"the speakers do not tolerate its taint {taint}, so their next update leaves it without one",
+            remedy,
+        )

@@ -1,0 +1,41 @@
+"""Speakers that still have an address which their Node has given up. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from speaker.decide.diagnosis import parse
+from vipring.health.catalog import Finding
+from vipring.health.snapshot import Snapshot
+from vipring.health.wording.words import of_nodes
+
+
+def changed_addresses(snapshot: Snapshot, unheard: Iterable[str]) -> Iterator[Finding]:
+    """One finding for each of these nodes whose speaker had another address than the Node has now."""
+    current = {each.name: each.address for each in snapshot.nodes if each.ready != "Unknown"}
+    pods = {each.node: each.pod for each in snapshot.speakers if each.pod is not None}
+    in_ring = _ring_addresses(snapshot, current)
+    for node in unheard:
+        if node not in pods or (new := parse(current.get(node, ""))) is None:
+            continue
+        # The kubelet may have updated the Pod's status already.
+        former = (parse(each) for each in (pods[node].address, in_ring.get(node, "")))
+        if old := next(
+            (each for each in former if each and each.version == new.version and each != new), None
+        ):
+            yield of_nodes(
+                "NodeAddressChanged",
+                [node],
+                f"the Node's address is now {new}, but its speaker started with {old} and does not answer",
+                f"restart the speaker with `kubectl delete pod -n {snapshot.namespace} {pods[node].name}`, "
+                "and give the node a fixed address",
+            )
+
+
+def _ring_addresses(snapshot: Snapshot, current: dict[str, str]) -> dict[str, str]:
+    """The members' addresses by node. Empty if the ring runs on other addresses than the Nodes', as on a second network."""
+    members = [each for status in snapshot.heard().values() for each in status.ring.members]
+    if any(each.is_self and each.address != current.get(each.name, each.address) for each in members):
+        return {}
+    table = snapshot.table.ring.members if snapshot.table is not None else ()
+    return {each.name: each.address for each in (*table, *members)}

@@ -1,0 +1,112 @@
+"""Addresses that the relay does not protect although it runs, and proxies that keep it from running. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from announcer.relay.messages import OTHER_PROXIES
+from cluster.text import few
+from speaker.status import Gap, SpeakerStatus, UnprotectedStatus
+from vipring.health.catalog import Finding, finding
+from vipring.health.checks.addresses import routing_nodes
+from vipring.health.checks.speakers import FIRST_S, has_just_started, relay_remedy, without_relay
+from vipring.health.snapshot import Snapshot
+from vipring.health.wording.words import grouped, named
+
+_LIST_IT: Final = "have the Nodes list addresses of one segment in status.addresses, for each IP family"
+_TEXTS: Final[dict[str, tuple[str, str]]] = {
+    Gap.NO_GROUP: (
+        "it has no relay group on {interfaces}, where the address is announced",
+        f"name the clients' interface in the L2Advertisement's `interfaces`, and {_LIST_IT}",
+    ),
+    Gap.NO_NEIGHBOUR: ("no other Node lists an address on the same segment as {nodes}", _LIST_IT),
+    Gap.PROOFS_FAIL: (
+        "relayed probes from {nodes} get no answer from {others}",
+        "let the nodes send packets with a client's source address: check the switch's source filter and their firewalls",
+    ),
+    Gap.PATH_FILTERED: (
+        "packets of clients on {interfaces} are dropped when they reach {others} by way of {carriers}",
+        "set rp_filter=2 on {carriers} there, and for IPv6 loosen firewalld's IPv6_rpfilter. "
+        "Speakers before 0.3.0 fail this probe too",
+    ),
+}
+"""The cause and the remedy."""
+
+
+def check_protection(snapshot: Snapshot) -> Iterator[Finding]:
+    """One finding for each kind of gap. A single node has nowhere to move an address to, so it has none."""
+    heard, table = snapshot.heard(), snapshot.table
+    if table is None or max(len(snapshot.speakers), table.ring.alive) < 2:
+        return
+    # Where a relay is off, unavailable or starting, another finding says why its probes fail.
+    relaying = {node for node, status in heard.items() if _relays(status)}
+    for reason, (cause, remedy) in _TEXTS.items():
+        gaps = [
+            (node, gap)
+            for node in sorted(relaying)
+            for gap in heard[node].unprotected
+            if gap.reason == reason and (not gap.nodes or not relaying.isdisjoint(gap.nodes))
+        ]
+        addresses, nodes = _affected(gaps, table)
+        if not addresses:
+            continue
+        others = sorted({other for _, gap in gaps for other in gap.nodes} & relaying)
+        interfaces = sorted({gap.interface for _, gap in gaps})
+        carriers = few(sorted({gap.by_way_of for _, gap in gaps}))
+        why = cause.format(
+            nodes=few(nodes), others=few(others), interfaces=few(interfaces), carriers=carriers
+        )
+        yield finding(
+            "AddressUnprotected",
+            named("address", [*addresses]),
+            f"the relay cannot keep open connections through a move, because {why}",
+            remedy.format(carriers=carriers),
+            nodes=(*nodes, *others),
+            services=(key for keys in addresses.values() for key in keys),
+        )
+
+
+def _relays(status: SpeakerStatus) -> bool:
+    active = status.relay is not None and status.relay.state == "active"
+    return active and status.ready and not has_just_started(status, FIRST_S)
+
+
+def _affected(
+    gaps: list[tuple[str, UnprotectedStatus]], table: SpeakerStatus
+) -> tuple[dict[str, tuple[str, ...]], list[str]]:
+    """The addresses with their Services, and the nodes that announce them."""
+    owned = {address: node for node, gap in gaps for address in gap.addresses}
+    routers = {v: {node for node, gap in gaps if gap.version == v and not gap.addresses} for v in (4, 6)}
+    routing: dict[tuple[int | tuple[str, ...], int], set[str]] = {}
+    addresses, nodes = {}, set()
+    for row in table.addresses if gaps else ():
+        alike = row.nodes if row.node_set is None else row.node_set, 6 if ":" in row.address else 4
+        if alike not in routing:
+            routing[alike] = routers[alike[1]].intersection(routing_nodes(row, table))
+            nodes |= routing[alike]
+        if row.address in owned:
+            nodes.add(owned[row.address])
+        if routing[alike] or row.address in owned:
+            addresses[row.address] = row.services
+    return addresses, sorted(nodes)
+
+
+def check_other_proxies(snapshot: Snapshot) -> Iterator[Finding]:
+    """Nodes on which another proxy does kube-proxy's work. That is a warning only where --relay=on asks for the relay."""
+    relays = {
+        node: each.relay
+        for node, each in snapshot.heard().items()
+        if each.relay is not None and each.relay.reason_code in OTHER_PROXIES
+    }
+    for why, nodes in grouped((each.reason, node) for node, each in relays.items()):
+        yield finding(
+            "OtherProxy",
+            named("node", nodes),
+            f"{why}, so nothing is spread, {without_relay(snapshot)}",
+            relay_remedy(
+                snapshot, "the relay needs kube-proxy: see docs/ebpf.md for what to expect without it"
+            ),
+            nodes=nodes,
+            severity="warning" if any(relays[node].mode == "on" for node in nodes) else None,
+        )

@@ -1,0 +1,158 @@
+"""Compares the speakers' views of each other, to name the node at fault. Pure.
+
+With one port closed, each side blames the other. The node that is part of every failure is the one to look at.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator
+from typing import Final, NamedTuple
+
+from cluster.text import few
+from speaker.ring.unreachable import ANOTHER_SECRET, SURE_S
+from speaker.status import SpeakerStatus
+from vipring.health.catalog import Finding, finding
+from vipring.health.checks.addresses import address_rows
+from vipring.health.snapshot import Snapshot, seconds_between
+from vipring.health.wording.words import named, of_nodes
+
+_BOTH: Final = "TCP and UDP"
+_USUAL_PORT: Final = 7946
+
+
+class _Failure(NamedTuple):
+    """`source` cannot talk to `target`. `what` is TCP, UDP, both of them, or ANOTHER_SECRET."""
+
+    source: str
+    target: str
+    what: str
+
+    @property
+    def pair(self) -> frozenset[str]:
+        return frozenset((self.source, self.target))
+
+
+def check_reachability(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers that run, and cannot talk to each other."""
+    heard = snapshot.heard()
+    # Other findings explain why these cannot be reached.
+    excused = {
+        *(node for node, status in heard.items() if not status.ring.enabled),
+        *(each.node for each in snapshot.speakers if each.silence and not each.refused),
+    }
+    failures = [each for each in _failures(snapshot, heard) if each.target not in excused]
+    if secrets := [each for each in failures if each.what == ANOTHER_SECRET]:
+        yield _of_secret(secrets, snapshot.namespace)
+        pairs, odd = {each.pair for each in secrets}, _at_fault(secrets)
+        failures = [each for each in failures if each.pair not in pairs and each.pair.isdisjoint(odd)]
+    if failures:
+        ports = (member.port for status in heard.values() for member in status.ring.members)
+        yield _of_network(failures, next(ports, _USUAL_PORT))
+
+
+def check_isolation(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers that hear no other node, and announce addresses that the rest of the ring announces too.
+
+    A closed port does not cause that, because the owners would still answer the lone speaker's ARP probes.
+    """
+    heard = snapshot.heard()
+    alone = [node for node, each in heard.items() if each.ring.enabled and each.ring.alive == 1]
+    rest = [node for node, each in heard.items() if each.ring.alive > 1]
+    if not (alone and rest):
+        return
+    contested = {row.address for row in address_rows(snapshot) if row.state == "conflict"}
+    contested &= {vip.address for node in rest for vip in heard[node].vips if vip.announcing}
+    for node in alone:
+        if taken := [vip for vip in heard[node].vips if vip.announcing and vip.address in contested]:
+            yield finding(
+                "NodeIsolated",
+                named("node", [node]),
+                f"it reaches no other node, not even by ARP or NDP, and takes {few(rest)} for dead; "
+                f"so both sides announce {few(vip.address for vip in taken)}",
+                "check its switch port for port isolation, a private VLAN or a filter; until then, shut the node down",
+                nodes=[node],
+                services=(key for vip in taken for key in vip.services),
+            )
+
+
+def _failures(snapshot: Snapshot, heard: dict[str, SpeakerStatus]) -> Iterator[_Failure]:
+    def lasts(since: str, by: SpeakerStatus) -> bool:
+        return seconds_between(since, by.now or snapshot.taken) >= SURE_S
+
+    for node, status in heard.items():
+        problems = {each.node or each.address: each.problem for each in status.ring.outsiders}
+        for target, problem in problems.items():
+            what = problem if problem == ANOTHER_SECRET else problem[:3]
+            yield _Failure(node, target, what if what in {"TCP", "UDP", ANOTHER_SECRET} else _BOTH)
+        # A speaker waits a minute before it reports one that it takes for dead. Here it is known that the other runs.
+        for member in status.ring.members:
+            other = heard.get(member.name)
+            if (
+                member.state == "dead"
+                and member.name not in problems
+                and other is not None
+                and lasts(member.since, status)
+                and lasts(other.since, other)
+            ):
+                yield _Failure(node, member.name, _BOTH)
+
+
+def _at_fault(failures: Collection[_Failure]) -> list[str]:
+    """A few nodes of which one is part of every failure. Empty if as many others would explain them as well."""
+    pairs = {each.pair for each in failures}
+    involved = len(frozenset().union(*pairs))
+    found: list[str] = []
+    while pairs:
+        counts = Counter(node for pair in pairs for node in pair)
+        worst = min(counts, key=lambda node: (-counts[node], node))
+        found.append(worst)
+        if counts[worst] < 2 or 2 * len(found) >= involved:
+            return []
+        pairs = {pair for pair in pairs if worst not in pair}
+    return sorted(found)
+
+
+def _involved(failures: Collection[_Failure]) -> list[str]:
+    return sorted({node for each in failures for node in each.pair})
+
+
+def _pairs(failures: Collection[_Failure]) -> str:
+    return few(sorted({" and ".join(sorted(each.pair)) for each in failures}))
+
+
+def _of_secret(failures: Collection[_Failure], namespace: str) -> Finding:
+    odd, involved = _at_fault(failures), _involved(failures)
+    if odd:
+        others = few(node for node in involved if node not in odd)
+        cause = f"the ring secret on {few(odd)} differs from that on {others}"
+    else:
+        cause = f"the ring secrets differ between {_pairs(failures)}"
+    remedy = f"delete the speaker Pods with the old secret: `kubectl get pods -n {namespace} -o wide` shows their age"
+    return of_nodes("RingSecretMismatch", odd or involved, cause, remedy)
+
+
+def _of_network(failures: Collection[_Failure], port: int) -> Finding:
+    culprits, involved = _at_fault(failures), _involved(failures)
+    kinds = {each.what for each in failures}
+    closed = f"{next(iter(kinds)) if len(kinds) == 1 else _BOTH} port {port}"
+    others = few(node for node in involved if node not in culprits)
+    nodes = culprits or involved
+    if len(culprits) != 1 and _BOTH in kinds:
+        apart = (
+            f"{few(culprits)} are cut off from {others}" if culprits else f"{_pairs(failures)} are cut off"
+        )
+        cause = f"the ring is partitioned, and no single node explains it: {apart}"
+        remedy = f"check the switches and firewalls between these nodes for {_BOTH} port {port}"
+        return of_nodes("RingPartitioned", nodes, cause, remedy)
+    if not culprits:
+        cause = f"{closed} is closed between {_pairs(failures)}; the views do not tell on which side"
+    elif kinds == {"TCP"} and all(each.target in culprits for each in failures):
+        cause = f"{closed} is closed into {few(culprits)}: {others} cannot connect to it"
+    elif kinds == {"TCP"} and all(each.source in culprits for each in failures):
+        cause = f"{closed} is closed out of {few(culprits)}: it cannot connect to {others}"
+    else:
+        # A ping needs both directions, so it cannot tell them apart.
+        cause = f"{closed} is closed on {few(culprits)}, which is part of every failure (with {others})"
+    remedy = f"open {_BOTH} port {port} in the firewall of {few(nodes)}, in both directions"
+    return of_nodes("SpeakerUnreachable", nodes, cause, remedy)

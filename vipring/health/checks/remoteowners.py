@@ -1,0 +1,186 @@
+"""Layer 2 owners that are not on the segment of their address's subnet, such as a node at another site. Pure.
+
+The election ignores subnets, as MetalLB's does, so that both pick the same owner in a mixed ring.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import suppress
+from ipaddress import IPv4Interface, IPv6Interface, ip_interface
+from typing import Final, NamedTuple
+
+from cluster.address import Address, Network
+from cluster.text import few
+from speaker.decide.diagnosis import parse
+from speaker.status import RANKED, ResponderStatus, SegmentStatus, SpeakerStatus, VipStatus
+from vipring.health.catalog import Finding, finding
+from vipring.health.checks.addresses import MOVE_S
+from vipring.health.snapshot import Snapshot, seconds_between
+from vipring.health.wording.subnets import question, subnets_of
+from vipring.health.wording.words import named
+
+LISTED: Final = 20
+"""A selector names so many nodes at most. More get a label."""
+_LABEL_LENGTH: Final = 63
+
+
+class RemoteAddress(NamedTuple):
+    """An address whose owner is outside `subnet`. `failed`: a connection of `doctor --connect` got no answer."""
+
+    address: str
+    services: tuple[str, ...]
+    pool: str
+    owner: str
+    subnet: Network
+    failed: bool
+
+
+class _Segment:
+    """The nodes that have an address in a subnet, and the senders by which their segment is recognised."""
+
+    def __init__(self, subnet: Network) -> None:
+        self.subnet = subnet
+        self.nodes: set[str] = set()
+        self._senders: set[str] = set()
+        self._hears = False
+
+    def add(self, node: str, status: SpeakerStatus) -> None:
+        self.nodes.add(node)
+        for each in self._interfaces(status):
+            if any(own.network == self.subnet for own in _own(each)):
+                self._senders |= _senders(each)
+                self._hears |= bool(each.heard)
+
+    def is_heard(self, status: SpeakerStatus, on: Collection[str] = ()) -> bool | None:
+        """Whether a speaker hears the segment, on these interfaces or on any. None if the speakers cannot tell."""
+        interfaces = self._interfaces(status)
+        # Where the nodes in the subnet do not even hear each other, as without signatures, silence proves nothing.
+        audible = self._hears or len(self.nodes) == 1
+        if not (interfaces and self._senders and audible and status.ring.enabled):
+            return None
+        hearing = (each for each in interfaces if each.heard and (not on or each.interface in on))
+        return any(self._senders & _senders(each) for each in hearing)
+
+    def _interfaces(self, status: SpeakerStatus) -> tuple[SegmentStatus, ...]:
+        return ((status.responder if self.subnet.version == 4 else status.ndp) or ResponderStatus()).segments
+
+
+def _own(segment: SegmentStatus) -> Iterator[IPv4Interface | IPv6Interface]:
+    for text in segment.addresses:
+        with suppress(ValueError):
+            yield ip_interface(text)
+
+
+def _senders(segment: SegmentStatus) -> set[str]:
+    return {*segment.heard, *(str(own.ip) for own in _own(segment))}
+
+
+def _segments(heard: Mapping[str, SpeakerStatus]) -> dict[Network, _Segment]:
+    found: dict[Network, _Segment] = {}
+    for node, status in heard.items():
+        for subnet in subnets_of([status]):
+            found.setdefault(subnet, _Segment(subnet)).add(node, status)
+    return found
+
+
+def remote_addresses(snapshot: Snapshot) -> list[RemoteAddress]:
+    """The addresses whose owner is off their segment, although another eligible node is on it."""
+    heard = snapshot.heard()
+    segments = _segments(heard).values()
+    # Most subnets are on all nodes, or are one node's bridge without a Service's address.
+    partial = [each for each in segments if len(each.nodes) < len(heard)]
+    connections = (snapshot.inspection.connections if snapshot.inspection else None) or ()
+    unresolved = {each.address for each in connections if each.unresolved}
+    silent = {
+        each.address
+        for each in connections
+        if each.outcome == "timeout" and not (each.opened or each.restricted)
+    }
+    pools = {row.address: row.pool for row in (snapshot.table.addresses if snapshot.table else ())}
+    found = []
+    for node, status in heard.items() if partial else ():
+        own = [each.subnet for each in segments if node in each.nodes]
+        for vip in status.vips:
+            address = parse(vip.address)
+            if address is None or not (vip.owner == node and vip.announcing and vip.services):
+                continue
+            if any(address in subnet for subnet in own) or not (around := _around(address, vip, partial)):
+                continue
+            hears = {each.is_heard(status, vip.interfaces) for each in around}
+            # A speaker that has just started, or whose link has just come up, has not heard the others yet.
+            settled = seconds_between(vip.claim.since if vip.claim else vip.since, status.now) >= MOVE_S
+            deaf = hears == {False}
+            # Behind a router, a missing answer can be a timeout. But so is a firewall's drop.
+            failed = True not in hears and (vip.address in unresolved or (deaf and vip.address in silent))
+            if failed or (deaf and settled):
+                pool = pools.get(vip.address, "")
+                found.append(RemoteAddress(vip.address, vip.services, pool, node, around[0].subnet, failed))
+    return found
+
+
+def _around(address: Address, vip: VipStatus, segments: Collection[_Segment]) -> list[_Segment]:
+    """The subnets of the address, if an eligible node has one. After the first RANKED, any node may be eligible."""
+    around = [each for each in segments if address in each.subnet]
+    eligible = len(vip.ranking) >= RANKED or any(not each.nodes.isdisjoint(vip.ranking) for each in around)
+    return around if eligible else []
+
+
+def check_remote_owners(snapshot: Snapshot) -> Iterator[Finding]:
+    """One finding for each pool and subnet."""
+    alike: dict[tuple[str, Network], list[RemoteAddress]] = {}
+    for each in remote_addresses(snapshot):
+        alike.setdefault((each.pool, each.subnet), []).append(each)
+    segments = _segments(snapshot.heard()) if alike else {}
+    for (pool, subnet), group in alike.items():
+        owners, failed = (
+            sorted({each.owner for each in group}),
+            [each.address for each in group if each.failed],
+        )
+        cause = (
+            f"{named('owner', owners)} {'has' if len(owners) == 1 else 'have'} no address in {subnet}, "
+            f"unlike {few(sorted(segments[subnet].nodes))}"
+        )
+        if failed:
+            cause += f", and connections to {few(failed)} get no answer"
+        else:
+            cause += f", and no speaker of that segment is heard there, so clients probably get no {question(subnet.version)} answer"
+        yield finding(
+            "OwnerOutsideSubnet",
+            named("address", [each.address for each in group]),
+            cause,
+            _remedy(snapshot, pool, segments[subnet], segments.values(), owners),
+            nodes=owners,
+            services=(key for each in group for key in each.services),
+            severity="error" if failed else None,
+        )
+
+
+def _remedy(
+    snapshot: Snapshot, pool: str, segment: _Segment, segments: Collection[_Segment], owners: Collection[str]
+) -> str:
+    """The selector also excludes the nodes that would be the next such owners."""
+    inside = set[str]().union(*(each.nodes for each in segments if each.subnet.overlaps(segment.subnet)))
+    others = {node: status for node, status in snapshot.heard().items() if node not in inside}
+    outside = sorted(
+        {*owners, *(node for node, status in others.items() if segment.is_heard(status) is False)}
+    )
+    steps = []
+    if snapshot.table is not None and snapshot.table.config.source != "resources":
+        steps.append(
+            "a ConfigMap cannot select nodes, so apply the output of `vipring convert --live` and delete the ConfigMap"
+        )
+    theirs = [each.subnet for each in segments if each is not segment and not each.nodes.isdisjoint(outside)]
+    rows = snapshot.table.addresses if snapshot.table else ()
+    addresses = [address for row in rows if row.elected and (address := parse(row.address))]
+    if served := [str(subnet) for subnet in theirs if any(address in subnet for address in addresses)]:
+        steps.append(f"give the addresses in {few(served)} a pool and an L2Advertisement of their own")
+    if len(outside) <= LISTED and all(len(node) <= _LABEL_LENGTH for node in outside):
+        expression = f"{{key: kubernetes.io/hostname, operator: NotIn, values: {json.dumps(outside)}}}"
+    else:
+        steps.append(f"give {few(outside)}, which are not on that segment, the label remote=true")
+        expression = '{key: remote, operator: NotIn, values: ["true"]}'
+    where = f"each L2Advertisement of {f'pool {pool}' if pool else 'the pool'}"
+    steps.append(f"add to the spec of {where}: `nodeSelectors: [{{matchExpressions: [{expression}]}}]`")
+    return "; then ".join(steps)

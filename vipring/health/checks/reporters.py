@@ -1,0 +1,241 @@
+"""How each replica of the reporter fares, which Pods it has marked, and the findings that follow. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.text import few, shown
+from reporter.status import Obstacle, ObstacleStatus, ReporterStatus
+from vipring.health.catalog import Finding, Severity, finding
+from vipring.health.checks.speakers import (
+    WAITING_S,
+    Condition,
+    State,
+    down_nodes,
+    is_ending,
+    unanswered,
+    without_second_choice,
+)
+from vipring.health.snapshot import Reporter, Snapshot
+from vipring.health.wording.words import WAIT, counted, grouped, named, pod_commands
+
+TURN_ON: Final = (
+    "turn the reporter on with the chart value reporter.enabled=true, or with manifests/reporter.yaml"
+)
+_REMEDIES: Final[dict[str, str]] = {
+    Obstacle.API: "check the API server, the Pod's way to it, and the reporter's ClusterRole",
+    Obstacle.POLICY: "restore its ValidatingAdmissionPolicy and the binding from the chart or manifests/reporter.yaml",
+    Obstacle.WRITES_REFUSED: "check its right to patch pods/status and EndpointSlices, and any admission webhook",
+    Obstacle.WRITES_FAIL: "check etcd and the API server, and exempt the reporter's account from other admission webhooks",
+    Obstacle.NO_SPEAKERS: "upgrade the speakers to 0.4.0, and let its Pods reach port 7472 of the nodes: "
+    "check firewalls, NetworkPolicies, its --speaker-labels and the speakers' --status-from",
+    Obstacle.NO_QUORUM: "restore the nodes or the network between them; with two nodes, check the way to the gateway",
+    Obstacle.NOT_IN_RING: "let these nodes' speakers join the ring; `vipring members` shows who is missing",
+    Obstacle.PROBES_INTERCEPTED: "take its Pods out of the service mesh",
+    Obstacle.NODE_UNREACHABLE: "let its Pods reach TCP port 7472 of these nodes: check firewalls and NetworkPolicies",
+    Obstacle.PODS_UNREACHABLE: "let its Pods reach the endpoint port of one Pod on each of these nodes: check NetworkPolicies",
+}
+_OF_A_SPEAKER: Final = (
+    Obstacle.NO_SPEAKERS,
+    Obstacle.NO_QUORUM,
+    Obstacle.NOT_IN_RING,
+    Obstacle.NODE_UNREACHABLE,
+)
+"""For single nodes, these also follow from a speaker that is down or being replaced."""
+
+
+def _against_marks(status: ReporterStatus) -> list[ObstacleStatus]:
+    return [each for each in status.obstacles if each.code != Obstacle.CANNOT_PUBLISH]
+
+
+def reporter_conditions(snapshot: Snapshot) -> dict[str, Condition]:
+    """The condition of each replica, by Pod. The states are those of a `ReporterRow`."""
+    down = down_nodes(snapshot) if snapshot.reporters else set()
+    return {
+        each.pod.name: _condition(snapshot, each, down=each.pod.node in down) for each in snapshot.reporters
+    }
+
+
+def _condition(snapshot: Snapshot, reporter: Reporter, *, down: bool) -> Condition:
+    pod, status = reporter.pod, reporter.status
+    if status is None:
+        return unanswered(snapshot, pod, reporter.silence, down=down)
+    obstacles = _against_marks(status)
+    if status.ready and not obstacles:
+        return Condition("ready")
+    why = obstacles[0].message if obstacles else "it has not read everything yet"
+    # A new replica has heard no speaker yet, and a new policy takes a moment to apply.
+    if is_ending(snapshot, pod) or snapshot.age_s(pod.created if status.ready else pod.changed) < WAITING_S:
+        return Condition("starting", why)
+    return Condition("blocked" if obstacles else "notReady", why)
+
+
+def _covers(status: ReporterStatus, node: str) -> bool:
+    """Whether a replica knows of nothing that would keep it from marking the Pods of this node."""
+    return status.ready and all(each.nodes and node not in each.nodes for each in _against_marks(status))
+
+
+def current_statuses(snapshot: Snapshot) -> list[ReporterStatus]:
+    """The replicas' answers. One that has lost the API server may be outdated, so it counts only without another."""
+    statuses = [each.status for each in snapshot.reporters if each.status is not None]
+    return [each for each in statuses if all(one.code != Obstacle.API for one in each.obstacles)] or statuses
+
+
+def marked_pods(snapshot: Snapshot) -> dict[str, str]:
+    """The node of each marked Pod, ordered by node and Pod."""
+    pairs = {
+        (node, pod)
+        for each in current_statuses(snapshot)
+        for node, pods in each.marked.items()
+        for pod in pods
+    }
+    return {pod: node for node, pod in sorted(pairs)}
+
+
+def check_marks(snapshot: Snapshot) -> Iterator[Finding]:
+    """The Pods that have a mark now."""
+    if marked := marked_pods(snapshot):
+        nodes = sorted(set(marked.values()))
+        yield finding(
+            "PodsMarked",
+            named("node", nodes),
+            f"the reporter has marked {counted(len(marked), 'Pod')} as not ready: {few(marked)}",
+            f"the marks go when the node is back; see `vipring timeline {nodes[0]}`",
+            nodes=nodes,
+        )
+
+
+def check_reporters(snapshot: Snapshot) -> Iterator[Finding]:
+    """What keeps replicas from working. That is a warning only if no other replica would do the work."""
+    known = reporter_conditions(snapshot)
+    pods = {each.pod.name: each.pod for each in snapshot.reporters}
+
+    def having(*states: State) -> list[str]:
+        return [name for name, each in known.items() if each.state in states]
+
+    # A replica that is not needed may wait for ever, if each must have a node of its own.
+    occupied = {pods[name].node for name in known if name not in having("down")}
+    has_room = bool(_usable_nodes(snapshot) - occupied) or not any(occupied)
+    broken = [name for name in having("absent", "notReady") if pods[name].scheduled or has_room]
+    for why, names in grouped((known[name].reason, name) for name in broken):
+        state = "does not run" if known[names[0]].state == "absent" else "is not ready"
+        remedy = pod_commands(snapshot.namespace, pods[names[0]])
+        yield _cannot_work(names, f"its Pod {state}: {why}", remedy, _severity(snapshot))
+    if silent := having("silent"):
+        cause = f"it is ready, but does not answer through the API server: {known[silent[0]].reason}"
+        yield _cannot_work(silent, cause, "open its port 7472 to the API server, and check --status-from")
+    yield from _obstacles(
+        snapshot, [each for each in snapshot.reporters if each.pod.name in having("blocked")]
+    )
+    yield from _oversized(snapshot)
+    yield from _unpublished(snapshot)
+    if starting := [name for name in having("starting") if pods[name].scheduled or has_room]:
+        cause = f"it is starting or being replaced: {known[starting[0]].reason}"
+        yield finding("PodStarting", named("reporter", starting), cause, WAIT)
+    if known and having("down") == [*known]:
+        remedy = (
+            f"start the node, or run `kubectl delete pod --force -n {snapshot.namespace} {' '.join(known)}`"
+        )
+        cause = f"no replica is left: {known[next(iter(known))].reason}"
+        yield _cannot_work([*known], cause, remedy, _severity(snapshot))
+    elif len(occupied) == 1 and has_room and having("ready", "blocked", "silent") == [*known]:
+        yield _cannot_work(
+            [*known],
+            f"it runs only on {few(occupied)}, so nobody would report the death of that node",
+            "run two replicas"
+            if len(known) == 1
+            else f"let one start elsewhere: `kubectl delete pod -n {snapshot.namespace} {max(known)}`",
+        )
+
+
+def _oversized(snapshot: Snapshot) -> Iterator[Finding]:
+    """One note for each limit. It concerns only these objects, so it is never a warning."""
+    found = {one for each in current_statuses(snapshot) for one in each.oversized}
+    for kind, message in sorted({(each.kind, each.message) for each in found}):
+        names = sorted(each.name for each in found if (each.kind, each.message) == (kind, message))
+        what = f"the Pods of {named('namespace', names)}" if kind == "Namespace" else named("Pod", names)
+        yield finding(
+            "ReporterCannotWork",
+            "the reporter",
+            f"it does not mark {what}, past a limit: {shown(message)}",
+            "delete needless Services or EndpointSlices there; all other Pods are still covered",
+            severity="note",
+        )
+
+
+def _unpublished(snapshot: Snapshot) -> Iterator[Finding]:
+    """Marks work without the ConfigMap, and only the resets need it."""
+    messages = {
+        each.pod.name: obstacle.message
+        for each in snapshot.reporters
+        for obstacle in (each.status.obstacles if each.status else ())
+        if obstacle.code == Obstacle.CANNOT_PUBLISH
+    }
+    if messages:
+        yield finding(
+            "ResetsUnavailable",
+            named("reporter", [*messages]),
+            "it marks Pods, but cannot publish their addresses, so open connections to them can hang: "
+            + shown(next(iter(messages.values())), 500),
+            "restore the ConfigMap vipring-marked-pods, with the reporter's Role and policy, "
+            "from the chart or manifests/reporter.yaml",
+        )
+
+
+def _usable_nodes(snapshot: Snapshot) -> set[str]:
+    """Those that may take a replica. Taints are not known."""
+    return snapshot.heard().keys() - {each.name for each in snapshot.nodes if each.cordoned}
+
+
+def _obstacles(snapshot: Snapshot, blocked: list[Reporter]) -> Iterator[Finding]:
+    """One finding for each code, however many replicas have it."""
+    by_code: dict[str, list[tuple[Reporter, ObstacleStatus]]] = {}
+    for each in blocked:
+        for obstacle in _against_marks(each.status) if each.status else ():
+            by_code.setdefault(obstacle.code, []).append((each, obstacle))
+    for code, found in by_code.items():
+        first, obstacle = found[0]
+        nodes = sorted({node for _, each in found for node in each.nodes})
+        effect = f"it may be unable to mark the Pods of {few(nodes)}" if nodes else "it cannot mark Pods"
+        # That speaker has a finding of its own, with the severity that it deserves.
+        follows = nodes and code in _OF_A_SPEAKER and len(snapshot.heard()) < len(snapshot.speakers)
+        yield _cannot_work(
+            list(dict.fromkeys(each.pod.name for each, _ in found)),
+            f"{effect}: {shown(obstacle.message, 500)}",
+            _REMEDIES.get(code) or pod_commands(snapshot.namespace, first.pod),
+            "note" if follows else _severity(snapshot, *nodes),
+            *nodes,
+        )
+
+
+def _severity(snapshot: Snapshot, *nodes: str) -> Severity:
+    """Whether some replica still serves each of these nodes, or without any, the cluster. A single node needs none."""
+    statuses = [each.status for each in snapshot.reporters if each.status is not None]
+    served = all(
+        any(_covers(each, node) and each.node != node for each in statuses) for node in nodes or [""]
+    )
+    return "note" if served or len(snapshot.speakers) < 2 else "warning"
+
+
+def _cannot_work(
+    names: list[str], cause: str, remedy: str, severity: Severity = "note", *nodes: str
+) -> Finding:
+    return finding(
+        "ReporterCannotWork", named("reporter", names), cause, remedy, nodes=nodes, severity=severity
+    )
+
+
+def check_reporter_wanted(snapshot: Snapshot) -> Iterator[Finding]:
+    """Suggests the reporter where the relay leaves a gap. A single node has no other to take over."""
+    if snapshot.inspection is None or snapshot.reporters or len(snapshot.speakers) < 2:
+        return
+    classes = snapshot.inspection.ingress_classes
+    if classes or snapshot.inspection.ingress_backends:
+        through = few(classes) if classes else "an Ingress"
+        cause = f"some requests through {through} fail for 40 to 50 s after a node's death, because the relay covers only the first hop"
+    elif nodes := without_second_choice(snapshot):
+        cause = f"some new connections fail for 40 to 50 s after a node's death, because the relay on {few(nodes)} cannot avoid its Pods"
+    else:
+        return
+    yield finding("ReporterOff", "the reporter", f"it is off: {cause}", TURN_ON)

@@ -1,0 +1,94 @@
+"""Speakers that do not reset the connections to a dead node, or only some. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from announcer.relay.messages import Reason, ResetLimit
+from speaker.status import RelayPart, SpeakerStatus, Unready
+from vipring.health.catalog import NO_RESETS, Finding
+from vipring.health.snapshot import Snapshot
+from vipring.health.wording.words import grouped, of_nodes
+from vipring.kube import codes
+
+_FIRST_VERSION: Final = 0, 5
+"""Earlier speakers have no --reset-connections."""
+_VERSION: Final = re.compile(r"([0-9]{1,6})\.([0-9]{1,6})")
+_TIMEOUTS: Final = "give the clients timeouts or TCP keepalives"
+_LIMITS: Final[dict[str, tuple[str, str]]] = {
+    ResetLimit.NO_CONNTRACK: (
+        "connections that this node forwards to a dead node get no reset, and hang",
+        "run `modprobe nf_conntrack_netlink` on the node, and list that module in /etc/modules-load.d/",
+    ),
+    ResetLimit.FLOWTABLE: (
+        "idle clients of a dead node's Pods may get no reset, and hang",
+        f"turn off the offload that `nft list flowtables` shows on the node, or {_TIMEOUTS}",
+    ),
+    ResetLimit.CILIUM: ("the Pods' connections to a dead node's Pods may get no reset, and hang", _TIMEOUTS),
+}
+"""The consequence and the remedy of each."""
+_LATER_LIMIT: Final = "some connections to a dead node get no reset, and hang", _TIMEOUTS
+
+
+def resets_code(status: SpeakerStatus | None) -> str:
+    """`on`, or the `Reason` why not. Empty if the speaker was not asked to reset connections, or is unknown."""
+    if status is None or status.relay is None or (part := status.relay.resets) is None:
+        return ""
+    return "on" if part.on else part.reason_code
+
+
+def check_resets(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers that are asked to reset connections, and cannot. --relay=off takes that request back."""
+    causes = (
+        (part.reason, node)
+        for node, each in _survivors(snapshot).items()
+        if (relay := each.relay) is not None and (part := relay.resets) is not None and not part.on
+        if part.reason_code != Reason.RELAY_OFF and part.reason_code not in relay.reset_limits
+        if relay.state != "starting" and codes.unready(each) != Unready.KUBE_PROXY
+    )
+    for why, nodes in grouped(causes):
+        yield of_nodes(
+            "ResetsUnavailable",
+            nodes,
+            f"{why}, so {NO_RESETS}",
+            f"meet the requirements in docs/relay.md, or {_TIMEOUTS}",
+        )
+
+
+def check_reset_limits(snapshot: Snapshot) -> Iterator[Finding]:
+    """Relays that work, but whose resets miss connections. This concerns LoadBalancers too."""
+    limits = {node: each.relay.reset_limits for node, each in _survivors(snapshot).items() if each.relay}
+    for code, nodes in grouped((code, node) for node, found in limits.items() for code in found):
+        consequence, remedy = _LIMITS.get(code, _LATER_LIMIT)
+        yield of_nodes("ResetsLimited", nodes, f"{limits[nodes[0]][code]}, so {consequence}", remedy)
+
+
+def check_resets_wanted(snapshot: Snapshot) -> Iterator[Finding]:
+    """Suggests the resets beside a reporter, on the nodes where they would work."""
+    if snapshot.inspection is None or not snapshot.reporters:
+        return
+    if nodes := [node for node, each in _survivors(snapshot).items() if _lacks_only_the_flag(each)]:
+        yield of_nodes(
+            "ResetsOff",
+            nodes,
+            "the reporter is on, but the speaker resets no connections to a dead node's API server and marked Pods, so they hang",
+            "give the speakers --reset-connections, or set the chart value reporter.resetConnections=true",
+        )
+
+
+def _survivors(snapshot: Snapshot) -> dict[str, SpeakerStatus]:
+    """The speakers that answered. A single node outlives no other."""
+    in_ring = snapshot.table.ring.alive if snapshot.table is not None else 0
+    return snapshot.heard() if max(len(snapshot.speakers), in_ring) > 1 else {}
+
+
+def _lacks_only_the_flag(status: SpeakerStatus) -> bool:
+    relay, version = status.relay, _VERSION.match(status.version)
+    if relay is None or version is None or (int(version[1]), int(version[2])) < _FIRST_VERSION:
+        return False
+    if ResetLimit.NO_CONNTRACK in relay.reset_limits:
+        return False
+    part = relay.parts.get(RelayPart.SECOND_CHOICE)
+    return relay.resets is None and status.ring.enabled and part is not None and part.on

@@ -1,0 +1,93 @@
+"""Checks of what a failover would do, or has done too often. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from cluster.text import few
+from vipring.health.catalog import Finding, finding
+from vipring.health.checks.addresses import routing_nodes
+from vipring.health.snapshot import Snapshot
+from vipring.health.wording.words import named
+
+FLAPPING_S: Final = 600.0
+FLAPPING_MOVES: Final = 3
+"""An address flaps if its owners fail this often within FLAPPING_S. The moves back are not counted."""
+
+
+def check_single_nodes(snapshot: Snapshot) -> Iterator[Finding]:
+    """Services that one node's death takes down. A cluster of one node is not told so."""
+    if snapshot.inspection is None or snapshot.table is None or len(snapshot.speakers) < 2:
+        return
+    endpoints = snapshot.inspection.endpoint_nodes
+    rankings = {vip.address: vip.ranking for each in snapshot.heard().values() for vip in each.vips}
+    # While speakers are missing, other findings say why few nodes can announce.
+    whole = not any(each.ring.missing or not each.ring.enabled for each in snapshot.heard().values())
+    backends = snapshot.inspection.ingress_backends
+    by_pods = {key: endpoints[key][0] for key in backends if len(endpoints.get(key, ())) == 1}
+    by_announcer: dict[str, str] = {}
+    for row in snapshot.table.addresses:
+        announcers = {*rankings.get(row.address, ()), *row.nodes}
+        for key in row.services:
+            if len(endpoints.get(key, ())) == 1:
+                by_pods[key] = endpoints[key][0]
+            elif whole and len(announcers) == 1:
+                by_announcer[key] = min(announcers)
+    yield from _single(
+        by_pods, "all its ready Pods are there", "run more replicas, and spread them over nodes"
+    )
+    yield from _single(
+        by_announcer, "no other node can announce it", "`vipring explain SERVICE` says why the others cannot"
+    )
+
+
+def _single(nodes: Mapping[str, str], why: str, remedy: str) -> Iterator[Finding]:
+    if nodes:
+        what = named("Service", [f"{key} ({node})" for key, node in sorted(nodes.items())])
+        cause = f"the death of that node takes it down, because {why}"
+        yield finding("SingleNodeService", what, cause, remedy, nodes=nodes.values(), services=nodes)
+
+
+def check_cordons(snapshot: Snapshot) -> Iterator[Finding]:
+    """Cordoned nodes that go on announcing, because the cordon does not count as maintenance."""
+    if snapshot.inspection is None or snapshot.table is None or len(snapshot.speakers) < 2:
+        return
+    table, heard = snapshot.table, snapshot.heard()
+    cordoned = {each.name for each in snapshot.nodes if each.cordoned and each.name in heard}
+    unheeded = {node for node in cordoned if not heard[node].maintenance}
+    nodes: set[str] = set()
+    services: set[str] = set()
+    for row in table.addresses:
+        if found := unheeded.intersection((row.owner, *routing_nodes(row, table))):
+            nodes |= found
+            services.update(row.services)
+    if nodes:
+        yield finding(
+            "CordonedNodeAnnounces",
+            named("node", sorted(nodes)),
+            "it is cordoned but still announces addresses, so it accepts new connections until a reboot breaks them",
+            "unless it is meant to serve, give all speakers --cordon-is-maintenance (Helm: speaker.cordonIsMaintenance=true)",
+            nodes=nodes,
+            services=services,
+        )
+
+
+def check_flapping(snapshot: Snapshot) -> Iterator[Finding]:
+    """Addresses whose owners keep failing."""
+    moved = snapshot.inspection.flapping if snapshot.inspection else ()
+    if often := [each for each in moved if len(each.losses) >= FLAPPING_MOVES]:
+        worst = max(often, key=lambda each: len(each.losses))
+        nodes = Counter(node for each in often for node, _ in each.losses)
+        causes = few(sorted({cause for each in often for _, cause in each.losses}))
+        addresses = [each.address for each in often]
+        yield finding(
+            "AddressFlapping",
+            named("address", addresses),
+            f"{worst.address} has failed over {len(worst.losses)} times in {FLAPPING_S / 60:g} minutes, "
+            f"away from {few(node for node, _ in nodes.most_common())} ({causes})",
+            f"`vipring timeline {worst.address}` shows each move; check the node's load and network",
+            nodes=nodes,
+            services=(key for each in often for key in each.services),
+        )

@@ -1,0 +1,102 @@
+"""Findings on BGP and BFD sessions. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.text import few
+from speaker.status import ESTABLISHED, BfdFault, PeerStatus, SpeakerStatus
+from vipring.health.catalog import Finding, finding
+from vipring.health.checks.addresses import NO_SESSION, address_rows, routing_nodes
+from vipring.health.checks.speakers import FIRST_S, has_just_started
+from vipring.health.snapshot import Snapshot, seconds_between
+from vipring.health.wording.words import WAIT, named
+from vipring.kube import codes
+
+_REMEDIES: Final = {
+    "PodStarting": WAIT,
+    "BfdDown": "open UDP port 3784 (4784 for multihop), and enable BFD for the node on the router",
+    "BgpSessionDown": "check the router and the BGPPeer; `vipring peers` lists each session",
+}
+
+
+def check_sessions(snapshot: Snapshot) -> Iterator[Finding]:
+    """One finding for a router that several nodes miss, and one for a node that misses several routers."""
+    heard = snapshot.heard()
+    reached = {
+        codes.router(each) for status in heard.values() for each in status.peers if each.state == ESTABLISHED
+    }
+    troubled: dict[tuple[str, str], dict[str, str]] = {}
+    for node, status in heard.items():
+        for session in status.peers:
+            if kind := _trouble(status, session, reached=codes.router(session) in reached):
+                troubled.setdefault((kind, codes.router(session)), {})[node] = _why(session)
+    alike: dict[tuple[str, tuple[str, ...]], list[str]] = {}
+    for (kind, router), errors in troubled.items():
+        alike.setdefault((kind, tuple(errors)), []).append(router)
+    cut_off = _cut_off(snapshot) if alike else {}
+    for (kind, nodes), routers in alike.items():
+        error = Counter(troubled[kind, routers[0]].values()).most_common(1)[0][0]
+        what = (
+            "BFD is not up"
+            if kind == "BfdDown"
+            else "no BGP session" + (" yet" if kind == "PodStarting" else "")
+        )
+        lost = [
+            key for routing, keys in cut_off.items() if not set(nodes).isdisjoint(routing) for key in keys
+        ]
+        yield finding(
+            kind,
+            named("peer", routers),
+            f"{what} on {few(nodes)}: {error}",
+            _REMEDIES[kind],
+            nodes=nodes,
+            services=lost,
+            severity="error" if lost and kind != "PodStarting" else None,
+        )
+
+
+def _cut_off(snapshot: Snapshot) -> dict[tuple[str, ...], list[str]]:
+    """The Services with an address that lacks a session, by the nodes that should announce it."""
+    addresses = {row.address for row in address_rows(snapshot) if row.reason == NO_SESSION}
+    table = snapshot.table
+    found: dict[tuple[str, ...], list[str]] = {}
+    if table is not None:
+        for row in table.addresses:
+            if row.address in addresses:
+                found.setdefault(routing_nodes(row, table), []).extend(row.services)
+    return found
+
+
+def _why(session: PeerStatus) -> str:
+    """The error of an established session is from an earlier one, unless it is BFD's."""
+    if session.state != ESTABLISHED or codes.bfd_fault(session) == BfdFault.NOT_UP:
+        return session.error or session.state
+    return f"BGP is established, but BFD's state is {session.bfd}"
+
+
+def _trouble(status: SpeakerStatus, session: PeerStatus, *, reached: bool) -> str:
+    """The id of the finding on a session, empty for none. `reached`: some node has a session with the router."""
+    established = session.state == ESTABLISHED
+    if established and codes.bfd_fault(session) != BfdFault.NOT_UP and session.bfd in {"", "up"}:
+        return ""
+    young = seconds_between(session.since, status.now) < FIRST_S
+    # A router may refuse a speaker for a moment after its predecessor has gone.
+    if (young and (established or not session.error)) or (reached and has_just_started(status)):
+        return "PodStarting"
+    return "BfdDown" if established or codes.bfd_fault(session) else "BgpSessionDown"
+
+
+def check_routes(snapshot: Snapshot) -> Iterator[Finding]:
+    """Routes that a router cannot take."""
+    sessions = [(node, each) for node, status in snapshot.heard().items() for each in status.peers]
+    if routers := [*dict.fromkeys(codes.router(each) for _, each in sessions if each.untold)]:
+        yield finding(
+            "AddressNotAnnounced",
+            named("peer", routers),
+            "some routes cannot be sent to it",
+            "`vipring explain SERVICE` says why",
+            severity="note" if any(each.routes for _, each in sessions) else None,
+        )

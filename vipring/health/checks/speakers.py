@@ -1,0 +1,433 @@
+"""How each speaker fares, and the findings that follow. The table of `status` and the findings share `conditions`. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, Literal, NamedTuple, TypeAlias
+
+from announcer.relay.messages import Reason
+from cluster.text import few
+from speaker.status import RelayPart, SpeakerStatus, Unready
+from vipring.health.catalog import Finding, Severity, finding
+from vipring.health.checks.interfaces import unexplained
+from vipring.health.checks.nodeaddresses import changed_addresses
+from vipring.health.snapshot import PodFacts, Snapshot, Speaker, seconds_between
+from vipring.health.wording.sentences import WITHOUT_RING, lost_everywhere, why_not_ready
+from vipring.health.wording.words import WAIT, grouped, of_nodes, pod_commands
+from vipring.kube import codes
+
+SPEAKER_START_S: Final = 120.0
+"""How long a Pod may take to start, which includes pulling its image.
+With a lower value, a slow pull is reported as a fault. A higher one hides a stuck Pod for longer."""
+WAITING_S: Final = 30.0
+"""How long a speaker that has started may wait for the API server, the ring and its routers. A Pod may outlive its grace period as long."""
+FIRST_S: Final = 10.0
+"""How long it may lack anything else, such as a neighbour's answer.
+With a lower value, an ordinary start is reported as a fault."""
+RESTARTS: Final = 5
+RECOVERED_S: Final = 600.0
+SHORT_RUN_S: Final = 1800.0
+"""A speaker keeps restarting if it has RESTARTS, has run for less than RECOVERED_S, and the run before began within this time."""
+
+NO_CONFIG: Final = frozenset({Unready.NO_CONFIG, Unready.ROUTES_MISSING})
+_NO_LINK: Final = frozenset({Unready.LINK_CUT, Unready.NO_INTERFACE})
+_TOLD_ELSEWHERE: Final = NO_CONFIG | _NO_LINK | {Unready.NO_SESSION, Unready.RELAY_UNAVAILABLE}
+"""The reasons that have a finding of their own."""
+_WAITS: Final = frozenset(
+    {
+        Unready.FIRST_LIST,
+        Unready.RING,
+        Unready.SERVICE_PROXY,
+        Unready.POD_NETWORK,
+        Unready.KUBE_PROXY,
+        Unready.RELAY,
+        Unready.NO_SESSION,
+    }
+)
+_UNCORDON: Final = "kubectl uncordon {}"
+_UNLABEL: Final = "kubectl label node {} vipring.io/maintenance-"
+_CREATING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
+
+
+State: TypeAlias = Literal[
+    "ready",
+    "notReady",
+    "starting",
+    "silent",
+    "down",
+    "absent",
+    "maintenance",
+    "metallb",
+    "leader",
+    "standby",
+    "blocked",
+]
+"""Only a speaker is maintenance or metallb, only a controller leader or standby, and only a reporter blocked."""
+
+
+class Condition(NamedTuple):
+    """The `state` and `reason` of a speaker's, controller's or reporter's row."""
+
+    state: State
+    reason: str = ""
+
+
+def conditions(snapshot: Snapshot) -> dict[str, Condition]:
+    """The condition of each speaker, by node."""
+    heard, missed, lost = snapshot.heard(), snapshot.missed(), lost_nodes(snapshot)
+    return {
+        each.node: _heard(snapshot, heard[each.node], each.pod)
+        if each.node in heard
+        else _unheard(snapshot, each, missed.get(each.node, ""), lost=each.node in lost)
+        for each in snapshot.speakers
+    }
+
+
+def lost_nodes(snapshot: Snapshot) -> set[str]:
+    """The nodes of which Kubernetes hears nothing."""
+    return {each.name for each in snapshot.nodes if each.ready == "Unknown"}
+
+
+def down_nodes(snapshot: Snapshot) -> set[str]:
+    """The nodes whose speakers are down, or of which Kubernetes hears nothing."""
+    down = {node for node, each in conditions(snapshot).items() if each.state == "down"}
+    return down | lost_nodes(snapshot)
+
+
+def is_ending(snapshot: Snapshot, pod: PodFacts) -> bool:
+    """Whether a Pod is terminating, and not stuck in that."""
+    return pod.terminating and snapshot.age_s(pod.deleted or pod.changed) < WAITING_S
+
+
+def is_starting(snapshot: Snapshot, pod: PodFacts) -> bool:
+    """Whether a Pod that does not answer is being started or ended, and nothing has gone wrong so far."""
+    if pod.terminating:
+        return is_ending(snapshot, pod)
+    untroubled = not pod.ready and not pod.restarts and pod.waiting in _CREATING and pod.phase != "Failed"
+    return untroubled and snapshot.age_s(pod.created) < SPEAKER_START_S
+
+
+def stands_still(pod: PodFacts) -> str:
+    """Why a Pod that is not starting has no process; empty if Kubernetes believes that it runs."""
+    if pod.terminating:
+        return "it is stuck in Terminating"
+    return pod.waiting or ("" if pod.phase == "Running" else pod.phase or "Pending")
+
+
+def unanswered(snapshot: Snapshot, pod: PodFacts, silence: str, *, down: bool) -> Condition:
+    """The condition of a controller or reporter that gave no status. `down`: its node is."""
+    if down:
+        return Condition("down", f"its node {pod.node} is down")
+    if is_starting(snapshot, pod) or not (silence or stands_still(pod)):
+        return Condition("starting", "its Pod is ending" if pod.terminating else "its Pod is starting")
+    if why := stands_still(pod):
+        return Condition("absent", why)
+    return Condition("silent" if pod.ready else "notReady", silence)
+
+
+def has_just_started(status: SpeakerStatus, within_s: float = WAITING_S) -> bool:
+    """Whether a speaker has run for less than so many seconds."""
+    return seconds_between(status.since, status.now) < within_s
+
+
+def _heard(snapshot: Snapshot, status: SpeakerStatus, pod: PodFacts | None) -> Condition:
+    if status.ready:
+        return Condition("maintenance" if status.maintenance else "ready")
+    code = codes.unready(status)
+    patience_s = WAITING_S if code in _WAITS else FIRST_S
+    starting = has_just_started(status, patience_s) and code not in NO_CONFIG
+    left = any(each.is_self and each.state == "left" for each in status.ring.members)
+    ending = (
+        is_ending(snapshot, pod) if pod is not None and pod.terminating else code == Unready.LEAVING or left
+    )
+    return Condition("starting" if starting or ending else "notReady", why_not_ready(status))
+
+
+def _unheard(snapshot: Snapshot, speaker: Speaker, in_ring: str, *, lost: bool) -> Condition:
+    pod = speaker.pod or PodFacts()
+    if lost and not _is_alive(snapshot, speaker.node, in_ring):
+        return Condition("down", "Kubernetes hears nothing of the Node")
+    if pod.metallb:
+        return Condition("metallb")
+    # The young Pod of a dead node looks like one that is starting, once Kubernetes calls it unready.
+    died = in_ring == "dead" and not pod.terminating and not stands_still(pod)
+    if is_starting(snapshot, pod) and not died:
+        return Condition("starting", "its Pod is ending" if pod.terminating else "its Pod is starting")
+    if why := stands_still(pod):
+        return Condition("absent", why)
+    if in_ring:
+        return _missed(snapshot, speaker.node, in_ring)
+    if not speaker.silence:
+        return Condition("starting", "it has not answered yet")
+    return Condition("silent", speaker.silence)
+
+
+def _missed(snapshot: Snapshot, node: str, in_ring: str) -> Condition:
+    if in_ring == "left":
+        # The list of Pods may be a moment older than the ring's news.
+        return Condition("starting" if _left_s(snapshot, node) < FIRST_S else "down", "it has left the ring")
+    return Condition(
+        "down", "it is no member of the ring" if in_ring == "absent" else f"it is {in_ring} in the ring"
+    )
+
+
+def down_by_url(snapshot: Snapshot) -> dict[str, str]:
+    """With --url, the nodes that the one speaker misses, each with the reason. It remembers their Pods without an API server."""
+    table = snapshot.table
+    if not snapshot.by_url or table is None:
+        return {}
+    known = {
+        node: _missed(snapshot, node, in_ring)
+        for node, in_ring in snapshot.missed().items()
+        if node in table.ring.missing and node != table.node
+        # A new speaker may not have met the others yet.
+        if in_ring != "absent" or not has_just_started(table)
+    }
+    return {node: each.reason for node, each in known.items() if each.state == "down"}
+
+
+def _is_alive(snapshot: Snapshot, node: str, in_ring: str) -> bool:
+    """Whether a ring vouches for a node. Only its kubelet may have died."""
+    members = snapshot.table.ring.members if snapshot.table is not None else ()
+    return not in_ring and any(each.name == node and each.state == "alive" for each in members)
+
+
+def _left_s(snapshot: Snapshot, node: str) -> float:
+    return min(
+        (
+            seconds_between(member.since, status.now)
+            for status in snapshot.heard().values()
+            for member in status.ring.members
+            if member.name == node
+        ),
+        default=0.0,
+    )
+
+
+def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers that are down, absent, silent, not ready, starting or in maintenance."""
+    known = conditions(snapshot)
+    speakers = {each.node: each for each in snapshot.speakers}
+    unheard = [node for node, each in known.items() if each.state in {"down", "absent", "silent"}]
+    for changed in changed_addresses(snapshot, (node for node in unheard if not speakers[node].refused)):
+        del known[changed.node]
+        yield changed
+
+    def nodes(state: State) -> list[str]:
+        return [node for node, each in known.items() if each.state == state]
+
+    def look(among: list[str]) -> str:
+        return pod_commands(snapshot.namespace, speakers[among[0]].pod)
+
+    if down := nodes("down"):
+        yield of_nodes(
+            "NodeDown",
+            down,
+            f"the speaker does not answer, and {known[down[0]].reason}",
+            f"check the machine and its network; if it runs, {look(down)}",
+        )
+    for why, missed in grouped((why, node) for node, why in down_by_url(snapshot).items()):
+        remedy = "check the machine and its network; if it runs, ask its speaker with --url"
+        yield of_nodes("NodeDown", missed, f"the speaker on {few(speakers)} reports that {why}", remedy)
+    for why, absent in grouped((known[node].reason, node) for node in nodes("absent")):
+        yield of_nodes("SpeakerAbsent", absent, f"the speaker's Pod does not run: {why}", look(absent))
+    if silent := [node for node in nodes("silent") if not speakers[node].refused]:
+        yield of_nodes(
+            "SpeakerSilent",
+            silent,
+            f"the speaker does not answer through the API server: {known[silent[0]].reason}",
+            f"open its HTTP port (7472) to the API server, or {look(silent)}",
+        )
+    heard = snapshot.heard()
+    untold = (node for node in nodes("notReady") if codes.unready(heard[node]) not in _TOLD_ELSEWHERE)
+    for why, unready in grouped((known[node].reason, node) for node in untold):
+        yield of_nodes("SpeakerNotReady", unready, f"the speaker is not ready: {why}", look(unready))
+    if starting := nodes("starting"):
+        cause = f"the speaker is starting or being replaced: {known[starting[0]].reason}"
+        # While no speaker is ready, nobody may be announcing.
+        severity: Severity = "note" if nodes("ready") or nodes("maintenance") else "warning"
+        yield of_nodes("PodStarting", starting, cause, WAIT, severity=severity)
+    ends = ((_UNCORDON if heard[node].cordoned else _UNLABEL, node) for node in nodes("maintenance"))
+    for command, spared in grouped(ends):
+        yield of_nodes(
+            "Maintenance",
+            spared,
+            "it is in maintenance, and announces only what no other node can",
+            f"afterwards, run `{command.format(spared[0])}`",
+        )
+
+
+def check_restarts(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers that answer between two crashes."""
+    pods = [
+        each.pod
+        for each in snapshot.speakers
+        if each.pod and each.status and _keeps_restarting(snapshot, each.pod, each.status)
+    ]
+    if pods:
+        worst, nodes = max(pods, key=lambda pod: pod.restarts), [pod.node for pod in pods]
+        yield of_nodes(
+            "SpeakerRestarting",
+            nodes,
+            f"the speaker keeps restarting: {worst.restarts} times on {worst.node}, last within {RECOVERED_S / 60:g} minutes",
+            f"see `kubectl logs --previous -n {snapshot.namespace} {worst.name}`",
+        )
+
+
+def _keeps_restarting(snapshot: Snapshot, pod: PodFacts, status: SpeakerStatus) -> bool:
+    if pod.restarts < RESTARTS or not has_just_started(status, RECOVERED_S):
+        return False
+    # The count includes every reboot of the Pod's life. Where Kubernetes has forgotten the run before, the average has to do.
+    if pod.started_before:
+        return snapshot.age_s(pod.started_before) < SHORT_RUN_S
+    return snapshot.age_s(pod.created) / pod.restarts < SHORT_RUN_S
+
+
+def check_daemon_sets(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers for which there is not even a Pod."""
+    if not snapshot.speakers and not any(each.desired for each in snapshot.daemon_sets):
+        for each in snapshot.daemon_sets:
+            new = snapshot.age_s(each.created) < FIRST_S
+            remedy = f"check the nodeSelector and tolerations in `kubectl describe daemonset -n {snapshot.namespace} {each.name}`"
+            kind, remedy = ("PodStarting", WAIT) if new else ("SpeakerAbsent", remedy)
+            yield finding(
+                kind,
+                f"DaemonSet {each.name}",
+                "it selects no node, so no speaker runs",
+                remedy,
+                severity="warning",
+            )
+    for each in snapshot.daemon_sets:
+        if each.scheduled >= each.desired or len(snapshot.speakers) >= sum(
+            one.desired for one in snapshot.daemon_sets
+        ):
+            continue
+        cause = f"only {each.scheduled} of {each.desired} nodes have a speaker's Pod"
+        # Between the end of a Pod and the creation of the next one, nothing else shows an update.
+        newest_s = min(
+            (snapshot.age_s(one.pod.created) for one in snapshot.speakers if one.pod), default=SPEAKER_START_S
+        )
+        leaving = any(
+            state == "left" and _left_s(snapshot, node) < WAITING_S
+            for node, state in snapshot.missed().items()
+        )
+        if leaving or min(newest_s, snapshot.age_s(each.created)) < WAITING_S:
+            if any(one.state == "starting" for one in conditions(snapshot).values()):
+                continue
+            yield finding("PodStarting", f"DaemonSet {each.name}", cause, WAIT)
+        else:
+            remedy = f"see `kubectl describe daemonset -n {snapshot.namespace} {each.name}`"
+            yield finding("SpeakerAbsent", f"DaemonSet {each.name}", cause, remedy)
+
+
+def check_links(snapshot: Snapshot) -> Iterator[Finding]:
+    """Links on which a speaker hears nobody."""
+    known = conditions(snapshot)
+    causes = []
+    for node, status in snapshot.heard().items():
+        lost = [prefix for member in status.ring.members if member.is_self for prefix in member.lost]
+        if known[node].state == "notReady" and codes.unready(status) in _NO_LINK:
+            causes.append((status.not_ready, node))
+        # A node without IPv6 has lost all of it for good, which is no fault while other nodes have it.
+        elif known[node].state != "starting" and (
+            segments := [each for each in unexplained(lost, status) if each != "::/0"]
+        ):
+            causes.append((f"it has no working link to {few(segments)}", node))
+    everywhere = lost_everywhere(snapshot.table) if snapshot.table is not None else []
+    remedy = "check the switch port, the VLAN, and filters for ARP or ICMPv6"
+    for cause, nodes in grouped(causes):
+        yield of_nodes(
+            "LinkCheckFailed",
+            nodes,
+            "; ".join((cause, *everywhere)),
+            remedy,
+            severity="error" if everywhere else None,
+        )
+
+
+def check_ring(snapshot: Snapshot) -> Iterator[Finding]:
+    """Speakers without a ring, where layer 2 would need it."""
+    alone = [node for node, each in snapshot.heard().items() if not each.ring.enabled]
+    if alone:
+        rows = snapshot.table.addresses if snapshot.table is not None else ()
+        only_bgp = bool(rows) and not any(row.elected for row in rows)
+        yield of_nodes(
+            "RingOff",
+            alone,
+            f"the speaker has no ring: {WITHOUT_RING}",
+            "set METALLB_ML_BIND_ADDR and METALLB_ML_LABELS on the DaemonSet; the log line `ringOff` names what is missing",
+            severity="note" if only_bgp or (len(snapshot.speakers) == 1 and not snapshot.by_url) else None,
+        )
+
+
+def without_relay(snapshot: Snapshot) -> str:
+    """What a move and a death cost where no relay runs. kube-proxy resets unknown connections, and eBPF proxies drop them."""
+    how_long = (
+        "until the reporter has marked its Pods, or for 40 to 50 s if it spares them"
+        if snapshot.reporters
+        else "for 40 to 50 s"
+    )
+    return f"open connections break or hang when an address moves, and after a node's death some new ones fail {how_long}"
+
+
+def relay_remedy(snapshot: Snapshot, remedy: str) -> str:
+    """Adds the reporter, which works with any proxy, if it is off and another node could take over."""
+    if snapshot.reporters or len(snapshot.speakers) < 2:
+        return remedy
+    return f"{remedy}; the reporter (reporter.enabled=true) shortens the failures after a death to about 2 s"
+
+
+def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
+    """Relays that cannot work. That is a warning only where --relay=on asks for one."""
+    relays = {
+        node: each.relay
+        for node, each in snapshot.heard().items()
+        if each.relay is not None and codes.unready(each) != Unready.KUBE_PROXY
+    }
+    for why, nodes in grouped(
+        (each.reason, node) for node, each in relays.items() if each.state == "unavailable"
+    ):
+        remedy = (
+            "check kube-proxy's Pod, or see docs/ebpf.md if another proxy replaces it"
+            if relays[nodes[0]].reason_code == Reason.NO_KUBE_PROXY
+            else "meet the requirements in docs/relay.md, or set --relay=off"
+        )
+        yield of_nodes(
+            "RelayUnavailable",
+            nodes,
+            f"{why}, so {without_relay(snapshot)}",
+            relay_remedy(snapshot, remedy),
+            severity="warning" if any(relays[node].mode == "on" for node in nodes) else None,
+        )
+
+
+def without_second_choice(snapshot: Snapshot) -> list[str]:
+    """The nodes on which no relay avoids a dead node's Pods. A last survivor has no neighbour to relay to."""
+    nodes = {each.node for each in snapshot.speakers}
+    alone = len(nodes) == 2 or len(nodes - down_nodes(snapshot)) == 1 < len(nodes)
+    return [
+        node
+        for node, each in snapshot.heard().items()
+        if (relay := each.relay) is not None
+        and (
+            relay.state in {"off", "unavailable"}
+            or alone
+            or ((part := relay.parts.get(RelayPart.SECOND_CHOICE)) is not None and not part.on)
+        )
+    ]
+
+
+def check_second_choice(snapshot: Snapshot) -> Iterator[Finding]:
+    """Relays that keep open connections, but cannot avoid a dead node's Pods."""
+    parts = {
+        node: each.relay.parts.get(RelayPart.SECOND_CHOICE)
+        for node, each in snapshot.heard().items()
+        if each.relay is not None
+    }
+    for why, nodes in grouped((each.reason, node) for node, each in parts.items() if each and not each.on):
+        yield of_nodes(
+            "SecondChoiceOff",
+            nodes,
+            f"the relay keeps open connections, but cannot avoid a dead node's Pods, because {why}",
+            "run kube-proxy in nftables or iptables mode",
+        )

@@ -1,0 +1,83 @@
+"""The shares of spread addresses, and the finding for spreading that is asked for but not in force. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from speaker.status import RelayStatus, SpeakerStatus
+from vipring.health.announcements import metallb_nodes
+from vipring.health.catalog import Finding, finding
+from vipring.health.snapshot import Snapshot
+from vipring.health.wording.words import named
+
+
+def shares_by_address(snapshot: Snapshot) -> dict[str, dict[str, float]]:
+    """Each node's fraction of new connections, as the owner spreads them. For BGP, as the table's speaker would."""
+    found: dict[str, dict[str, float]] = {}
+    table = snapshot.table
+    if table is None:
+        return found
+    heard = snapshot.heard()
+    owners = {row.address: row.owner for row in table.addresses if row.elected}
+    for node, status in (*heard.items(), (None, table)):
+        for each in status.spread:
+            # With several interfaces, that with the most nodes stands for all.
+            if shares := max(each.shares.values(), key=len, default=None):
+                found.update((address, shares) for address in each.addresses if owners.get(address) == node)
+    return found
+
+
+def check_spreading(snapshot: Snapshot) -> Iterator[Finding]:
+    """One finding for each reason why announcing nodes do not spread, or leave out other nodes."""
+    table = snapshot.table
+    if table is None:
+        return
+    services = {row.address: row.services for row in table.addresses}
+    for why, (nodes, addresses) in _obstacles(snapshot.heard(), table).items():
+        keys = sorted({key for address in addresses for key in services.get(address, ())})
+        yield finding(
+            "NotSpread",
+            named("node", sorted(nodes)),
+            f"left out of spreading, because {why}",
+            f"see the requirements in docs/spread.md, and `vipring explain {min(keys or addresses)}`",
+            nodes=nodes,
+            services=keys,
+        )
+
+
+def _obstacles(
+    heard: Mapping[str, SpeakerStatus], table: SpeakerStatus
+) -> dict[str, tuple[set[str], set[str]]]:
+    """By reason, the nodes that take no part in spreading, and the addresses. One that others do not reach has its own reason.
+
+    Speakers without a relay know nothing of spreading. For them, `table` has the spread addresses and their nodes.
+    """
+    announcers = {row.address: (*row.nodes, row.owner) if row.owner else row.nodes for row in table.addresses}
+    foreign = {*metallb_nodes(table), *(node for node, status in heard.items() if status.relay is None)}
+    problems = {node: _relay_problem(status.relay) for node, status in heard.items()}
+    problems |= dict.fromkeys(
+        foreign, "the speaker there has no relay: it is MetalLB's or an earlier vipring"
+    )
+    found: dict[str, tuple[set[str], set[str]]] = {}
+
+    def add(why: str, node: str, *addresses: str) -> None:
+        nodes, affected = found.setdefault(why, (set(), set()))
+        nodes.add(node)
+        affected.update(addresses)
+
+    for node, each in ((node, each) for node, status in heard.items() for each in status.spread):
+        if each.announced:
+            if why := ("" if each.shares else problems[node]) or each.not_spread:
+                add(why, node, *each.addresses)
+            for other in each.unreached:
+                add(problems.get(other) or "relayed probes get no answer from there", other, *each.addresses)
+    for address in (address for each in table.spread for address in each.addresses):
+        for node in foreign.intersection(announcers.get(address, ())):
+            add(problems[node], node, address)
+    return found
+
+
+def _relay_problem(relay: RelayStatus | None) -> str:
+    if relay is None or relay.state not in {"off", "unavailable"}:
+        return ""
+    return "the relay is off" if relay.state == "off" else f"the relay is unavailable: {relay.reason}"

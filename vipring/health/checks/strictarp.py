@@ -1,0 +1,62 @@
+"""kube-proxy's IPVS mode without strict ARP, from the speakers' kernels, or else from kube-proxy's configuration. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from announcer.relay.messages import Reason
+from speaker.status import SpeakerStatus
+from vipring.health.catalog import Finding, Severity, finding
+from vipring.health.inspection import Inspection
+from vipring.health.snapshot import Snapshot
+from vipring.health.wording.words import named
+
+_CAUSE: Final = "kube-proxy runs in IPVS mode without strictARP, so {} answers ARP for every address"
+_REMEDY: Final = "set ipvs.strictARP (--ipvs-strict-arp) to true {}, and restart kube-proxy"
+
+
+def check_strict_arp(snapshot: Snapshot) -> Iterator[Finding]:
+    """It matters only while an IPv4 address is announced on layer 2, or before an installation."""
+    seen = snapshot.inspection or Inspection()
+    answered = _by_arp(snapshot)
+    if not (answered or seen.before_install):
+        return
+    services = (key for keys in answered for key in keys)
+    answers = {node: each.responder.kernel_answers for node, each in snapshot.heard().items()}
+    # A single node is the owner anyway.
+    severity: Severity = "note" if len(snapshot.nodes) == 1 else "error"
+    if nodes := sorted(node for node in answers if answers[node]):
+        where = f"in {seen.kube_proxy.source}" if seen.kube_proxy else "in kube-proxy's configuration"
+        cause, remedy = _CAUSE.format("the kernel there"), _REMEDY.format(where)
+        yield finding(
+            "StrictArpOff", named("node", nodes), cause, remedy, services=services, severity=severity
+        )
+    elif answers and None not in answers.values():
+        return  # The kernels know better than a ConfigMap, which may be a leftover.
+    elif seen.kube_proxy is not None and seen.kube_proxy.ipvs and not seen.kube_proxy.strict_arp:
+        cause, remedy = _CAUSE.format("every node"), _REMEDY.format("there")
+        yield finding(
+            "StrictArpOff", seen.kube_proxy.source, cause, remedy, services=services, severity=severity
+        )
+
+
+def needs_kube_proxy(snapshot: Snapshot) -> bool:
+    """Whether the check matters, and only kube-proxy's configuration can decide it."""
+    if snapshot.inspection is not None and snapshot.inspection.before_install:
+        return True
+    return bool(_by_arp(snapshot)) and not all(map(_knows, snapshot.heard().values()))
+
+
+def _by_arp(snapshot: Snapshot) -> list[tuple[str, ...]]:
+    """The Services of each address that is announced by ARP."""
+    rows = snapshot.table.addresses if snapshot.table is not None else ()
+    return [each.services for each in rows if each.elected and "." in each.address]
+
+
+def _knows(status: SpeakerStatus) -> bool:
+    """An older speaker does not say it, but its relay works only beside kube-proxy's other modes."""
+    relay = status.relay
+    relays = relay is not None and relay.state == "active"
+    ipvs = relay is not None and any(each.reason_code == Reason.IPVS for each in relay.parts.values())
+    return status.responder.kernel_answers is not None or (relays and not ipvs)

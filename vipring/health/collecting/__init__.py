@@ -1,0 +1,1 @@
+"""Fills a snapshot from the API server and from vipring's processes."""

@@ -1,0 +1,1 @@
+"""The sentences that findings, commands and the page share. Pure."""
