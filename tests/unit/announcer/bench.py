@@ -2,6 +2,7 @@
 
 from ipaddress import IPv4Address, IPv4Interface
 
+from announcer.layer2.counts import DROPS_S
 from announcer.layer2.messages import (
     Add,
     AddressCounters,
@@ -76,7 +77,7 @@ class Bench:
 
     def counters(self) -> Counters:
         """The totals that the events told so far, added up."""
-        self.run(8.0)
+        self.run(DROPS_S + 3.0)
         addresses: dict[IPv4Address, AddressCounters] = {}
         drops = dict.fromkeys(DropReason, 0)
         for event in self.events:

@@ -101,13 +101,13 @@ def test_counters_come_once_a_second_and_only_when_they_moved() -> None:
     assert bench.take(Counters) == []
 
 
-def test_what_was_only_dropped_is_told_every_five_seconds() -> None:
+def test_what_was_only_dropped_is_told_every_fifteen_seconds() -> None:
     bench = Bench()
-    for _ in range(100):
+    for _ in range(301):
         bench.ask(OTHER)
         bench.step(0.1)
     assert len(bench.take(Counters)) == 2
-    assert bench.counters().drops[DropReason.NOT_ANNOUNCED] == 100
+    assert bench.counters().drops[DropReason.NOT_ANNOUNCED] == 301
 
 
 def test_counters_survive_withdrawal() -> None:
