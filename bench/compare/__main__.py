@@ -39,7 +39,7 @@ from vipring.terminal import end_as_interrupted
 
 RUNS: Final = 3
 _PRODUCTS: Final = {product.name.lower(): product for product in Product}
-_STEPS: Final = {step.name.lower().replace("_", "-"): step for step in Step}
+_STEPS: Final = {"idle": steps.COSTS} | {step.name.lower().replace("_", "-"): step for step in Step}
 
 
 async def play(
@@ -118,7 +118,7 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         action="append",
         choices=_STEPS,
         default=[],
-        help="play only this one, without the idle costs; may be repeated",
+        help="play only this one; may be repeated",
     )
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--add", action="store_true", help="keep the recorded runs, and add the new ones")

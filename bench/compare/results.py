@@ -119,6 +119,10 @@ class Comparison(msgspec.Struct, frozen=True):
         """The runs of a product, also the incomplete ones."""
         return [run for run in self.runs if run.product is product]
 
+    def of_commit(self, commit: str) -> "Comparison":
+        """Only the runs of one commit."""
+        return msgspec.structs.replace(self, runs=[run for run in self.runs if run.commit == commit])
+
     def effects(self, product: Product, step: Step) -> list[Effect]:
         """One for each run that got so far."""
         return [run.effects[step] for run in self.of(product) if step in run.effects]

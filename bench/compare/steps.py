@@ -42,6 +42,8 @@ from cluster.annotations import EXCLUDE_LABEL
 
 SERVICES: Final = {policy: f"direct-{policy}" for policy in POLICIES}
 """nginx's own LoadBalancer Services."""
+COSTS: Final = "the idle costs"
+"""It can be selected like a step."""
 SETTLE_S: Final = 30.0
 IDLE_S: Final = 60.0
 SWITCH_S: Final = 10.0
@@ -95,7 +97,7 @@ async def measure(
     await pods.speakers_rolled(site.stage)
     await site.stage.external_ips(list(site.addresses), WITHIN_S)
     await at_rest()
-    if not only:
+    if not only or COSTS in only:
         print(f"  idle, for {SETTLE_S + IDLE_S:g} s", flush=True)
         await anyio.sleep(SETTLE_S)
         run.costs = await idle_costs(site, IDLE_S)

@@ -64,13 +64,13 @@ def _resets(runs: Sequence[Resets]) -> str:
 
 
 def _cost(found: Comparison, product: Product, component: str, form: str) -> str:
-    """The medians of a component's Pods, in a format with the fields pods, pss, anonymous and core."""
+    """The medians of a component's Pods at the latest commit, in a format with the fields pods, pss, anonymous and core."""
     if not (runs := [run for run in found.of(product) if run.costs]):
         return _UNKNOWN
     if component not in runs[0].costs:
         return "none"
     pss, anonymous, core = (
-        statistics.median(found.costs(product, component, attrgetter(name)))
+        statistics.median(found.of_commit(runs[-1].commit).costs(product, component, attrgetter(name)))
         for name in ("pss_mb", "anonymous_mb", "core")
     )
     return form.format(pods=len(runs[0].costs[component]), pss=pss, anonymous=anonymous, core=100 * core)
