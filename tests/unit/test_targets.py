@@ -100,12 +100,13 @@ def ci(tmp_path):
     (tmp_path / "bin/make").chmod(0o755)
     (tmp_path / "bin/renice").symlink_to(shutil.which("false"))
 
-    def ci(*jobs, fail="nothing", rebuild="nothing", sample="1"):
+    def ci(*jobs, fail="nothing", rebuild="nothing", sample="1", budget=""):
         (tmp_path / "calls").write_text("")
         variables = {
             "VIPRING_SAMPLE": sample,
             "KUBEBUILDER_ASSETS": "given",
             "FAIL": fail,
+            "CI_BUDGET_S": budget,
             "REBUILD": rebuild,
         }
         done = run(tmp_path / ".ci/run", *jobs, PATH=f"{tmp_path}/bin:{os.environ['PATH']}", **variables)
@@ -159,3 +160,11 @@ def test_ci_names_its_jobs_when_it_gets_another(ci):
     done, calls = ci("test", "kube")
     assert (done.returncode, calls) == (2, [])
     assert done.stderr == "ci: no job is called 'kube'; allowed are: test extended alone images\n"
+
+
+@pytest.mark.parametrize(("budget", "shown", "warns"), [("", 360, False), ("-1", -1, True)])
+def test_a_job_prints_its_budget_and_only_warns_beyond_it(ci, budget, shown, warns):
+    done, _ = ci("test", budget=budget)
+    assert done.returncode == 0
+    assert f"of its budget of {shown} s" in done.stdout
+    assert ("WARNING: job test exceeds its budget" in done.stdout) is warns
