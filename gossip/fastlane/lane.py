@@ -151,8 +151,8 @@ class FastLane:
     def _rest(self) -> None:
         """Wait for the next turn if all is well. In a ring of two, there is nobody to take turns with."""
         shared = self._chosen and len(self._targets) > 1 and not self._config.quick
-        if shared and self._turns.may_rest and all(watch.is_healthy for watch in self._watches.values()):
-            self._context.timers.set((TimerKind.FAST_TICK, 0), self._rhythm.rest(WATCHERS - 1))
+        if shared and self._turns.spare_ticks and all(watch.is_healthy for watch in self._watches.values()):
+            self._context.timers.set((TimerKind.FAST_TICK, 0), self._rhythm.rest(self._turns.spare_ticks))
 
     def _wake(self, now: float) -> None:
         if self._rhythm.skipped and (TimerKind.FAST_TICK, 0) in self._context.timers:
@@ -233,7 +233,7 @@ class FastLane:
     def alerted(self, name: str, now: float) -> None:
         """Another member asks this node to ping that one. An echo cannot show a hang, so this counts like a missed one."""
         watch = self._watches.get(name)
-        if watch is not None and self._turns.may_rest:
+        if watch is not None and self._turns.spare_ticks:
             watch.missed_elsewhere(now - self._config.pace_s)
         self._wake(now)
         if watch is None or not watch.echo_only or self._membership.leaving:

@@ -1,7 +1,7 @@
 """Which of a member's ticks carries the signed ping. That tick is its turn, and an idle member leaves out the others.
 
-It does so only while its turn comes one pace after that of its nearest watcher. So three neighbours cover all paces
-between them (docs/decisions/093-watchers-take-turns.md).
+Each member takes its turn one pace after its nearest watcher, and rests only through that watcher's next turn.
+So three neighbours cover all paces between them (docs/decisions/093-watchers-take-turns.md).
 """
 
 from typing import Final
@@ -17,12 +17,16 @@ _IN_STEP: Final = 0.08
 """How far a turn may be off, as a share of a pace. The gap between a member's heartbeats can grow by twice as much.
 With a lower value, scheduling delays keep a member from resting."""
 
+_COVERED: Final = {1: 2, 2: 1}
+"""By the paces from the nearest watcher's turn to this member's: the ticks up to that watcher's next turn.
+A distance of two lasts only where the circle closes."""
+
 
 class Turns:
     """Counts the paces of a round, which lasts from one signed ping to the next. Times are monotonic seconds."""
 
     __slots__ = (
-        "_in_step",
+        "_covered",
         "_moved_at",
         "_pace_s",
         "_paces",
@@ -39,7 +43,8 @@ class Turns:
         """The latest tick's place in the round. This member's turn is place 0."""
         self._unsigned = 0
         """The paces since the latest signed ping."""
-        self._in_step = False
+        self._covered = 0
+        """How many ticks after this member's turn are covered by its neighbours."""
         self._ticked_at = self._pinged_at = self._moved_at = 0.0
 
     def tick(self, now: float, skipped: int) -> bool:
@@ -48,19 +53,20 @@ class Turns:
         self._place = (self._place + 1 + skipped) % self._paces
         self._unsigned += 1 + skipped
         if self._place == 0:
-            off = abs((now - self._pinged_at) / self._pace_s - 1)
+            behind = (now - self._pinged_at) / self._pace_s
             # After a move, the two members that follow this one need a round each to notice.
             settled = now - self._moved_at > 2 * SIGNED_S
-            self._in_step = settled and off <= _IN_STEP and self._paces == WATCHERS
+            in_step = settled and abs(behind - round(behind)) <= _IN_STEP and self._paces == WATCHERS
+            self._covered = _COVERED.get(round(behind), 0) if in_step else 0
         # A turn that has moved must not delay the ping.
         if self._place == 0 or self._unsigned >= self._paces:
             self._unsigned = 0
         return self._unsigned == 0
 
     @property
-    def may_rest(self) -> bool:
-        """Whether the ticks before the next turn may be left out."""
-        return self._in_step and self._place == self._unsigned == 0
+    def spare_ticks(self) -> int:
+        """How many ticks after the latest one may be left out."""
+        return self._covered if self._place == self._unsigned == 0 else 0
 
     def pinged(self, now: float, *, follow: bool) -> None:
         """The nearest watcher's ping has arrived. It shows that watcher's turn only if no other came for a round."""
@@ -77,4 +83,4 @@ class Turns:
     def awake_at(self, tick: float) -> float:
         """The time of a future tick, or of the turn before it if that tick may be left out."""
         place = (self._place + round((tick - self._ticked_at) / self._pace_s)) % self._paces
-        return tick - place * self._pace_s if self._in_step else tick
+        return tick - place * self._pace_s if place <= self._covered else tick

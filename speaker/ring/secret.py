@@ -17,7 +17,7 @@ from speaker.options import MAX_SECRET_BYTES, RingOptions, secret_file
 
 log = structlog.get_logger()
 
-LOOK_S: Final = 2.0
+LOOK_S: Final = 10.0
 """Between two looks at the file; kubelet itself takes a minute to bring a changed Secret to a node."""
 
 
@@ -31,7 +31,8 @@ class SecretKeeper:
     def __init__(self, secret: bytes, options: RingOptions, *, look_s: float = LOOK_S) -> None:
         self._path = secret_file(Path(options.secret_path)) if options.secret_path is not None else None
         self._sizes: tuple[Literal[16, 32], ...] = (32, 16) if options.key_size == 32 else (16, 32)
-        self._look_s = look_s
+        # The keys also change by the clock, after half of the overlap and at its end.
+        self._look_s = min(look_s, options.key_overlap_s / 8)
         self._complaint: str | None = None
         self.rotation = Rotation(self._keys(secret), overlap_s=options.key_overlap_s, now=time.monotonic())
 

@@ -44,7 +44,8 @@ def echoes(monkeypatch, seed, members, config=FAST):
 @pytest.mark.parametrize("members", [3, 4, 5, 7])
 def test_members_tick_once_a_round_except_where_the_circle_closes(monkeypatch, seed, members):
     sent, _ = echoes(monkeypatch, seed, members)
-    assert sum(len(ticks) > WINDOW_S / PACE_S / 2 for ticks in sent) == bool(members % 3)
+    in_a_round = sorted(round(3 * len(ticks) * PACE_S / WINDOW_S) for ticks in sent)
+    assert in_a_round == [1] * (members - 1) + [(1, 3, 2)[members % 3]]
 
 
 @pytest.mark.parametrize("members", [4, 5, 6, 7])
