@@ -138,7 +138,8 @@ def timed(ring: Ring, name: str, process: int) -> Timed:
     assert ring._node is not None
     lane = ring._node._lane
     assert lane is not None
-    lane._probes = lane._healing._probes = made = Timed(ring._node._context, name, process)
+    made = Timed(ring._node._context, name, process)
+    lane._probes = lane._pinger._probes = lane._healing._probes = made
     return made
 
 
