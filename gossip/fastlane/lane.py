@@ -239,7 +239,7 @@ class FastLane:
         if watch is None or not watch.echo_only or self._membership.leaving:
             return
         if not watch.unanswered:
-            watch.missed(now, proven=False)
+            watch.alerted(now)
             self._ask(watch, now)
         elif now - watch.asked_at < self._config.pace_s / 4:
             # Watchers tick together, so the request can overtake the echo's reply. That reply must not hide the hang.

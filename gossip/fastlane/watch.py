@@ -102,6 +102,11 @@ class Watch:
         self._misses += 1
         self._counted += proven or self._misses == 1
 
+    def alerted(self, now: float) -> None:
+        """Another watcher has missed an answer. That counts as a miss, but after a rest it uses up no patience for a stall."""
+        self.missed(now, proven=False)
+        self._silent_paces -= self._missed_elsewhere_at is not None
+
     def retried(self, *, punctual: bool, proven: bool) -> None:
         """A quick retry has gone out, with a signed ping. `proven`: this node's link works."""
         self._echo_only = False

@@ -90,7 +90,7 @@ def test_a_short_cut_is_no_death_and_earns_patience_for_a_longer_one(seed, membe
 @pytest.mark.parametrize("members", [3, 6])
 def test_a_stall_is_no_death(seed, members):
     for simulation, _, victim in idle_rings(seed, members):
-        simulation.stall(victim, 0.65, whole=True)
+        simulation.stall(victim, 0.77, whole=True)
         simulation.run(2)
         assert not dead(simulation)
 
