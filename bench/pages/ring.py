@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Mapping
+from functools import partial
 from statistics import median
 from typing import Any, Final
 
@@ -64,6 +65,7 @@ def whole_speakers(name: str = "heartbeat") -> list[str]:
 
 TABLES: Final[Mapping[str, marks.Make]] = {
     "bench.heartbeat": whole_speakers,
+    "bench.failover_ratio": partial(whole_speakers, "failover_ratio"),
     "bench.fastlane": fastlane,
 }
 
