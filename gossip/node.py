@@ -393,10 +393,10 @@ class SwimNode:
         return self._context.timers.next()
 
     def tick_near(self, at: float, within_s: float) -> float:
-        """The moment next to `at` (monotonic seconds) at which the fast lane wakes the process: what can choose when it is done costs
-        least then. `at` itself where that is more than `within_s` away, or there is no lane.
+        """The time of the heartbeat nearest to `at` (monotonic seconds). Periodic work costs least then, because the process is awake.
 
-        A tick that an idle member leaves out is replaced by the one before it, which may be further away.
+        It is `at` itself if no heartbeat is within `within_s`. One that an idle member leaves out is replaced by that member's
+        turn, up to two intervals earlier.
         """
         return self._lane.tick_near(at, within_s) if self._lane is not None else at
 
@@ -512,7 +512,13 @@ class SwimNode:
                 self._exchanges.expand(now)
             case TimerKind.META:
                 self._membership.meta_due(now)
-            case TimerKind.FAST_TICK | TimerKind.QUICK_RETRY | TimerKind.DIRECT | TimerKind.HEAL:
+            case (
+                TimerKind.FAST_TICK
+                | TimerKind.MISSED_TURN
+                | TimerKind.QUICK_RETRY
+                | TimerKind.DIRECT
+                | TimerKind.HEAL
+            ):
                 assert self._lane is not None
                 self._lane.fire(kind, at, now)
 

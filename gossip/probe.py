@@ -20,7 +20,7 @@ _NACK_SINCE: Final = 4
 """Protocol version from which relays send nacks."""
 
 _MOVED: Final = 0.1
-"""Part of the interval by which a probe is moved at most, to be done when the process is awake anyway."""
+"""The share of the interval by which a probe may be delayed, to run when the process is awake anyway."""
 
 _IDLE_TICKS: Final = 3
 """While heartbeats show that all is well, only one of so many ticks sends a probe. That still measures the round trips."""
@@ -93,6 +93,8 @@ class Prober:
         due -= self._moved_s
         following = due + interval if due + interval > now else now + interval
         moved = self.tick_near(following, _MOVED * interval)
+        if moved <= now:
+            moved = following
         self._moved_s = moved - following
         self._context.timers.set((TimerKind.PROBE_TICK, 0), moved)
         self._idle_ticks = self._idle_ticks + 1 if self.is_idle() else 0

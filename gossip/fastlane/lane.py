@@ -149,10 +149,15 @@ class FastLane:
         return watched and all(each.echoes.reliable and not each.doubtful for each in self._watches.values())
 
     def _rest(self) -> None:
-        """Wait for the next turn if all is well. In a ring of two, there is nobody to take turns with."""
-        shared = self._chosen and len(self._targets) > 1 and not self._config.quick
-        if shared and self._turns.spare_ticks and all(watch.is_healthy for watch in self._watches.values()):
+        """Wait for the next turn if all is well."""
+        if (
+            self._chosen
+            and self._turns.spare_ticks
+            and all(watch.is_healthy for watch in self._watches.values())
+        ):
             self._context.timers.set((TimerKind.FAST_TICK, 0), self._rhythm.rest(self._turns.spare_ticks))
+            if (missed_at := self._turns.missed_at()) is not None:
+                self._context.timers.set((TimerKind.MISSED_TURN, 0), missed_at)
 
     def _wake(self, now: float) -> None:
         if self._rhythm.skipped and (TimerKind.FAST_TICK, 0) in self._context.timers:
@@ -174,6 +179,9 @@ class FastLane:
         """One of the detector's deadlines has come."""
         if kind is TimerKind.FAST_TICK:
             self._tick(due, now)
+        elif kind is TimerKind.MISSED_TURN:
+            self._rhythm.wake(due - self._config.pace_s / 2)
+            self._tick(due, now)
         elif kind is TimerKind.QUICK_RETRY:
             self._retry(due, now)
         elif kind is TimerKind.DIRECT:
@@ -185,6 +193,7 @@ class FastLane:
         """A pace is over. Count the misses, and send the next heartbeats."""
         if self._membership.leaving:
             return
+        self._context.timers.cancel((TimerKind.MISSED_TURN, 0))
         pace, skipped = self._config.pace_s, self._rhythm.skipped
         late = self._timeouts.lateness.tick(now - due, skipped)
         self._choose()
@@ -192,14 +201,11 @@ class FastLane:
             self._nonce = self._entropy(NONCE_BYTES)
         # In a doubt all get signed pings, because only their answers prove this node's link.
         doubting = any(watch.unanswered or watch.doubtful for watch in self._watches.values())
-        in_turn = self._nearest if self._turns.tick(now, skipped) else ""
-        overdue = self._circle.next_after(self._me.name, 1) if self._turns.is_ping_missing(now) else ()
+        in_turn = self._nearest if self._turns.tick(now, skipped, watchers=len(self._targets)) else ""
         members = self._membership.members
         for watch in list(self._watches.values()):
             if skipped:
-                watch.rested(skipped, overdue=watch.name in overdue)
-                if watch.name in overdue:
-                    watch.missed_elsewhere(now - pace)
+                watch.rested(skipped)
             if now - watch.asked_at < pace / 2:
                 continue
             if not late:
@@ -239,7 +245,7 @@ class FastLane:
         if watch is None or not watch.echo_only or self._membership.leaving:
             return
         if not watch.unanswered:
-            watch.alerted(now)
+            watch.missed(now, proven=False, rested=self._turns.spare_ticks > 0)
             self._ask(watch, now)
         elif now - watch.asked_at < self._config.pace_s / 4:
             # Watchers tick together, so the request can overtake the echo's reply. That reply must not hide the hang.
@@ -308,6 +314,7 @@ class FastLane:
         # Only later members are followed. Members that followed each other in a circle might never tick together.
         follow = is_later(name, self._me.name)
         if name in self._circle.next_after(self._me.name, 1):
+            self._context.timers.cancel((TimerKind.MISSED_TURN, 0))
             self._turns.pinged(now, follow=follow)
         due = self._rhythm.met(now) if follow else None
         if due is None or (TimerKind.FAST_TICK, 0) not in self._context.timers:

@@ -67,9 +67,12 @@ class Lateness:
         self._punctual = 0
 
     def tick(self, lag_s: float, skipped: int = 0) -> bool:
-        """Record a tick's delay, and the ticks left out before it. True if it is too late for its misses to count."""
+        """Record a tick's delay. True if it is too late for its misses to count.
+
+        It also stands for the `skipped` ticks before it, whose delays are unknown.
+        """
         if lag_s >= self._limit_s:
-            self._score = min(_SCORE_MAX, self._score + 1)
+            self._score = min(_SCORE_MAX, self._score + 1 + skipped)
             self._punctual = 0
             return True
         self._punctual += 1 + skipped

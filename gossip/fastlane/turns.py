@@ -1,12 +1,13 @@
 """Which of a member's ticks carries the signed ping. That tick is its turn, and an idle member leaves out the others.
 
 Each member takes its turn one pace after its nearest watcher, and rests only through that watcher's next turn.
-So three neighbours cover all paces between them (docs/decisions/093-watchers-take-turns.md).
+If that watcher misses its turn, the member takes it. So three neighbours cover all paces between them
+(docs/decisions/093-watchers-take-turns.md).
 """
 
 from typing import Final
 
-from gossip.fastconfig import FastLaneConfig
+from gossip.fastconfig import MISSES_ALLOWED, FastLaneConfig
 from gossip.fastlane.circle import WATCHERS
 
 SIGNED_S: Final = 0.3
@@ -17,6 +18,10 @@ _IN_STEP: Final = 0.08
 """How far a turn may be off, as a share of a pace. The gap between a member's heartbeats can grow by twice as much.
 With a lower value, scheduling delays keep a member from resting."""
 
+_MISSED: Final = 0.12
+"""A turn is missed if its ping is late by this share of a pace.
+With a lower value, scheduling delays cost more ticks. A higher one shortens the time in which the misses are counted."""
+
 _COVERED: Final = {1: 2, 2: 1}
 """By the paces from the nearest watcher's turn to this member's: the ticks up to that watcher's next turn.
 A distance of two lasts only where the circle closes."""
@@ -26,6 +31,7 @@ class Turns:
     """Counts the paces of a round, which lasts from one signed ping to the next. Times are monotonic seconds."""
 
     __slots__ = (
+        "_allowed",
         "_covered",
         "_moved_at",
         "_pace_s",
@@ -39,6 +45,10 @@ class Turns:
     def __init__(self, config: FastLaneConfig) -> None:
         self._paces = max(1, config.paces(SIGNED_S))
         self._pace_s = config.pace_s
+        # A watcher that begins two paces late must still have the fewest misses of its own when the first accuses.
+        self._allowed = (
+            self._paces == WATCHERS and not config.quick and config.misses >= MISSES_ALLOWED[0] + 2
+        )
         self._place = 0
         """The latest tick's place in the round. This member's turn is place 0."""
         self._unsigned = 0
@@ -47,8 +57,11 @@ class Turns:
         """How many ticks after this member's turn are covered by its neighbours."""
         self._ticked_at = self._pinged_at = self._moved_at = 0.0
 
-    def tick(self, now: float, skipped: int) -> bool:
-        """Whether this tick carries the signed ping. `skipped`: how many ticks before it were left out."""
+    def tick(self, now: float, skipped: int, *, watchers: int) -> bool:
+        """Whether this tick carries the signed ping.
+
+        `skipped`: how many ticks before it were left out. `watchers`: how many each member has.
+        """
         self._ticked_at = now
         self._place = (self._place + 1 + skipped) % self._paces
         self._unsigned += 1 + skipped
@@ -56,8 +69,9 @@ class Turns:
             behind = (now - self._pinged_at) / self._pace_s
             # After a move, the two members that follow this one need a round each to notice.
             settled = now - self._moved_at > 2 * SIGNED_S
-            in_step = settled and abs(behind - round(behind)) <= _IN_STEP and self._paces == WATCHERS
-            self._covered = _COVERED.get(round(behind), 0) if in_step else 0
+            in_step = settled and abs(behind - round(behind)) <= _IN_STEP
+            shared = self._allowed and watchers > 1
+            self._covered = _COVERED.get(round(behind), 0) if shared and in_step else 0
         # A turn that has moved must not delay the ping.
         if self._place == 0 or self._unsigned >= self._paces:
             self._unsigned = 0
@@ -76,9 +90,11 @@ class Turns:
                 self._place, self._moved_at = place, now
         self._pinged_at = now
 
-    def is_ping_missing(self, now: float) -> bool:
-        """Whether the nearest watcher's ping was due in the last pace or before."""
-        return round((now - self._pinged_at) / self._pace_s) > self._paces
+    def missed_at(self) -> float | None:
+        """When the nearest watcher has missed its turn, which is the last of the spare ticks. None once its ping has come."""
+        if self._pinged_at > self._ticked_at:
+            return None
+        return self._ticked_at + (self._covered + _MISSED) * self._pace_s
 
     def awake_at(self, tick: float) -> float:
         """The time of a future tick, or of the turn before it if that tick may be left out."""

@@ -33,7 +33,7 @@ class Watch:
         self._end_doubt()
 
     def _end_rest(self) -> None:
-        self._skipped = self._overdue = 0
+        self._skipped = 0
         self._missed_elsewhere_at: float | None = None
 
     def _end_doubt(self) -> None:
@@ -58,9 +58,9 @@ class Watch:
         """The time for the latest heartbeat's echo is over."""
         self.echoes.count(now, signed_answered=not (self._echo_only or self.unanswered))
 
-    def rested(self, skipped: int, *, overdue: bool) -> None:
-        """This node has left out so many heartbeats. `overdue`: the member's own ping was due meanwhile, and has not come."""
-        self._skipped, self._overdue = skipped, overdue
+    def rested(self, skipped: int) -> None:
+        """This node has left out so many heartbeats."""
+        self._skipped = skipped
 
     def missed_elsewhere(self, at: float) -> None:
         """The member was silent at a time at which this node did not ask. If the silence lasts, it counts from then."""
@@ -94,18 +94,16 @@ class Watch:
         self._doubted_at, self._silent_since = now, self._missed_elsewhere_at or self._asked_at
         return True
 
-    def missed(self, now: float, *, proven: bool) -> None:
-        """The latest heartbeat got no answer in time. `proven`: someone else answered meanwhile."""
+    def missed(self, now: float, *, proven: bool, rested: bool = False) -> None:
+        """The latest heartbeat got no answer in time. `proven`: someone else answered meanwhile.
+
+        `rested`: it was another watcher's, during this node's rest. That uses up no patience for a stall.
+        """
         self.doubt(now)
         self._stalled = self.echoes.answered
-        self._silent_paces += 1
+        self._silent_paces += not rested
         self._misses += 1
         self._counted += proven or self._misses == 1
-
-    def alerted(self, now: float) -> None:
-        """Another watcher has missed an answer. That counts as a miss, but after a rest it uses up no patience for a stall."""
-        self.missed(now, proven=False)
-        self._silent_paces -= self._missed_elsewhere_at is not None
 
     def retried(self, *, punctual: bool, proven: bool) -> None:
         """A quick retry has gone out, with a signed ping. `proven`: this node's link works."""
@@ -191,9 +189,9 @@ class Watch:
     def unseen_misses(self) -> int:
         """The misses that this node's rest before the silence has hidden.
 
-        The member's missing ping is one. The others count only once another watcher accuses the member, which has seen them.
+        They count only once another watcher accuses the member, which has seen them.
         """
-        return self._skipped if self._accusers else self._overdue
+        return self._skipped if self._accusers else 0
 
     @property
     def silent_paces(self) -> int:

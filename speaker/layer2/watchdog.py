@@ -9,7 +9,7 @@ from typing import Final
 
 STALLED_CHECKS: Final = 4
 """The responder counts as stalled after this many checks without progress. Each lease renewal makes one check.
-A margin, which amounts to 1.2 s."""
+A margin, which amounts to 1.2 s, or to 0.9 s if the renewals come early."""
 STARTUP_CHECKS: Final = 60
 """The limit before the responder's first event. A margin: loading its code takes seconds on a busy node."""
 

@@ -54,9 +54,9 @@ def test_a_member_with_three_watchers_gets_an_echo_in_every_pace(monkeypatch, se
     assert max(later - earlier for times in got for earlier, later in pairwise(times)) < 1.2 * PACE_S
 
 
-@pytest.mark.parametrize(("members", "quick"), [(2, False), (3, True)])
-def test_a_lone_or_quick_watcher_leaves_out_none(monkeypatch, seed, members, quick):
-    sent, _ = echoes(monkeypatch, seed, members, SwimConfig(fast_lane=FastLaneConfig(quick=quick)))
+@pytest.mark.parametrize(("members", "settings"), [(2, {}), (3, {"quick": True}), (3, {"misses": 3})])
+def test_a_lone_or_quick_watcher_leaves_out_none(monkeypatch, seed, members, settings):
+    sent, _ = echoes(monkeypatch, seed, members, SwimConfig(fast_lane=FastLaneConfig(**settings)))
     assert min(map(len, sent)) >= WINDOW_S / PACE_S - 1
 
 
@@ -92,6 +92,18 @@ def test_a_stall_is_no_death(seed, members):
     for simulation, _, victim in idle_rings(seed, members):
         simulation.stall(victim, 0.77, whole=True)
         simulation.run(2)
+        assert not dead(simulation)
+
+
+@pytest.mark.parametrize("members", [3, 4])
+def test_a_short_stall_and_a_short_cut_do_not_add_up_to_a_death(seed, members):
+    for simulation, _, victim in idle_rings(seed, members):
+        simulation.stall(victim, 0.3)
+        simulation.run(0.1)
+        simulation.partition([victim])
+        simulation.run(0.29)
+        simulation.heal()
+        simulation.run(1)
         assert not dead(simulation)
 
 

@@ -88,6 +88,8 @@ def test_who_is_late_needs_more_patience_for_a_while() -> None:
     for _ in range(20):
         lateness.tick(0.0)
     assert lateness.stretch == 1
+    assert lateness.tick(0.04, skipped=2)
+    assert lateness.stretch == 4
 
 
 @pytest.mark.parametrize(
