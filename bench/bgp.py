@@ -10,6 +10,7 @@ import argparse
 import contextlib
 import json
 import os
+import shutil
 import struct
 import subprocess
 import sys
@@ -308,6 +309,8 @@ def main(argv=None):
     parser.add_argument("--repeat", type=int, default=3, metavar="N", help="default 3")
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the facts")
     args = parser.parse_args(argv)
+    if shutil.which("exabgp") is None:
+        parser.error("exabgp is missing; `tools/setup-tools.sh bench` installs it")
     measured = facts.commit()
     try:
         rows, downs = anyio.run(run, args.routes, args.repeat)

@@ -1,7 +1,7 @@
 """A new Service in a quiet cluster: from its address, and from its creation, to the first announcement on the wire.
 
-`python -m bench.new_service [--repeat 40] [--json FILE]`, about 90 s. Three speakers in network namespaces of their own, the
-controller, and an embedded API server with 10 Services; one Service after the other is created with its EndpointSlice. The
+`python -m bench.new_service [--repeat 40] [--json FILE]`, about 90 s. Three speakers in network namespaces of their own, two
+controllers, and an embedded API server with 10 Services; one Service after the other is created with its EndpointSlice. The
 moments of the writes are those of the API server, that of the announcement is the kernel's time of the first gratuitous ARP
 frame on the bridge. Milliseconds.
 """
@@ -128,7 +128,7 @@ def main() -> int:
         return enter("bench.new_service", [*sys.argv[1:], "--inside"], timeout_s=120 + 5 * args.repeat)
     print("ms until announced: since address, since creation; until address")
     with Yard(nodes=NODES, services=SERVICES) as yard:
-        yard.start_controller()
+        yard.start_controllers()
         yard.start_speakers()
         until("all addresses announced", lambda: yard.owned() == SERVICES)
         settled = time.monotonic() + 5

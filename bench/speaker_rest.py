@@ -49,7 +49,7 @@ RELAY_MB: Final = 14.0
 RELAY_CPU: Final = 0.3
 """What the relay may add to a node, in its own process and in the speaker's. The bounds above are for --relay=off.
 
-CPU time counts as a part of that without the relay. It is about a fifth, so this limit notices when it doubles."""
+CPU time counts as a part of that without the relay. This limit notices when it doubles."""
 BESIDE_RELEASE: Final = {"private_dirty_mb": ("memory", 1.05), "core": ("CPU time", 1.2)}
 """For figures of Usage: their name, and their limit as a multiple of the last release's in the same run."""
 BASELINE: Final = "f52e6ceb"
@@ -397,7 +397,9 @@ def main() -> int:
         rows.append(measure(services, family, args.seconds, args.settle))
         print_row(rows[-1])
     if args.json:
-        args.json.write_text(to_json(Facts(measured, args.settle, args.seconds, NODES, tuple(rows))))
+        args.json.write_text(
+            to_json(Facts(measured, args.settle, args.seconds, NODES, tuple(rows)), digits=6)
+        )
     return failures([limit for row in rows for limit in row.limits])
 
 

@@ -292,11 +292,6 @@ class Yard:
             self._stack, name, host.enter, ["-m", "vipring", *flags], environment
         )
 
-    def start_controller(self) -> None:
-        """Start the controller beside the API server."""
-        flags = ["controller", "--port=7473", f"--host={API}", f"--kubeconfig={self.kubeconfig}"]
-        self._start(self._stack, "controller", [], ["-m", "vipring", *flags, f"--namespace={NAMESPACE}"])
-
     def start_controllers(self) -> list[int]:
         """Start a leader and a standby, with the same code as the speakers. Returns their pids once both are ready."""
         flags = ["controller", f"--host={API}", f"--kubeconfig={self.kubeconfig}", f"--namespace={NAMESPACE}"]

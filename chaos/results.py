@@ -235,21 +235,23 @@ def conclude(result: Result) -> Result:
     return msgspec.structs.replace(result, kept=not broken, broken=tuple(broken))
 
 
-def to_json(result: object) -> str:
-    """Indented JSON of a result, durations rounded to 0.1 ms, with a line end."""
+def to_json(result: object, *, digits: int = 4) -> str:
+    """Indented JSON of a result, with a line end. Four `digits` round durations to 0.1 ms."""
     return (
-        msgspec.json.format(msgspec.json.encode(_rounded(msgspec.to_builtins(result))), indent=2).decode()
+        msgspec.json.format(
+            msgspec.json.encode(_rounded(msgspec.to_builtins(result), digits)), indent=2
+        ).decode()
         + "\n"
     )
 
 
-def _rounded(value: object) -> object:
+def _rounded(value: object, digits: int) -> object:
     match value:
         case float():
-            return round(value, 4)
+            return round(value, digits)
         case dict():
-            return {key: _rounded(item) for key, item in value.items()}
+            return {key: _rounded(item, digits) for key, item in value.items()}
         case list() | tuple():
-            return [_rounded(item) for item in value]
+            return [_rounded(item, digits) for item in value]
         case _:
             return value
