@@ -23,6 +23,8 @@ pytest.register_assert_rewrite(
     "tests.kube.configured",
     "tests.kube.migration",
     "tests.kube.nodeless",
+    "tests.lab.support.demo_runs",
+    "tests.lab.support.scenario_runs",
     "tests.lab.support.services",
     "tests.lab.support.page_process",
     "tests.lab.support.prometheus_api",

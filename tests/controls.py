@@ -202,7 +202,7 @@ CONTROLS = {
     ),
     "ui": Control(
         "The page shows a node's death.",
-        "lab/test_page.py::test_a_power_off_shows_within_two_seconds_and_is_the_only_death",
+        "lab/commands/test_power_off.py::test_the_page_shows_it_within_two_seconds_and_it_is_the_only_death",
         ("vipring/ui/pollers.py", "OVERVIEW_S: Final = 0.25", "OVERVIEW_S: Final = 600.0"),
         (r"Locator expected to contain text 'NodeDown'",),
         slow_s=40,

@@ -25,6 +25,7 @@ from chaos.lab.settings import LabSettings, Program
 from tests import debian
 from tests.kube.conftest import MANIFESTS, NAMESPACE, ROOT
 from tests.kube.registry import USER, Registry, registry
+from tests.lab.support.demo_runs import check_demo
 from tests.namespaces import in_user_namespace
 from tools.build_image import HOST, archive_of
 from tools.publish import CHARTS
@@ -130,6 +131,11 @@ async def test_the_readme_leads_from_a_registry_to_a_service_that_answers(user: 
             assert f'vipring_build_info{{version="{__version__}"}} 1' in await user(
                 f"kubectl get --raw {page}"
             )
+
+
+async def test_the_demo_runs_from_the_archive(user: User, tmp_path: Path) -> None:
+    facts = tmp_path / "facts.json"
+    check_demo(facts, await user(f"make demo IMAGE={archive_of(HOST)} JSON={facts}"), nodes=3)
 
 
 async def test_one_name_has_both_architectures(user: User) -> None:

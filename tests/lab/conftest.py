@@ -9,10 +9,8 @@ import pytest
 from chaos.lab.lab import Lab
 from tests.lab.support.services import SETTINGS
 
-pytest.register_assert_rewrite("tests.lab.support.scenario_runs")
 
-
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
 def anyio_backend() -> str:
     return "asyncio"
 

@@ -1,4 +1,7 @@
-"""The demo as a user runs it: every step holds, twice in a row and without root; nothing is left behind."""
+"""The demo as a user runs it: every step holds, also without root, and nothing is left behind.
+
+tests/kube/test_published.py runs it from the image.
+"""
 
 import os
 import signal
@@ -6,90 +9,38 @@ import subprocess
 import sys
 from pathlib import Path
 
-import msgspec
 import pytest
 
-from chaos.demo import DemoFacts
+from tests.lab.support.demo_runs import check_demo
 from tests.lab.support.leftovers import nothing_is_left_of
 from tests.namespaces import in_user_namespace
-
-
-def demo(facts: Path, *flags: str, nodes: int, prefix: tuple[str, ...]) -> tuple[DemoFacts, str]:
-    done = subprocess.run(
-        [
-            *prefix,
-            sys.executable,
-            "-m",
-            "vipring",
-            "demo",
-            "--nodes",
-            str(nodes),
-            "--json",
-            str(facts),
-            *flags,
-        ],
-        capture_output=True,
-        text=True,
-        timeout=180,
-        check=False,
-    )
-    assert done.returncode == 0, f"{done.stdout}\n{done.stderr}"
-    return msgspec.json.decode(facts.read_bytes(), type=DemoFacts), done.stdout
-
-
-def check(facts: DemoFacts, nodes: int, pool: str) -> None:
-    everybody = tuple(f"n{number}" for number in range(1, nodes + 1))
-    assert facts.external_ip.startswith(pool)
-    assert facts.http_status == 200
-    assert facts.owner_before in everybody
-    assert facts.owner_after in everybody
-    assert facts.owner_after != facts.owner_before
-    assert 0 < facts.outage_s < 30
-    assert facts.members_before == everybody
-    assert facts.members_during == tuple(name for name in everybody if name != facts.owner_before)
-    assert facts.members_after == everybody
-    assert facts.seconds_total < 180
-    assert 0 < facts.requests_failed < facts.requests
-    assert facts.connections == 100
-    if facts.relay == "active":
-        assert facts.connections_broken == 0
-    else:
-        assert (facts.relay, facts.connections_broken) == ("unavailable", 100)
-        assert "the kernel refused" in facts.relay_reason
-    if facts.relay == "active" and nodes > 2:
-        assert facts.last_failure_s is not None
-        assert 0 < facts.last_failure_s < 30
-    else:
-        assert facts.last_failure_s is None
 
 
 @pytest.mark.timeout(200)
 @pytest.mark.parametrize(
     ("nodes", "prefix", "flags"),
     [
-        pytest.param(3, (), (), id="as this user"),
+        pytest.param(3, (), (), id="as this user", marks=pytest.mark.slow(seconds=25)),
         pytest.param(2, tuple(in_user_namespace("--net")), (), id="in a user namespace"),
         pytest.param(2, (), (), id="a lone survivor", marks=pytest.mark.slow(seconds=20)),
         pytest.param(3, (), ("--bgp",), id="by BGP", marks=pytest.mark.slow(seconds=25)),
     ],
 )
 def test_demo(nodes: int, prefix: tuple[str, ...], flags: tuple[str, ...], tmp_path: Path) -> None:
-    facts, said = demo(tmp_path / "facts.json", *flags, nodes=nodes, prefix=prefix)
-    check(facts, nodes, pool="198.19.200." if flags else "198.18.1.")
-    if facts.relay != "active":
-        assert "run the demo as root" in said, "only a lab in a user namespace may lack the relay"
-    for step in (
-        "kubectl apply -f manifests/vipring.yaml",
-        "ipaddresspool.metallb.io/default created",
-        "EXTERNAL-IP",
-        "HTTP 200",
-        "powering off",
-        "outage",
-        "kube-proxy is simulated",
-        f"the dead nginx on {facts.owner_before} is still a ready endpoint",
-        "tearing everything down",
-    ):
-        assert step in said
+    facts = tmp_path / "facts.json"
+    command = [
+        *prefix,
+        sys.executable,
+        "-m",
+        "vipring",
+        "demo",
+        f"--nodes={nodes}",
+        f"--json={facts}",
+        *flags,
+    ]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=180, check=False)
+    assert done.returncode == 0, f"{done.stdout}\n{done.stderr}"
+    check_demo(facts, done.stdout, nodes=nodes, pool="198.19.200." if flags else "198.18.1.")
 
 
 @pytest.mark.timeout(90)

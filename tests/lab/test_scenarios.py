@@ -7,11 +7,10 @@ from collections.abc import Iterator
 from concurrent.futures import Future
 from pathlib import Path
 
-import msgspec
 import pytest
 
 from bench.plan import plan_of
-from chaos.results import Result, Run
+from chaos.results import Run
 from chaos.scenarios import SCENARIOS
 from tests.lab.support.scenario_runs import finish, in_background, start
 
@@ -60,15 +59,6 @@ def background(
     directory = tmp_path_factory.mktemp("background")
     with in_background(filter(mostly_waits, selected), directory, leeway=LEEWAY) as runs:
         yield runs
-
-
-def test_both_addresses_of_a_service_fail_over(tmp_path: Path) -> None:
-    facts = tmp_path / "facts.json"
-    only = finish(start("power-off", facts, "dual"), "power-off", facts, leeway=LEEWAY)
-    assert msgspec.json.decode(facts.read_bytes(), type=Result).family == "dual"
-    outages = [only.facts["outage_ipv4_s"], only.facts["outage_ipv6_s"]]
-    assert min(outages) > 0.1, "a client noticed nothing of a power-off"
-    assert max(outages) == only.outage_s
 
 
 @pytest.mark.parametrize(

@@ -52,10 +52,16 @@ async def expect_at_router(lab, **changes):
 
 
 @asynccontextmanager
-async def empty_lab(nodes=3):
+async def empty_lab(nodes=3, **more):
     """Nodes, FRR, and a client that reaches the API server. A node may stall for 10 s before it is not ready."""
     settings = msgspec.structs.replace(
-        SETTINGS, routers=("frr",), relay=True, ipv6=False, node_grace_s=10.0, restart_backoff_max_s=1.0
+        SETTINGS,
+        routers=("frr",),
+        relay=True,
+        ipv6=False,
+        node_grace_s=10.0,
+        restart_backoff_max_s=1.0,
+        **more,
     )
     async with Lab(nodes, settings=settings) as lab:
         # The router is on the nodes' segment, and would redirect the client past itself.

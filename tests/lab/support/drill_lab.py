@@ -23,7 +23,10 @@ from chaos.lab.settings import LabSettings
 from chaos.stage import Stage, until
 from vipring.drill.report import DrillDocument
 
-SERVICE = "echo-1"
+SERVICE = "web"
+PORTS = [{"name": each.lower(), "port": install.ECHO_PORT, "protocol": each} for each in ("UDP", "TCP")]
+AGREES_MS = 100.0
+"""Both clients share the cores with everything else here. `python -m tests.lab.support.drill_lab 10` measures how well they agree."""
 RATE = 250.0
 SETTINGS = LabSettings(relay=True, restart_s=1.0, restart_backoff_s=1.0, restart_backoff_max_s=1.0)
 """A killed container is started again after a second, as in a real cluster."""
@@ -52,26 +55,28 @@ async def drilled_lab(nodes: int = 3, *, website: bool = False) -> AsyncIterator
         await lab.apply(install.documents(install.pool_config()))
         objects = install.echo_objects(stage.nodes, {SERVICE: (), "echo-2": (), "echo-3": ()})
         for service in objects[-3:]:
-            (udp,) = service["spec"]["ports"]
-            service["spec"]["ports"] = [udp, {**udp, "name": "echo-tcp", "protocol": "TCP"}]
-            if website:
-                service["spec"]["ports"] = [{"name": "http", "port": 80, "protocol": "TCP"}]
+            service["spec"]["ports"] = [{"name": "http", "port": 80, "protocol": "TCP"}] if website else PORTS
         for pod in objects[:-3] if website else ():
             pod["spec"]["containers"] = [{"name": "nginx", "image": "nginx"}]
         await lab.apply(objects)
         await stage.ring_is(stage.nodes, 90)
         vip = (await stage.external_ips([SERVICE], 60))[SERVICE]
-
-        async def relays_decided() -> bool:
-            relays = [view.relay for view in (await stage.statuses(stage.nodes)).values()]
-            return all(one.decided for one in relays)
-
-        async def all_serve() -> bool:
-            return len(await stage.ready_nodes(SERVICE)) == nodes
-
-        await until("the relay does not find its neighbours", relays_decided, 30)
-        await until("not all Pods are ready", all_serve, 30)
+        await until_ready(stage)
         yield lab, vip
+
+
+async def until_ready(stage: Stage) -> None:
+    """Wait for the relay, and for a ready Pod on each node."""
+
+    async def relays_decided() -> bool:
+        relays = [view.relay for view in (await stage.statuses(stage.nodes)).values()]
+        return all(one.decided for one in relays)
+
+    async def all_serve() -> bool:
+        return len(await stage.ready_nodes(SERVICE)) == len(stage.nodes)
+
+    await until("the relay does not find its neighbours", relays_decided, 30)
+    await until("not all Pods are ready", all_serve, 30)
 
 
 Act = Callable[[Process], Awaitable[object]]

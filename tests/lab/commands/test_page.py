@@ -1,71 +1,31 @@
 """The page in Chromium, served by the real command from a lab with layer 2 and BGP.
 
-VIPRING_SCREENSHOTS=DIRECTORY saves pictures of it. `ui.png` there is docs/figures/ui.png, made with Debian's fonts-inter.
+VIPRING_SCREENSHOTS=DIRECTORY saves pictures of it.
 """
 
 from __future__ import annotations
 
-import os
 import re
 import time
 from collections import Counter
-from contextlib import AsyncExitStack, asynccontextmanager
-from pathlib import Path
+from contextlib import AsyncExitStack
 
 import anyio
 import httpx2
 import msgspec
 import pytest
 
-from chaos.lab import page as served
 from chaos.lab.apiserver.faults import Faults
 from chaos.lab.apiserver.server import ADMIN
 from chaos.stage import Stage, until
+from tests.lab.commands.conftest import command, healthy_tab
 from tests.lab.support import doctor_lab
-from tests.lab.support.browser import MARKUP, WIDE, chromium, expect, screenshots, tab, violations
+from tests.lab.support.browser import MARKUP, expect, screenshots, tab
 from tests.lab.support.doctor_lab import WEB, tcp_service
 from vipring.ui.board import HOLD_S, IDLE_S
 from vipring.ui.pollers import OVERVIEW_S, TIMELINE_S
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(180)]
-
-SHOWS_WITHIN_S = 2.0
-WHEN_SHOWN = """([id, text]) => { window.shown = new Promise((resolve) => {
-    const place = document.getElementById(id);
-    const look = () => place.textContent.includes(text) && resolve(Date.now() / 1000);
-    new MutationObserver(look).observe(place, {subtree: true, childList: true, characterData: true});
-}) }"""
-
-
-@pytest.fixture(scope="module")
-async def lab():
-    async with doctor_lab.empty_lab() as running:
-        await running.apply([tcp_service("api", "198.18.1.6"), tcp_service("mail", "198.18.1.10")])
-        await doctor_lab.install_vipring(running)
-        yield running
-
-
-def command(lab, *flags):
-    return served.page(lab.kubeconfig, lab.run_dir / "page.log", "--port", "0", *flags)
-
-
-@pytest.fixture(scope="module")
-async def url(lab):
-    async with command(lab) as address:
-        yield address
-
-
-@pytest.fixture(scope="module")
-async def browser():
-    async with chromium() as running:
-        yield running
-
-
-@asynccontextmanager
-async def healthy_tab(browser, url, **more):
-    async with tab(browser, url, **more) as page:
-        await expect(page.locator("body:not(.outdated) h1")).to_have_attribute("data-verdict", "well")
-        yield page
 
 
 async def test_the_page_shows_a_healthy_cluster(lab, url, browser):
@@ -166,39 +126,3 @@ async def test_the_page_says_when_the_cluster_or_the_command_is_gone(lab, browse
             await running.aclose()
             await expect(alert).to_contain_text("vipring ui has ended")
             await expect(page).to_have_title(re.compile("^Disconnected"))
-
-
-async def test_a_power_off_shows_within_two_seconds_and_is_the_only_death(lab, url, browser):
-    stage = Stage(lab)
-
-    async def declared_dead(by) -> set[str]:
-        return {entry.line.member for entry in await stage.logs(by) if entry.line.event == "memberDead"}
-
-    (owner,) = [vip.owner for vip in (await stage.status("n1")).vips if vip.address == WEB]
-    async with healthy_tab(browser, url) as page:
-        assert await declared_dead(lab.nodes) == set()
-        await page.evaluate(WHEN_SHOWN, ["findings", f"NodeDownwarningnode {owner}"])
-        cut = await lab.power_off(owner) + time.time() - time.monotonic()
-        await expect(page.locator("#findings")).to_contain_text("NodeDown")
-        took = await page.evaluate("window.shown") - cut
-        print(f"shown after {took:.2f} s")
-
-        others = [node for node in lab.nodes if node != owner]
-        (heir,) = [vip.owner for vip in (await stage.status(others[0])).vips if vip.address == WEB]
-        await expect(page.locator("#addresses tr", has_text="default/web")).to_contain_text(
-            f"announced{heir}"
-        )
-        lane = page.locator(".lane", has_text="default/web")
-        await expect(lane.locator(".outage + .owned").last).to_have_text(heir)
-        await expect(page.locator(".events")).to_contain_text(
-            re.compile(f"from {owner} to .*without an owner")
-        )
-        await expect(page.get_by_role("img", name="2 of 3 members are alive")).to_be_visible()
-        assert await violations(page) == []
-        await screenshots(page, "3-dead")
-        if directory := os.environ.get("VIPRING_SCREENSHOTS"):
-            await expect(lane.get_by_text(heir)).to_be_visible()
-            above = {**WIDE, "x": 0, "y": 0, "height": (await page.locator("#sessions").bounding_box())["y"]}
-            await page.screenshot(path=Path(directory, "ui.png"), full_page=True, clip=above)
-        assert await declared_dead(others) == {owner}
-        assert 0 < took < SHOWS_WITHIN_S
