@@ -76,10 +76,15 @@ def demo_parser() -> argparse.ArgumentParser:
     )
     parser.add_argument("--json", metavar="FILE", help="write the results to this file")
     parser.add_argument(
-        "--nodes", type=int, default=3, choices=range(2, 11), metavar="N", help="2 to 10 (default 3)"
+        "--nodes",
+        type=int,
+        default=3,
+        choices=range(2, 11),
+        metavar="N",
+        help="number of nodes, 2 to 10 (default: 3)",
     )
     parser.add_argument(
-        "--bgp", action="store_true", help="announce by BGP to a router (FRR) that the client is behind"
+        "--bgp", action="store_true", help="announce by BGP to an FRR router between the client and the nodes"
     )
     parser.add_argument(
         "--image", type=Path, metavar="FILE", help="run controller and speakers from this image (make image)"

@@ -123,16 +123,16 @@ _PODS: Final = "Pod Commands"
 _OTHER: Final = "Other Commands"
 
 for _section, _command, _line, _examples in (
-    (_DIAGNOSIS, status, "Say whether all is well, and list all addresses.", STATUS_EXAMPLES),
+    (_DIAGNOSIS, status, "Show overall health, and list all addresses.", STATUS_EXAMPLES),
     (_DIAGNOSIS, doctor, "Find the cause of a fault, and its node.", DOCTOR_EXAMPLES),
-    (_DIAGNOSIS, explain, "Say which node announces a Service's address, and why.", EXPLAIN_EXAMPLES),
+    (_DIAGNOSIS, explain, "Show which node announces a Service's address, and why.", EXPLAIN_EXAMPLES),
     (_DIAGNOSIS, timeline_command.timeline, "Show when addresses moved, and why.", timeline_command.EXAMPLES),
     (_DIAGNOSIS, members, "List the speakers that are alive, now or in the past.", MEMBERS_EXAMPLES),
     (_DIAGNOSIS, peers, "List the BGP sessions of all nodes.", PEERS_EXAMPLES),
     (_DIAGNOSIS, ui, "Show status and timeline as a live page in a browser.", UI_EXAMPLES),
-    (_SETUP, manifests, "Print a whole installation, for kubectl apply.", MANIFESTS_EXAMPLES),
-    (_SETUP, migrate, "Replace MetalLB by vipring, or go back.", MIGRATE_EXAMPLES),
-    (_SETUP, plan, "Preview addresses, owners and routes, also after a change.", PLAN_EXAMPLES),
+    (_SETUP, manifests, "Print the installation manifests for kubectl apply.", MANIFESTS_EXAMPLES),
+    (_SETUP, migrate, "Replace MetalLB with vipring, or roll back.", MIGRATE_EXAMPLES),
+    (_SETUP, plan, "Preview addresses, owners and routes, or a change to them.", PLAN_EXAMPLES),
     (_SETUP, convert, "Convert a ConfigMap to metallb.io resources.", CONVERT_EXAMPLES),
     (_TESTING, drill, "Crash an address's speaker, and measure the failover.", EXAMPLES),
 ):
@@ -153,14 +153,15 @@ app.command(hidden=True)(helm_hook)
 )
 def simulate(
     members: Annotated[
-        int, typer.Option("--members", min=2, max=5000, metavar="N", help="Members of the ring, 2 to 5000.")
+        int, typer.Option("--members", min=2, max=5000, metavar="N", help="Number of ring members.")
     ] = 10,
-    runs: Annotated[int, typer.Option("--runs", min=1, metavar="R", help="Rings simulated.")] = 20,
+    runs: Annotated[int, typer.Option("--runs", min=1, metavar="R", help="Number of runs.")] = 20,
     faults: Annotated[
-        str, typer.Option("--faults", metavar="FILE|NAME", help="What goes wrong; `list` shows the names.")
+        str,
+        typer.Option("--faults", metavar="FILE|NAME", help="The faults to inject. `list` shows the names."),
     ] = "crash",
     fast_lane: Annotated[
-        Switch, typer.Option("--fast-lane", help="Whether members have a fast lane.")
+        Switch, typer.Option("--fast-lane", help="Use heartbeats for fast failure detection.")
     ] = Switch.ON,
     plain: Annotated[
         int,
@@ -168,24 +169,27 @@ def simulate(
             "--plain",
             min=0,
             metavar="N",
-            help="Members, the last of them, that run memberlist: no fast lane.",
+            help="Run the last N members with memberlist only, without heartbeats.",
         ),
     ] = 0,
-    seconds: Annotated[float, duration_option("--seconds", "The simulated time of a run, at least.")] = 0.0,
+    seconds: Annotated[float, duration_option("--seconds", "The minimum simulated time per run.")] = 0.0,
     seed: Annotated[
         int | None,
-        typer.Option("--seed", min=0, metavar="S", help="Seed of the first run; the next has S+1."),
+        typer.Option("--seed", min=0, metavar="S", help="Seed of the first run. Each further run adds 1."),
     ] = None,
     json_file: Annotated[
-        Path | None, typer.Option("--json", metavar="FILE", help="Write the figures to this file.")
+        Path | None, typer.Option("--json", metavar="FILE", help="Write the results to this file.")
     ] = None,
     plot_file: Annotated[
-        Path | None, typer.Option("--plot", metavar="FILE", help="Draw detection and views as SVG.")
+        Path | None,
+        typer.Option("--plot", metavar="FILE", help="Plot detection times and membership views as SVG."),
     ] = None,
 ) -> None:
-    """Run rings of production members in virtual time, inflict faults, check what must hold, and measure detection.
+    """Simulate the ring in virtual time, using the speakers' own membership code.
 
-    Exit 1 when a rule was broken; the shortest schedule that breaks it is printed.
+    Inject faults, check invariants, and measure failure detection.
+
+    Exit 1 when an invariant is violated. The shortest fault schedule that violates it is printed.
     """
     from vipring.simulate import runner
 
@@ -229,7 +233,7 @@ def demo(context: typer.Context) -> None:
     epilog=examples("vipring lab", "vipring lab --nodes 5"),
 )
 def lab(context: typer.Context) -> None:
-    """Run a local test cluster until Ctrl-C. It prints KUBECONFIG and the address of its page."""
+    """Run a local test cluster until Ctrl-C. It prints KUBECONFIG and the URL of its web page."""
     raise typer.Exit(_in_the_lab("chaos.lab.__main__", context.args))
 
 
@@ -301,7 +305,7 @@ def _topics(commands: Mapping[str, object]) -> list[str]:
 def completion(shell: Shell) -> None:
     """Print a script that completes commands, options, Services, nodes, namespaces and contexts.
 
-    `kubectl vipring` needs none: kubectl's own completion runs kubectl_complete-vipring.
+    `kubectl vipring` needs no script, because kubectl's own completion runs kubectl_complete-vipring.
     """
     from typer.completion import get_completion_script  # type: ignore[attr-defined]  # not re-exported
 
@@ -312,7 +316,7 @@ def completion(shell: Shell) -> None:
 
 @app.command(short_help="Print the version of this program.", rich_help_panel=_OTHER)
 def version(as_json: Json = False) -> None:
-    """Print the version of this program. `vipring status` lists those in the cluster."""
+    """Print the version of this program. `vipring status` lists the versions in the cluster."""
     if as_json:
         print_json({"version": __version__})
     else:

@@ -61,7 +61,7 @@ def _output_option() -> Any:
                 "--output",
                 "-o",
                 metavar="|".join(FORMATS),
-                help="Print a document for scripts.",
+                help="Print machine-readable output.",
                 callback=_choose_format,
                 is_eager=True,
                 expose_value=False,

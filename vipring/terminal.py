@@ -41,7 +41,7 @@ Namespace = Annotated[
         "--namespace",
         "-n",
         metavar="NAME",
-        help="The speakers' namespace (default: metallb-system if they run there, else wherever they run).",
+        help="The speakers' namespace (default: auto-detected, preferring metallb-system).",
     ),
 ]
 EitherNamespace = Annotated[
@@ -50,7 +50,7 @@ EitherNamespace = Annotated[
         "--namespace",
         "-n",
         metavar="NAME",
-        help="The Service's namespace, or the speakers' if they run in it.",
+        help="The Service's namespace. If speakers run in it, it is taken as their namespace.",
     ),
 ]
 Json = Annotated[bool, typer.Option("--json", help="The same as -o json.")]
@@ -59,14 +59,14 @@ From = Annotated[
     typer.Option(
         "--from",
         metavar="FILE",
-        help="Read a file of `doctor --bundle` instead of a cluster; - is standard input.",
+        help="Read a file saved by `doctor --bundle` instead of a cluster. Use - for standard input.",
     ),
 ]
 Url = Annotated[
-    str | None, typer.Option("--url", metavar="URL", help="Ask this speaker, e.g. http://10.0.0.11:7472.")
+    str | None, typer.Option("--url", metavar="URL", help="Query this speaker, e.g. http://10.0.0.11:7472.")
 ]
 NodeName = Annotated[
-    str | None, typer.Option("--node", metavar="NODE", help="Ask the speaker of this node (default: any).")
+    str | None, typer.Option("--node", metavar="NODE", help="Query the speaker on this node (default: any).")
 ]
 
 

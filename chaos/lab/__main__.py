@@ -205,7 +205,7 @@ def lab_parser() -> argparse.ArgumentParser:
         "for the running lab that $KUBECONFIG names"
     ).add_mutually_exclusive_group()
     power.add_argument("--power-off", metavar="NODE", help="cut a node's power")
-    power.add_argument("--power-on", metavar="NODE", help="restore it")
+    power.add_argument("--power-on", metavar="NODE", help="restore a node's power")
     return parser
 
 

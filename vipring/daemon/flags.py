@@ -113,14 +113,16 @@ def _process_parser(
     parser.add_argument(
         "--port",
         metavar="PORT",
-        help=f"HTTP port of metrics, health and status ({DEFAULT_HTTP_PORT}); 0: that default, without metrics",
+        help=f"HTTP port for metrics, health and status (default: {DEFAULT_HTTP_PORT}); 0 uses the default port "
+        "and serves no metrics on it",
     )
     parser.add_argument("--host", metavar="ADDRESS", help="HTTP bind address (METALLB_HOST; default: all)")
     parser.add_argument(
         "--status-from",
         metavar="NETWORK,...",
-        help="addresses and networks that may read /status beside the node itself (VIPRING_STATUS_FROM; default: all); "
-        "`vipring members` comes from the API server",
+        help="addresses and networks that may read /status, in addition to the node itself "
+        "(VIPRING_STATUS_FROM; default: all); include the API server, which proxies the requests of "
+        "commands such as `vipring members`",
     )
     parser.add_argument(
         "--namespace",
@@ -129,11 +131,13 @@ def _process_parser(
     )
     parser.add_argument("--kubeconfig", metavar="FILE", help="run outside the cluster with this kubeconfig")
     parser.add_argument("--pod-name", metavar="NAME", help="name of this pod (METALLB_POD_NAME)")
-    parser.add_argument("--log-level", metavar="LEVEL", nargs="?", help=f"{', '.join(LOG_LEVELS)} (info)")
+    parser.add_argument(
+        "--log-level", metavar="LEVEL", nargs="?", help=f"{', '.join(LOG_LEVELS)} (default: info)"
+    )
     parser.add_argument(
         "--health-probe-port",
         metavar="PORT",
-        help="a second port for /healthz and /readyz, of a speaker on 127.0.0.1 (default: none)",
+        help="additional port for /healthz and /readyz; a speaker binds it to 127.0.0.1 (default: none)",
     )
     add_secure_flags(parser)
     return parser
@@ -147,14 +151,14 @@ def _switch(parser: argparse.ArgumentParser, flag: str, text: str, values: str =
 def _without_effect(parser: argparse.ArgumentParser, *names: str) -> None:
     """MetalLB's arguments may be taken over as they are."""
     for name in names:
-        _switch(parser, f"--{name}", "MetalLB's; without effect", "VALUE")
+        _switch(parser, f"--{name}", "accepted for compatibility with MetalLB, and ignored", "VALUE")
 
 
 def speaker_parser() -> argparse.ArgumentParser:
     """The parser of `vipring speaker`; --help prints it."""
     parser = _parser(
         "speaker",
-        "The DaemonSet process: member of the ring, announces the addresses this node owns.",
+        "The DaemonSet process. It joins the ring, and announces the addresses that this node owns.",
         "example: vipring speaker --port=7472 --config=config   (with METALLB_NODE_NAME and the METALLB_ML_* "
         "variables of manifests/vipring.yaml)",
     )
@@ -163,7 +167,9 @@ def speaker_parser() -> argparse.ArgumentParser:
     )
     parser.add_argument("--ml-bindaddr", metavar="ADDRESS", help="ring address (METALLB_ML_BIND_ADDR)")
     parser.add_argument(
-        "--ml-bindport", metavar="PORT", help=f"ring port (METALLB_ML_BIND_PORT; {DEFAULT_RING_PORT})"
+        "--ml-bindport",
+        metavar="PORT",
+        help=f"ring port (METALLB_ML_BIND_PORT; default: {DEFAULT_RING_PORT})",
     )
     parser.add_argument(
         "--ml-labels", metavar="SELECTOR", help="labels of the speaker pods (METALLB_ML_LABELS)"
@@ -180,86 +186,95 @@ def speaker_parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--ml-config",
         metavar="FILE",
-        help=f"MetalLB's file of ring settings ({DEFAULT_RING_CONFIG}, where it exists)",
+        help=f"MetalLB's memberlist configuration file (default: {DEFAULT_RING_CONFIG}, if it exists)",
     )
-    _switch(parser, "--ml-wan-config", "without that file: memberlist's settings for a WAN, not a LAN")
+    _switch(
+        parser,
+        "--ml-wan-config",
+        "use memberlist's WAN settings instead of its LAN settings, unless there is a memberlist configuration file",
+    )
     parser.add_argument(
-        "--ring-key-size", metavar="BYTES", help="size of the key that is tried first, 32 or 16 (32)"
+        "--ring-key-size",
+        metavar="BYTES",
+        help="size of the encryption key to try first, 32 or 16 (default: 32)",
     )
     parser.add_argument(
         "--fast-lane",
         metavar="on|off",
-        help="find dead speakers in half a second (default: on, but off with --ml-wan-config=true)",
+        help="use heartbeats to detect a dead speaker in half a second (default: on, but off with --ml-wan-config=true)",
     )
     parser.add_argument(
         "--failure-detection",
         metavar="default|quick",
-        help="quick finds a dead node in 0.15 s instead of 0.45 s; only for wired nodes that never pause for 0.06 s",
+        help="quick detects a dead node in 0.15 s instead of 0.45 s; use it only on wired nodes that never "
+        "pause for 0.06 s",
     )
     parser.add_argument(
         "--fast-lane-misses",
         metavar="N",
-        help="unanswered questions in a row after which a silent speaker is given up "
-        f"({LANE.misses}; 3 where nodes do not stall)",
+        help=f"consecutive missed heartbeats before a speaker is declared dead (default: {LANE.misses}); 3 is "
+        "enough if nodes never stall",
     )
     parser.add_argument(
         "--fast-lane-pace",
         metavar="DURATION",
-        help=f"time between two questions ({LANE.pace_s * 1000:g}ms; must exceed the round trip)",
+        help=f"heartbeat interval, which must exceed the round-trip time (default: {LANE.pace_s * 1000:g}ms)",
     )
     parser.add_argument(
         "--fast-lane-agreement",
         metavar="N",
-        help="speakers that must have asked a silent one themselves before it is given up, 1 to 3 "
-        f"({LANE.agreement}; a lone survivor decides alone)",
+        help="number of speakers whose own probes must fail before a speaker is declared dead, 1 to 3 "
+        f"(default: {LANE.agreement}); a sole survivor decides alone",
     )
     parser.add_argument(
         "--ring-key-overlap",
         metavar="DURATION",
-        help="how long two secrets count after the secret's file changed; speakers may read it half of that apart "
-        f"({DEFAULT_KEY_OVERLAP_S / 60:g}m)",
+        help="how long the old secret stays valid after the secret file changes (default: "
+        f"{DEFAULT_KEY_OVERLAP_S / 60:g}m); all speakers must read the new secret within half of this time",
     )
     parser.add_argument(
         "--order",
         metavar="ORDER",
-        help="who owns an address: current (MetalLB 0.11 on) or v0.9 (default: as the speakers there do)",
+        help="election order for address owners: current (MetalLB 0.11 and later) or v0.9 (default: the order "
+        "of the running speakers)",
     )
     _switch(
         parser,
         "--ignore-exclude-lb",
-        "let nodes announce that carry the label node.kubernetes.io/exclude-from-external-load-balancers, "
-        "as kubeadm's control-plane nodes do; where the ring comes from a MetalLB for which the label counts, only `always` does",
+        "also announce from nodes labelled node.kubernetes.io/exclude-from-external-load-balancers, such "
+        "as kubeadm's control-plane nodes; after a migration from a MetalLB that honoured the label, only "
+        "`always` has this effect",
         "BOOL|always",
     )
     _switch(
         parser,
         f"--{CORDON_FLAG}",
-        "move addresses off a cordoned node, as `kubectl drain` leaves it; applies once all speakers have it "
-        f"({CORDON_VARIABLE}; false)",
+        "move addresses off cordoned nodes, for example during `kubectl drain`; takes effect once all "
+        f"speakers have this setting ({CORDON_VARIABLE}; default: false)",
     )
     parser.add_argument(
         "--gratuitous-rate",
         metavar="N",
-        help="announcements a second at most by ARP, and as many by NDP, {} to {} ".format(
-            *FRAMES_PER_S_ALLOWED
-        )
-        + f"({FRAMES_PER_S}; where many addresses come at once, a slow rate leaves out repeats)",
+        help="maximum gratuitous ARP packets per second, {} to {} ".format(*FRAMES_PER_S_ALLOWED)
+        + f"(default: {FRAMES_PER_S}); NDP has a separate limit of the same size; a low rate skips repeats "
+        "when many addresses move at once",
     )
     parser.add_argument(
         "--gratuitous-arp-interval",
         metavar="SECONDS",
-        help="announce each address of this node again at this interval, by ARP or NDP (0: only when it moves)",
+        help="repeat the ARP or NDP announcement of this node's addresses at this interval (default: 0, which "
+        "announces an address only when it moves)",
     )
     parser.add_argument(
         "--default-local-pref",
         metavar="N",
-        help="LOCAL_PREF that iBGP peers get where an advertisement has no localPref (0, as in MetalLB's native mode; "
-        "its FRR modes send 100)",
+        help="LOCAL_PREF sent to iBGP peers if an advertisement has no localPref (default: 0, as in MetalLB's "
+        "native mode; its FRR modes send 100)",
     )
     _switch(
         parser,
         "--ready-without-bgp",
-        "become ready without any of the BGP sessions that other speakers have, so that a rolling update goes on",
+        "become ready without waiting for a BGP session, so that a rolling update continues",
     )
     _add_relay_flags(parser)
     parser.add_argument("--insecure-ring", action="store_true", help="run the ring without encryption")
@@ -271,28 +286,29 @@ def _add_relay_flags(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--relay",
         metavar="|".join(RELAY_MODES),
-        help="keep TCP connections open when an address moves, and avoid the Pods of a dead node (VIPRING_RELAY; auto); "
-        "on: stay unready where that is not possible; off: remove the relay's rules",
+        help="keep TCP connections open when an address moves, and avoid the Pods of a dead node "
+        "(VIPRING_RELAY; default: auto); `on` keeps the speaker unready if the relay is unavailable; "
+        "`off` removes the relay's rules",
     )
     _switch(
         parser,
         f"--{RESET_FLAG}",
-        "reset the connections from this node and its Pods to a dead node's API server, and to the Pods that the reporter "
-        f"has marked there; needs the relay ({RESET_VARIABLE}; false)",
+        "reset connections from this node and its Pods to a dead node's API server, and to the Pods there "
+        f"that the reporter has marked as not ready; requires the relay ({RESET_VARIABLE}; default: false)",
     )
     low, high = GRACE_ALLOWED_S
     parser.add_argument(
         f"--{GRACE_FLAG}",
         metavar="DURATION",
-        help="how long open TCP connections wait for a node that does not answer before they are reset, counted from its "
-        f"last answer; raise it for virtual machines with long pauses ({low:g}s to {high:g}s; {GRACE_VARIABLE}; "
+        help=f"time from a node's last response until its open TCP connections are reset, {low:g}s to "
+        f"{high:g}s; raise it for virtual machines with long pauses ({GRACE_VARIABLE}; default: "
         f"{DEFAULT_GRACE_S:g}s)",
     )
     _switch(
         parser,
         f"--{IDLE_CLIENTS_FLAG}",
-        "after the grace period, also reset the idle connections that went through a dead node; for that, a neighbour's "
-        f"kernel notes each client's address and port ({IDLE_CLIENTS_VARIABLE}; true)",
+        "after the grace period, also reset idle connections that went through a dead node; this records "
+        f"each client's address and port in another node's kernel ({IDLE_CLIENTS_VARIABLE}; default: true)",
     )
 
 
@@ -300,13 +316,13 @@ def controller_parser() -> argparse.ArgumentParser:
     """The parser of `vipring controller`; --help prints it."""
     parser = _parser(
         "controller",
-        "The Deployment process: gives every LoadBalancer Service its address.",
+        "The Deployment process. It allocates an address to each LoadBalancer Service.",
         "example: vipring controller --port=7472 --config=config",
     )
     _switch(
         parser,
         "--require-lease",
-        "never work without the Lease, even where the right to it is missing; needed with more than one replica",
+        "always require leader election, even if access to the Lease is denied; needed with more than one replica",
     )
     _without_effect(parser, *_IDLE_OF_CONTROLLER)
     return parser
@@ -327,10 +343,10 @@ def reporter_parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--speaker-labels",
         metavar="SELECTOR",
-        help=f"labels of the speaker pods (METALLB_ML_LABELS; {DEFAULT_SPEAKER_LABELS})",
+        help=f"labels of the speaker pods (METALLB_ML_LABELS; default: {DEFAULT_SPEAKER_LABELS})",
     )
     parser.add_argument(
-        "--speaker-port", metavar="PORT", help=f"the speakers' HTTP port ({DEFAULT_HTTP_PORT})"
+        "--speaker-port", metavar="PORT", help=f"the speakers' HTTP port (default: {DEFAULT_HTTP_PORT})"
     )
     return parser
 

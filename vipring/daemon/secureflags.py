@@ -14,13 +14,13 @@ SECURE_PORT_VARIABLE: Final = "VIPRING_SECURE_METRICS_PORT"
 TLS_FLAGS: Final = {
     "metrics-cert-dir": (
         "DIR",
-        "directory with tls.crt and tls.key, which are read again when they change (default: a self-signed certificate)",
+        "directory with tls.crt and tls.key, which are reloaded when they change (default: a self-signed certificate)",
     ),
-    "tls-min-version": ("VERSION", "VersionTLS12 or VersionTLS13 (VersionTLS13)"),
-    "tls-cipher-suites": ("NAME,...", "cipher suites of TLS 1.2, by IANA's names (default: Python's)"),
+    "tls-min-version": ("VERSION", "VersionTLS12 or VersionTLS13 (default: VersionTLS13)"),
+    "tls-cipher-suites": ("NAME,...", "IANA names of the allowed TLS 1.2 cipher suites (default: Python's)"),
     "tls-curve-preferences": (
         "NUMBER,...",
-        "allowed curves by IANA's numbers, with at least one of 23, 24 and 25 (default: all)",
+        "IANA numbers of the allowed curves, including at least one of 23, 24 and 25 (default: all)",
     ),
 }
 """MetalLB's flags, which have no effect without that port."""
@@ -44,15 +44,15 @@ def add_secure_flags(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         f"--{SECURE_PORT_FLAG}",
         metavar="PORT",
-        help="also serve /metrics by HTTPS on this port, to Kubernetes users who may get /metrics "
-        f"({SECURE_PORT_VARIABLE}; default: none; MetalLB has 9120)",
+        help="also serve /metrics over HTTPS on this port, to Kubernetes users authorized to get /metrics "
+        f"({SECURE_PORT_VARIABLE}; default: none; MetalLB uses 9120)",
     )
     parser.add_argument(
         "--plain-metrics",
         metavar="BOOL",
         nargs="?",
         const="true",
-        help="serve /metrics on the HTTP port, without a login (true)",
+        help="serve /metrics on the HTTP port, without authentication (default: true)",
     )
     for name, (values, text) in TLS_FLAGS.items():
         parser.add_argument(f"--{name}", metavar=values, nargs="?", const="", help=f"for HTTPS: {text}")

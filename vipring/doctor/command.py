@@ -38,10 +38,12 @@ def doctor(
     namespace: Namespace = None,
     as_json: Json = False,
 ) -> None:
-    """Name each fault's cause, its node and a remedy. This adds slower checks to those of `status`, and changes nothing.
+    """Show the cause, the node and a remedy for each problem.
 
-    Exit 0 if all is well, 1 if clients are affected or at risk, and 2 if that cannot be told. A check that you lack the
-    rights for is reported as not checked; with --pre, that means 2.
+    This runs the checks of `status` and some slower ones. It changes nothing.
+
+    Exit 0 if the load balancer is healthy, 1 if clients are affected or at risk, and 2 if its health is unknown. If you
+    lack the permissions for a check, it is reported as not checked. With --pre, that causes exit status 2.
     """
     from vipring.doctor import run
 

@@ -52,9 +52,10 @@ def drill(
     kubeconfig: Kubeconfig = None,
     context: Context = None,
     namespace: EitherNamespace = None,
-    yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask before it begins.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,
     by_hand: Annotated[
-        bool, typer.Option("--by-hand", help="Power off the owner's node yourself; changes nothing.")
+        bool,
+        typer.Option("--by-hand", help="Power off the owner's node yourself. The command only measures."),
     ] = False,
     url: Annotated[
         str | None,
@@ -76,11 +77,11 @@ def drill(
             min=10,
             max=500,
             metavar="N",
-            help=f"Requests a second (default: {RATE}, with --url {WEBSITE_RATE}).",
+            help=f"Requests per second (default: {RATE}, or {WEBSITE_RATE} with --url).",
         ),
     ] = None,
     request_timeout: Annotated[
-        float, duration_option("--request-timeout", "A request that takes longer has failed.", least=0.1)
+        float, duration_option("--request-timeout", "The timeout for each request.", least=0.1)
     ] = 1,
     timeout: Annotated[
         float, duration_option("--timeout", "Give up if requests still fail this long after the failover.")
@@ -90,21 +91,28 @@ def drill(
     ] = None,
     warm: Annotated[
         bool,
-        typer.Option("--warm", help="As root: keep this machine's neighbour entry, as busy clients do."),
+        typer.Option(
+            "--warm",
+            help="Keep this machine's ARP or NDP entry, as busy clients do. By default, a drill run as root deletes it.",
+        ),
     ] = False,
     udp_question: Annotated[
         str | None,
-        typer.Option("--udp-question", metavar="TEXT", help="A request that the Service's UDP port answers."),
+        typer.Option(
+            "--udp-question", metavar="TEXT", help="The payload of UDP probes. The Service must reply to it."
+        ),
     ] = None,
     as_json: Json = False,
 ) -> None:
-    """Practise a failover of a Service's address, and measure what clients notice.
+    """Test a failover of a Service's address, and measure the outage for clients.
 
-    Run it where your clients are. It keeps connecting to the address, crashes the speaker that announces it, and watches
-    until no request fails any more. First it lists every other address that will move, and asks.
+    Run the command on your clients' network. It first lists the other addresses that will move, and asks for
+    confirmation. Then it connects to the address repeatedly, crashes the speaker that announces it, and waits until
+    requests stop failing.
 
-    Needs `get` on services, and in the speakers' namespace `list` and `patch` on pods, `get` on pods/proxy and pods/log.
-    Exit 1 if the drill was refused, the cluster did not recover, or the outage was longer than --max-outage.
+    You need `get` on services. In the speakers' namespace, you also need `list` and `patch` on pods, and `get` on
+    pods/proxy and pods/log. Exit 1 if the drill was refused, the cluster did not recover, or the outage was longer than
+    --max-outage.
     """
     from vipring.drill.run import How
     from vipring.kube import lab

@@ -50,14 +50,15 @@ def manifests(
         typer.Option(
             "--image",
             metavar="IMAGE",
-            help="Default: the name under which `make image` builds it. Required if the speakers run another.",
+            help="The container image (default: the name that `make image` uses). Required if the speakers run an "
+            "image from another repository.",
         ),
     ] = None,
     kubeconfig: Kubeconfig = None,
     context: Context = None,
     namespace: Namespace = None,
     no_secret: Annotated[bool, typer.Option("--no-secret", help="Leave out the ring's Secret.")] = False,
-    offline: Annotated[bool, typer.Option("--offline", help="Do not look at any cluster.")] = False,
+    offline: Annotated[bool, typer.Option("--offline", help="Do not contact a cluster.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print a List in JSON, not YAML.")] = False,
     reporter: Annotated[
         bool,
@@ -67,17 +68,17 @@ def manifests(
         ),
     ] = False,
 ) -> None:
-    """Print a whole installation for kubectl: namespace, CRDs, the ring's Secret, roles, speakers and controller.
+    """Print the installation manifests for kubectl: namespace, CRDs, the ring's Secret, roles, speakers and controller.
 
-    The same command upgrades, and the ring keeps its key: the Secret is left out if the namespace has it, or has speakers.
-    With --offline or without a kubeconfig, add --no-secret to upgrade. Otherwise kubectl reports a conflict for the Secret, and `kubectl apply --force`
-    replaces the key.
+    Use the same command to upgrade. It omits the Secret if the namespace already has the Secret or speakers, so the
+    ring keeps its key. To upgrade with --offline or without a kubeconfig, add --no-secret. Otherwise kubectl reports a
+    conflict for the Secret, and `kubectl apply --force` replaces the key.
 
-    The namespace gets the Pod Security level `privileged`. Do not pass the output to `kubectl delete`: the namespace and
-    all pools would go too.
+    The namespace gets the Pod Security level `privileged`. Do not pass the output to `kubectl delete`, which would also
+    delete the namespace and all pools.
 
-    Exit 1 where the cluster cannot be read, or any namespace runs MetalLB, or a vipring that Helm or `vipring migrate` installed.
-    With --reporter, also where Kubernetes is too old for it.
+    Exit 1 if the cluster cannot be read, if MetalLB runs in any namespace, or if vipring was installed by Helm or
+    `vipring migrate`. With --reporter, also exit 1 if Kubernetes is too old for the reporter.
     """
     if namespace is not None and not re.fullmatch("[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", namespace):
         fail(

@@ -54,19 +54,21 @@ SkippedPeers = Annotated[
     typer.Option(
         "--skip-peer",
         metavar="PEER",
-        help="Do not wait for this router, which is down: a BGPPeer's name or address.",
+        help="Do not wait for a router that is down. Give the BGPPeer's name or address.",
     ),
 ]
 SkippedAddresses = Annotated[
     list[str] | None,
-    typer.Option("--skip-address", metavar="ADDRESS", help="Go on although nobody announces this address."),
+    typer.Option(
+        "--skip-address", metavar="ADDRESS", help="Continue even if no node announces this address."
+    ),
 ]
 SkippedArchitectures = Annotated[
     list[str] | None,
     typer.Option(
         "--skip-architecture",
         metavar="ARCH",
-        help="Go on although nodes have this architecture, such as arm: your own image runs there.",
+        help="Continue even if nodes have this architecture, such as arm. Your image must support it.",
     ),
 ]
 
@@ -92,7 +94,8 @@ class MigrateDocument(msgspec.Struct):
 
 def migrate(
     kubeconfig: Annotated[
-        str | None, typer.Option("--kubeconfig", metavar="FILE", help="The cluster, and your rights there.")
+        str | None,
+        typer.Option("--kubeconfig", metavar="FILE", help="The kubeconfig of the cluster to migrate."),
     ] = None,
     context: Context = None,
     namespace: Namespace = None,
@@ -101,23 +104,27 @@ def migrate(
         typer.Option(
             "--image",
             metavar="IMAGE",
-            help="vipring's image (default: the one that runs, else the manifest's).",
+            help="vipring's image (default: the running one, or else the one in the manifest).",
         ),
     ] = None,
-    back: Annotated[bool, typer.Option("--back", help="Go back to the MetalLB that was saved.")] = False,
+    back: Annotated[
+        bool, typer.Option("--back", help="Roll back to the saved MetalLB installation.")
+    ] = False,
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="Change nothing; print the steps as kubectl commands.")
     ] = False,
     files: Annotated[
         Path | None,
         typer.Option(
-            "--files", metavar="DIR", help="With --dry-run: write the objects there, for short commands."
+            "--files",
+            metavar="DIR",
+            help="With --dry-run, write the objects to this directory, so that the printed commands are short.",
         ),
     ] = None,
     skipped: SkippedNodes = None,
     skipped_peers: SkippedPeers = None,
     skipped_addresses: SkippedAddresses = None,
-    yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask before it begins.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,
     timeout_s: Annotated[
         float, duration_option("--timeout", "How long to wait for each Pod, such as 10m.", least=1)
     ] = 300,
@@ -126,7 +133,8 @@ def migrate(
         bool,
         typer.Option(
             "--keep-helm",
-            help="Give the release back to Helm afterwards, for `helm upgrade` to vipring's chart. Also after an earlier move.",
+            help="Return the release to Helm afterwards, so that `helm upgrade` can switch it to vipring's chart. "
+            "This also works after an earlier migration.",
         ),
     ] = False,
     skipped_architectures: SkippedArchitectures = None,
@@ -135,17 +143,18 @@ def migrate(
         typer.Option(
             "--to",
             metavar="FILE",
-            help="With --back, for a release of vipring's chart: what `helm get manifest` prints for MetalLB's revision.",
+            help="The output of `helm get manifest` for MetalLB's revision. Use it with --back when the release "
+            "uses vipring's chart.",
         ),
     ] = None,
 ) -> None:
-    """Replace MetalLB 0.13 to 0.16 by vipring while traffic runs, or go back.
+    """Replace MetalLB 0.13 to 0.16 with vipring on a live cluster, or roll back.
 
-    It checks your rights and your configuration, says what it found and will do, and asks. Then it saves MetalLB's objects,
-    and replaces the controller and one speaker after the other. It stops at the first node that lacks a BGP session
-    or an address. Run it again to go on.
+    The command checks your permissions and configuration, shows its findings and plan, and asks for confirmation. Then
+    it saves MetalLB's objects, replaces the controller, and replaces the speakers one at a time. It stops at the first
+    node that lacks a BGP session or an address. Run it again to resume.
 
-    Exit 1 where it was refused or has stopped.
+    Exit 1 if the migration was refused or stopped early.
     """
     if back and image:
         fail("--back takes MetalLB's images from what was saved: leave out --image", 2)

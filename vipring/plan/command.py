@@ -73,16 +73,18 @@ Files = Annotated[
         "--file",
         "-f",
         metavar="FILE",
-        help="YAML or JSON of Kubernetes objects; a directory means all such files in it, - standard input.",
+        help="A YAML or JSON file of Kubernetes objects, or a directory of such files. Use - for standard input.",
     ),
 ]
-Live = Annotated[bool, typer.Option("--live", help="Read the cluster's objects, before those of files.")]
+Live = Annotated[
+    bool, typer.Option("--live", help="Read objects from the cluster first, then from any files.")
+]
 Home = Annotated[
     str | None,
     typer.Option(
         "--namespace",
         "-n",
-        help=f"Where controller and speakers run (default: as --live finds it, else {NAMESPACE}).",
+        help=f"The namespace of the controller and speakers (default: auto-detected with --live, otherwise {NAMESPACE}).",
     ),
 ]
 
@@ -114,27 +116,27 @@ def plan(
         typer.Option(
             "--members",
             metavar="NODE,...",
-            help="Nodes with a live speaker (default: those of the speaker pods, without pods all Nodes).",
+            help="Nodes with a live speaker (default: the nodes of the speaker pods, or all Nodes if there are no such pods).",
         ),
     ] = None,
     order: Annotated[
         OrderName | None,
         typer.Option(
             "--order",
-            help="The speakers' --order, if they are started with it (default: as speakers read it from their pods).",
+            help="The speakers' --order setting, if any (default: detected from their pods).",
         ),
     ] = None,
     ignore_exclude_lb: Annotated[
         bool,
         typer.Option(
             "--ignore-exclude-lb",
-            help="Nodes labelled exclude-from-external-load-balancers announce too, as with manifests/vipring.yaml.",
+            help="Let nodes labelled exclude-from-external-load-balancers announce addresses, as manifests/vipring.yaml does.",
         ),
     ] = False,
     as_json: Json = False,
     overlay: Annotated[
         list[str] | None,
-        typer.Option("--overlay", metavar="FILE", help="Say what `kubectl apply -f FILE` would change."),
+        typer.Option("--overlay", metavar="FILE", help="Show what `kubectl apply -f FILE` would change."),
     ] = None,
     live: Live = False,
     kubeconfig: Kubeconfig = None,
@@ -142,7 +144,10 @@ def plan(
     namespace: Home = None,
     lb_class: Annotated[
         str | None,
-        typer.Option("--lb-class", help="That of controller and speakers (default: as their pods tell)."),
+        typer.Option(
+            "--lb-class",
+            help="The loadBalancerClass that the controller and speakers serve (default: read from their pods).",
+        ),
     ] = None,
     default_local_pref: Annotated[
         int | None,
@@ -151,24 +156,25 @@ def plan(
             min=0,
             max=2**32 - 1,
             metavar="N",
-            help="That of the speakers (default: as their pods tell).",
+            help="The speakers' default BGP local preference (default: read from their pods).",
         ),
     ] = None,
     cordon_is_maintenance: Annotated[
         bool,
         typer.Option(
             "--cordon-is-maintenance",
-            help="Cordoned nodes are in maintenance (default: as the speaker pods tell).",
+            help="Treat cordoned nodes as in maintenance (default: read from the speaker pods).",
         ),
     ] = False,
     all_routes: Annotated[
         bool, typer.Option("--all-routes", help="List every BGP route, in place of a summary for each peer.")
     ] = False,
 ) -> None:
-    """Say what would be allocated and announced for the objects in files or in a cluster. Changes nothing.
+    """Preview address allocations and announcements for the objects in files or in a cluster. Changes nothing.
 
-    Exit 1 when an object or the configuration is refused, a Service gets no address, or nobody announces one. The last
-    counts only where Nodes and endpoints are known; with --overlay, only if the change causes it.
+    Exit 1 when an object or the configuration is rejected, or a Service gets no address. If Nodes and endpoints are
+    known, also exit 1 when no node announces an address. With --overlay, an unannounced address is an error only if the
+    change causes it.
     """
     changes = _read(overlay)
     where, namespace = _cluster(kubeconfig, context, namespace) if live else (None, namespace)

@@ -97,14 +97,15 @@ def explain(
     node: NodeName = None,
     as_json: Json = False,
 ) -> None:
-    """Say who announces a Service's address and why, or what is missing.
+    """Show which nodes announce a Service's address and why, or why none does.
 
-    Exit 1 when there is no owner or it does not announce the address. The reason is printed.
-    During a handover another node still answers, and clients notice nothing. With BGP,
-    exit 1 when no router has the route. Each address of a dual-stack Service counts.
+    Exit 1 when there is no owner or it does not announce the address. During a handover another node still answers, so
+    clients are not affected. With BGP, exit 1 when no router has the route. Both addresses of a dual-stack Service are
+    checked.
 
-    Through the API server every speaker that should announce is asked. With --url, or where one does not answer, that is
-    said. It is an error only for an owner without a ring. Where the Service has no address the controller is asked as well.
+    The command queries every speaker that should announce the address, through the API server. With --url, it queries
+    only one. It reports announcements that it could not confirm. An owner that does not respond is an error only if the
+    ring is disabled. If the Service has no address, the command also queries the controller.
     """
     address = parse(service)
     service_key(service)

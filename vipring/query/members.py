@@ -66,7 +66,9 @@ def members(
     from_logs: Annotated[
         list[str] | None,
         typer.Option(
-            "--from-logs", metavar="FILE", help="Rebuild the past from JSON log lines; - is standard input."
+            "--from-logs",
+            metavar="FILE",
+            help="Reconstruct past membership from JSON logs. Use - for standard input.",
         ),
     ] = None,
     files: Annotated[list[str] | None, typer.Argument(metavar="[FILE]...", help="More log files.")] = None,
@@ -75,15 +77,17 @@ def members(
         typer.Option(
             "--at",
             metavar="TIME",
-            help="With --from-logs: who was alive at this moment (RFC 3339; UTC where it names no zone).",
+            help="With --from-logs, show the members that were alive at this time (RFC 3339; default time zone: UTC).",
         ),
     ] = None,
     as_json: Json = False,
 ) -> None:
-    """Show the ring: who is alive, seen by one speaker now, or by all whose logs are given.
+    """List the members of the ring and their state, as one speaker sees them now.
 
-    Exit 1 when the speaker does not answer, has no configuration because that is refused, or no live member has a link to
-    some segment. A dead member is no error: its addresses have moved.
+    With --from-logs, reconstruct past membership from the speakers' logs.
+
+    Exit 1 when the speaker does not respond, or has no configuration because it was rejected. Also exit 1 when all live
+    members have lost their link to a network segment. A dead member is not an error, because its addresses have moved.
     """
     if from_logs:
         _members_from_logs([*from_logs, *(files or [])], at, as_json=as_json)

@@ -46,7 +46,7 @@ class PeersDocument(msgspec.Struct, omit_defaults=True):
 
 def peers(
     url: str | None = typer.Option(
-        None, "--url", metavar="URL", help="Ask this speaker alone, e.g. http://10.0.0.11:7472."
+        None, "--url", metavar="URL", help="Query only this speaker, e.g. http://10.0.0.11:7472."
     ),
     kubeconfig: Kubeconfig = None,
     context: Context = None,
@@ -54,10 +54,10 @@ def peers(
     node: str | None = typer.Option(None, "--node", help="Show only the sessions of this node."),
     as_json: Json = False,
 ) -> None:
-    """List the BGP sessions of all nodes: their state, since when, the last error, and how many routes the router was told.
+    """List the BGP sessions of all nodes, with their state, time in that state, last error and number of advertised routes.
 
-    Exit 1 when a session is not established, or is missing because the configuration is refused or a speaker does not
-    answer. Also when addresses need BGP and no router gets their routes.
+    Exit 1 when a session is not established, or is missing because the configuration was rejected or a speaker does not
+    respond. Also exit 1 when addresses need BGP and no router receives their routes.
     """
     try:
         where = locate(Where(url=url, kubeconfig=kubeconfig, context=context, node=node), namespace)

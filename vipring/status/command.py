@@ -36,28 +36,34 @@ app.callback()(escape_output)
 @app.command(epilog=EXAMPLES)
 def status(
     wait: Annotated[
-        bool, typer.Option("--wait", help="Wait until all is well and nothing is starting.")
+        bool, typer.Option("--wait", help="Wait until everything has started and is healthy.")
     ] = False,
     timeout: Annotated[float, duration_option("--timeout", "How long --wait waits, such as 2m.")] = 300,
     watch: Annotated[
         bool,
-        typer.Option("--watch", "-w", help="Show each change until Ctrl-C; with --json, one line for each."),
+        typer.Option(
+            "--watch", "-w", help="Show each change until Ctrl-C. With --json, print one line per change."
+        ),
     ] = False,
     everything: Annotated[
-        bool, typer.Option("--all", help="Show every row, not only ten of each table.")
+        bool, typer.Option("--all", help="Show all rows (default: ten per table).")
     ] = False,
     url: Annotated[
         str | None,
-        typer.Option("--url", metavar="URL", help="Ask only this speaker, as when the API server is down."),
+        typer.Option(
+            "--url", metavar="URL", help="Query only this speaker, for example when the API server is down."
+        ),
     ] = None,
     kubeconfig: Kubeconfig = None,
     context: Context = None,
     namespace: Namespace = None,
     as_json: Json = False,
 ) -> None:
-    """Say whether all is well. If not, name each cause and its remedy. Then list speakers, pools, peers and addresses.
+    """Show whether the load balancer is healthy, with the cause and remedy of each problem.
 
-    Exit 0 if all is well, 1 if clients are affected or at risk, and 2 if that cannot be told. When --wait runs out of time,
+    Then list speakers, pools, peers and addresses.
+
+    Exit 0 if it is healthy, 1 if clients are affected or at risk, and 2 if its health is unknown. If --wait times out,
     the exit status is at least 1. `vipring doctor` adds slower checks.
     """
     from vipring.status import follow

@@ -34,7 +34,7 @@ def timeline(
         typer.Option(
             "--since",
             metavar="DURATION",
-            help="How far to look back, such as 90s, 10m or 2d (default: the hour before the end).",
+            help="How far to look back, such as 90s, 10m or 2d (default: one hour before --until).",
         ),
     ] = None,
     bundle: From = None,
@@ -45,7 +45,9 @@ def timeline(
     since_time: Annotated[
         str | None,
         typer.Option(
-            "--since-time", metavar="TIME", help="Start at this date or time; local unless it names a zone."
+            "--since-time",
+            metavar="TIME",
+            help="Start at this date or time. The default time zone is the local one.",
         ),
     ] = None,
     until: Annotated[
@@ -55,11 +57,14 @@ def timeline(
         ),
     ] = None,
 ) -> None:
-    """Show when addresses moved, why, and how long they had no owner, with the events of members and BGP sessions.
+    """Show when addresses moved, why, and how long they had no owner.
 
-    Speakers keep their journals in memory, and record each other's announcements. The output names the periods without data.
+    Changes of ring membership and BGP sessions are included.
 
-    Exit 1 when no speaker has a journal or the name is unknown, and 2 for a bad argument.
+    Speakers keep their journals in memory, and record each other's announcements. The output lists any periods without
+    data.
+
+    Exit 1 when no speaker has a journal or the name is unknown, and 2 for an invalid argument.
     """
     if since is not None and since_time is not None:
         fail("--since and --since-time exclude each other", 2)

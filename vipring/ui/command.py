@@ -33,9 +33,11 @@ def ui(
     bundle: From = None,
     browse: Annotated[bool, typer.Option("--open", help="Open the page in a browser.")] = False,
 ) -> None:
-    """Serve a live, read-only page of findings, addresses, timeline, ring and BGP sessions, and print its address.
+    """Serve a live, read-only web page, and print its URL.
 
-    It listens on 127.0.0.1 until Ctrl-C, and asks the cluster only while a tab shows the page.
+    The page shows findings, addresses, the timeline, the ring and BGP sessions.
+
+    The server listens on 127.0.0.1 until Ctrl-C. It queries the cluster only while a browser tab shows the page.
     """
     import anyio
 
