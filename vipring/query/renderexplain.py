@@ -53,7 +53,7 @@ def show_route(
     for told in route.routes:
         add_row(rows, f"  {told.peer}", told.prefix, told.next_hop or "-", told.why or "-")
     if route.routes:
-        say(console, f"  {node} tells its peers:")
+        say(console, f"  {node} advertises to its peers:")
         print_table(console, rows)
     excluded(console, without_route(route, known, foreign))
 

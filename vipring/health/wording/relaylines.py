@@ -11,8 +11,8 @@ from speaker.status import RelayPart, RelayPartStatus, RelayStatus, SpreadStatus
 from vipring.tables import shares_line
 
 _PARTS: Final[dict[str, str]] = {
-    RelayPart.SECOND_CHANCE: "second chance",
-    RelayPart.SECOND_CHOICE: "second choice",
+    RelayPart.SECOND_CHANCE: "connection relaying",
+    RelayPart.SECOND_CHOICE: "Pod avoidance",
 }
 
 

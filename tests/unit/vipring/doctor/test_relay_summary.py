@@ -34,5 +34,5 @@ def test_in_ipvs_mode_the_verdict_names_the_cost_of_a_death_and_explain_names_ea
         ("n1", "n2"),
     )
     assert list(relay_lines({"n1": told}, "n1")) == [
-        "relay on n1: second chance on; second choice and spreading off, because kube-proxy runs in IPVS mode"
+        "relay on n1: connection relaying on; Pod avoidance and spreading off, because kube-proxy runs in IPVS mode"
     ]

@@ -112,7 +112,7 @@ def test_explain_counts_the_nodes_from_which_a_router_has_the_route(tmp_path, po
 @pytest.mark.parametrize(("up", "words"), [(True, "10.0.0.11"), (False, "no session: connection refused")])
 def test_a_node_that_should_announce_is_asked_what_it_sends(tmp_path, up, words):
     said, document = ask(tmp_path, speaker("n3"), speaker("n1", up=up), command=(*EXPLAIN, "--node", "n3"))
-    assert "n1 tells its peers" in said.stdout
+    assert "n1 advertises to its peers" in said.stdout
     assert words in said.stdout
     assert "noLocalEndpoints: externalTrafficPolicy Local" in said.stdout
     assert (said.exit_code, document["routes"][0]["announcing"]) == (int(not up), up)
