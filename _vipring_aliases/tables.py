@@ -321,6 +321,8 @@ NAMES = {
         "Reach.in_vain": "speaker.ring.unreachable:Reachability.failed",
         "Reach.line": "speaker.ring.unreachable:Reachability.report",
     },
+    "speaker.relay.neighbours": {"Neighbours": "speaker.relay.probing.nodeprobes:NodeProbes"},
+    "speaker.relay.witnesses": {"Witnesses": "speaker.relay.probing.podprobes:PodProbes"},
     "speaker.reports": {
         "Reports": "speaker.statusobjects:StatusWriter",
         "LOOK_S": "speaker.statusobjects:BATCH_S",

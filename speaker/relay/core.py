@@ -20,8 +20,8 @@ from speaker.relay.planning.avoidance import AvoidedEndpoint
 from speaker.relay.planning.origins import node_numbers
 from speaker.relay.planning.planner import Group, Planner
 from speaker.relay.probing.heldpackets import HeldPackets
-from speaker.relay.probing.nodeprobes import Neighbours
-from speaker.relay.probing.podprobes import Witnesses
+from speaker.relay.probing.nodeprobes import NodeProbes
+from speaker.relay.probing.podprobes import PodProbes
 from speaker.relay.probing.verdicts import NeighbourChanged, ProbedNeighbour
 from speaker.relay.proxywait import KubeProxyWait
 from speaker.relay.resetting.idleclients import IdleClients
@@ -61,14 +61,14 @@ class RelayCore:
         idle_clients: bool = True,
     ) -> None:
         self._view = view
-        self._neighbours = Neighbours(view.node, self._service_on, self._client_of, grace_s)
+        self._node_probes = NodeProbes(view.node, self._service_on, self._client_of, grace_s)
         self._planner = Planner(view, client_lists=idle_clients)
         self._namespaces = self._planner.namespaces
-        self._witnesses = Witnesses(self._neighbours, self._namespaces.on, self._namespaces.endpoints_on)
+        self._pod_probes = PodProbes(self._node_probes, self._namespaces.on, self._namespaces.endpoints_on)
         self.reset_counts: Final = ResetCounts(grace_s)
-        self._resets = Resets(resets, self._neighbours, view.node_object, self.reset_counts)
+        self._resets = Resets(resets, self._node_probes, view.node_object, self.reset_counts)
         self._idle_clients = IdleClients(self._planner.origins.number_of, self.reset_counts)
-        self._held_packets = HeldPackets(self._neighbours)
+        self._held_packets = HeldPackets(self._node_probes)
         self.kube_proxy: Final = KubeProxyWait(view.in_use)
         self._held = False
         self._nodes: dict[str, NodeAddresses] = {}
@@ -110,7 +110,7 @@ class RelayCore:
         if (found, interfaces, unusable) != (self._segments, self._interfaces, networks.unusable):
             networks.unusable = unusable
             self._segments, self._interfaces, self._services = found, interfaces, {}
-            self._neighbours.set_segments(found, now)
+            self._node_probes.set_segments(found, now)
             self._plan_segments(now)
             self._schedule(now)
 
@@ -134,7 +134,7 @@ class RelayCore:
         self.kube_proxy.set_missing(version, missing=no_kube_proxy)
         if available:
             self.kube_proxy.set_found(version)
-        self._neighbours.set_versions((each for each, works in self._available.items() if works), now)
+        self._node_probes.set_versions((each for each, works in self._available.items() if works), now)
         self._set_reset_versions(now)
         self._schedule(now)
 
@@ -157,24 +157,24 @@ class RelayCore:
         for view in views:
             states[view.name] = view.state
             self.kube_proxy.see(view)
-        self._neighbours.set_members(states, now)
+        self._node_probes.set_members(states, now)
         self._schedule(now)
 
     def member_changed(self, view: MemberView, now: float) -> None:
         """A member joined, left or changed."""
         self.kube_proxy.see(view)
-        self._neighbours.member_changed(view.name, view.state, now)
-        self._witnesses.doubt(view.name, now)
+        self._node_probes.member_changed(view.name, view.state, now)
+        self._pod_probes.doubt(view.name, now)
         self._schedule(now)
 
     def member_doubted(self, view: MemberView, now: float) -> None:
         """A member has missed a heartbeat."""
-        self._neighbours.doubt(view.name, now)
-        self._witnesses.doubt(view.name, now)
+        self._node_probes.doubt(view.name, now)
+        self._pod_probes.doubt(view.name, now)
 
     def set_speakers(self, nodes: Iterable[str], now: float) -> None:
         """Set the nodes that have a speaker Pod."""
-        self._neighbours.set_speakers(nodes)
+        self._node_probes.set_speakers(nodes)
         self._schedule(now)
 
     def set_api_servers(self, endpoints: Collection[tuple[str, int]], now: float) -> None:
@@ -196,17 +196,17 @@ class RelayCore:
     def receive_reply(self, reply: Probe, now: float) -> None:
         """A probe was answered."""
         if reply.endpoint is None:
-            self._neighbours.receive_reply(reply, now)
+            self._node_probes.receive_reply(reply, now)
         else:
-            self._witnesses.receive_reply(reply, now)
+            self._pod_probes.receive_reply(reply, now)
             self._resets.receive_reply(reply)
         self._schedule(now)
 
     def handle_timer(self, now: float) -> None:
         """Send the probes that are due, and do one slice of the planning. Pass in the waiting replies first."""
-        self._neighbours.handle_timer(now)
-        self._witnesses.follow(now)
-        self._witnesses.handle_timer(now)
+        self._node_probes.handle_timer(now)
+        self._pod_probes.follow(now)
+        self._pod_probes.handle_timer(now)
         self._resets.follow(now)
         self._resets.handle_timer(now)
         self.reset_counts.handle_timer(now)
@@ -215,19 +215,19 @@ class RelayCore:
         self._work_due = None
         if self._has_work():
             first = not self.complete
-            self._planner.set_verdicts(self._neighbours.verdicts())
-            self._namespaces.set_verdicts(self._witnesses.verdicts())
+            self._planner.set_verdicts(self._node_probes.verdicts())
+            self._namespaces.set_verdicts(self._pod_probes.verdicts())
             commands = self._planner.step(may_commit=self._may_commit())
             self._expect_resets(commands, now)
             self._commands += commands
             self._commands += self._idle_clients.follow(
                 self._planner.verdicts, now, behind=self._planner.behind
             )
-            self._witnesses.touch(self._namespaces.take_touched(self._witnesses.nodes), now)
+            self._pod_probes.touch(self._namespaces.take_touched(self._pod_probes.nodes), now)
             self._prove_paths(now)
             if first and self.complete:
                 self.kube_proxy.end()
-                self._neighbours.retry_proofs(now)
+                self._node_probes.retry_proofs(now)
             self._schedule(now)
 
     # Results
@@ -242,8 +242,8 @@ class RelayCore:
         if self._work_due is not None:
             return self._work_due
         parts = (
-            self._neighbours,
-            self._witnesses,
+            self._node_probes,
+            self._pod_probes,
             self._planner,
             self._resets,
             self.reset_counts,
@@ -256,8 +256,8 @@ class RelayCore:
         """The probes and commands to send, in order, and the changes to log."""
         commands, self._commands = self._commands, []
         return [
-            *self._neighbours.take_outputs(),
-            *self._witnesses.take_outputs(),
+            *self._node_probes.take_outputs(),
+            *self._pod_probes.take_outputs(),
             *commands,
             *self._resets.take_outputs(),
             *self.reset_counts.take_outputs(),
@@ -318,7 +318,7 @@ class RelayCore:
 
     def neighbours(self) -> list[ProbedNeighbour]:
         """Every probed address of another node."""
-        return self._neighbours.describe()
+        return self._node_probes.describe()
 
     # Internals
 
@@ -351,7 +351,7 @@ class RelayCore:
 
     def _prove_paths(self, now: float) -> None:
         paths, self._clients = self._planner.networks.paths.items(), {}
-        self._neighbours.set_paths(
+        self._node_probes.set_paths(
             {link: carrier for link, carrier in paths if not self._is_strict(carrier)}, now
         )
 
@@ -364,7 +364,7 @@ class RelayCore:
             self._planner.touch(_all_addresses(nodes.values()) ^ _all_addresses(self._nodes.values()))
             self._nodes = nodes
             self._planner.set_names(nodes)
-            self._neighbours.set_nodes(nodes, now)
+            self._node_probes.set_nodes(nodes, now)
             self._plan_segments(now)
 
     def _addresses(self, view: NodeView) -> NodeAddresses:
@@ -385,22 +385,22 @@ class RelayCore:
             and not self._view.pending
             and self._segments is not None
             and self._available.keys() == _VERSIONS
-            and self._neighbours.settled
+            and self._node_probes.settled
             and not self.kube_proxy.waiting
             and not self._held
         )
 
     def _has_work(self) -> bool:
         # Maps would delay the probes of a dead node, and its verdict would outdate them.
-        self._planner.maps_wait = self._neighbours.verdict_is_near
-        if self._planner.pending or self._neighbours.verdicts() is not self._planner.verdicts:
+        self._planner.maps_wait = self._node_probes.verdict_is_near
+        if self._planner.pending or self._node_probes.verdicts() is not self._planner.verdicts:
             return True
-        if self._witnesses.verdicts() is not self._namespaces.verdicts:
+        if self._pod_probes.verdicts() is not self._namespaces.verdicts:
             return True
         return not self.complete and self._may_commit()
 
     def _schedule(self, now: float) -> None:
-        self._witnesses.follow(now)
+        self._pod_probes.follow(now)
         self._resets.follow(now)
         if self._work_due is None and self._has_work():
             self._work_due = now

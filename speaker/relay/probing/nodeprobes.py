@@ -102,7 +102,7 @@ def _new_target(place: Place, before: _Target | None, now: float) -> _Target:
     return _Target(place, due=now, failing_since=now, answered_at=before.answered_at, grace=before.grace)
 
 
-class Neighbours:
+class NodeProbes:
     """Probes the other Nodes. Until `set_members` is called the ring counts as off, and no node is avoided.
 
     `service_on` returns the address of any Service of a link.

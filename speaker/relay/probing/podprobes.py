@@ -24,7 +24,7 @@ from speaker.relay.probing.nodeprobes import (
     RETRY_S,
     SILENT_S,
     WATCH_S,
-    Neighbours,
+    NodeProbes,
 )
 from speaker.relay.probing.verdicts import Verdicts
 
@@ -92,8 +92,8 @@ class _Witness:
     """A silent node may have rebooted, and its kernel or another Pod may answer for the endpoint. It stays avoided so long."""
 
 
-class Witnesses:
-    """Follows `neighbours`, and never changes their verdicts. Times are monotonic seconds.
+class PodProbes:
+    """Follows `node_probes`, and never changes their verdicts. Times are monotonic seconds.
 
     `namespaces_on` gives those that may have endpoints on a node. `endpoints_on` takes a node and a namespace, and returns a
     few of them, or None if that namespace is no longer among those.
@@ -101,11 +101,11 @@ class Witnesses:
 
     def __init__(
         self,
-        neighbours: Neighbours,
+        node_probes: NodeProbes,
         namespaces_on: Callable[[str], Iterable[str]],
         endpoints_on: Callable[[str, str], Sequence[EndpointAddress] | None],
     ) -> None:
-        self._neighbours = neighbours
+        self._node_probes = node_probes
         self._namespaces_on = namespaces_on
         self._endpoints_on = endpoints_on
         self._unpinged: Mapping[str, bytes] = {}
@@ -128,9 +128,9 @@ class Witnesses:
     # Input
 
     def follow(self, now: float) -> None:
-        """Start and end witnesses, as nodes miss pings and answer them. Call it after each input of the neighbours."""
+        """Start and end witnesses, as nodes miss pings and answer them. Call it after each input of `node_probes`."""
         self._follow_pings(now)
-        before, self._given_up = self._given_up, set(filter(self._neighbours.given_up, self._by_node))
+        before, self._given_up = self._given_up, set(filter(self._node_probes.given_up, self._by_node))
         for node in self._given_up - before:
             for witness in self._by_node[node].values():
                 # Its SYNs are rare by now, so its Pods may have recovered since the last.
@@ -156,7 +156,7 @@ class Witnesses:
     def doubt(self, node: str, now: float) -> None:
         """A member has missed a heartbeat, or has changed. Its endpoints are probed at once."""
         for witness in self._by_node.get(node, {}).values():
-            if not self._neighbours.given_up(node):
+            if not self._node_probes.given_up(node):
                 witness.outlives_speaker, witness.booting_until = False, -math.inf
                 self._set_answers(witness, now, answers=witness.answers)
             self._judge(witness, now)
@@ -169,11 +169,11 @@ class Witnesses:
         returns = (
             not witness.answers and witness.misses >= ENDPOINT_MISSES and reply.endpoint in witness.missed
         )
-        if returns and witness.node in self._neighbours.verdicts().avoided:
+        if returns and witness.node in self._node_probes.verdicts().avoided:
             witness.booting_until = now + BOOT_S
         witness.missed.clear()
         witness.misses, witness.pending, witness.heard, witness.grace_until = 0, False, reply.endpoint, None
-        witness.outlives_speaker = self._neighbours.given_up(witness.node)
+        witness.outlives_speaker = self._node_probes.given_up(witness.node)
         self._set_answers(witness, now, answers=True)
         self._set_due(witness, witness.sent + self._interval(witness))
 
@@ -210,7 +210,7 @@ class Witnesses:
 
     def verdicts(self) -> NamespaceVerdicts:
         """The same object until something may have changed."""
-        nodes = self._neighbours.verdicts()
+        nodes = self._node_probes.verdicts()
         if self._verdicts is None or self._verdicts[0] is not nodes:
             found: dict[str, list[_Witness]] = {}
             spared: dict[str, list[str]] = {}
@@ -230,19 +230,19 @@ class Witnesses:
     # Internals
 
     def _follow_pings(self, now: float) -> None:
-        before, self._unpinged = self._unpinged, self._neighbours.unpinged()
+        before, self._unpinged = self._unpinged, self._node_probes.unpinged()
         if before is self._unpinged:
             return
         self._verdicts = None
         for node in before.keys() - self._unpinged.keys():
             for witness in self._by_node.pop(node).values():
                 del self._by_number[witness.number]
-        avoided = self._neighbours.verdicts().avoided if self._answering else ()
+        avoided = self._node_probes.verdicts().avoided if self._answering else ()
         for node in [*self._answering]:
             stays = node in before if node in self._unpinged else node in avoided
             if not stays:
                 del self._answering[node]
-                self._neighbours.set_forwarding(node, forwards=False)
+                self._node_probes.set_forwarding(node, forwards=False)
         for node in self._unpinged:
             if node not in before:
                 self._by_node[node] = {}
@@ -261,7 +261,7 @@ class Witnesses:
         return OwnVerdicts(avoided, dead, in_grace & avoided, dead.intersection(self._answering))
 
     def _changed(self, witness: _Witness) -> None:
-        if self._neighbours.given_up(witness.node):
+        if self._node_probes.given_up(witness.node):
             self._verdicts = None
 
     def _set_due(self, witness: _Witness, due: float) -> None:
@@ -278,7 +278,7 @@ class Witnesses:
         if namespaces:
             self._answering[node] = namespaces
         if before != namespaces.get(witness.namespace):
-            self._neighbours.set_forwarding(node, forwards=bool(namespaces))
+            self._node_probes.set_forwarding(node, forwards=bool(namespaces))
             self._changed(witness)
 
     def _count_miss(self, witness: _Witness, now: float) -> None:
@@ -297,9 +297,9 @@ class Witnesses:
             self._changed(witness)
 
     def _judge(self, witness: _Witness, now: float) -> None:
-        quick = self._neighbours.given_up(witness.node) and not witness.outlives_speaker
+        quick = self._node_probes.given_up(witness.node) and not witness.outlives_speaker
         if witness.answers and witness.misses >= (QUICK_MISSES if quick else PATIENT_MISSES):
-            witness.failing_since, witness.grace_until = now, now + self._neighbours.spared_s
+            witness.failing_since, witness.grace_until = now, now + self._node_probes.spared_s
             self._set_answers(witness, now, answers=False)
 
     def _start_over(self, witness: _Witness, now: float) -> None:
@@ -307,9 +307,9 @@ class Witnesses:
         witness.misses, witness.pending, witness.failing_since = 0, False, now
         witness.missed.clear()
         witness.booting_until = -math.inf
-        nodes = self._neighbours.verdicts()
+        nodes = self._node_probes.verdicts()
         if not witness.answers and witness.node in nodes.silent and witness.node not in nodes.in_grace:
-            witness.grace_until = now + self._neighbours.spared_s
+            witness.grace_until = now + self._node_probes.spared_s
         self._changed(witness)
 
     def _read_endpoints(self, witness: _Witness, now: float) -> None:
@@ -345,9 +345,9 @@ class Witnesses:
         """From one SYN to the next, as for the pings."""
         if witness.pending and witness.misses < PATIENT_MISSES:
             return RETRY_S if witness.misses < QUICK_MISSES else WATCH_S
-        steady = self._neighbours.steady_s()
+        steady = self._node_probes.steady_s()
         if witness.answers:
-            interval = SILENT_S if self._neighbours.given_up(witness.node) else steady
+            interval = SILENT_S if self._node_probes.given_up(witness.node) else steady
         elif witness.grace_until is None:
             interval = min(max(SILENT_S, (witness.sent - witness.failing_since) * BACKOFF), steady)
         else:

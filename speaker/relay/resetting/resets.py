@@ -28,7 +28,7 @@ from announcer.relay.probes import EndpointAddress, Kind, Probe, version_of
 from cluster.markedpods import MarkedNode
 from cluster.objects import Node
 from speaker.relay.probing.endpoints import pod_address
-from speaker.relay.probing.nodeprobes import LATE_S, Neighbours
+from speaker.relay.probing.nodeprobes import LATE_S, NodeProbes
 from speaker.relay.probing.verdicts import Verdicts
 from speaker.relay.resetting.resetcounts import ResetCounts, Target, Withheld
 
@@ -116,7 +116,7 @@ class _Round:
 
 
 class Resets:
-    """Follows the verdicts of `neighbours`. Without `options` it does nothing. Times are monotonic seconds.
+    """Follows the verdicts of `node_probes`. Without `options` it does nothing. Times are monotonic seconds.
 
     `node_object` returns an empty Node for an unknown name.
     """
@@ -124,12 +124,12 @@ class Resets:
     def __init__(
         self,
         options: ResetOptions | None,
-        neighbours: Neighbours,
+        node_probes: NodeProbes,
         node_object: Callable[[str], Node],
         counts: ResetCounts,
     ) -> None:
         self._options = options
-        self._neighbours = neighbours
+        self._node_probes = node_probes
         self._node_object = node_object
         self._counts = counts
         self._versions: Collection[int] = ()
@@ -165,8 +165,8 @@ class Resets:
         self._update_targets([node for node in self._deaths if before.get(node) != nodes.get(node)], now)
 
     def follow(self, now: float) -> None:
-        """Begin and end deaths. Call it after each input of the neighbours."""
-        if self._options is None or (verdicts := self._neighbours.verdicts()) is self._verdicts:
+        """Begin and end deaths. Call it after each input of `node_probes`."""
+        if self._options is None or (verdicts := self._node_probes.verdicts()) is self._verdicts:
             return
         self._verdicts = verdicts
         # A node that has never answered may be behind a firewall.
@@ -183,7 +183,7 @@ class Resets:
             boot = self._boot(node)
             # It has returned without a reboot, so it was never dead.
             patient = node in self._returned and self._returned[node][0] == boot
-            grace_until = now + self._neighbours.spared_s
+            grace_until = now + self._node_probes.spared_s
             death = self._deaths[node] = _Death(node, next(self._numbers), boot, now, grace_until, patient)
             self._outputs.append(ListConnections(death.number))
             self._counts.begin(node, now)
@@ -242,7 +242,7 @@ class Resets:
                     self._remove(target)
             for key, (kind, port) in wanted.items():
                 if key not in death.targets:
-                    # The sequences of the witnesses' SYNs are not negative.
+                    # The sequences of the Pod probes' SYNs are not negative.
                     probe = Probe(
                         Kind.ECHO, key.endpoint, -next(self._numbers), EndpointAddress(key.endpoint, port)
                     )
@@ -293,13 +293,13 @@ class Resets:
             due.sort(key=lambda target: (target.kind is not Target.API_SERVER, target.due))
             self._round = _Round(due[:TARGETS_A_ROUND], now)
             if not self._has_majority(self._round):
-                self._neighbours.ping_all(now)
+                self._node_probes.ping_all(now)
             self._send(self._round, now)
 
     def _has_majority(self, probing: _Round) -> bool:
         """An answer from before a verdict does not count: this node may have been cut off since."""
         verdicts = (target.death.at for target in probing.targets)
-        return self._neighbours.has_majority(max(probing.started - PING_VALID_S, *verdicts))
+        return self._node_probes.has_majority(max(probing.started - PING_VALID_S, *verdicts))
 
     def _send(self, probing: _Round, now: float) -> None:
         self._outputs += (target.probe for target in probing.targets)
@@ -323,7 +323,7 @@ class Resets:
         else:
             # When the network returns, the nodes answer one after the other. The later ones need a grace period then.
             for death in self._deaths.values():
-                death.grace_until, death.patient = now + self._neighbours.spared_s, True
+                death.grace_until, death.patient = now + self._node_probes.spared_s, True
             for target in probing.targets:
                 target.due = now + SWEEP_GAP_S
                 self._counts.withhold(target.death.node, Withheld.NO_MAJORITY)

@@ -9,7 +9,7 @@ from announcer.relay.messages import StopResets
 from cluster.markedpods import MarkedAddress, MarkedNode
 from cluster.objects import ConfigMap, Endpoint, EndpointPort, EndpointSlice, ObjectMeta
 from speaker.relay.probing import nodeprobes
-from speaker.relay.probing.nodeprobes import Neighbours
+from speaker.relay.probing.nodeprobes import NodeProbes
 from speaker.relay.resetting import resets
 from speaker.relay.resetting.resetcounts import Withheld
 from speaker.resettargets import api_servers, marked_nodes
@@ -335,7 +335,7 @@ def test_the_guards_hold_in_random_schedules(schedules):
 @pytest.mark.parametrize(
     ("owner", "name", "broken", "fault"),
     [
-        (Neighbours, "has_majority", lambda *_: True, "minority"),
+        (NodeProbes, "has_majority", lambda *_: True, "minority"),
         (resets.Resets, "receive_reply", lambda *_: None, "works"),
         (resets.Resets, "_boot", lambda *_: "0", "this boot"),
         (nodeprobes, "DETECTION_S", 3.0, "grace period"),
