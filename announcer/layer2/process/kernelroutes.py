@@ -4,9 +4,8 @@ import _socket as socket
 import struct
 from typing import Final
 
-from announcer.netlink import attribute, message, messages
+from announcer.netlink import RTM_NEWROUTE, attribute, message, messages
 
-_RTM_NEWROUTE: Final = 24
 RTM_GETROUTE: Final = 26
 RTA_DST: Final = 1
 _RTN_LOCAL: Final = 2
@@ -34,4 +33,4 @@ class KernelRoutes:
         except (OSError, ValueError):
             return False
         # Any other kind means that there is no route at all.
-        return kind == _RTM_NEWROUTE and ROUTE.unpack_from(route)[2] == _RTN_LOCAL
+        return kind == RTM_NEWROUTE and ROUTE.unpack_from(route)[2] == _RTN_LOCAL

@@ -24,7 +24,6 @@ _RTM_GETLINK = 18
 _RTM_NEWADDR = 20
 _RTM_DELADDR = 21
 _RTM_GETADDR = 22
-_RTM_NEWROUTE = 24
 _RTM_DELROUTE = 25
 _IFLA_ADDRESS = 1
 _IFLA_IFNAME = 3
@@ -41,7 +40,7 @@ _LINK = struct.Struct("=BxHiII")
 _ADDRESS = struct.Struct("=BBBBI")
 _NO_OTHER_ROUTES: Final = assembled(
     (0x28, 0, 0, 4),  # load nlmsg_type; a load takes it for network order
-    (0x15, 1, 0, socket.htons(_RTM_NEWROUTE)),
+    (0x15, 1, 0, socket.htons(netlink.RTM_NEWROUTE)),
     (0x15, 0, 2, socket.htons(_RTM_DELROUTE)),
     (0x30, 0, 0, 17),  # load rtm_dst_len
     (0x15, 0, 1, 0),

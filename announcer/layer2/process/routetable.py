@@ -18,7 +18,7 @@ MAX_ROUTES: Final = 4_096
 _EBPF_LINKS: Final = frozenset({CILIUM, CALICO_EBPF})
 """The marks of proxies that may take a packet before `rp_filter` sees it."""
 _RTN_UNICAST: Final = 1
-_SOL_NETLINK, _NETLINK_GET_STRICT_CHK = 270, 12
+_NETLINK_GET_STRICT_CHK: Final = 12
 _RTA_OIF, _RTA_GATEWAY, _RTA_PRIORITY = 4, 5, 6
 _RTA_MULTIPATH, _RTA_TABLE, _RTA_VIA = 9, 15, 18
 _UNUSED: Final = 0x1 | 0x200
@@ -72,7 +72,7 @@ def read_routes(version: int) -> list[Route] | None:
 
 def _dump(opened: socket.socket, version: int) -> list[Route] | None:
     # With this option the kernel filters by type. IPVS mode has a local route for each Service.
-    opened.setsockopt(_SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
+    opened.setsockopt(netlink.SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
     wanted = ROUTE.pack(socket.AF_INET if version == 4 else socket.AF_INET6, 0, _RTN_UNICAST, 0)
     opened.send(netlink.message(RTM_GETROUTE, wanted, netlink.NLM_F_DUMP))
     bodies: list[bytes] = []

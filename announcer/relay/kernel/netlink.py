@@ -15,7 +15,6 @@ CREATE: Final = 0x400
 SO_SNDBUFFORCE: Final = 32
 
 _NETLINK_NETFILTER: Final = 12
-_SOL_NETLINK: Final = 270
 _NETLINK_CAP_ACK: Final = 10
 _BATCH_BEGIN: Final = 16
 _BATCH_END: Final = 17
@@ -45,7 +44,7 @@ class Netfilter:
     def __init__(self) -> None:
         self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER)
         self._socket.settimeout(_TIMEOUT_S)
-        self._socket.setsockopt(_SOL_NETLINK, _NETLINK_CAP_ACK, 1)
+        self._socket.setsockopt(netlink.SOL_NETLINK, _NETLINK_CAP_ACK, 1)
         self._sequence = 0
 
     def close(self) -> None:
