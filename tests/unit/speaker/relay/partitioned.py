@@ -94,6 +94,13 @@ class Partitioned(Cluster):
         self._report_boot(name)
         self.start(name)
 
+    def report(self, name, state):
+        """The news of a join does not cross a cut, so the node stays dead for the other side."""
+        super().report(name, state)
+        for machine in self.running():
+            if (machine.name, name) in self._ring_dead:
+                machine.core.member_changed(view(name, "", DEAD), self.now)
+
     def _report_boot(self, name):
         node = self.nodes[name]
         info = NodeInfo(str(self.boots[name]))
