@@ -177,16 +177,18 @@ class FastLane:
 
     def fire(self, kind: TimerKind, due: float, now: float) -> None:
         """One of the detector's deadlines has come."""
-        if kind is TimerKind.FAST_TICK:
+        if kind is TimerKind.DIRECT:
+            self._direct.due(now)
+        elif self._membership.leaving:
+            return
+        elif kind is TimerKind.FAST_TICK:
             self._tick(due, now)
         elif kind is TimerKind.MISSED_TURN:
             self._rhythm.wake(due - self._config.pace_s / 2)
             self._tick(due, now)
         elif kind is TimerKind.QUICK_RETRY:
             self._retry(due, now)
-        elif kind is TimerKind.DIRECT:
-            self._direct.due(now)
-        elif not self._membership.leaving:
+        else:
             self._healing.due(now)
 
     def _tick(self, due: float, now: float) -> None:
@@ -314,8 +316,9 @@ class FastLane:
         # Only later members are followed. Members that followed each other in a circle might never tick together.
         follow = is_later(name, self._me.name)
         if name in self._circle.next_after(self._me.name, 1):
-            self._context.timers.cancel((TimerKind.MISSED_TURN, 0))
             self._turns.pinged(now, follow=follow)
+            if self._turns.missed_at() is None:
+                self._context.timers.cancel((TimerKind.MISSED_TURN, 0))
         due = self._rhythm.met(now) if follow else None
         if due is None or (TimerKind.FAST_TICK, 0) not in self._context.timers:
             return
@@ -469,8 +472,6 @@ class FastLane:
 
     def _retry(self, due: float, now: float) -> None:
         """With the setting `quick`, probe again by every way whose echo is still unanswered."""
-        if self._membership.leaving:
-            return
         members = self._membership.members
         for watch in [each for each in self._watches.values() if each.is_worth_a_retry]:
             member = members[watch.name]

@@ -91,10 +91,9 @@ class Turns:
         self._pinged_at = now
 
     def missed_at(self) -> float | None:
-        """When the nearest watcher has missed its turn, which is the last of the spare ticks. None once its ping has come."""
-        if self._pinged_at > self._ticked_at:
-            return None
-        return self._ticked_at + (self._covered + _MISSED) * self._pace_s
+        """When the nearest watcher has missed its turn, which is the last of the spare ticks. None once that ping has come."""
+        turn = self._ticked_at + self._covered * self._pace_s
+        return None if self._pinged_at > turn - self._pace_s / 2 else turn + _MISSED * self._pace_s
 
     def awake_at(self, tick: float) -> float:
         """The time of a future tick, or of the turn before it if that tick may be left out."""

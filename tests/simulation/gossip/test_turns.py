@@ -101,7 +101,7 @@ def test_a_short_stall_and_a_short_cut_do_not_add_up_to_a_death(seed, members):
         simulation.stall(victim, 0.3)
         simulation.run(0.1)
         simulation.partition([victim])
-        simulation.run(0.29)
+        simulation.run(0.28)
         simulation.heal()
         simulation.run(1)
         assert not dead(simulation)
