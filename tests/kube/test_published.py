@@ -135,7 +135,7 @@ async def test_the_readme_leads_from_a_registry_to_a_service_that_answers(user: 
 
 async def test_the_demo_runs_from_the_archive(user: User, tmp_path: Path) -> None:
     facts = tmp_path / "facts.json"
-    check_demo(facts, await user(f"make demo IMAGE={archive_of(HOST)} JSON={facts}"), nodes=3)
+    check_demo(facts, await user(f"timeout 180 make demo IMAGE={archive_of(HOST)} JSON={facts}"), nodes=3)
 
 
 async def test_one_name_has_both_architectures(user: User) -> None:

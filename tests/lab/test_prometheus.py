@@ -149,7 +149,8 @@ async def cut(lab, tmp_path_factory):
     await lab.apply([install.echo_service("web", web), install.echo_service("taken", taken)])
 
     await until(lab, "count(vipring_speaker_ready == 1) == 4 and sum(metallb_bfd_session_up) == 4")
-    await until(lab, f'metallb_speaker_announced{{ip="{web}", node="{dead}"}}')
+    (owner,) = await until(lab, f'metallb_speaker_announced{{ip="{web}"}}')
+    assert owner["metric"]["node"] == dead
     (conflict,) = await until(lab, "vipring_address_conflict")
     assert conflict["metric"]["service"] == "default/taken"
     (unannounced,) = await until(lab, "vipring_service_unannounced")

@@ -12,6 +12,11 @@ from tests.lab.support.browser import chromium, expect, tab
 from tests.lab.support.doctor_lab import WEB, tcp_service
 
 
+async def declared_dead(lab, by, since=0):
+    entries = await Stage(lab).logs(by)
+    return {each.line.member for each in entries if each.line.event == "memberDead" and each.at > since}
+
+
 @pytest.fixture(scope="package")
 async def lab():
     async with doctor_lab.empty_lab(restart_s=drill_lab.SETTINGS.restart_s) as running:
@@ -19,6 +24,7 @@ async def lab():
         await doctor_lab.install_vipring(running)
         await running.apply(tcp_service(drill_lab.SERVICE, WEB, ports=drill_lab.PORTS))
         await drill_lab.until_ready(Stage(running))
+        assert await declared_dead(running, running.nodes) == set()
         yield running
 
 

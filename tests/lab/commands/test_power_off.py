@@ -14,7 +14,7 @@ import pytest
 from chaos import install
 from chaos.stage import Stage, until
 from election.order import digest
-from tests.lab.commands.conftest import healthy_tab
+from tests.lab.commands.conftest import declared_dead, healthy_tab
 from tests.lab.support.browser import WIDE, expect, screenshots, violations
 from tests.lab.support.doctor_lab import WEB
 from tests.lab.support.drill_lab import AGREES_MS, SERVICE, measured
@@ -27,11 +27,6 @@ WHEN_SHOWN = """([id, text]) => { window.shown = new Promise((resolve) => {
     const look = () => place.textContent.includes(text) && resolve(Date.now() / 1000);
     new MutationObserver(look).observe(place, {subtree: true, childList: true, characterData: true});
 }) }"""
-
-
-async def declared_dead(lab, by, since):
-    entries = await Stage(lab).logs(by)
-    return {each.line.member for each in entries if each.line.event == "memberDead" and each.at > since}
 
 
 @pytest.fixture(scope="module")
@@ -72,8 +67,10 @@ async def test_the_page_shows_it_within_two_seconds_and_it_is_the_only_death(lab
 
     await expect(page.locator("#addresses tr", has_text="default/web")).to_contain_text(f"announced{heir}")
     lane = page.locator(".lane", has_text="default/web")
-    await expect(lane.locator(".outage + .owned").last).to_have_text(heir)
-    await expect(page.locator(".events")).to_contain_text(re.compile(f"from {owner} to .*without an owner"))
+    # The same address has failed over in the earlier drills, so only its latest period and move count.
+    await expect(lane.locator(".outage + .owned").and_(lane.locator(".period").last)).to_have_text(heir)
+    moves = page.locator(".events li", has_text=re.compile(r"from n\d to "))
+    await expect(moves.first).to_contain_text(re.compile(f"from {owner} to .*without an owner"))
     await expect(page.get_by_role("img", name="2 of 3 members are alive")).to_be_visible()
     assert await violations(page) == []
     await screenshots(page, "3-dead")
