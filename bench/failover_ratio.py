@@ -1,6 +1,6 @@
 """Failover times beside the last release's, and in rings that mix both versions.
 
-`python -m bench.failover_ratio [--runs N] [--json FILE]`, about 7 minutes. The rings of a case run at the same time,
+`python -m bench.failover_ratio [--runs N] [--json FILE]`, about 15 minutes. The rings of a case run at the same time,
 and suffer their faults in turn. Each has three nodes, so a verdict needs both watchers.
 """
 
@@ -36,6 +36,8 @@ CASES: Final = {
     "power-off, quick": (heartbeat.power_off, ["--failure-detection=quick"], _BOTH),
 }
 """Each case's fault, the speakers' flags, and the arguments of its rings."""
+_MORE_RUNS: Final = {"power-off, quick": 4}
+"""Its limit allows 20 ms more. With 20 runs, the heartbeats' phase alone puts two medians about 15 ms apart."""
 
 
 def suffer(
@@ -61,7 +63,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         prog="python -m bench.failover_ratio", description=__doc__.splitlines()[0]
     )
-    parser.add_argument("--runs", type=int, default=20, help="of each ring (default 20)")
+    parser.add_argument(
+        "--runs", type=int, default=20, help="of each ring, and four times as many with quick (default 20)"
+    )
     parser.add_argument("--seed", type=int, default=1, help="for the moments of the faults (default 1)")
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the results to FILE as well")
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
@@ -71,7 +75,8 @@ def main() -> int:
     limits = []
     for case, (fault, flags, subjects) in CASES.items():
         rings = [partial(Speakers, NODES, flags=flags, **each) for each in subjects.values()]
-        measured = side_by_side([partial(suffer, each, fault, args.runs, args.seed) for each in rings])
+        runs = args.runs * _MORE_RUNS.get(case, 1)
+        measured = side_by_side([partial(suffer, each, fault, runs, args.seed) for each in rings])
         for subject, seconds in zip(subjects, measured, strict=True):
             row = heartbeat.row(case, subject, "s", seconds)
             if args.json:
