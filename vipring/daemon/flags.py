@@ -213,7 +213,7 @@ def speaker_parser() -> argparse.ArgumentParser:
         "--fast-lane-misses",
         metavar="N",
         help=f"consecutive missed heartbeats before a speaker is declared dead (default: {LANE.misses}); 3 is "
-        "enough if nodes never stall",
+        "enough if nodes never stall, but costs more CPU time",
     )
     parser.add_argument(
         "--fast-lane-pace",
@@ -274,7 +274,7 @@ def speaker_parser() -> argparse.ArgumentParser:
     _switch(
         parser,
         "--ready-without-bgp",
-        "become ready without waiting for a BGP session, so that a rolling update continues",
+        "become ready without waiting for a BGP session that other speakers have, so that a rolling update continues",
     )
     _add_relay_flags(parser)
     parser.add_argument("--insecure-ring", action="store_true", help="run the ring without encryption")
