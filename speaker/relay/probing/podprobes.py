@@ -93,7 +93,7 @@ class _Witness:
 
 
 class PodProbes:
-    """Follows `node_probes`, and never changes their verdicts. Times are monotonic seconds.
+    """Follows `neighbours`, and never changes their verdicts. Times are monotonic seconds.
 
     `namespaces_on` gives those that may have endpoints on a node. `endpoints_on` takes a node and a namespace, and returns a
     few of them, or None if that namespace is no longer among those.
@@ -101,11 +101,11 @@ class PodProbes:
 
     def __init__(
         self,
-        node_probes: NodeProbes,
+        neighbours: NodeProbes,
         namespaces_on: Callable[[str], Iterable[str]],
         endpoints_on: Callable[[str, str], Sequence[EndpointAddress] | None],
     ) -> None:
-        self._node_probes = node_probes
+        self._node_probes = neighbours
         self._namespaces_on = namespaces_on
         self._endpoints_on = endpoints_on
         self._unpinged: Mapping[str, bytes] = {}
@@ -128,7 +128,7 @@ class PodProbes:
     # Input
 
     def follow(self, now: float) -> None:
-        """Start and end witnesses, as nodes miss pings and answer them. Call it after each input of `node_probes`."""
+        """Start and end witnesses, as nodes miss pings and answer them. Call it after each input of `neighbours`."""
         self._follow_pings(now)
         before, self._given_up = self._given_up, set(filter(self._node_probes.given_up, self._by_node))
         for node in self._given_up - before:

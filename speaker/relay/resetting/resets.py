@@ -116,7 +116,7 @@ class _Round:
 
 
 class Resets:
-    """Follows the verdicts of `node_probes`. Without `options` it does nothing. Times are monotonic seconds.
+    """Follows the verdicts of `neighbours`. Without `options` it does nothing. Times are monotonic seconds.
 
     `node_object` returns an empty Node for an unknown name.
     """
@@ -124,12 +124,12 @@ class Resets:
     def __init__(
         self,
         options: ResetOptions | None,
-        node_probes: NodeProbes,
+        neighbours: NodeProbes,
         node_object: Callable[[str], Node],
         counts: ResetCounts,
     ) -> None:
         self._options = options
-        self._node_probes = node_probes
+        self._node_probes = neighbours
         self._node_object = node_object
         self._counts = counts
         self._versions: Collection[int] = ()
@@ -165,7 +165,7 @@ class Resets:
         self._update_targets([node for node in self._deaths if before.get(node) != nodes.get(node)], now)
 
     def follow(self, now: float) -> None:
-        """Begin and end deaths. Call it after each input of `node_probes`."""
+        """Begin and end deaths. Call it after each input of `neighbours`."""
         if self._options is None or (verdicts := self._node_probes.verdicts()) is self._verdicts:
             return
         self._verdicts = verdicts
