@@ -31,8 +31,8 @@ class Pinger:
         """Ping a watched member."""
         ping = self._ping(member, Way.DIRECT, now)
         watch.loss.sent(ping.seq, now)
-        if watch.accused:
-            # The accusation goes with the ping, so that the member can refute it at once.
+        if watch.accused or member.state is MemberState.SUSPECT:
+            # The accusation goes with the ping, so that the member can refute it at once. Its gossip may have been lost in a cut.
             accusation = Suspect(member.incarnation, member.name, self._me.name)
             self._transmitter.send_together(member, [encode(ping), encode(accusation)])
         else:

@@ -84,7 +84,7 @@ def accused_in_the_lane(bench: Bench, name: str) -> list[Output]:
 
 def asked_after_when_dead(bench: Bench, name: str) -> list[Output]:
     bench.wait_answered(0.5)
-    bench.hear(Dead(1, name, "x"))
+    bench.hear(Dead(1, name, "me", fast=True))
     return bench.wait(0.3)
 
 
@@ -150,3 +150,13 @@ def test_strangers_get_none(lane: SwimConfig) -> None:
         sent = [datagram for datagram in of(SendDatagram, act(bench, "stranger")) if datagram.to == PEER]
         assert sent
         assert not any(datagram.data[0] == 0x0C for datagram in sent)
+
+
+def test_every_heartbeat_to_a_suspect_carries_the_suspicion():
+    bench = Bench(FAST, meta=META)
+    bench.hear(alive("peer", 10, meta=META))
+    bench.hear(Suspect(1, "peer", "x"))
+    sent = [begin(bench, datagram, 2) for datagram in of(SendDatagram, bench.wait(0.35))]
+    pings = [kinds for kinds in sent if kinds[0] is Ping]
+    assert len(pings) >= 3
+    assert all(kinds == [Ping, Suspect] for kinds in pings)
