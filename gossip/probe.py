@@ -93,7 +93,7 @@ class Prober:
         due -= self._moved_s
         following = due + interval if due + interval > now else now + interval
         moved = self.tick_near(following, _MOVED * interval)
-        if moved <= now:
+        if moved <= now:  # An idle member's turn can be earlier by more than a short interval.
             moved = following
         self._moved_s = moved - following
         self._context.timers.set((TimerKind.PROBE_TICK, 0), moved)

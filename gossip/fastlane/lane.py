@@ -153,6 +153,7 @@ class FastLane:
         if (
             self._chosen
             and self._turns.spare_ticks
+            and self._timeouts.lateness.stretch == 1
             and all(watch.is_healthy for watch in self._watches.values())
         ):
             self._context.timers.set((TimerKind.FAST_TICK, 0), self._rhythm.rest(self._turns.spare_ticks))
@@ -182,7 +183,12 @@ class FastLane:
         elif self._membership.leaving:
             return
         elif kind is TimerKind.FAST_TICK:
-            self._tick(due, now)
+            awaited = (watch for watch in self._watches.values() if watch.unanswered)
+            until = min((watch.next_miss_at(self._config.pace_s) for watch in awaited), default=now)
+            if self._rhythm.postpone(until, now):
+                self._context.timers.set((TimerKind.FAST_TICK, 0), until)
+            else:
+                self._tick(due, now)
         elif kind is TimerKind.MISSED_TURN:
             self._rhythm.wake(due - self._config.pace_s / 2)
             self._tick(due, now)

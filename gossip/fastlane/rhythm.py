@@ -20,6 +20,9 @@ _MOST_SHIFT: Final = 0.1
 _EARLY: Final = 0.05
 """A margin: how early a tick may come if the process is awake anyway, as a share of a pace."""
 
+_MOST_WAIT: Final = 0.6
+"""The most that a tick is postponed, as a share of a pace. Derived: it exceeds the half pace that a late tick takes from the next."""
+
 
 class Rhythm:
     """The deadlines of one member's ticks, in monotonic seconds. `rng` gives the first deadline and the jitter."""
@@ -51,13 +54,20 @@ class Rhythm:
         return self.rest(max(0, self.skipped - ahead))
 
     def ticked(self, now: float) -> float:
-        """A tick is done. Returns the next deadline. A late tick does not delay the following ones."""
+        """A tick is done. Returns the next deadline. A late tick alone does not delay the following ones."""
         pace, most = self._pace_s, _MOST_SHIFT * self._pace_s
         shift = self._shift_s + pace * _JITTER * (2 * self._rng.random() - 1)
         self._shift_s, self.skipped = 0.0, 0
         self._ticked_at = now
         self._due = max(self._due + pace + min(most, max(-most, shift)), now + pace / 2)
         return self._due
+
+    def postpone(self, until: float, now: float) -> bool:
+        """Move the tick that is due, and the following ones with it. False if the wait would be negligible or too long."""
+        if not _JITTER < (until - now) / self._pace_s <= _MOST_WAIT:
+            return False
+        self._due = until
+        return True
 
     def nearest(self, at: float, within_s: float) -> float:
         """The expected tick nearest to `at`, or `at` itself if none is within `within_s`."""

@@ -20,7 +20,7 @@ With a lower value, scheduling delays keep a member from resting."""
 
 _MISSED: Final = 0.12
 """A turn is missed if its ping is late by this share of a pace.
-With a lower value, scheduling delays cost more ticks. A higher one shortens the time in which the misses are counted."""
+With a lower value, scheduling delays cost more ticks. A higher one delays the verdict."""
 
 _COVERED: Final = {1: 2, 2: 1}
 """By the paces from the nearest watcher's turn to this member's: the ticks up to that watcher's next turn.

@@ -185,6 +185,12 @@ class Watch:
         """Consecutive missed answers. The count begins again when someone else has reached the member."""
         return self._misses
 
+    def next_miss_at(self, pace_s: float) -> float:
+        """When the next miss should count. If the first heartbeat went out late, the misses still take a pace each."""
+        if self._doubted_at is None:
+            return self._asked_at + pace_s
+        return self._doubted_at + self._misses * pace_s
+
     @property
     def unseen_misses(self) -> int:
         """The misses that this node's rest before the silence has hidden.

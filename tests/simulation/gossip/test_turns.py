@@ -24,10 +24,8 @@ def idle_rings(seed, members):
         yield simulation, names, names[seed % members]
 
 
-def echoes(monkeypatch, seed, members, config=FAST):
+def note_echoes(monkeypatch, simulation, seconds):
     """The times of each member's ticks, and of the echoes that it got."""
-    simulation, _ = ring(members, seed, loss=0.0, config=config)
-    simulation.run(SETTLE_S)
     sent, got, send = defaultdict(set), defaultdict(list), Icmp.echo
 
     def note(icmp, host, target, nonce):
@@ -35,8 +33,16 @@ def echoes(monkeypatch, seed, members, config=FAST):
         got[target.name].append(simulation.now)
         send(icmp, host, target, nonce)
 
-    monkeypatch.setattr(Icmp, "echo", note)
-    simulation.run(WINDOW_S)
+    with monkeypatch.context() as patch:
+        patch.setattr(Icmp, "echo", note)
+        simulation.run(seconds)
+    return sent, got
+
+
+def echoes(monkeypatch, seed, members, config=FAST):
+    simulation, _ = ring(members, seed, loss=0.0, config=config)
+    simulation.run(SETTLE_S)
+    sent, got = note_echoes(monkeypatch, simulation, WINDOW_S)
     assert len(sent) == len(got) == members
     return sent.values(), got.values()
 
@@ -101,10 +107,44 @@ def test_a_short_stall_and_a_short_cut_do_not_add_up_to_a_death(seed, members):
         simulation.stall(victim, 0.3)
         simulation.run(0.1)
         simulation.partition([victim])
-        simulation.run(0.28)
+        simulation.run(0.29)
         simulation.heal()
         simulation.run(1)
         assert not dead(simulation)
+
+
+@pytest.mark.parametrize("members", [3, 6])
+@pytest.mark.parametrize("late", ["the member", "its nearest watcher"])
+def test_a_late_heartbeat_leaves_a_cut_as_much_room(monkeypatch, seed, members, late):
+    """The cut begins just after a heartbeat was due, which then goes out late or is sent by another watcher."""
+    for paces in (3, 4, 5):
+        simulation, names = ring(members, seed, loss=0.0)
+        simulation.run(SETTLE_S)
+        victim = names[seed % members]
+        _, got = note_echoes(monkeypatch, simulation, 0.4)
+        simulation.run(got[victim][-1] + paces * PACE_S - 0.01 - simulation.now)
+        simulation.stall(
+            victim if late == "the member" else simulation.node(victim).watchers(victim)[0], 0.05
+        )
+        simulation.run(0.018)
+        simulation.partition([victim])
+        simulation.run(0.297)
+        simulation.heal()
+        simulation.run(1)
+        assert not dead(simulation)
+
+
+def test_a_member_that_was_late_does_not_rest_for_a_while(monkeypatch, seed):
+    simulation, names = ring(3, seed, loss=0.0)
+    simulation.run(SETTLE_S)
+    for name in names:
+        simulation.stall(name, 0.35)
+    simulation.run(1.3)
+    sent, _ = note_echoes(monkeypatch, simulation, 0.9)
+    assert min(map(len, sent.values())) >= 8
+    simulation.run(SETTLE_S)
+    sent, _ = note_echoes(monkeypatch, simulation, 0.9)
+    assert max(map(len, sent.values())) <= 4
 
 
 @pytest.mark.parametrize(("plain", "probes"), [(0, 4), (1, 12)])

@@ -7,6 +7,7 @@ import random
 import pytest
 
 from gossip.fastlane.rhythm import Rhythm
+from gossip.fastlane.watch import Watch
 
 PACE_S = 0.1
 SEEDS = range(10)
@@ -84,3 +85,19 @@ def test_only_a_tick_that_is_near_enough_is_waited_for() -> None:
     due = rhythm.begin(5.0)
     assert rhythm.nearest(due + 20.3 * PACE_S, 0.4 * PACE_S) == pytest.approx(due + 20 * PACE_S)
     assert rhythm.nearest(due + 20.3 * PACE_S, 0.2 * PACE_S) == due + 20.3 * PACE_S
+
+
+@pytest.mark.parametrize(("wait", "moved"), [(-1, 0), (0.002, 0), (0.12, 0.12), (0.5, 0.5), (0.9, 0)])
+def test_a_postponed_tick_moves_the_following_ones(wait, moved):
+    rhythm = Rhythm(PACE_S, random.Random(1))
+    due = rhythm.begin(0.0)
+    assert rhythm.postpone(due + wait * PACE_S, due) == bool(moved)
+    assert rhythm.ticked(due + moved * PACE_S) == pytest.approx(due + (1 + moved) * PACE_S, abs=PACE_S / 100)
+
+
+def test_misses_are_due_a_pace_apart_and_later_delays_do_not_add_up():
+    watch = Watch("n1")
+    for asked_at, missed_at, due in [(5.04, 5.14, 5.14), (5.14, 5.26, 5.24), (5.26, 5.34, 5.34)]:
+        watch.asked(asked_at, signed=True)
+        assert watch.next_miss_at(PACE_S) == pytest.approx(due)
+        watch.missed(missed_at, proven=True)
