@@ -26,6 +26,7 @@ OPTIONS = {
     "outages": "",
     "heartbeat": "--runs 9 --minutes 3 idle-5 power-off last-request kill hang stall short-cut loss",
     "failover_ratio": "",
+    "false_deaths": "",
     "speaker_rest": "--settle 30 --seconds 30",
     "other_services": "",
     "relay": "",

@@ -31,13 +31,12 @@ _SETTLE_S: Final = 4.0
 _BOTH: Final = {LATEST: {"release": LATEST}, "today": {}}
 _MIXED: Final = {f"{count} of {NODES} upgraded": {"release": LATEST, "upgraded": count} for count in (1, 2)}
 CASES: Final = {
-    "power-off": (heartbeat.power_off, [], _BOTH | _MIXED),
-    "kill-speaker": (partial(heartbeat.signalled, signal.SIGKILL, children=True), [], _BOTH),
-    "power-off, quick": (heartbeat.power_off, ["--failure-detection=quick"], _BOTH),
+    "power-off": (heartbeat.power_off, [], _BOTH | _MIXED, 1),
+    "kill-speaker": (partial(heartbeat.signalled, signal.SIGKILL, children=True), [], _BOTH, 1),
+    # Its limit allows 20 ms more. With 20 runs, the heartbeats' phase alone puts two medians about 15 ms apart.
+    "power-off, quick": (heartbeat.power_off, ["--failure-detection=quick"], _BOTH, 4),
 }
-"""Each case's fault, the speakers' flags, and the arguments of its rings."""
-_MORE_RUNS: Final = {"power-off, quick": 4}
-"""Its limit allows 20 ms more. With 20 runs, the heartbeats' phase alone puts two medians about 15 ms apart."""
+"""Each case's fault, the speakers' flags, the arguments of its rings, and the factor for `--runs`."""
 
 
 def suffer(
@@ -73,9 +72,9 @@ def main() -> int:
     if not args.inside:
         return enter("bench.failover_ratio", [*sys.argv[1:], "--inside"], timeout_s=300 + 60 * args.runs)
     limits = []
-    for case, (fault, flags, subjects) in CASES.items():
+    for case, (fault, flags, subjects, factor) in CASES.items():
         rings = [partial(Speakers, NODES, flags=flags, **each) for each in subjects.values()]
-        runs = args.runs * _MORE_RUNS.get(case, 1)
+        runs = args.runs * factor
         measured = side_by_side([partial(suffer, each, fault, runs, args.seed) for each in rings])
         for subject, seconds in zip(subjects, measured, strict=True):
             row = heartbeat.row(case, subject, "s", seconds)
