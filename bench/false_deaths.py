@@ -1,6 +1,6 @@
 """How often a live member is declared dead, beside the last release, in virtual time.
 
-`python -m bench.false_deaths [--runs N] [--seed N] [--json FILE]`, about eight minutes. Both versions get the same seeds.
+`python -m bench.false_deaths [--runs N] [--seed N] [--json FILE]`, about 15 minutes. Both versions get the same seeds.
 The limits have no margin, so a small N can break one by chance.
 """
 

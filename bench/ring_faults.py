@@ -14,6 +14,8 @@ from gossip.simulator import Network, Simulation
 MEMBERS: Final = (3, 4, 5, 6)
 _SETTLE_S: Final = 6.0
 _STEP_S: Final = 0.05
+_SUSPICION_S: Final = 25.0
+"""The longest suspicion in these rings ends within this time."""
 
 Fault = Callable[[Simulation, str, random.Random], None]
 
@@ -40,7 +42,7 @@ def cut_after_delays(seconds: float, ring: Simulation, victim: str, rng: random.
 
 
 def stall_under_load(delays_per_s: int, ring: Simulation, victim: str, rng: random.Random) -> None:
-    """The member stalls, after all others have been delayed again and again for 1 to 6 s."""
+    """All others are delayed again and again. After 1 to 6 s of that, the member stalls."""
     free_at = {name: 0.0 for name in ring.names() if name != victim}
     for step in range(-rng.randint(20, 120), 26):
         if step == 0:
@@ -56,7 +58,7 @@ def stall_under_load(delays_per_s: int, ring: Simulation, victim: str, rng: rand
 def loss(ring: Simulation, _victim: str, _: random.Random) -> None:
     """All links lose packets."""
     ring.network = Network(loss=0.1)
-    ring.run(20)
+    ring.run(40)
 
 
 def healed_partition(ring: Simulation, _: str, rng: random.Random) -> None:
@@ -66,15 +68,25 @@ def healed_partition(ring: Simulation, _: str, rng: random.Random) -> None:
     ring.run(rng.uniform(0.5, 10))
     ring.heal()
     ring.happenings.clear()
-    ring.run(8)
+    ring.run(_SUSPICION_S)
+
+
+def healed_one_way_cut(ring: Simulation, victim: str, rng: random.Random) -> None:
+    """The member sends, but receives nothing. Only deaths after the healing count."""
+    ring.set_loss(victim, loss_in=1.0)
+    ring.run(rng.uniform(0.5, 10))
+    ring.set_loss(victim, loss_in=0.0)
+    ring.happenings.clear()
+    ring.run(_SUSPICION_S)
 
 
 FAULTS: Final[dict[str, Fault]] = {
     "stall of 0.68 s": partial(stall, 0.68),
     "cut of 0.29 s": partial(cut, 0.29),
     "cut of 0.29 s, after delays": partial(cut_after_delays, 0.29),
-    "10 % loss for 20 s": loss,
+    "10 % loss for 40 s": loss,
     "healed partition of 0.5 to 10 s": healed_partition,
+    "healed one-way cut of 0.5 to 10 s": healed_one_way_cut,
     "stall of 0.8 s": partial(stall, 0.8),
     "stall of 0.7 to 1.2 s, light load": partial(stall_under_load, 1),
     "stall of 0.7 to 1.2 s, heavy load": partial(stall_under_load, 3),
