@@ -15,13 +15,13 @@ _JITTER: Final = 0.005
 """A margin: the most jitter, as a share of a pace. It keeps a tick from always meeting another periodic event."""
 
 _MOST_SHIFT: Final = 0.1
-"""A margin: the most that pings move a deadline, as a share of a pace. So no peer can hurry or delay this node."""
+"""A margin: the most that pings move a deadline, as a share of a pace. So no peer's pings can hurry or delay this node."""
 
 _EARLY: Final = 0.05
 """A margin: how early a tick may come if the process is awake anyway, as a share of a pace."""
 
 _MOST_WAIT: Final = 0.6
-"""The most that a tick is postponed, as a share of a pace. Derived: it exceeds the half pace that a late tick takes from the next."""
+"""The longest postponement of a tick, as a share of a pace. Derived: it exceeds the half pace that a late tick takes from the next."""
 
 
 class Rhythm:

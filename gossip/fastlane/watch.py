@@ -186,10 +186,13 @@ class Watch:
         return self._misses
 
     def next_miss_at(self, pace_s: float) -> float:
-        """When the next miss should count. If the first heartbeat went out late, the misses still take a pace each."""
+        """When the next miss should count. If the first heartbeat went out late, the misses still take a pace each.
+
+        Infinite for a doubt without misses, such as after a relayed answer, so that it does not hurry another member's count.
+        """
         if self._doubted_at is None:
             return self._asked_at + pace_s
-        return self._doubted_at + self._misses * pace_s
+        return self._doubted_at + self._misses * pace_s if self._misses else float("inf")
 
     @property
     def unseen_misses(self) -> int:
