@@ -431,6 +431,8 @@ class SwimNode:
         elif isinstance(message, Dead) and (self._lane is None or self._lane.trusts(message, now)):
             self._membership.dead(message, now)
         elif isinstance(message, Dead | Suspect):
+            if self._lane is not None:
+                self._lane.refute_again(message, source)
             # A death that is hearsay is a suspicion, as a pushed one is: the member gets its time to refute.
             self._membership.suspect(Suspect(message.incarnation, message.node, message.accuser), now)
             if self._lane is not None and isinstance(message, Suspect) and message.fast:

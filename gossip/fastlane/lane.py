@@ -367,6 +367,12 @@ class FastLane:
         if watch is not None:
             self._verdicts.agreed(watch, accuser.name, now)
 
+    def refute_again(self, message: Suspect | Dead, source: Endpoint) -> None:
+        """Reply to a member that accuses an earlier incarnation of this node. It has missed the refutation."""
+        outdated = message.node == self._me.name and message.incarnation < self._me.incarnation
+        if outdated and not self._membership.leaving and (accuser := self._sender(message.accuser, source)):
+            self._transmitter.send_together(accuser, [self._membership.own_alive()])
+
     def trusts(self, verdict: Dead, now: float) -> bool:
         """Whether to accept a death, and not take it as a mere suspicion.
 

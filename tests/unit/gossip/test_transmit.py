@@ -160,3 +160,13 @@ def test_every_heartbeat_to_a_suspect_carries_the_suspicion():
     pings = [kinds for kinds in sent if kinds[0] is Ping]
     assert len(pings) >= 3
     assert all(kinds == [Ping, Suspect] for kinds in pings)
+
+
+@pytest.mark.parametrize(("source", "replies"), [(PEER, [(PEER, [Alive])]), (OTHER, [])])
+def test_an_accuser_that_missed_the_refutation_gets_it_again(source, replies):
+    bench = Bench(FAST, meta=META)
+    bench.hear(alive("peer", 10, meta=META))
+    bench.hear(Suspect(1, "me", "peer"))
+    bench.wait_answered(3)
+    sent = of(SendDatagram, bench.hear(Suspect(1, "me", "peer"), source=source))
+    assert [(each.to, begin(bench, each, 2)) for each in sent] == replies
