@@ -63,9 +63,22 @@ def whole_speakers(name: str = "heartbeat") -> list[str]:
     ]
 
 
+def false_deaths() -> list[str]:
+    """The rings with a false death, for each fault and version."""
+    result = (facts.RESULTS / "false_deaths.json").read_bytes()
+    found = json.loads(result)
+    rows = ([case, *map(str, counts)] for case, counts in found["rows"].items())
+    return [
+        *marks.table(["fault", VERSIONS[found["release"]], "today"], rows),
+        "",
+        f"{marks.origin(result)}, {found['runs']} rings each.",
+    ]
+
+
 TABLES: Final[Mapping[str, marks.Make]] = {
     "bench.heartbeat": whole_speakers,
     "bench.failover_ratio": partial(whole_speakers, "failover_ratio"),
+    "bench.false_deaths": false_deaths,
     "bench.fastlane": fastlane,
 }
 
