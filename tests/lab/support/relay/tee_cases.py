@@ -17,7 +17,7 @@ from tests.lab.support.relay import (
     spread_cases,
 )
 from tests.lab.support.relay.relay_cases import BOTH, Cases, connections, proofs, survive
-from tests.lab.support.relay.relay_hosts import IP, TEE, VERSIONS, Network, Node, address, packed
+from tests.lab.support.relay.relay_hosts import IP, TEE, VERSIONS, Network, Node, address, packed, wait
 from tests.lab.support.relay.spread_cases import CLUSTER, Spreading
 
 CASES = Cases()
@@ -119,7 +119,8 @@ def a_proof_from_any_address_is_answered():
         other = address(version, 0, 77)
         a.ip(f"address add {other} dev eth0 {'nodad' * (version == 6)}")
         a.ip(f"route add {b.address[version]} dev eth0 src {other}")
-    assert proofs(a, b) == BOTH
+    # Even with nodad, the kernel finishes setting up an IPv6 address in the background.
+    wait("an answer to both proofs", lambda: proofs(a, b) == BOTH)
 
 
 for each in (
