@@ -53,6 +53,14 @@ def crash(simulation: Simulation, names: list[str], victims: list[str], within_s
     return simulation.elapsed - before
 
 
+def cut(simulation: Simulation, name: str, seconds: float, *, then_s: float = 2) -> None:
+    """Cut a member off for so long, and run for `then_s` after the healing."""
+    simulation.partition([name])
+    simulation.run(seconds)
+    simulation.heal()
+    simulation.run(then_s)
+
+
 def told(simulation: Simulation, kind: type, about: str | None = None) -> list[Happening]:
     """What members told of this kind, about one member or anything."""
     return [

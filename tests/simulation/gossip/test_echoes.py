@@ -9,7 +9,7 @@ from gossip.config import SwimConfig
 from gossip.fastconfig import FastLaneConfig
 from gossip.fastlane.loss import WINDOW_S
 from gossip.outputs import MemberDoubtful
-from tests.simulation.gossip.rings import FAST, crash, dead, ring
+from tests.simulation.gossip.rings import FAST, crash, cut, dead, ring
 
 QUICK = SwimConfig(fast_lane=FastLaneConfig(quick=True))
 BOTH = pytest.mark.parametrize("config", [FAST, QUICK], ids=["default", "quick"])
@@ -29,13 +29,6 @@ def found_after(simulation, names, victim):
         lambda: all(simulation.views()[each] == living for each in living), within_s=3
     )
     return simulation.elapsed - began
-
-
-def cut(simulation, name, seconds):
-    simulation.partition([name])
-    simulation.run(seconds)
-    simulation.heal()
-    simulation.run(2)
 
 
 def test_an_idle_member_gets_a_seventh_of_the_datagrams(seed):

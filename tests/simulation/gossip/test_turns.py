@@ -9,7 +9,7 @@ from gossip.config import SwimConfig
 from gossip.fastconfig import FastLaneConfig
 from gossip.outputs import MemberDoubtful
 from gossip.simulator.icmp import Icmp
-from tests.simulation.gossip.rings import FAST, crash, dead, ring, told
+from tests.simulation.gossip.rings import FAST, crash, cut, dead, ring, told
 
 PACE_S = FastLaneConfig().pace_s
 SETTLE_S = 12
@@ -83,10 +83,7 @@ def test_an_alert_that_overtakes_an_echo_counts(seed, members):
 def test_a_short_cut_is_no_death_and_earns_patience_for_a_longer_one(seed, members):
     for simulation, _, victim in idle_rings(seed, members):
         for seconds in (0.29, 0.45):
-            simulation.partition([victim])
-            simulation.run(seconds)
-            simulation.heal()
-            simulation.run(3)
+            cut(simulation, victim, seconds, then_s=3)
             assert not dead(simulation)
             misses = [each.what.misses for each in told(simulation, MemberDoubtful, victim)]
             if max(misses) < 3:
@@ -106,10 +103,7 @@ def test_a_short_stall_and_a_short_cut_do_not_add_up_to_a_death(seed, members):
     for simulation, _, victim in idle_rings(seed, members):
         simulation.stall(victim, 0.3)
         simulation.run(0.1)
-        simulation.partition([victim])
-        simulation.run(0.29)
-        simulation.heal()
-        simulation.run(1)
+        cut(simulation, victim, 0.29, then_s=1)
         assert not dead(simulation)
 
 
@@ -127,10 +121,7 @@ def test_a_late_heartbeat_leaves_a_cut_as_much_room(monkeypatch, seed, members, 
             victim if late == "the member" else simulation.node(victim).watchers(victim)[0], 0.05
         )
         simulation.run(0.018)
-        simulation.partition([victim])
-        simulation.run(0.297)
-        simulation.heal()
-        simulation.run(1)
+        cut(simulation, victim, 0.297, then_s=1)
         assert not dead(simulation)
 
 

@@ -150,23 +150,3 @@ def test_strangers_get_none(lane: SwimConfig) -> None:
         sent = [datagram for datagram in of(SendDatagram, act(bench, "stranger")) if datagram.to == PEER]
         assert sent
         assert not any(datagram.data[0] == 0x0C for datagram in sent)
-
-
-def test_every_heartbeat_to_a_suspect_carries_the_suspicion():
-    bench = Bench(FAST, meta=META)
-    bench.hear(alive("peer", 10, meta=META))
-    bench.hear(Suspect(1, "peer", "x"))
-    sent = [begin(bench, datagram, 2) for datagram in of(SendDatagram, bench.wait(0.35))]
-    pings = [kinds for kinds in sent if kinds[0] is Ping]
-    assert len(pings) >= 3
-    assert all(kinds == [Ping, Suspect] for kinds in pings)
-
-
-@pytest.mark.parametrize(("source", "replies"), [(PEER, [(PEER, [Alive])]), (OTHER, [])])
-def test_an_accuser_that_missed_the_refutation_gets_it_again(source, replies):
-    bench = Bench(FAST, meta=META)
-    bench.hear(alive("peer", 10, meta=META))
-    bench.hear(Suspect(1, "me", "peer"))
-    bench.wait_answered(3)
-    sent = of(SendDatagram, bench.hear(Suspect(1, "me", "peer"), source=source))
-    assert [(each.to, begin(bench, each, 2)) for each in sent] == replies
