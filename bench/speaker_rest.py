@@ -52,7 +52,7 @@ RELAY_CPU: Final = 0.3
 CPU time counts as a part of that without the relay. This limit notices when it doubles."""
 BESIDE_RELEASE: Final = {"private_dirty_mb": ("memory", 1.05), "core": ("CPU time", 1.2)}
 """For figures of Usage: their name, and their limit as a multiple of the last release's in the same run."""
-BASELINE: Final = "f52e6ceb"
+BASELINE: Final = released.SIXTH
 """Version 0.5.0. The limits in `Comparison` refer to it, whichever release is the latest."""
 BASELINE_NODES: Final = (3, NODES)
 

@@ -29,15 +29,18 @@ FOURTH: Final = "6c15b58c"
 """Version 0.3.0, the last without a reporter."""
 FIFTH: Final = "1c380372"
 """Version 0.4.0, the last without resets."""
-LATEST: Final = "f52e6ceb"
-"""Version 0.5.0. The next release takes this name, so a recorded figure or a known fault needs one of those above."""
+SIXTH: Final = "f52e6ceb"
+"""Version 0.5.0, the last without client lists."""
+LATEST: Final = "dadc9bf4"
+"""Version 0.6.0. The next release takes this name, so a recorded figure or a known fault needs one of those above."""
 VERSIONS: Final = {
     COMMIT: "the first build of 0.1.0",
     SECOND: "0.1.0",
     THIRD: "0.2.0",
     FOURTH: "0.3.0",
     FIFTH: "0.4.0",
-    LATEST: "0.5.0",
+    SIXTH: "0.5.0",
+    LATEST: "0.6.0",
 }
 """What the manual calls each of them."""
 

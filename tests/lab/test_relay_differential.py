@@ -66,6 +66,6 @@ def test_it_finds_the_faults_of_an_earlier_release():
 @pytest.mark.parametrize("fault", FAULTS_OF_0_5_0)
 def test_the_schedules_find_the_faults_of_0_5_0(fault):
     seed, failure = FAULTS_OF_0_5_0[fault]
-    done = played("--only=schedules", "--release=f52e6ceb", str(seed))
+    done = played("--only=schedules", f"--release={released.SIXTH}", str(seed))
     assert done.returncode == 1, done.stdout + done.stderr
     assert failure in done.stdout, done.stdout + done.stderr

@@ -32,6 +32,7 @@ SLOW_S = {
     "upgrade-first": 70,
     "upgrade-fourth": 100,
     "upgrade-latest": 60,
+    "upgrade-sixth": 100,
     "upgrade-third": 100,
 }
 """The scenarios that are marked slow, and about how long each takes."""

@@ -93,7 +93,7 @@ def test_generated_nodes(version):
 
 
 def observed_in_release(cases):
-    source = str(released.sources(released.LATEST))
+    source = str(released.sources(released.SIXTH))
     output = subprocess.check_output(
         [sys.executable, "-P", responder_probe.__file__],
         input=pickle.dumps(cases),

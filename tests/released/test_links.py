@@ -56,7 +56,8 @@ def printed(commit: str) -> set[str]:
         (released.THIRD, {"docs/helm.md", "docs/trouble.md#bfddown", "docs/trouble.md#strictarpoff"}),
         (released.FOURTH, {"docs/helm.md", "docs/trouble.md#otherproxy"}),
         (released.FIFTH, {"docs/helm.md", "docs/trouble.md#reportercannotwork"}),
-        (released.LATEST, {"docs/helm.md", "docs/trouble.md#resetsunavailable"}),
+        (released.SIXTH, {"docs/helm.md", "docs/trouble.md#resetsunavailable"}),
+        (released.LATEST, {"docs/helm.md", "docs/trouble.md#resetslimited"}),
     ],
     ids=list(released.VERSIONS),
 )

@@ -170,17 +170,20 @@ def test_the_command_prints_them_from_a_bundle(death, tmp_path):
 
 
 @pytest.mark.system
-def test_the_latest_release_tells_the_same_moves_from_such_journals(death, tmp_path):
+@pytest.mark.parametrize("release", [released.SIXTH, released.LATEST])
+def test_a_release_tells_the_same_moves_from_such_journals(death, tmp_path, release):
     death.reset(0, 0.2, unanswered=2, apiServer=3, throughNode=4)
     words = ["timeline", "--json", "--from", bundle(death.cluster.journals(), tmp_path / "bundle")]
-    source = released.sources(released.LATEST)
+    source = released.sources(release)
     environment = {**os.environ, "PYTHONPATH": str(source)}
     command = [sys.executable, "-P", "-m", "vipring"]
-    assert released.VERSIONS[released.LATEST].encode() in subprocess.check_output(
+    assert released.VERSIONS[release].encode() in subprocess.check_output(
         [*command, "--version"], env=environment
     )
     theirs = json.loads(subprocess.check_output([*command, *words], env=environment))
     ours = json.loads(CliRunner().invoke(app, words).stdout)
-    assert [each.pop("unanswered") for each in ours["resets"]] == [2]
+    assert [each["unanswered"] for each in ours["resets"]] == [2]
+    if release == released.SIXTH:
+        del ours["resets"][0]["unanswered"]
     assert theirs["moves"]
     assert theirs == {key: ours[key] for key in theirs}
