@@ -79,6 +79,7 @@ from speaker.memberspage import MembersPage
 from speaker.options import DEFAULT_RING_PORT, RingOptions, SpeakerOptions
 from speaker.readiness import first_reason, sentence
 from speaker.relay.announcer import Relay
+from speaker.relay.proxyversion import read_version
 from speaker.ring.members import PeerComplaints, SpeakerPods
 from speaker.ring.shell import LEAVE_S, RingKeeper
 from speaker.ring.unreachable import Reachability
@@ -179,6 +180,7 @@ class Speaker:
             idle_clients=options.reset_idle_clients,
             ring=ring is not None,
             rng=self._rng,
+            read_version=read_version,
         )
         announcers += (self._bgp, relaying)
         self._gate = StartGate()

@@ -338,6 +338,23 @@ class RelayPartStatus(msgspec.Struct, frozen=True):
     reason_code: str = ""
 
 
+class ClientListStatus(msgspec.Struct, frozen=True):
+    """One list of other nodes' clients, for an IP `version`. It is `full` also if it has refused a client that may still be there."""
+
+    namespaces: tuple[str, ...]
+    version: int
+    clients: int
+    size: int
+    full: bool = False
+
+
+class BudgetReason(StrEnum):
+    """Why a node's client lists share a small budget. In both cases kube-proxy runs in nftables mode."""
+
+    SLOW_VERSION = "KubeProxyReadsLists"
+    UNKNOWN_VERSION = "KubeProxyVersionUnknown"
+
+
 class RelayStatus(msgspec.Struct, frozen=True):
     """The relay. `mode` is the value of --relay; `state` is active, starting, off, or unavailable with a `reason`.
 
@@ -362,6 +379,11 @@ class RelayStatus(msgspec.Struct, frozen=True):
     """Whether connections to a dead node's API server and marked Pods are reset. Null without --reset-connections."""
     reset_limits: dict[str, str] = {}
     """Why some connections to a dead node get no reset, by `ResetLimit` (announcer/relay/messages.py)."""
+    client_lists: tuple[ClientListStatus, ...] = ()
+    client_list_budget: str = ""
+    """The `BudgetReason`. Empty if the lists have their full size."""
+    kube_proxy_version: str = ""
+    """Empty if it is unknown. It is read only in nftables mode."""
 
 
 class Gap(StrEnum):

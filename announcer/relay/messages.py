@@ -27,6 +27,8 @@ HOP_BITS: Final = 10
 """The size of a NeighbourNumber."""
 CLIENT_LISTS: Final = 64
 """The most client lists of one IP version."""
+FULL_LIST_SIZE: Final = 65_535
+"""The most connections of one client list."""
 NODE_NUMBERS: Final = range(1, 0x8000)
 """Each node has one of these in the whole cluster. A packet carries that of the node at which its search began."""
 
@@ -109,6 +111,12 @@ class ClientList(NamedTuple):
     present: bool = True
 
 
+class ClientListSize(NamedTuple):
+    """Each client list has room for so many connections, from the next Commit on. Until then, the lists keep their size."""
+
+    size: Annotated[int, range(1, FULL_LIST_SIZE + 1)]
+
+
 class Origin(NamedTuple):
     """A search that began at the proven neighbour with this number returns to `via`. Key: IP version, number."""
 
@@ -147,6 +155,22 @@ class OtherPort(NamedTuple):
     address: Packed
     protocol: Annotated[int, range(256)]
     port: Port
+    present: bool = True
+
+
+class ServicePort(NamedTuple):
+    """A port of any Service of a SpreadAddress. Key: all fields."""
+
+    address: Packed
+    protocol: Annotated[int, range(256)]
+    port: Port
+    present: bool = True
+
+
+class PortsListed(NamedTuple):
+    """New connections to this SpreadAddress are spread only if they have a ServicePort."""
+
+    address: Packed
     present: bool = True
 
 
@@ -294,6 +318,8 @@ Entry: TypeAlias = (
     | Rejected
     | SpreadAddress
     | OtherPort
+    | ServicePort
+    | PortsListed
     | NeighbourNumber
 )
 ResetCommand: TypeAlias = ListConnections | ResetConnections | DeleteUnanswered | StopResets
@@ -301,6 +327,7 @@ Command: TypeAlias = (
     Entry
     | BucketMap
     | OwnNumber
+    | ClientListSize
     | Commit
     | Remove
     | DeleteFlows
@@ -427,6 +454,31 @@ class Connections(NamedTuple):
     """-1 if conntrack cannot be read."""
 
 
+class ListUsage(NamedTuple):
+    """One client list."""
+
+    version: Version
+    number: Annotated[int, range(CLIENT_LISTS)]
+    clients: int
+    size: int
+    full: bool
+    """It has no room now, or had none for a connection that may still be open."""
+
+
+class ClientListUsage(NamedTuple):
+    """All client lists. Sent with `ReadCounters.follow`, after a change."""
+
+    lists: tuple[ListUsage, ...] = ()
+
+
 Event: TypeAlias = (
-    Available | Unavailable | Applied | Restored | FlowsDeleted | Counters | Connections | ConnectionsReset
+    Available
+    | Unavailable
+    | Applied
+    | Restored
+    | FlowsDeleted
+    | Counters
+    | Connections
+    | ConnectionsReset
+    | ClientListUsage
 )

@@ -17,9 +17,11 @@ from announcer.child.setup import inherited_link, setup
 from announcer.relay.kernel import conntrack
 from announcer.relay.kernel.hostchanges import HostChanges
 from announcer.relay.kernel.otherproxy import OtherProxies
+from announcer.relay.listkeeper import ListKeeper
 from announcer.relay.messages import (
     Applied,
     BucketMap,
+    ClientListSize,
     Command,
     Commit,
     CountConnections,
@@ -37,7 +39,6 @@ from announcer.relay.messages import (
 from announcer.relay.protocol import COMMANDS, EVENTS
 from announcer.relay.resetting.clientprober import ClientProber
 from announcer.relay.resetting.resetter import Resetter
-from announcer.relay.ruleset import unknown
 from announcer.relay.ruleset.elements import version_of_entry
 from announcer.relay.table import Table
 
@@ -87,8 +88,9 @@ class _Shell:
         self._count_at = -math.inf
         """Earlier requests for a count are skipped. Infinite while one is under way."""
         self._jobs: deque[Generator[None, None, Event]] = deque()
-        self._resetter = Resetter(self._channel.send, self._working_versions)
+        self._resetter = Resetter(self._channel.send, self._working_versions, self._prepare_resets)
         self._prober = ClientProber(self._channel.send, self._resetter.jobs)
+        self._lists = ListKeeper(self._tables, self._channel.send, self._resetter.jobs)
 
     def run(self) -> None:
         poll = select.poll()
@@ -148,9 +150,9 @@ class _Shell:
                     command,
                     {version: self._tables[version].client_lists for version in self._working_versions()},
                 )
-            case OwnNumber(number):
+            case OwnNumber() | ClientListSize():
                 for table in self._tables.values():
-                    table.tag = unknown.TAGS[number]
+                    table.configure(command)
                 self._staged.update(self._tables)
             case ReadCounters():
                 self._counters_at = monotonic() if command.follow else self._counters_at
@@ -185,6 +187,7 @@ class _Shell:
         changed = may_ask and self._changes.take(sum(table.element_writes for table in tables))
         self._check_at = math.inf
         self._sync([table for table in tables if changed or now >= table.sync_at])
+        self._lists.check(now, measure=self._counters_at < math.inf)
         if self._has_worked:
             self._has_worked = bool(self._jobs) or self._resetter.next_deadline() < math.inf
             privileges.release_memory()
@@ -230,6 +233,9 @@ class _Shell:
         except StopIteration as done:
             is_deletion = self._jobs.popleft() is self._deleting
             (self._resetter.report_deletions if is_deletion else self._channel.send)(done.value)
+
+    def _prepare_resets(self, version: int) -> None:
+        self._tables[version].prepare_resets(monotonic())
 
     def _working_versions(self) -> list[int]:
         return [version for version, table in self._tables.items() if table.works]

@@ -54,6 +54,7 @@ from speaker.relay.diagnostics import logevents, status
 from speaker.relay.diagnostics.gaps import Gaps
 from speaker.relay.draining import Draining
 from speaker.relay.probing.verdicts import NeighbourChanged
+from speaker.relay.proxyversion import ProxyVersion, Reader
 from speaker.relay.resetting.resetcounts import DeathSummary
 from speaker.relay.resetting.resets import ApiServerDead, ResetOptions
 from speaker.relay.topology import Link
@@ -78,6 +79,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
     `excluded` are regular expressions for interfaces that are no second networks.
     `resets` is the value of --reset-connections, and `ring` says whether the speaker has one.
     `grace_s` and `idle_clients` are those of --connection-grace-period and --reset-idle-clients.
+    `read_version` asks kube-proxy for its version.
     """
 
     def __init__(
@@ -94,6 +96,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         rng: random.Random | None = None,
         grace_s: float = DEFAULT_GRACE_S,
         idle_clients: bool = True,
+        read_version: Reader | None = None,
     ) -> None:
         self._resets, self._ring = resets, ring
         self._api_server_dead: Callable[[], None] = lambda: None
@@ -105,6 +108,12 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         self._core = RelayCore(decider, options, grace_s=grace_s, idle_clients=idle_clients)
         self._availability = Availability(mode)
         self._draining = Draining(record)
+        self._idle_clients, self._lists = idle_clients, messages.ClientListUsage()
+        self._proxy = ProxyVersion(
+            read_version,
+            lambda: decider.node_object(decider.node).host_ip,
+            lambda limited: self._input(partial(self._core.set_list_budget, limited=limited)),
+        )
         self._runs = child is not None and mode != "off"
         self._sockets: dict[int, ProbeSocket] = {}
         self._listing = Listing([], frozenset())
@@ -272,6 +281,9 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             parts=self._availability.parts,
             resets=self._availability.resets(ring=self._ring) if self._resets else None,
             reset_limits=self._availability.reset_limits(ring=self._ring, marked_pods=self._resets),
+            client_lists=status.of_client_lists(self._core, self._lists),
+            client_list_budget=self._proxy.budget.reason or "",
+            kube_proxy_version=self._proxy.budget.version or "",
         )
 
     # Tasks
@@ -289,6 +301,8 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
         try:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._run_timer, child)
+                if self._idle_clients:
+                    tasks.start_soon(self._proxy.run)
                 while not child.ended:
                     await anyio.wait_readable(child.fileno())
                     for event in child.receive():
@@ -425,6 +439,8 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
             case messages.Counters():
                 self._counters = event
                 self._input(partial(self._core.receive_counters, event))
+            case messages.ClientListUsage():
+                self._lists = event
             case messages.Connections():
                 self._draining.counted(event.established, announcing=self._announcing)
             case _:
@@ -448,6 +464,7 @@ class Relay(Announcer, Prerequisite, ReadinessCheck, Listener, NodeWatcher, Spre
 
     def _note_availability(self, event: messages.Available | messages.Unavailable) -> None:
         self._availability.report(event)
+        self._proxy.set_modes(self._availability.working.values())
         works = isinstance(event, messages.Available)
         missing = (
             event.proxy_missing

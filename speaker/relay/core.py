@@ -144,6 +144,11 @@ class RelayCore:
         self._set_reset_versions(now)
         self._schedule(now)
 
+    def set_list_budget(self, now: float, *, limited: bool) -> None:
+        """Say whether the client lists must stay small."""
+        self._planner.set_list_budget(limited=limited)
+        self._schedule(now)
+
     def set_wait(self, now: float, *, held: bool, expired: bool) -> None:
         """`held` delays the first Commit. This node then answers no proofs, so no neighbour hands it a connection."""
         self._held = held
@@ -315,6 +320,10 @@ class RelayCore:
     def avoided_count(self) -> int:
         """The number of avoided endpoints."""
         return self._planner.avoided_count
+
+    def namespaces_of(self, client_list: int) -> tuple[str, ...]:
+        """The namespaces whose clients are in the lists with this number."""
+        return self._planner.client_lists.namespaces_of(client_list)
 
     def neighbours(self) -> list[ProbedNeighbour]:
         """Every probed address of another node."""

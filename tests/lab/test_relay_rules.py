@@ -11,6 +11,7 @@ from tests.lab.support import echo_cases, route_cases
 from tests.lab.support.relay import (
     bucket_cases,
     client_cases,
+    firewall_cases,
     relay_cases,
     relay_host_cases,
     relay_process_cases,
@@ -31,6 +32,7 @@ SLOW = {
     "many_next_hops": 2,
     "a_full_list_costs_another_namespace_nothing": 4,
     "probes_end_when_the_node_returns": 4,
+    "vanished_clients_leave_a_full_list_and_living_ones_stay": 9,
     "more_nodes_than_a_buckets_group": 10,
     "a_thousand_neighbours": 4,
     "mixed_planned_changes_break_nothing": 10,
@@ -102,6 +104,11 @@ def test_host(name: str) -> None:
 @pytest.mark.parametrize("name", marked(tee_cases.CASES))
 def test_tee(name: str) -> None:
     run_case(tee_cases, name)
+
+
+@pytest.mark.parametrize("name", marked(firewall_cases.CASES))
+def test_behind_a_firewall(name: str) -> None:
+    run_case(firewall_cases, name)
 
 
 def run_case(module, name: str) -> None:

@@ -155,6 +155,7 @@ CATALOG: Final[dict[str, Kind]] = {
         "note", subject=_RING, caveat="connections to a dead node can hang", mention=NO_RESETS
     ),
     "ResetsLimited": Kind("note", subject=_RING, caveat="connections to a dead node can hang"),
+    "ClientListFull": Kind("note", subject=_RING, caveat="connections to a dead node can hang"),
     "AddressUnprotected": Kind("note", caveat=NO_RELAY),
     "ReporterOff": Kind("note"),
     "ResetsOff": Kind("note"),

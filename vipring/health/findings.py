@@ -84,6 +84,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     reporters.check_reporter_wanted,
     resets.check_resets,
     resets.check_reset_limits,
+    resets.check_client_lists,
     resets.check_resets_wanted,
     deadendpoints.check_dead_endpoints,
     sessions.check_sessions,

@@ -21,6 +21,9 @@ _ORIGINAL, _REPLY, _STATUS, _PROTOCOL_INFO, _ID, _ZONE, _STATUS_MASK = 1, 2, 3, 
 _SEEN_REPLY, _ASSURED, _DNAT = 0x2, 0x4, 0x20
 _TCP, _UDP = b"\x06", b"\x11"
 _ESTABLISHED: Final = b"\x03"
+_HALF_CLOSED: Final = (b"\x04", b"\x05")
+"""FIN_WAIT and CLOSE_WAIT."""
+_CLIENT_FLAGS, _CLOSED_FIRST = 4, 0x04
 _CLOSED: Final = (b"\x07", b"\x08")
 """TIME_WAIT and CLOSE."""
 _ADDRESSES: Final = {4: (1, 2), 6: (3, 4)}
@@ -114,6 +117,21 @@ def count_connections(
     except OSError:
         count = -1
     return Connections(serial, count)
+
+
+def waiting_clients(version: int, addresses: Container[bytes]) -> Iterator[tuple[bytes, bytes] | None]:
+    """The client and the server of each connection to these addresses that the server has not closed, and None for each pause."""
+    for fields in _entries(version, _ASSURED, _ASSURED, addresses=addresses):
+        if fields is None:
+            yield None
+        elif is_established(fields) or _is_closed_by_client_only(fields):
+            connection = _connection(version, fields)
+            yield connection.client, connection.server
+
+
+def _is_closed_by_client_only(fields: Mapping[int, bytes]) -> bool:
+    tcp = attributes(attributes(fields[_PROTOCOL_INFO])[1])
+    return tcp[1] in _HALF_CLOSED and bool(tcp[_CLIENT_FLAGS][0] & _CLOSED_FIRST)
 
 
 def is_established(fields: Mapping[int, bytes]) -> bool:

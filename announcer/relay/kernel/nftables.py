@@ -6,7 +6,7 @@ libnftables compiles the rules. Everything else goes by netlink, because the lib
 import ctypes
 import os
 import sys
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from typing import Final
@@ -16,27 +16,32 @@ from announcer.memoryfile import memory_file
 from announcer.netlink import aligned, attribute, attributes
 from announcer.relay.kernel import refusals
 from announcer.relay.kernel.netlink import CREATE, NESTED, Netfilter, Request, name
-from announcer.relay.ruleset.elements import CHAIN_MAPS, Change
+from announcer.relay.ruleset.elements import CHAIN_MAPS, PACKET_HOST, Change
 from announcer.relay.ruleset.rules import TABLE
 
 LIBRARY: Final = "libnftables.so.1"
 
 _GET_TABLE: Final = 0xA01
 _DELETE_TABLE: Final = 0xA02
+_NEW_CHAIN: Final = 0xA03
 _GET_CHAIN: Final = 0xA04
+_DELETE_CHAIN: Final = 0xA05
+_NEW_RULE: Final = 0xA06
 _GET_RULE: Final = 0xA07
+_DELETE_RULES: Final = 0xA08
 _GET_SET: Final = 0xA0A
+_DELETE_SET: Final = 0xA0B
 _ADD_ELEMENTS: Final = 0xA0C
 _GET_ELEMENTS: Final = 0xA0D
 _DELETE_ELEMENTS: Final = 0xA0E
 _GET_GENERATION: Final = 0xA10
 _GET_OBJECT: Final = 0xA13
+_DELETE_OBJECT: Final = 0xA14
 _COUNTER_OBJECT: Final = 1
 OWN_TABLE: Final = name(1, TABLE)
 _ELEMENTS_A_MESSAGE: Final = 600
 """Their attribute has a length of 16 bits, and an element has up to 108 bytes."""
-_PACKET_HOST: Final = b"\0"
-_JUMP: Final = (-3).to_bytes(4, signed=True)
+DROP, _JUMP, GOTO = (code.to_bytes(4, signed=True) for code in (0, -3, -4))
 _NO_LIBRARY: Final = 2
 
 
@@ -107,10 +112,17 @@ def write(
     for set_name, seconds in timeouts.items():
         # Older kernels do not renew the timeout of an element that is added again.
         requests.append(Request(_DELETE_ELEMENTS, version, OWN_TABLE + name(2, set_name)))
-        timeout = attribute(4, round(seconds * 1000).to_bytes(8))
-        element = attribute(1 | NESTED, attribute(1 | NESTED, attribute(1, _PACKET_HOST)) + timeout)
-        requests += _about(_ADD_ELEMENTS, version, set_name, [element])
+        requests += expiring(version, set_name, {PACKET_HOST: round(seconds * 1000)})
     kernel.transaction(requests)
+
+
+def expiring(version: int, set_name: str, keys: Mapping[bytes, int]) -> Iterator[Request]:
+    """The requests that add elements, each for so many milliseconds."""
+    encoded = [
+        attribute(1 | NESTED, attribute(1 | NESTED, attribute(1, key)) + attribute(4, ms.to_bytes(8)))
+        for key, ms in keys.items()
+    ]
+    return _about(_ADD_ELEMENTS, version, set_name, encoded)
 
 
 def _encoded(elements: Sequence[tuple[bytes, bytes]], *, jumps: bool = False) -> list[bytes]:
@@ -131,6 +143,53 @@ def _about(kind: int, version: int, set_name: str, elements: Sequence[bytes]) ->
     for start in range(0, len(elements), _ELEMENTS_A_MESSAGE):
         some = attribute(3 | NESTED, b"".join(elements[start : start + _ELEMENTS_A_MESSAGE]))
         yield Request(kind, version, OWN_TABLE + name(2, set_name) + some, CREATE * (kind == _ADD_ELEMENTS))
+
+
+def new_chain(version: int, chain: str, more: bytes = b"") -> Request:
+    """The request that adds a chain, unless it exists. `more` has the attributes of a base chain."""
+    return Request(_NEW_CHAIN, version, OWN_TABLE + name(3, chain) + more, CREATE)
+
+
+def chain_flush(version: int, chain: str) -> Request:
+    """The request that deletes a chain's rules."""
+    return Request(_DELETE_RULES, version, OWN_TABLE + name(2, chain))
+
+
+def chain_deletion(version: int, chain: str) -> Request:
+    """The request that deletes a chain with its rules."""
+    return Request(_DELETE_CHAIN, version, OWN_TABLE + name(3, chain))
+
+
+def new_rule(version: int, chain: str, expressions: bytes) -> Request:
+    """The request that adds a rule."""
+    return Request(
+        _NEW_RULE, version, OWN_TABLE + name(2, chain) + attribute(4 | NESTED, expressions), CREATE
+    )
+
+
+def expression(kind: str, data: bytes) -> bytes:
+    """One expression of a rule."""
+    return attribute(1 | NESTED, name(1, kind) + attribute(2 | NESTED, data))
+
+
+def verdict(code: bytes, chain: str = "") -> bytes:
+    """The expression that loads DROP, or GOTO with a chain, into the verdict's register."""
+    value = attribute(2 | NESTED, attribute(1, code) + (name(2, chain) if chain else b""))
+    return expression("immediate", attribute(1, bytes(4)) + attribute(2 | NESTED, value))
+
+
+def delete_sets(kernel: Netfilter, version: int, names: Collection[str]) -> None:
+    """Delete these sets, and any chain or counter with one of their names."""
+    requests = [chain_deletion(version, each) for each in names if has_chain(kernel, version, TABLE, each)]
+    requests += (Request(_DELETE_SET, version, OWN_TABLE + name(2, each)) for each in names)
+    requests += (
+        Request(
+            _DELETE_OBJECT, version, OWN_TABLE + name(2, each) + attribute(3, _COUNTER_OBJECT.to_bytes(4))
+        )
+        for each in counters(kernel, version)
+        if each in names
+    )
+    kernel.transaction(requests)
 
 
 def delete_table(kernel: Netfilter, version: int) -> None:
@@ -177,6 +236,22 @@ def has_set(kernel: Netfilter, version: int, set_name: str) -> bool:
         return False
 
 
+def sets(kernel: Netfilter, version: int) -> list[tuple[str, int, int]]:
+    """The name, size and timeout in milliseconds of each set of the relay's table. 0 stands for none."""
+    try:
+        found = [attributes(each) for each in kernel.dump(Request(_GET_SET, version, OWN_TABLE))]
+    except FileNotFoundError:
+        return []
+    return [
+        (
+            fields[2].rstrip(b"\0").decode(errors="replace"),
+            int.from_bytes(attributes(fields.get(9, b"")).get(1, b"")),
+            int.from_bytes(fields.get(11, b"")),
+        )
+        for fields in found
+    ]
+
+
 def has_element(kernel: Netfilter, version: int, set_name: str, key: bytes) -> bool:
     """Whether a set of the relay's table has an element. Unlike a dump, this is exact while packets change the set."""
     try:
@@ -193,14 +268,26 @@ def read(kernel: Netfilter, version: int, set_name: str) -> Change:
 
 def elements(kernel: Netfilter, version: int, set_name: str) -> Iterator[tuple[bytes, bytes]]:
     """The keys and values of a set of the relay's table. While packets change it, a few may be missed or repeated."""
+    for element in map(attributes, undecoded_elements(kernel, version, set_name)):
+        data = attributes(element.get(2, b""))
+        value = attributes(data[2])[2].rstrip(b"\0") if set_name in CHAIN_MAPS else data.get(1, b"")
+        yield attributes(element[1])[1], value
+
+
+def lifetimes(kernel: Netfilter, version: int, set_name: str) -> Iterator[tuple[bytes, int]]:
+    """The keys of a set with a timeout, each with the milliseconds that remain to it."""
+    for element in map(attributes, undecoded_elements(kernel, version, set_name)):
+        yield attributes(element[1])[1], int.from_bytes(element.get(5, b""))
+
+
+def undecoded_elements(kernel: Netfilter, version: int, set_name: str) -> Iterator[bytes]:
+    """The attributes of each element."""
     for message in kernel.dump(Request(_GET_ELEMENTS, version, OWN_TABLE + name(2, set_name))):
-        rest = attributes(message).get(3, b"")
-        while rest:
-            length = int.from_bytes(rest[:2], sys.byteorder)
-            element, rest = attributes(rest[4:length]), rest[aligned(length) :]
-            data = attributes(element.get(2, b""))
-            value = attributes(data[2])[2].rstrip(b"\0") if set_name in CHAIN_MAPS else data.get(1, b"")
-            yield attributes(element[1])[1], value
+        listed, start = attributes(message).get(3, b""), 0
+        while start < len(listed):
+            length = int.from_bytes(listed[start : start + 2], sys.byteorder)
+            yield listed[start + 4 : start + length]
+            start += aligned(length)
 
 
 def has_chain(kernel: Netfilter, version: int, table: str, chain: str) -> bool:

@@ -12,7 +12,7 @@ from typing import Final
 from announcer.netlink import attribute, attributes
 from announcer.relay import probes
 from announcer.relay.kernel import nftables
-from announcer.relay.kernel.netlink import CREATE, NESTED, Netfilter, Request, name
+from announcer.relay.kernel.netlink import CREATE, Netfilter, Request, name
 from announcer.relay.kernel.nftables import OWN_TABLE
 from announcer.relay.kernel.refusals import missing
 from announcer.relay.ruleset.elements import Change
@@ -20,11 +20,8 @@ from announcer.relay.ruleset.rules import TABLE
 from announcer.relay.ruleset.words import WORDS
 
 _NEW_TABLE: Final = 0xA00
-_NEW_CHAIN: Final = 0xA03
-_DELETE_CHAIN: Final = 0xA05
-_NEW_RULE: Final = 0xA06
-_DELETE_RULES: Final = 0xA08
 _TABLE_USE: Final = 3
+_DROP: Final = nftables.verdict(nftables.DROP)
 _DUP: Final = "dup"
 _TARGET: Final = name(1, "TEE")
 _PREFIX: Final = "tee_to_"
@@ -80,13 +77,13 @@ class Tee:
     ) -> Iterator[Change | Request]:
         """One transaction: the changes, the same in the verdict maps, and a chain for each of the maps' `gateways`."""
         version = self._version
-        wanted = {_chain(each): _tee(each) + _drop() for each in (*gateways, _LOOPBACK[version])}
+        wanted = {_chain(each): _tee(each) + _DROP for each in (*gateways, _LOOPBACK[version])}
         wanted |= {_chain(each, _COPY_PREFIX): _tee(each) for each in gateways}
         before, self._chains = self._chains, set(wanted)
         for chain in wanted.keys() - (set() if whole else before):
-            yield Request(_NEW_CHAIN, version, OWN_TABLE + name(3, chain), CREATE)
-            yield Request(_DELETE_RULES, version, OWN_TABLE + name(2, chain))
-            yield _new_rule(version, chain, wanted[chain])
+            yield nftables.new_chain(version, chain)
+            yield nftables.chain_flush(version, chain)
+            yield nftables.new_rule(version, chain, wanted[chain])
         if whole:
             # The map `neighbours` goes with spreading, but these stay.
             yield from _beside(Change("neighbours", True, [], []))
@@ -95,7 +92,7 @@ class Tee:
             if change.name in _KEY_TYPES:
                 yield from _beside(change)
         for chain in before - wanted.keys():
-            yield Request(_DELETE_CHAIN, version, OWN_TABLE + name(3, chain))
+            yield nftables.chain_deletion(version, chain)
 
     def fingerprint(self, found: list[bytes]) -> list[bytes]:
         """The same for any gateways, as long as each has its one rule. `found` is an `nftables.fingerprint`."""
@@ -114,7 +111,7 @@ class Tee:
 def where_needed(kernel: Netfilter, version: int, *, keep_elements: bool) -> Tee | None:
     """None if the kernel has `dup`. A kept table stays with TEE. Raises OSError, also if the kernel has neither."""
     if not (keep_elements and nftables.has_set(kernel, version, _MARK)):
-        if _is_known(kernel, version, _expression(_DUP, b"")):
+        if _is_known(kernel, version, nftables.expression(_DUP, b"")):
             return None
         if not _is_known(kernel, version, _tee(b"")):
             raise OSError(f"{missing(f'nft_dup_ipv{version}')}; the same holds for xt_TEE or nft_compat")
@@ -127,8 +124,8 @@ def _is_known(kernel: Netfilter, version: int, without_gateway: bytes) -> bool:
         kernel.transaction(
             [
                 Request(_NEW_TABLE, version, OWN_TABLE, CREATE),
-                Request(_NEW_CHAIN, version, OWN_TABLE + name(3, "trial"), CREATE),
-                _new_rule(version, "trial", without_gateway),
+                nftables.new_chain(version, "trial"),
+                nftables.new_rule(version, "trial", without_gateway),
             ]
         )
     except OSError as error:
@@ -190,24 +187,8 @@ def _chain_of(rule: bytes) -> str:
     return attributes(rule)[2].rstrip(b"\0").decode(errors="replace")
 
 
-def _new_rule(version: int, chain: str, expressions: bytes) -> Request:
-    return Request(
-        _NEW_RULE, version, OWN_TABLE + name(2, chain) + attribute(4 | NESTED, expressions), CREATE
-    )
-
-
-def _expression(kind: str, data: bytes) -> bytes:
-    return attribute(1 | NESTED, name(1, kind) + attribute(2 | NESTED, data))
-
-
 def _tee(gateway: bytes) -> bytes:
     """Revision 1 takes a struct xt_tee_tginfo: 16 bytes of address, 16 of an interface's name, and 8 for the kernel."""
-    return _expression(
+    return nftables.expression(
         "target", _TARGET + attribute(2, (1).to_bytes(4)) + attribute(3, gateway.ljust(40, b"\0"))
     )
-
-
-def _drop() -> bytes:
-    """Loads NF_DROP into the verdict's register. Both are 0."""
-    verdict = attribute(2 | NESTED, attribute(1, bytes(4)))
-    return _expression("immediate", attribute(1, bytes(4)) + attribute(2 | NESTED, verdict))

@@ -34,6 +34,11 @@ def send_tracked(
     )
 
 
+def refresh(version: int, ends: Iterable[tuple[bytes, bytes] | None]) -> Job:
+    """Renew these connections in their client lists. The rules hand each packet to the next hop, instead of the client."""
+    return _send(version, (pair and (pair[0], [resetrules.refresh(*pair)]) for pair in ends))
+
+
 def _send(version: int, probes: Iterable[tuple[bytes, list[bytes]] | None]) -> Job:
     """Each packet is routed towards its client, also if NAT has yet to give it that destination."""
     kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK

@@ -51,10 +51,19 @@ class _Origin(NamedTuple):
 
 
 class Resetter:
-    """Call `step` whenever `next_deadline` has come. `versions` gives the IP versions whose rules are in the kernel."""
+    """Call `step` whenever `next_deadline` has come. `versions` gives the IP versions whose rules are in the kernel.
 
-    def __init__(self, report: Callable[..., None], versions: Callable[[], Iterable[int]]) -> None:
+    `prepare` is called with an IP version before connections are added to its set.
+    """
+
+    def __init__(
+        self,
+        report: Callable[..., None],
+        versions: Callable[[], Iterable[int]],
+        prepare: Callable[[int], None] = lambda _version: None,
+    ) -> None:
         self._report = report
+        self._prepare = prepare
         self._versions = versions
         self.jobs: Final = Jobs()
         self._running: set[str] = set()
@@ -219,6 +228,7 @@ class Resetter:
             if not (left := [connection for connection in replies if connection in self._under_way]):
                 return
             if monotonic() >= expires:
+                self._prepare(version)
                 expires = monotonic() + resetrules.TIMEOUT_S
                 nftables.write(kernel, version, [_addition(left)], {})
             ends = (each and (each.client, each.server, replies[each]) for each in self._unstopped(left))

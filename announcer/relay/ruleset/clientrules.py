@@ -1,40 +1,64 @@
 """The rules by which a neighbour's kernel lists this node's clients, so that they can be reset after its death. Pure.
 
 When a connection begins and when it ends, this node sends a *note* to the address's next hop. That is a copy of the SYN-ACK,
-FIN or reset, addressed like a packet of the client. Its TTL is 1, so a neighbour without these rules does not forward it.
+FIN or reset, with its addresses and sequence numbers, so a stateful firewall takes it for a retransmission.
+Its urgent pointer has this node's number. Its TTL is 1, so a neighbour without these rules does not forward it.
 docs/decisions/090-client-lists.md has the reasons.
 """
 
 from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 
+from announcer.relay.messages import FULL_LIST_SIZE
+from announcer.relay.ruleset import resetrules
 from announcer.relay.ruleset.unknown import TAGS
 from announcer.relay.ruleset.words import FROM_SEGMENT, Words
 
 MAP: Final = "client_lists"
-TIMEOUT: Final = "1d"
-"""A connection is forgotten so long after it began. With a higher value, those whose end was missed fill a list for longer."""
-_PREFIX: Final = "clients_"
-_NOTE: Final = f"{TAGS.start:#x}"
-"""The urgent pointer of a note. It is the tag of the number 0, which no node has."""
+ENTRY_CHAIN: Final = "before_conntrack"
+"""It exists only beside a list."""
+REFRESH_S: Final = 600
+"""The interval at which a node's process repeats the notes of its open connections. Each time it reads the conntrack table."""
+TIMEOUT_S: Final = 1500
+"""A connection is forgotten so long after its latest note. Derived: it must outlast one lost refresh."""
+PREFIX: Final = "clients_"
+_REPEATED: Final = "repeated_notes"
+_UNNUMBERED: Final = f"{TAGS.start:#x}"
+"""The urgent pointer while a packet is copied. It is the tag of the number 0, which no node has.
+
+The notes of 0.6.0 keep it. They are addressed like the client's packets, and their acknowledgement number has a `key_prefix`.
+"""
+
+
+class Shape(NamedTuple):
+    """What a set cannot change on every kernel."""
+
+    size: int
+    timeout_s: int
 
 
 class Entries(NamedTuple):
     """The rules that lead here from the chains of announcer/relay/ruleset/rules.py."""
 
+    errors: str = ""
     prerouting: str = ""
     output: str = ""
     postrouting: str = ""
 
 
 def name(number: int) -> str:
-    """The name of a list's set and chain. All have one length."""
-    return f"{_PREFIX}{number:02}"
+    """The name of a list's set, chain and counter. All have one length."""
+    return f"{PREFIX}{number:02}"
 
 
 def numbers(chains: Iterable[bytes]) -> frozenset[int]:
     """The numbers of the lists with these names."""
-    return frozenset(int(each[len(_PREFIX) :]) for each in set(chains))
+    return frozenset(int(each[len(PREFIX) :]) for each in set(chains))
+
+
+def shapes(lists: Collection[int], size: int) -> dict[str, Shape]:
+    """The sets that `text` declares for these lists."""
+    return {_REPEATED: Shape(256, 20)} | {name(each): Shape(size, TIMEOUT_S) for each in lists}
 
 
 def key_prefix(node: int) -> bytes:
@@ -50,71 +74,81 @@ def entries(words: Words, tag: int) -> Entries:
 
     `tag` is this node's. Only the copy passes the output hook, so it is changed there.
     """
-    relayed = "@iif_addresses meta pkttype @live"
+    ip = words.ip
     return Entries(
-        prerouting=f"tcp flags & (rst | urg) == rst tcp urgptr < {_NOTE} ct status confirmed iifname . {words.ip} daddr {relayed} jump copy_reset",
-        output=f"ct state untracked tcp urgptr {_NOTE} {words.ttl} set 1 tcp ackseq set 0x{key_prefix(tag - TAGS.start).hex()}",
-        postrouting="tcp flags & (syn | fin | rst) != 0 tcp urgptr 0 ct direction reply "
-        f"oifname . {words.ip} saddr {relayed} goto copy_reply",
+        errors="# A neighbour without these rules complains of a note's TTL. The Pod would abort the handshake for that.\n"
+        f"{words.icmp} type time-exceeded {words.quoted_note} drop",
+        prerouting=f"tcp flags & (rst | urg) == rst tcp urgptr < {_UNNUMBERED} ct status confirmed "
+        f"iifname . {ip} daddr @iif_addresses meta pkttype @live jump copy_reset",
+        output=f"tcp urgptr {_UNNUMBERED} ct state untracked {words.ttl} set 1 tcp urgptr set {tag - TAGS.start:#x} accept",
+        postrouting=f"tcp flags & (syn | fin | rst) != 0 tcp urgptr 0 {ip} saddr @service_addresses goto copy_reply",
     )
 
 
-def text(words: Words, lists: Collection[int]) -> str:
-    """The sets and chains. `lists` has the numbers of the lists. Without any, notes are dropped."""
-    ip, ttl = words.ip, words.ttl
-    client = f"ct original {ip} saddr", "ct original proto-src"
-    server = f"ct original {ip} daddr", "ct original proto-dst"
-
-    def addressed(source: tuple[str, str], destination: tuple[str, str]) -> str:
-        addresses = f"{ip} saddr set {source[0]} {ip} daddr set {destination[0]}"
-        return f"meta l4proto tcp {addresses} tcp sport set {source[1]} tcp dport set {destination[1]}"
-
+def text(words: Words, lists: Collection[int], size: int) -> str:
+    """The sets and chains. `lists` has the numbers of the lists, each with room for `size` connections."""
+    ip, ttl, sets = words.ip, words.ttl, shapes(lists, size)
+    copy = f"meta pkttype @live tcp urgptr set {_UNNUMBERED} dup to oifname . {ip} saddr map @iif_next_hops"
+    entry = f"""
+    # Before conntrack (-200), which would call a note invalid.
+    chain {ENTRY_CHAIN} {{
+        type filter hook prerouting priority -455;
+        {ttl} 1 tcp urgptr != 0 {FROM_SEGMENT} goto take_note
+    }}"""
     return f"""
-    # A SYN-ACK, FIN or reset on its way to a client. The copy is addressed like a packet of that client.
+    # A SYN-ACK, FIN or reset on its way to a client.
     chain copy_reply {{
+        # The process's refresh is copied like them, but never reaches the client.
+        {ttl} 1 ct state untracked {copy}
+        {ttl} 1 ct state untracked drop
         # A Pod's answer to a stray packet ends no listed connection, and a flood must not cost more.
         tcp flags & syn == 0 ct status & assured == 0 return
-        {addressed(client, server)} tcp urgptr set {_NOTE}
-        dup to oifname . {ip} daddr map @iif_next_hops
-        {addressed(server, client)} tcp urgptr set 0
+        ct direction reply {copy}
+        tcp urgptr set 0
     }}
     # A client's reset, which the server does not answer.
     chain copy_reset {{
-        tcp urgptr set {_NOTE}
+        tcp urgptr set {_UNNUMBERED}
         dup to iifname . {ip} daddr map @iif_next_hops
         tcp urgptr set 0
-    }}
-    # Before conntrack (-200), which need not see another node's notes.
-    chain before_conntrack {{
-        type filter hook prerouting priority -455;
-        {ttl} 1 tcp urgptr {_NOTE} {FROM_SEGMENT} goto take_note
-    }}
+    }}{entry if lists else ""}
     # The connections whose SYN-ACK was retransmitted. The timeout outlasts the longest gap between two.
-    set repeated_notes {{ type {_key_type(words)}; flags dynamic, timeout; timeout 20s; }}
-    # The acknowledgement number names the sender. The mark gives it a type that a set's key can have.
+    {_set(words, _REPEATED, sets[_REPEATED])}
+    # The sender's number goes into the acknowledgement number, once in each byte order.
+    # The mark gives it a type that a set's key can have.
     chain take_note {{
+        {ip} saddr != @service_addresses {ip} daddr != @service_addresses accept
+        tcp urgptr != {_UNNUMBERED} @th,64,16 set @th,144,16 @th,80,16 set @th,144,16 @th,80,16 set @th,72,16
         meta mark set tcp ackseq
+        {ip} saddr vmap @{MAP}
         {ip} daddr vmap @{MAP}
         drop
-    }}{"".join(_list(words, name(each)) for each in sorted(lists))}
+    }}{"".join(_list(words, name(each), sets[name(each)]) for each in sorted(lists))}
     """
 
 
-def _key_type(words: Words) -> str:
-    return f"mark . {words.address} . inet_service . {words.address} . inet_service"
+def _set(words: Words, set_name: str, shape: Shape) -> str:
+    """Without an explicit size, the kernel allows FULL_LIST_SIZE elements, and does not allocate their table at once."""
+    end = f"{words.address} . inet_service"
+    size = "" if shape.size == FULL_LIST_SIZE else f" size {shape.size};"
+    return f"set {set_name} {{ type mark . {end} . {end};{size} flags dynamic, timeout; timeout {shape.timeout_s}s; }}"
 
 
-def _list(words: Words, list_name: str) -> str:
-    """The kernel gives the set room for 65,535 elements. With an explicit size, it would allocate their table at once."""
-    key = f"meta mark . {words.ip} saddr . tcp sport . {words.ip} daddr . tcp dport"
+def _list(words: Words, list_name: str, shape: Shape) -> str:
+    source, destination = f"{words.ip} saddr . tcp sport", f"{words.ip} daddr . tcp dport"
+    key, of_client = f"meta mark . {destination} . {source}", f"meta mark . {source} . {destination}"
     return f"""
-    # The open connections that other nodes carry for one namespace.
-    set {list_name} {{ type {_key_type(words)}; flags dynamic, timeout; timeout {TIMEOUT}; }}
-    # A SYN-ACK adds its connection, and a FIN or reset removes it.
+    # The open connections that other nodes carry for one namespace, and the notes for which there was no room.
+    {_set(words, list_name, shape)}
+    counter {list_name} {{ }}
+    # A SYN-ACK adds its connection, and a FIN or reset from either side removes it.
     chain {list_name} {{
-        tcp flags & syn == 0 delete @{list_name} {{ {key} }} return
+        tcp flags & syn == 0 delete @{list_name} {{ {key} }} delete @{list_name} {{ {of_client} }} drop
+        tcp urgptr {_UNNUMBERED} update @{list_name} {{ {of_client} }} drop
+        tcp urgptr {_UNNUMBERED} counter name {list_name} drop
         # After a third SYN-ACK, the client has most likely abandoned the handshake. No FIN would remove it.
-        {key} @repeated_notes update @repeated_notes {{ {key} }} delete @{list_name} {{ {key} }} return
-        {key} @{list_name} update @repeated_notes {{ {key} }}
-        update @{list_name} {{ {key} }}
+        {resetrules.NOT_FROM_PROCESS} {key} @{_REPEATED} update @{_REPEATED} {{ {key} }} delete @{list_name} {{ {key} }} drop
+        {resetrules.NOT_FROM_PROCESS} {key} @{list_name} update @{_REPEATED} {{ {key} }}
+        update @{list_name} {{ {key} }} drop
+        counter name {list_name} drop
     }}"""

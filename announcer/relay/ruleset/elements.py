@@ -19,15 +19,19 @@ from announcer.relay.messages import (
     NextHop,
     Origin,
     OtherPort,
+    PortsListed,
     Rejected,
+    Segment,
     ServiceAddress,
+    ServicePort,
     SingleDatagrams,
     SpreadAddress,
 )
 from announcer.relay.probes import version_of
 from announcer.relay.ruleset import clientrules
 from announcer.relay.ruleset.bucketrules import map_chain
-from announcer.relay.ruleset.spreadrules import FLAGS
+from announcer.relay.ruleset.spreadrules import FEW_NODES, FLAGS, PORT_SETS
+from announcer.relay.ruleset.ttl import SMALL_GROUP
 from announcer.relay.ruleset.unknown import TAGS
 
 ADDRESSES: Final = "service_addresses"
@@ -45,11 +49,13 @@ _SETS: Final = (
     "rejected_endpoints",
     clientrules.MAP,
 )
-SPREADING_SETS: Final = ("spread", *FLAGS, "other_ports", "map_of", "neighbours")
+SPREADING_SETS: Final = ("spread", *FLAGS, *PORT_SETS, FEW_NODES, "map_of", "neighbours")
 """These exist only while the table spreads."""
 JUMPS: Final = "map_of"
 CHAIN_MAPS: Final = (JUMPS, clientrules.MAP)
 """The maps whose values are the names of chains."""
+PACKET_HOST: Final = b"\0"
+"""The one element of a set that works as a switch."""
 _SEGMENTS: Final = "segments"
 AWAITING: Final = "awaiting_map"
 BY_INTERFACE: Final = (_SEGMENTS, "next_hops", "large_groups", "spread", *FLAGS, JUMPS)
@@ -93,6 +99,16 @@ class Entries:
         return bool(self._committed["in_grace"])
 
     @property
+    def avoids_endpoints(self) -> bool:
+        """Whether new flows to any endpoint are relayed or dropped."""
+        return any(self._committed[name] for name in ("avoided_pairs", "avoided", "dropped"))
+
+    @property
+    def rejects(self) -> bool:
+        """Whether unknown connections to any endpoint are reset."""
+        return any(self._committed[name] for name in ("rejected_pairs", "rejected_endpoints"))
+
+    @property
     def client_lists(self) -> frozenset[int]:
         """The numbers of the client lists that any address uses."""
         if self._client_lists is None:
@@ -134,15 +150,25 @@ class Entries:
                 )
             elif isinstance(entry, SingleDatagrams):
                 staged["single_datagrams"][entry.address + struct.pack("!H2x", entry.port)] = value
-            elif isinstance(entry, SpreadAddress):
-                self._stage_spread(entry, value)
-            elif isinstance(entry, OtherPort):
-                key = entry.address + struct.pack("!B3xH2x", entry.protocol, entry.port)
-                staged["other_ports"][key] = value
-            elif isinstance(entry, NeighbourNumber):
-                self._stage_neighbour(entry)
-            else:
+            elif isinstance(entry, Segment):
                 staged[_SEGMENTS][_index(entry.interface) + entry.address] = value
+            else:
+                self._stage_spreading(entry, value)
+
+    def _stage_spreading(
+        self,
+        entry: SpreadAddress | OtherPort | ServicePort | PortsListed | NeighbourNumber,
+        value: bytes | None,
+    ) -> None:
+        if isinstance(entry, SpreadAddress):
+            self._stage_spread(entry, value)
+        elif isinstance(entry, NeighbourNumber):
+            self._stage_neighbour(entry)
+        elif isinstance(entry, PortsListed):
+            self._staged["ports_listed"][entry.address] = value
+        else:
+            key = entry.address + struct.pack("!B3xH2x", entry.protocol, entry.port)
+            self._staged["other_ports" if isinstance(entry, OtherPort) else "service_ports"][key] = value
 
     def _stage_origin(self, entry: Origin) -> None:
         for number in (entry.number, TAGS[entry.number]):
@@ -170,6 +196,10 @@ class Entries:
         changes = []
         for name, committed in self._committed.items():
             staged, self._staged[name] = self._staged[name], {}
+            if name == FEW_NODES:
+                # The origins were committed before. Each neighbour has two of them.
+                few = 0 < len(self._committed["search_origins"]) // 2 < SMALL_GROUP
+                staged = {PACKET_HOST: b"" if few else None}
             if replace:
                 staged = dict.fromkeys(committed) | staged
             delete = [key for key, value in staged.items() if committed.get(key, value) != value]

@@ -26,13 +26,14 @@ _ACKNOWLEDGED: Final = int.from_bytes(b"vipr")
 _WINDOW, _TRACKED_WINDOW = int.from_bytes(b"in"), int.from_bytes(b"ct")
 UNTRACK: Final = f"tcp ackseq & 0x7fffffff == {_ACKNOWLEDGED:#x} tcp window {_WINDOW:#x} notrack"
 """Conntrack would call a keepalive probe invalid, or translate it. The rule knows it by two fields that the client ignores."""
+NOT_FROM_PROCESS: Final = f"tcp window != {_WINDOW:#x}"
 _SEGMENT: Final = struct.Struct("!2s2sIIBBHHH")
 _TCP: Final = 6
 _SYN, _ACK = 0x02, 0x10
 
 
-def text(words: Words) -> str:
-    """The set and the chains. The forward hook must jump to CHAIN too."""
+def text(words: Words, other_resets: str) -> str:
+    """The set and the chains. CHAIN ends with the rules `other_resets`."""
     end = f"{words.address} . inet_service"
     connection = f"{words.ip} saddr . tcp sport . {words.ip} daddr . tcp dport"
     return f"""
@@ -42,17 +43,12 @@ def text(words: Words) -> str:
     chain {CHAIN} {{
         # A NAT router may reject a probe itself. The client has not heard of that, so it needs the next probe.
         tcp flags & rst != 0 tcp sequence & 0x7fffffff == {_ACKNOWLEDGED:#x} return
-        {connection} @{SET} delete @{SET} {{ {connection} }} tcp flags & (syn | rst) == 0 goto reset_client
+        {connection} @{SET} delete @{SET} {{ {connection} }} tcp flags & (syn | rst) == 0 goto reset_client{other_resets}
     }}
     # With br_netfilter, a reset leaves by the bridge and skips NAT. So it must answer the packet as the client sent it.
     chain reset_client {{
         ct status dnat {words.undo_dnat}
         meta l4proto tcp reject with tcp reset
-    }}
-    # The node's own programs, after kube-proxy's DNAT (-100).
-    chain reset_local {{
-        type filter hook output priority -85;
-        meta l4proto tcp jump {CHAIN}
     }}
     """
 
@@ -70,7 +66,15 @@ def probes(client: bytes, server: bytes, attempt: int, reply: Ends | None = None
     return [keepalive, _segment(reply or (server, client), attempt, _SYN | _ACK, window)]
 
 
-def _segment(ends: Ends, attempt: int, flags: int, window: int) -> bytes:
+def refresh(client: bytes, server: bytes) -> bytes:
+    """The SYN-ACK that renews an open connection in its client list: announcer/relay/ruleset/clientrules.py.
+
+    The process knows no sequence numbers, and a SYN-ACK is the one segment that conntrack passes without them.
+    """
+    return _segment((server, client), 0, _SYN | _ACK, _WINDOW, ttl=1)
+
+
+def _segment(ends: Ends, attempt: int, flags: int, window: int, ttl: int = 64) -> bytes:
     """The client ignores an empty segment that happens to fall into its window. So each attempt has a very different sequence number.
 
     Conntrack on a NAT router passes only an acknowledgement of the past. So that number changes by half of its range.
@@ -80,4 +84,4 @@ def _segment(ends: Ends, attempt: int, flags: int, window: int) -> bytes:
     fields = *(end[-4:-2] for end in ends), *numbers, _SEGMENT.size // 4 << 4, flags, window
     pseudo_header = source + destination + struct.pack("!HH", _TCP, _SEGMENT.size)
     checksum = -int.from_bytes(pseudo_header + _SEGMENT.pack(*fields, 0, 0)) % 0xFFFF
-    return ip_packet(source, destination, _TCP, 64, _SEGMENT.pack(*fields, checksum, 0))
+    return ip_packet(source, destination, _TCP, ttl, _SEGMENT.pack(*fields, checksum, 0))

@@ -9,8 +9,11 @@ from collections.abc import Collection
 from typing import Final
 
 from announcer.relay import probes
-from announcer.relay.ruleset import clientrules, indexsets, ipvsrules, resetrules, spreadrules, unknown
+from announcer.relay.messages import FULL_LIST_SIZE
+from announcer.relay.ruleset import clientrules, hooks, indexsets, ipvsrules, resetrules, spreadrules, unknown
 from announcer.relay.ruleset.ttl import (
+    BUCKET_SEARCH,
+    ENDED,
     SECOND_CHANCE_LARGE,
     SECOND_CHANCE_SMALL,
     SECOND_CHOICE,
@@ -33,12 +36,18 @@ def script(
     inherited: bool = False,
     ipvs: bool = False,
     client_lists: Collection[int] = (),
+    list_size: int = FULL_LIST_SIZE,
+    outdated_sets: Collection[str] = (),
+    on_demand: Collection[hooks.Hook] = hooks.ALL,
 ) -> str:
     """One transaction that writes the table of an IP version.
 
     `tag` is one of `unknown.TAGS`. `was_spreading`: the table has sets or chains of spreading now.
     `inherited`: it has those of announcer/relay/ruleset/indexsets.py. `ipvs`: kube-proxy runs in that mode.
-    `client_lists` has the numbers of those of announcer/relay/ruleset/clientrules.py.
+    `client_lists` has the numbers of those of announcer/relay/ruleset/clientrules.py, each of `list_size`.
+    `outdated_sets` exist with another size or timeout, and are replaced. `on_demand` are the optional base chains to have.
+
+    A new chain needs a name that the latest release declares too. Otherwise a rollback leaves it behind.
     """
     words = WORDS[version]
     name = f"{words.ip} {TABLE}"
@@ -46,6 +55,12 @@ def script(
     inherited &= keep_elements
     if inherited:
         start += indexsets.chain_removal(name)
+    if keep_elements:
+        start += "".join(f"delete set {name} {each}\n" for each in outdated_sets)
+    if keep_elements and not client_lists:
+        start += (
+            f"add chain {name} {clientrules.ENTRY_CHAIN}\ndelete chain {name} {clientrules.ENTRY_CHAIN}\n"
+        )
     if keep_elements and was_spreading and not spreading:
         # The library does not read these sets, and flushes only what it knows.
         start += f"table {name} {{{spreadrules.sets(words)}}}\n"
@@ -59,7 +74,8 @@ def script(
     body += unknown.text(words, timeouts, tag) + (spreadrules.text(words, tag) if spreading else "")
     clients = clientrules.entries(words, tag) if client_lists else clientrules.Entries()
     body += _relay(words, timeouts, tag, clients, spreading=spreading) + _proof(words, version, clients)
-    body += resetrules.text(words) + clientrules.text(words, client_lists)
+    body += resetrules.text(words, _reset_unknown(words)) + clientrules.text(words, client_lists, list_size)
+    body += hooks.text(on_demand)
     return start + _table(words, body + (ipvsrules.text(words) if ipvs else ""))
 
 
@@ -126,14 +142,14 @@ def _relay(
     ip, ttl = words.ip, words.ttl
     key, original = f"iifname . {ip} daddr", f"ct original {ip} daddr"
     send = f"dup to {key} map @iif_next_hops drop"
-    for_service = f"{original} @service_addresses meta pkttype @live {FROM_SEGMENT}"
     floor = SECOND_CHANCE_SMALL.floor
     pair = f"{original} . {ip} daddr"
     pick_again = (
         f"ct status dnat {ttl} > {SECOND_CHOICE.floor} "
         f"iifname . {original} @iif_addresses meta pkttype @live {FROM_SEGMENT} goto second_choice"
     )
-    reset = f"tcp flags & syn == 0 {for_service} reject with tcp reset"
+    in_grace = f"{ip} daddr @in_grace meta pkttype @just_renewed {FROM_SEGMENT} {unknown.tag_untagged(tag)}"
+    has_returned = f"{unknown.has_returned(tag)} {ttl} {floor}-{BUCKET_SEARCH.floor - 1}"
 
     def go_on(band: Band) -> str:
         return f"""
@@ -143,11 +159,18 @@ def _relay(
     return f"""
     # After conntrack (-200), and before mangle (-150), where some firewalls drop invalid packets.
     chain before_mangle {{
-        type filter hook prerouting priority -155;{unknown.accept_known(timeouts, clients.prerouting)}
+        type filter hook prerouting priority -155;
+        {ip} daddr != @service_addresses accept
+        {clients.errors}{unknown.accept_known(timeouts, clients.prerouting)}
+        # The packet has been round the group.
+        {has_returned} {spreadrules.not_spread(words) if spreading else ""} {ttl} set {ENDED}
+        {spreadrules.end_rounds(words, tag) if spreading else ""}
         # This packet's connection may be on the silent node, which the search skips.
-        {ip} daddr @in_grace meta pkttype @just_renewed {FROM_SEGMENT} {unknown.tag_untagged(tag)}
+        {in_grace}
         {spreadrules.entry(words) if spreading else ""}
-        {key} @iif_addresses meta pkttype @live {FROM_SEGMENT} goto unconfirmed
+        {key} @iif_addresses meta pkttype @live {FROM_SEGMENT} jump unconfirmed
+        # No node has a tagged packet's connection, but a reset might still hit one that is open.
+        {unknown.TAGGED} ct status & confirmed == 0 meta pkttype @live {FROM_SEGMENT} counter name held drop
     }}
     # A packet from the segment for a Service's address, of no connection that this node has.
     chain unconfirmed {{{unknown.relay_others(words, "second_chance")}
@@ -157,25 +180,24 @@ def _relay(
     chain second_chance {{
         # No node has the connection. One more hop takes the packet back to where its search began, unless that is here.
         {ttl} {floor} dup to tcp urgptr map @search_origins counter name relayed drop
-        {ttl} <= {floor} counter name unknown accept
+        {ttl} <= {floor} counter name unknown return
         {unknown.begin_search(tag)}
         {key} @iif_large_groups goto second_chance_large{go_on(SECOND_CHANCE_SMALL)}
     }}
     # The same with more hops.
     chain second_chance_large {{{go_on(SECOND_CHANCE_LARGE)}
     }}
-    # After kube-proxy's DNAT (-100). Conntrack confirms an entry only when its first packet leaves the node.
+    # Conntrack confirms an entry only when its first packet leaves the node.
     # So a packet that is dropped here leaves no entry, and kube-proxy picks again for the next one.
-    chain after_dnat {{
-        type filter hook prerouting priority -90;
+    chain {hooks.AFTER_DNAT.target} {{
         ct status confirmed accept
         {pair} @avoided_pairs tcp flags & syn != 0 {pick_again}
         {ip} daddr @avoided tcp flags & syn != 0 {pick_again}
         # This node keeps no trace of a relayed datagram, so the next of its flow may reach another Pod.
         {pair} @avoided_pairs meta l4proto udp {original} . ct original proto-dst @single_datagrams {pick_again}
-        # No node has a tagged packet's connection, but a reset might still hit one that is open.
-        {unknown.TAGGED} {for_service} counter name held drop
-        {pair} @dropped meta pkttype @live goto dead_endpoint
+        # The first packet of a flow to a dead node's Pod, which could not be relayed.
+        {pair} @dropped meta pkttype @live tcp flags & syn != 0 counter name dropped drop
+        {pair} @dropped meta pkttype @live meta l4proto udp counter name dropped drop
         {spreadrules.not_forwarded(words) if spreading else ""}
     }}
     # Undoes the DNAT of a SYN or a datagram, and lets the next node's kube-proxy pick.
@@ -188,20 +210,16 @@ def _relay(
         {spreadrules.second_choice(words) if spreading else ""}
         counter name second_choices {send}
     }}
-    # The first packet of a flow to a dead node's Pod, which could not be relayed.
-    chain dead_endpoint {{
-        tcp flags & syn != 0 counter name dropped drop
-        meta l4proto udp counter name dropped drop
-    }}
-    # kube-proxy has picked a dead Pod for an unknown connection. A living one would answer with a reset, so this does.
-    # Before Linux 5.11, "reject" does not work in prerouting.
-    chain reset_unknown {{
-        type filter hook forward priority -445;
-        meta l4proto tcp jump {resetrules.CHAIN}
-        ct state new {pair} @rejected_pairs {reset}
-        ct state new {ip} daddr @rejected_endpoints {reset}
-    }}
     """
+
+
+def _reset_unknown(words: Words) -> str:
+    original = f"ct original {words.ip} daddr"
+    reset = f"tcp flags & syn == 0 {original} @service_addresses meta pkttype @live {FROM_SEGMENT} reject with tcp reset"
+    return f"""
+        # kube-proxy has picked a dead Pod for an unknown connection. A living one would answer with a reset, so this does.
+        ct state new {original} . {words.ip} daddr @rejected_pairs {reset}
+        ct state new {words.ip} daddr @rejected_endpoints {reset}"""
 
 
 def _proof(words: Words, version: int, clients: clientrules.Entries) -> str:
@@ -226,12 +244,12 @@ def _proof(words: Words, version: int, clients: clientrules.Entries) -> str:
     # The firewall test is a TCP packet to a Service's address, before each proof. It is untracked, as every copy of "dup" is.
     chain before_raw {{
         type filter hook output priority -455;
+        {clients.output}
         {ip} saddr {foreign} meta l4proto tcp notrack
         # So is a path proof. The speaker has given it a source address from the network of another interface.
         {is_path_proof} notrack
         # And the keepalive probe that precedes a reset.
         {resetrules.UNTRACK}
-        {clients.output}
     }}
     # After all standard chains. The test ends here, and never leaves the node.
     chain after_firewall {{
@@ -259,6 +277,7 @@ def _proof(words: Words, version: int, clients: clientrules.Entries) -> str:
     # Before any firewall: a proof has no DNAT, so its fate there would not tell that of a client's packet.
     chain forward {{
         type filter hook forward priority -450;
+        meta l4proto != {icmp} accept
         {ip} saddr {foreign} {is_proof} goto answer_proof
         {is_path_proof} goto answer_proof
     }}

@@ -13,7 +13,15 @@ from typing import Final
 
 from announcer.relay.messages import BUCKETS
 from announcer.relay.ruleset import bucketrules, unknown
-from announcer.relay.ruleset.ttl import BUCKET_SEARCH, SECOND_CHANCE_LARGE, SECOND_CHOICE, SPREADING
+from announcer.relay.ruleset.ttl import (
+    BUCKET_SEARCH,
+    ENDED,
+    SECOND_CHANCE_LARGE,
+    SECOND_CHANCE_SMALL,
+    SECOND_CHOICE,
+    SMALL_GROUP,
+    SPREADING,
+)
 from announcer.relay.ruleset.words import FROM_SEGMENT, NAMED, Words
 
 CHAIN: Final = "spreading"
@@ -22,11 +30,13 @@ SEED: Final = 0x76697072
 """Without a seed, each kernel would choose its own."""
 FLAGS: Final = ("by_client", "without_endpoint", "lingering", "awaiting_map")
 """The fields of a SpreadAddress that each have a set."""
+PORT_SETS: Final = ("other_ports", "service_ports", "ports_listed")
+FEW_NODES: Final = "few_nodes"
 
 _TARGET, _FIRST, _NEXT = (f"meta priority & {mask:#x}" for mask in bucketrules.HOPS.values())
 _OBJECTS: Final = {
     "map": ("iif_map_of", "neighbours"),
-    "set": ("iif_spread", *(NAMED + flag for flag in FLAGS), "other_ports", *bucketrules.SETS),
+    "set": ("iif_spread", *(NAMED + flag for flag in FLAGS), *PORT_SETS, FEW_NODES, *bucketrules.SETS),
     "counter": ("spread",),
 }
 _CHAINS: Final = (
@@ -56,15 +66,38 @@ def removal(table: str) -> str:
     return f"flush map {table} iif_map_of\n{''.join(objects)}{''.join(chains)}"
 
 
+def not_spread(words: Words) -> str:
+    """Matches a packet for an address that this node does not spread."""
+    return f"iifname . {words.ip} daddr != @iif_spread"
+
+
+def end_rounds(words: Words, tag: int) -> str:
+    """The rules of the chain `before_mangle` for a search that has returned to this node.
+
+    That alone proves no whole round, because the search may have begun the round elsewhere.
+    """
+    ttl, last_of_four = words.ttl, SECOND_CHANCE_SMALL.top - (SMALL_GROUP - 1)
+    returned = f"{unknown.has_returned(tag)} iifname . {words.ip} daddr @iif_spread"
+    in_bucket = f"{returned} {ttl} {BUCKET_SEARCH.floor + 1}-{BUCKET_SEARCH.top - 1}"
+    return f"""# The round of a bucket's group began here if this node is the target, and made no hop to the group's start.
+        {in_bucket} jump find_target
+        {in_bucket} {_TARGET} == 0 meta pkttype != @{FEW_NODES} jump find_first
+        {in_bucket} {_TARGET} == 0 {_FIRST} == 0 {ttl} set {BUCKET_SEARCH.floor}
+        # Wherever the round of the address's group began, so many hops have passed all of a few nodes.
+        {returned} {ttl} {SECOND_CHANCE_SMALL.floor}-{last_of_four} meta pkttype @{FEW_NODES} {ttl} set {ENDED}"""
+
+
 def entry(words: Words) -> str:
     """The rule that leads here from the chain `before_mangle`."""
     return f"{_for_spread_address(words)} jump {CHAIN}"
 
 
 def not_forwarded(words: Words) -> str:
-    """The rule of the chain `after_dnat` for a SYN that kube-proxy has left alone. It may not know this node's endpoint yet."""
+    """The rules of the chain `dead_endpoint` for a packet that kube-proxy has left alone."""
     syn = f"tcp flags & syn != 0 ct state new {words.ttl} > {SECOND_CHOICE.floor}"
-    return f"{syn} {_for_spread_address(words)} goto not_forwarded"
+    return f"""{syn} {_for_spread_address(words)} goto not_forwarded
+        # Its search is over, and the routes would only lead it back to the address's owner.
+        meta l4proto tcp {words.ttl} <= {ENDED} {_for_spread_address(words)} drop"""
 
 
 def _for_spread_address(words: Words) -> str:
@@ -87,6 +120,11 @@ def sets(words: Words) -> str:
     {flags}
     # The ports of Services that share a spread address, but are not spread.
     set other_ports {{ type {address} . inet_proto . inet_service; }}
+    # The ports of all Services of a spread address, and the addresses that have theirs here. Earlier releases list none.
+    set service_ports {{ type {address} . inet_proto . inet_service; }}
+    set ports_listed {{ type {address}; }}
+    # It has the element "host" while this node and its proven neighbours are at most {SMALL_GROUP}.
+    set {FEW_NODES} {{ type pkt_type; }}
     # A spread address : the chain that selects its map.
     map iif_map_of {{ type {place} : verdict; }}
     {bucketrules.sets()}
@@ -100,10 +138,12 @@ def text(words: Words, tag: int = unknown.TAGS.start) -> str:
     """The chains. `tag` is this node's."""
     ttl, key = words.ttl, f"iifname . {words.ip} daddr"
     add_map_number = f"{key} vmap @iif_map_of"
-    not_spread = f"{key} @iif_lingering", f"{words.ip} daddr . meta l4proto . th dport @other_ports"
-    exempt = "".join(f"\n{each} return" for each in not_spread)
+    port = f"{words.ip} daddr . meta l4proto . th dport"
+    stays = f"{key} @iif_lingering", f"{port} @other_ports"
+    closed = f"{words.ip} daddr @ports_listed {port} != @service_ports"
+    exempt = "".join(f"\n{each} return" for each in (*stays, closed))
     begin_search = unknown.begin_search(tag)
-    begin_here = "\n".join(f"{each} {begin_search}" for each in not_spread)
+    begin_here = "\n".join(f"{each} {begin_search}" for each in stays)
 
     def send(hop: str, counter: str) -> str:
         """The rule ends without effect if the bucket has no such hop, or if that neighbour is no longer proven."""
@@ -112,7 +152,7 @@ def text(words: Words, tag: int = unknown.TAGS.start) -> str:
     to_target = f"{ttl} > {SPREADING.floor} {ttl} set {SPREADING.top} {send(_TARGET, 'spread')}"
     return f"""
     # A packet from the segment for a spread address, of no connection that this node has.
-    chain {CHAIN} {{{unknown.relay_others(words, "search")}
+    chain {CHAIN} {{{unknown.relay_others(words, "search", leave_ends=True)}
         tcp flags & syn != 0 ct state new goto spread_new
         meta l4proto udp goto spread_new
     }}
@@ -147,8 +187,9 @@ def text(words: Words, tag: int = unknown.TAGS.start) -> str:
         {to_target}
         {begin_search}
         {ttl} > {BUCKET_SEARCH.top} {ttl} set {BUCKET_SEARCH.top}
-        {ttl} {BUCKET_SEARCH.top} jump find_first
-        {ttl} {BUCKET_SEARCH.top} {send(_FIRST, "relayed")}
+        # Among a few nodes, the hop to the start of the group saves too little.
+        {ttl} {BUCKET_SEARCH.top} meta pkttype != @{FEW_NODES} jump find_first
+        {ttl} {BUCKET_SEARCH.top} meta pkttype != @{FEW_NODES} {send(_FIRST, "relayed")}
         {ttl} > {BUCKET_SEARCH.floor} jump find_next
         {ttl} > {BUCKET_SEARCH.floor} {send(_NEXT, "relayed")}
         # The map still names a neighbour that is gone. The client sends the packet again.

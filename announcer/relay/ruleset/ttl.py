@@ -1,7 +1,7 @@
 """The TTL plan. Each relay hop lowers a packet's TTL by one, and each kind of relaying has a band of its own.
 
 No rule raises a TTL, and none relays below its floor. So no packet is relayed without end, whatever the nodes believe.
-Only a search has a hop at the floor: the one back to where it began.
+Only a search has a hop at the floor: the one back to where it began. A search that gets there earlier skips the rest of its band.
 
 Limits:
 
@@ -31,3 +31,5 @@ BUCKET_SEARCH: Final = Band(36, 36 - LARGE_GROUP)
 SECOND_CHOICE: Final = Band(36, 24)
 SECOND_CHANCE_LARGE: Final = Band(8 + LARGE_GROUP, 8)
 SECOND_CHANCE_SMALL: Final = Band(8 + SMALL_GROUP, 8)
+ENDED: Final = SECOND_CHANCE_SMALL.floor - 1
+"""Below all bands."""

@@ -65,12 +65,16 @@ def accept_known(timeouts: Timeouts, unless_open: str = "") -> str:
         ct status confirmed jump expiring"""
 
 
-def relay_others(words: Words, chain: str) -> str:
-    """The rules that lead the remaining packets to a chain, if they cannot begin a connection. A SYN must pass them too."""
+def relay_others(words: Words, chain: str, *, leave_ends: bool = False) -> str:
+    """The rules that lead the remaining packets to a chain, if they cannot begin a connection. A SYN must pass them too.
+
+    With `leave_ends`, an invalid FIN or reset gets no tag here. No conntrack takes it for a new connection.
+    """
     connection = _connection(words)
+    ends = f"\ntcp flags & (fin | rst) != 0 {_TAGGABLE} ct state invalid goto {chain}" * leave_ends
     return f"""
         # A SYN begins another connection with these ports.
-        tcp flags & syn != 0 delete @invalid_packets {{ {connection} }} delete @ignored_packets {{ {connection} }}
+        tcp flags & syn != 0 delete @invalid_packets {{ {connection} }} delete @ignored_packets {{ {connection} }}{ends}
         {_TAGGABLE} ct state invalid,established jump set_tag
         tcp flags & syn == 0 ct state != untracked goto {chain}
         {words.icmp} type {words.errors} ct state invalid goto {chain}"""
@@ -84,6 +88,11 @@ def tag_untagged(tag: int) -> str:
 def begin_search(tag: int) -> str:
     """The end of a rule that writes this node's number into a packet that has none."""
     return f"{_TAGGABLE} tcp urgptr 0 tcp urgptr set {tag - TAGS.start:#x}"
+
+
+def has_returned(tag: int) -> str:
+    """Matches a packet that this node has numbered or tagged. It must stand before the rules that do so."""
+    return f"tcp urgptr & {TAGS.start - 1:#x} == {tag - TAGS.start:#x} {_TAGGABLE}"
 
 
 def text(words: Words, timeouts: Timeouts, tag: int) -> str:

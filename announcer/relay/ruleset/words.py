@@ -15,6 +15,8 @@ class Words(NamedTuple):
     """The destination of the packet that an ICMP error quotes."""
     quoted_ports: tuple[tuple[str, str], ...]
     """Where its destination port is, each after a condition. IPv6 may have a fragment header before it."""
+    quoted_note: str
+    """The quoted packet is TCP, and has an urgent pointer."""
 
     @property
     def undo_dnat(self) -> str:
@@ -29,7 +31,14 @@ class Words(NamedTuple):
 
 WORDS: Final = {
     4: Words(
-        "ip", "ipv4_addr", "ip ttl", "icmp", "destination-unreachable", "@th,192,32", (("", "@th,240,16"),)
+        "ip",
+        "ipv4_addr",
+        "ip ttl",
+        "icmp",
+        "destination-unreachable",
+        "@th,192,32",
+        (("", "@th,240,16"),),
+        "@th,136,8 6 @th,368,16 != 0",
     ),
     6: Words(
         "ip6",
@@ -39,6 +48,7 @@ WORDS: Final = {
         "{ destination-unreachable, packet-too-big }",
         "@th,256,128",
         (("@th,112,8 44", "@th,464,16"), ("", "@th,400,16")),
+        "@th,112,8 6 @th,528,16 != 0",
     ),
 }
 

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from announcer.relay.messages import Counters
 from speaker.relay.probing.verdicts import State
-from speaker.status import RelayStatus
+from speaker.status import ClientListStatus, RelayStatus
 
 
 def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, int]) -> Iterator[Metric]:
@@ -60,3 +60,23 @@ def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, 
     if status.connections is not None:
         connections.add_metric([], status.connections)
     yield connections
+    yield from _client_lists(status.client_lists)
+
+
+def _client_lists(lists: Sequence[ClientListStatus]) -> Iterator[Metric]:
+    labels = ["namespaces", "family"]
+    clients = GaugeMetricFamily(
+        "vipring_relay_client_list_clients", "Other nodes' connections in a client list.", labels=labels
+    )
+    size = GaugeMetricFamily(
+        "vipring_relay_client_list_size", "The connections for which a client list has room.", labels=labels
+    )
+    full = GaugeMetricFamily(
+        "vipring_relay_client_list_full",
+        "1 while connections may be missing from a client list.",
+        labels=labels,
+    )
+    for each in lists:
+        for gauge, value in ((clients, each.clients), (size, each.size), (full, int(each.full))):
+            gauge.add_metric([",".join(each.namespaces), f"IPv{each.version}"], value)
+    yield from (clients, size, full)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from announcer.relay.messages import MAX_MAPS
+from announcer.relay.messages import MAX_MAPS, ClientListUsage
 from cluster.address import Address
 from speaker.relay.core import RelayCore
-from speaker.status import RelayAddressStatus, RelayNeighbourStatus
+from speaker.status import ClientListStatus, RelayAddressStatus, RelayNeighbourStatus
 
 
 def of_shares(
@@ -36,6 +36,15 @@ def of_address(
         avoided={str(each.address): each.node for each in core.avoided(address)},
         shares=shares,
         not_spread=not_spread,
+    )
+
+
+def of_client_lists(core: RelayCore, usage: ClientListUsage) -> tuple[ClientListStatus, ...]:
+    """The lists that any namespace still uses."""
+    return tuple(
+        ClientListStatus(namespaces, each.version, each.clients, each.size, each.full)
+        for each in usage.lists
+        if (namespaces := core.namespaces_of(each.number))
     )
 
 

@@ -20,7 +20,6 @@ from announcer.relay.messages import (
     DeleteClosed,
     InGrace,
     NextHop,
-    OtherPort,
     Segment,
     ServiceAddress,
     SingleDatagrams,
@@ -40,6 +39,7 @@ from speaker.relay.planning.namespaces import Namespaces
 from speaker.relay.planning.networks import Networks
 from speaker.relay.planning.origins import Origins
 from speaker.relay.planning.spreading import SpreadPlanner
+from speaker.relay.planning.spreadports import SpreadPorts
 from speaker.relay.probing.verdicts import Verdicts
 from speaker.relay.topology import Link
 
@@ -50,8 +50,6 @@ START_SLICES: Final = 40
 """The first Commit waits for so many slices of spreading's maps. The other maps follow it."""
 _READ_WORK: Final = 40
 _VISIT_WORK: Final = 3
-_PROTOCOLS: Final = {"TCP": 6, "UDP": 17}
-"""Those that are spread, with their numbers."""
 _NOBODY: Final = frozenset[str]()
 _NO_PORTS: Final = frozenset[int]()
 _TYPE_NAME: Final = attrgetter("__class__.__name__")
@@ -129,10 +127,12 @@ class Planner:
         self.namespaces: Final = Namespaces(view)
         self._avoidance = self.namespaces.avoidance
         self.origins: Final = Origins(view.node)
-        self._client_lists = ClientLists() if client_lists else None
+        self.client_lists: Final = ClientLists()
+        self._lists_clients = client_lists
         self._unproven = _NOBODY
         """The awaited nodes that were in no group. The relay cannot reach their connections, but a reset would end them."""
         self._spreading = SpreadPlanner(view.node)
+        self._spread_ports = SpreadPorts(view)
         self._former_owners = FormerOwners()
         self._to_read: dict[Address, None] = {}
         self._to_regroup: list[_Planned] = []
@@ -168,6 +168,11 @@ class Planner:
         if versions != self.second_chance_only:
             self.second_chance_only = versions
             self.touch(self._planned)
+
+    def set_list_budget(self, *, limited: bool) -> None:
+        """Say whether the client lists must stay small."""
+        self.client_lists.has_budget = limited
+        self._commands += self.client_lists.take_size()
 
     def set_time(self, now: float) -> None:
         """Call it before `step`, and every few seconds."""
@@ -260,7 +265,7 @@ class Planner:
             self._spreading.step(WORK_A_SLICE)
             self._start_slices += 1
             urgent = self._start_slices >= START_SLICES
-        self._commands += self._spreading.take_commands()
+        self._commands += [*self._spreading.take_commands(), *self.client_lists.take_size()]
         # Only neighbours of one type share a frame. Entries of different types do not depend on each other.
         commands, self._commands = sorted(self._commands, key=_TYPE_NAME), []
         self._uncommitted |= bool(commands)
@@ -380,9 +385,9 @@ class Planner:
         planned.hops = tuple(hops.values())
         views = self._view.cluster_views(address) if all_parts else []
         self._write_ports(planned, views)
-        if self._client_lists is not None:
+        if self._lists_clients:
             users = self._view.users(address) if rule is not None else ()
-            self._commands += self._client_lists.set_address(planned.packed, users)
+            self._commands += self.client_lists.set_address(planned.packed, users)
         work = self.namespaces.set_address(planned.packed, views, self._commands, self._now)
         return _READ_WORK + work + self._regroup(planned, spread=address in self._spreading)
 
@@ -427,14 +432,8 @@ class Planner:
             )
 
     def _spread(self, address: Address, links: list[Link], spread: Spread | None) -> None:
-        keys = self._view.users(address) if spread is not None else ()
-        services = (self._view.services.get(key) for key in keys if spread and key not in spread.services)
-        other_ports = frozenset(
-            OtherPort(address.packed, _PROTOCOLS[each.protocol], each.port)
-            for service in services
-            for each in (service.spec.ports if service is not None else ())
-            if each.protocol in _PROTOCOLS and 0 < each.port <= 0xFFFF
-        )
+        other_ports, changes = self._spread_ports.read(address, spread)
+        self._commands += changes
         first = not self._spreading
         self._spreading.set_address(address, links, spread, other_ports)
         if first:

@@ -7,10 +7,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from announcer.relay.messages import Reason, ResetLimit
-from speaker.status import RelayPart, SpeakerStatus, Unready
+from speaker.relay.listbudget import CORRECTED
+from speaker.status import BudgetReason, RelayPart, RelayStatus, SpeakerStatus, Unready
 from vipring.health.catalog import NO_RESETS, Finding
 from vipring.health.snapshot import Snapshot
-from vipring.health.wording.words import grouped, of_nodes
+from vipring.health.wording.words import grouped, named, of_nodes
 from vipring.kube import codes
 
 _FIRST_VERSION: Final = 0, 5
@@ -29,6 +30,12 @@ _LIMITS: Final[dict[str, tuple[str, str]]] = {
     ResetLimit.CILIUM: ("the Pods' connections to a dead node's Pods may get no reset, and hang", _TIMEOUTS),
 }
 """The consequence and the remedy of each."""
+_CORRECTED: Final = ", ".join(f"{major}.{minor}.{patch}" for (major, minor), patch in CORRECTED.items())
+_LIFTS: Final[dict[str, str]] = {
+    BudgetReason.SLOW_VERSION: f"upgrade kube-proxy to {_CORRECTED} or later, or ",
+    BudgetReason.UNKNOWN_VERSION: f"run kube-proxy {_CORRECTED} or later with its metrics on 127.0.0.1:10249, or ",
+}
+"""What ends each kind of budget."""
 _LATER_LIMIT: Final = "some connections to a dead node get no reset, and hang", _TIMEOUTS
 
 
@@ -63,6 +70,34 @@ def check_reset_limits(snapshot: Snapshot) -> Iterator[Finding]:
     for code, nodes in grouped((code, node) for node, found in limits.items() for code in found):
         consequence, remedy = _LIMITS.get(code, _LATER_LIMIT)
         yield of_nodes("ResetsLimited", nodes, f"{limits[nodes[0]][code]}, so {consequence}", remedy)
+
+
+def check_client_lists(snapshot: Snapshot) -> Iterator[Finding]:
+    """Client lists without room for all connections. Nodes that have the same reason share a finding."""
+    full = {
+        node: each.relay
+        for node, each in _survivors(snapshot).items()
+        if each.relay is not None and any(one.full for one in each.relay.client_lists)
+    }
+    for why, nodes in grouped((_why_full(relay), node) for node, relay in full.items()):
+        lists = [each for node in nodes for each in full[node].client_lists if each.full]
+        namespaces = named("namespace", sorted({name for each in lists for name in each.namespaces}))
+        size = min(each.size for each in lists)
+        yield of_nodes(
+            "ClientListFull",
+            nodes,
+            f"the client lists of {namespaces} are full at {size} connections{why}, "
+            "so further idle clients of those LoadBalancers get no reset when their node dies, and hang",
+            _LIFTS.get(full[nodes[0]].client_list_budget, "") + _TIMEOUTS,
+        )
+
+
+def _why_full(relay: RelayStatus) -> str:
+    if relay.client_list_budget == BudgetReason.SLOW_VERSION:
+        return f" (larger ones would slow down kube-proxy {relay.kube_proxy_version} in nftables mode)"
+    if relay.client_list_budget:
+        return " (larger ones might slow down kube-proxy, whose version is unknown)"
+    return ""
 
 
 def check_resets_wanted(snapshot: Snapshot) -> Iterator[Finding]:

@@ -3,25 +3,32 @@
 Each needs namespaces of its own: `python -m tests.lab.support.relay.client_cases NAME`.
 """
 
+import re
 import socket
 import struct
 from collections.abc import Iterable
+from contextlib import closing
 from ipaddress import ip_address
 
-from announcer.relay.kernel import nftables
-from announcer.relay.kernel.netlink import Netfilter
+from announcer.relay.kernel import conntrack, nftables
+from announcer.relay.kernel.netlink import Netfilter, Request
 from announcer.relay.messages import (
     Available,
     ClientList,
+    ClientListSize,
+    ClientListUsage,
     ConnectionsReset,
+    ListUsage,
     OwnNumber,
     ProbeClients,
+    ReadCounters,
     Restored,
     ServiceAddress,
 )
 from announcer.relay.probes import ip_packet
 from announcer.relay.resetting.clientprober import ATTEMPTS, WAIT_S
 from announcer.relay.ruleset import clientrules
+from tests.lab.support.relay import relay_with_short_times
 from tests.lab.support.relay.relay_cases import Cases, connections
 from tests.lab.support.relay.relay_hosts import (
     CLIENTS,
@@ -30,6 +37,7 @@ from tests.lab.support.relay.relay_hosts import (
     QUIET_S,
     VERSIONS,
     VIP,
+    Connection,
     Network,
     Node,
     address,
@@ -37,7 +45,7 @@ from tests.lab.support.relay.relay_hosts import (
     readable,
     wait,
 )
-from tests.lab.support.relay.reset_cases import DEAF, is_reset
+from tests.lab.support.relay.reset_cases import DEAF, at_rest, is_reset
 
 CASES = Cases()
 case = CASES.add
@@ -45,9 +53,13 @@ LIST, FULL, SYN_ACK = 7, 65_535, 0x12
 LISTS = [ClientList(packed(vip), LIST) for vip in VIP.values()]
 
 
-def with_lists(nodes: int = 2) -> Network:
+def with_lists(nodes: int = 2, *, short_times: bool = False) -> Network:
     """Each node's next hop is the next node. The first one's kube-proxy picks the last one's Pod."""
     net = Network(nodes)
+    for node in net.nodes * short_times:
+        node.child.stop()
+        node.start(relay_with_short_times.__name__)
+        node.child.send(ReadCounters(follow=True))
     net.group()
     for node in net.nodes:
         node.commit(OwnNumber(node.number), *LISTS)
@@ -56,9 +68,8 @@ def with_lists(nodes: int = 2) -> Network:
 
 
 def listed(node: Node, number: int = LIST) -> int:
-    with node.entered():
-        kernel = Netfilter()
-    return sum(len(nftables.read(kernel, version, clientrules.name(number)).add) for version in VERSIONS)
+    with node.entered(), closing(Netfilter()) as kernel:
+        return sum(len(nftables.read(kernel, version, clientrules.name(number)).add) for version in VERSIONS)
 
 
 def abort(end: socket.socket) -> None:
@@ -68,15 +79,35 @@ def abort(end: socket.socket) -> None:
 
 def send_notes(sender: Node, to: Node, vip: str, clients: Iterable[int]) -> None:
     """Send the note of a SYN-ACK for each of these clients, which do not exist."""
-    sender.ip(f"route replace {vip} via {to.address[4]}")
     with sender.socket(4, socket.SOCK_RAW, socket.IPPROTO_RAW) as raw:
         for number in clients:
-            client, node = (
-                packed(address(4, CLIENTS, 10 + (number >> 16))),
-                clientrules.key_prefix(sender.number),
-            )
-            note = struct.pack("!HH4x4sBB4xH", number & 0xFFFF, 80, node, 5 << 4, SYN_ACK, 0x8000)
-            raw.sendto(ip_packet(client, packed(vip), socket.IPPROTO_TCP, 1, note), (vip, 0))
+            client = packed(address(4, CLIENTS, 10 + (number >> 16)))
+            note = struct.pack("!HH8xBB4xH", 80, number & 0xFFFF, 5 << 4, SYN_ACK, sender.number)
+            raw.sendto(ip_packet(packed(vip), client, socket.IPPROTO_TCP, 1, note), (to.address[4], 0))
+
+
+def usage(node: Node, **wanted) -> ListUsage:
+    """Wait for a report in which the IPv4 list has these values."""
+    while True:
+        for each in node.event(ClientListUsage).lists:
+            if each[:2] == (4, LIST) and each._replace(**wanted) == each:
+                return each
+
+
+def vanish(net: Network, opened: list[Connection]) -> None:
+    """Both ends give up in silence, and the owner's conntrack forgets the connections, as it does after five minutes."""
+    for each in opened:
+        version = 4 if each.client.family == socket.AF_INET else 6
+        ends = (
+            (packed(each.client.getsockname()[0]), each.client.getsockname()[1]),
+            (packed(VIP[version]), 80),
+        )
+        key = b"".join(host + struct.pack("!H2x", port) for host, port in ends)
+        for end in (each.client, each.server):
+            end.setsockopt(socket.IPPROTO_TCP, 19, 1)  # TCP_REPAIR
+            end.close()
+        with net.nodes[0].entered(), closing(Netfilter()) as kernel:
+            kernel.ask(Request(conntrack._DELETE, version, conntrack._tuple_of(key, version)))
 
 
 def probed(node: Node, total: int) -> None:
@@ -180,7 +211,7 @@ def the_lists_outlive_a_restart_and_go_with_the_last_entry():
     a.commit(*LISTS)
     b.commit(*b.state(a), replace=True)
     opened += connections(net)
-    assert listed(b) == 4, "the second node takes none"
+    assert not re.findall(f"{clientrules.PREFIX}|{clientrules.ENTRY_CHAIN}", b.nft("list ruleset"))
     assert all(each.works() for each in opened)
     assert not any(isinstance(event, Restored) for node in net.nodes for event in node.events)
 
@@ -201,6 +232,58 @@ def a_full_list_costs_another_namespace_nothing():
     net.move(b)
     b.child.send(ProbeClients(a.number))
     assert [is_reset(each) for each in doomed] == [True, True]
+
+
+@case
+def a_list_keeps_its_clients_when_its_size_changes():
+    net = with_lists()
+    a, b = net.nodes
+    opened = connections(net)
+    b.commit(ClientListSize(100))
+    assert listed(b) == 2
+    send_notes(a, b, VIP[4], range(200))
+    assert listed(b) == 100 + 1
+    b.child.stop()
+    b.start()
+    b.commit(OwnNumber(b.number))
+    b.commit(*b.state(a), *LISTS, replace=True)
+    send_notes(a, b, VIP[4], range(200, 300))
+    assert listed(b) == 100 + 1, "until the new speaker knows the size"
+    b.commit(ClientListSize(10))
+    assert listed(b) == 10 + 1
+    b.commit(ClientListSize(FULL))
+    send_notes(a, b, VIP[4], range(1000, 2000))
+    assert listed(b) == 1010 + 1
+    assert all(each.works() for each in opened)
+    assert not any(isinstance(event, Restored) for event in b.events)
+
+
+@case
+def vanished_clients_leave_a_full_list_and_living_ones_stay():
+    net = with_lists(3, short_times=True)
+    a, b, c = net.nodes
+    b.commit(ClientListSize(120))
+    old = at_rest([net.connect(version) for version in VERSIONS for _ in range(5)])
+    half_closed = connections(net)
+    for each in half_closed:
+        each.client.shutdown(socket.SHUT_WR)
+    # No other node could reset this one, so no refresh may list it.
+    internal = net.connect(4, source=a.pod)
+    assert not usage(b, clients=6).full
+    vanished = [net.connect(4) for _ in range(120)]
+    assert usage(b, full=True)[2:] == (120, 120, True)
+    vanish(net, vanished)
+    usage(b, clients=6, full=False)
+    at_rest([*old, internal])
+    new = [net.connect(4) for _ in range(100)]
+    # The kernel frees an expired element's place up to a second later. A refresh then adds those that found none.
+    wait("the new clients", lambda: listed(b) == 12 + 100)
+    a.nft(DEAF)
+    c.commit(*c.state(b))
+    b.commit(*b.state(c))
+    net.move(b)
+    b.child.send(ProbeClients(a.number))
+    assert all(map(is_reset, [*new, *old, *half_closed]))
 
 
 @case

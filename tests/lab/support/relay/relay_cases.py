@@ -100,9 +100,11 @@ def survive(net: Network, first: Node, then: Node) -> list[bool]:
     return [each.works() for each in opened]
 
 
-def bare_ack(net: Network, version: int, port: int, *, to: int = 81, seq: int = 1, ack: int = 1) -> None:
-    """Send an ACK. By default it is of no connection, and for a port that kube-proxy leaves alone."""
-    segment = struct.pack("!HHIIBBHHH", port, to, seq % 2**32, ack % 2**32, 5 << 4, 0x10, 1024, 0, 0)
+def bare_ack(
+    net: Network, version: int, port: int, *, to: int = 81, seq: int = 1, ack: int = 1, flags: int = 0x10
+) -> None:
+    """Send an ACK, or a segment with other flags. By default it is of no connection, and for a port that kube-proxy leaves alone."""
+    segment = struct.pack("!HHIIBBHHH", port, to, seq % 2**32, ack % 2**32, 5 << 4, flags, 1024, 0, 0)
     pseudo = packed(address(version, CLIENTS, 2)) + packed(VIP[version]) + struct.pack("!HH", 6, len(segment))
     checksum = -int.from_bytes(pseudo + segment) % 0xFFFF
     with net.client.socket(version, socket.SOCK_RAW, socket.IPPROTO_TCP) as raw:
@@ -338,11 +340,14 @@ def a_distant_client():
 
 @case
 def ttl_guard():
+    """The owner is outside the group, so the packet never returns to it."""
     net = Network()
+    a, b, c = net.nodes
     for node in net.nodes:
         node.nft(NO_FORWARDING)
     for hops, large in ((ttl.SMALL_GROUP, False), (ttl.LARGE_GROUP, True)):
-        net.group(large=large)
+        net.group(b, c, large=large)
+        a.commit(*a.state(b, large=large), replace=True)
         for version in VERSIONS:
             before = net.total()
             bare_ack(net, version, 1000 + hops)

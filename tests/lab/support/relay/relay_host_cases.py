@@ -4,6 +4,7 @@ Each needs namespaces of its own: `python -m tests.lab.support.relay.relay_host_
 """
 
 import os
+import re
 import resource
 import signal
 import sys
@@ -13,12 +14,24 @@ from announcer.netlink import attribute
 from announcer.relay import table
 from announcer.relay.kernel import nftables
 from announcer.relay.kernel.netlink import CREATE, Netfilter, Request, name
-from announcer.relay.messages import Available, Reason, Restored
+from announcer.relay.messages import Available, ClientList, ClientListSize, Reason, Rejected, Restored
 from announcer.relay.ruleset import rules
 from chaos import released
 from tests.lab.support.relay import client_cases
 from tests.lab.support.relay.relay_cases import BOTH, Cases, avoided, connections, proofs, survive
-from tests.lab.support.relay.relay_hosts import IP, PATIENCE_S, VERSIONS, VIP, Network, Node, readable
+from tests.lab.support.relay.relay_hosts import (
+    IP,
+    PATIENCE_S,
+    SERVICES,
+    VERSIONS,
+    VIP,
+    Network,
+    Node,
+    address,
+    packed,
+    readable,
+    wait,
+)
 from tests.lab.support.relay.spread_cases import CLUSTER, Spreading, all_work, nodes_of
 from tests.namespaces import as_root
 
@@ -189,24 +202,93 @@ def avoided_beside(commit: str) -> None:
 
 
 @UPGRADES.add
-def a_release_forwards_no_note_of_the_client_lists_and_can_be_rolled_back_to():
+def a_note_to_a_release_ends_no_handshake():
+    """A release complains of the note's TTL. The Pod gets that error before the client's ACK, unless it is dropped."""
     net = client_cases.with_lists()
     a, b = net.nodes
     a.proxy(a)
-    opened = connections(net)
     b.child.stop()
-    b.nft(
-        "table inet seen { chain out { type filter hook postrouting priority 0; meta l4proto tcp counter; }; }"
-    )
-    for commit in (released.LATEST, released.FOURTH):
+    b.sysctl("ipv4/icmp_ratelimit", 0)
+    b.sysctl("ipv6/icmp/ratelimit", 0)
+    b.nft("""table inet seen { counter copies { }; counter errors { }
+        chain out { type filter hook postrouting priority 0; meta l4proto tcp counter name copies
+            icmp type time-exceeded counter name errors; icmpv6 type time-exceeded counter name errors; }; }""")
+    a.pod.sysctl("ipv4/tcp_syncookies", 0)
+    opened = []
+    for commit in (released.LATEST, released.SIXTH, released.FOURTH):
         run_release(commit, b, *b.state(a))
+        net.client.nft(client_cases.DEAF)
+        clients = [net.dial(version) for version in VERSIONS]
+        wait("the errors", lambda: b.nft("list counter inet seen errors").count("packets 2 "))
+        b.nft("reset counter inet seen errors")
+        net.client.nft("delete table inet deaf")
+        assert a.pod.run("ss", "-Htn", "state", "syn-recv").count("\n") == len(clients)
+        for each in clients:
+            each.close()
         opened += connections(net)
+        wait("the end of the first two", lambda: not a.pod.run("ss", "-Htn", "state", "syn-recv"))
+        b.nft("reset counter inet seen errors")
     assert all_work(opened)
-    assert "packets 0 " in b.nft("list table inet seen")
-    b.start()
-    b.commit(*b.state(a), *client_cases.LISTS, replace=True)
-    assert client_cases.listed(b) == 2
-    assert survive(net, a, b) == BOTH
+    assert "packets 0 " in b.nft("list counter inet seen copies")
+
+
+def unused_chains(node: Node) -> list[str]:
+    return re.findall(r"chain (\w+) \{\s*(?:type .*;\s*)?\}", node.nft("list ruleset"))
+
+
+@UPGRADES.add
+def upgrade_and_rollback_keep_the_listed_clients_and_leave_no_unused_chain():
+    net = client_cases.with_lists()
+    a, b = net.nodes
+    a.proxy(a)
+    for node in net.nodes:
+        node.child.stop()
+        node.nft("".join(f"delete table {ip} vipring_relay\n" for ip in IP.values()))
+    unused = [
+        ClientList(packed(address(version, SERVICES, 2)), client_cases.LIST + 1) for version in VERSIONS
+    ]
+    run_release(released.LATEST, a, *a.state(b), *client_cases.LISTS)
+    run_release(released.LATEST, b, *b.state(a), *client_cases.LISTS, *unused)
+    opened = connections(net)
+    for lists in (client_cases.LISTS, client_cases.LISTS, ()):
+        b.start()
+        b.commit()
+        assert client_cases.listed(b) == len(opened), "before the new speaker has a complete state"
+        b.commit(*b.state(a), *lists, ClientListSize(100), replace=True)
+        assert unused_chains(b) == []
+        assert not re.findall(r"expires \d+h", b.nft("list ruleset"))
+        opened += connections(net)
+        assert not lists or client_cases.listed(b) == len(opened), "the release's notes count too"
+        b.child.stop()
+        run_release(released.LATEST, b, *b.state(a), *lists)
+        assert unused_chains(b) == []
+        net.move(b)
+        assert all_work(opened)
+        net.move(a)
+
+
+@case
+def a_healthy_node_has_few_base_chains():
+    net = client_cases.with_lists()
+    a, b = net.nodes
+
+    def on_the_way() -> set[str]:
+        text = a.nft(f"list table ip {rules.TABLE}")
+        return set(re.findall(r"chain (\w+) \{\s*type filter hook (?:prerouting|forward|postrouting)", text))
+
+    healthy = {"before_conntrack", "before_mangle", "forward", "after_firewall"}
+    assert on_the_way() == healthy
+    a.commit(*avoided(b))
+    assert on_the_way() == {*healthy, "after_dnat"}
+    a.commit(Rejected(packed(b.endpoint[4]), address=packed(VIP[4])))
+    a.child.stop()
+    a.start()
+    a.commit()
+    assert on_the_way() == {*healthy, "after_dnat", "reset_unknown"}, "until the speaker has a complete state"
+    a.commit(*a.state(b), replace=True)
+    assert on_the_way() == healthy - {"before_conntrack"}
+    assert unused_chains(a) == []
+    assert not any(isinstance(event, Restored) for event in a.events)
 
 
 @case

@@ -52,6 +52,8 @@ TEE = "VIPRING_TEST_TEE"
 
 With `kernel`, the kernel has none. Each node must report what the variable says.
 """
+FIREWALL = "VIPRING_TEST_FIREWALL"
+"""With this variable, the switch tracks connections and drops invalid packets, as a hypervisor's firewall does."""
 _ports = itertools.count(20_000)
 
 
@@ -180,13 +182,11 @@ class Node(Host):
             """
         self.nft(text)
 
-    def start(self) -> None:
+    def start(self, module: str = "") -> None:
+        """Start the relay's process, or a module that runs it."""
+        module = module or "tests.lab.support.relay.relay_without_dup" * self._hides_dup
         with self.entered():
-            started = (
-                start.spawn("tests.lab.support.relay.relay_without_dup")
-                if self._hides_dup
-                else launch.launch()
-            )
+            started = start.spawn(module) if module else launch.launch()
             self.child = handle.attach(*started)
 
     def saved_ruleset(self) -> str:
@@ -296,8 +296,12 @@ class Network:
         self.router.sysctl("ipv4/conf/all/rp_filter", 0)
         self.router.sysctl("ipv4/conf/default/rp_filter", 0)
         for name in ("iptables", "ip6tables"):
-            with contextlib.suppress(FileNotFoundError):
-                self.router.sysctl(f"bridge/bridge-nf-call-{name}", 0)
+            # Only the firewall needs the module br_netfilter.
+            with contextlib.suppress(*[FileNotFoundError] * (FIREWALL not in os.environ)):
+                self.router.sysctl(f"bridge/bridge-nf-call-{name}", int(FIREWALL in os.environ))
+        if FIREWALL in os.environ:
+            self.router.nft("""table inet hypervisor { counter refused { }
+                chain guests { type filter hook forward priority 0; ct state invalid counter name refused drop; }; }""")
         self.router.ip(
             "link add br0 address 02:00:00:00:00:99 type bridge mcast_snooping 0",
             *_addresses("br0", SEGMENT, ROUTER),

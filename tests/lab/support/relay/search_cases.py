@@ -3,6 +3,8 @@
 Each needs namespaces of its own: `python -m tests.lab.support.relay.search_cases NAME`.
 """
 
+import itertools
+import re
 import socket
 
 from announcer.relay.kernel.netlink import Netfilter, Request
@@ -16,9 +18,12 @@ from announcer.relay.messages import (
     NextHop,
     Origin,
     OwnNumber,
+    PortsListed,
     Rejected,
     ServiceAddress,
+    ServicePort,
 )
+from announcer.relay.probes import Kind
 from announcer.relay.ruleset import ttl
 from election.relay import next_hop
 from tests.lab.support.relay.relay_cases import (
@@ -46,7 +51,7 @@ from tests.lab.support.relay.relay_hosts import (
     wait,
 )
 from tests.lab.support.relay.reset_cases import DEAF
-from tests.lab.support.relay.spread_cases import Spreading, all_work, local, nodes_of
+from tests.lab.support.relay.spread_cases import CLUSTER, Spreading, all_work, local, nodes_of
 
 CASES = Cases()
 case = CASES.add
@@ -135,6 +140,72 @@ def a_spread_search_ends_where_a_new_connection_would_go():
     opened = net.open(15)
     lose_entries(a)
     assert all_work(opened)
+
+
+SYN, ACK, FIN, RST = 0x02, 0x10, 0x11, 0x04
+_stray_ports = itertools.count(1000)
+
+
+def copies(net: Network, *kinds: int, to: int = 80, times: int = 1) -> set[int]:
+    """How many packets for the address the nodes send to each other, for single segments with these flags and no connection.
+
+    A node's own routes lead a packet for a closed port to the router, with or without the relay. That one is dropped.
+    """
+    rules = "; ".join(
+        f"{ip} daddr {VIP[version]} meta l4proto tcp goto for_address" for version, ip in IP.items()
+    )
+    net.router.nft(f"""add table bridge watch; delete table bridge watch
+        table bridge watch {{ counter sent {{ }}
+            chain for_address {{ meta pkttype host drop; counter name sent; }}
+            chain ports {{ type filter hook prerouting priority 0; {rules}; }}; }}""")
+    net.client.nft(DEAF)
+    found = set()
+    for flags, version, _ in itertools.product(kinds, VERSIONS, range(times)):
+        bare_ack(net, version, next(_stray_ports), to=to, flags=flags)
+        found.add(int(re.search(r"packets (\d+)", net.router.nft("reset counter bridge watch sent"))[1]))
+    return found
+
+
+def with_known_neighbours(net: Network) -> None:
+    """A packet that waits for ARP would be counted with the next."""
+    for node, version in itertools.product(net.nodes, VERSIONS):
+        with net.router.socket(version) as caller:
+            caller.connect_ex((node.address[version], 9))
+        for other in net.nodes:
+            wait("an answer", lambda a=node, b=other, v=version: a is b or a.answered(b, v, Kind.ECHO))
+    for version in VERSIONS:
+        with net.client.socket(version) as caller:
+            caller.connect_ex((net.nodes[0].address[version], 9))
+
+
+@case
+def a_stray_segment_visits_each_node_once():
+    net = Network(6)
+    with_known_neighbours(net)
+    for size in (2, 3, 6):
+        net.group(*net.nodes[:size], large=size > ttl.SMALL_GROUP)
+        assert copies(net, ACK, FIN, RST) == {size}
+    assert copies(net, SYN, to=81) == {0}
+
+
+@case
+def a_stray_segment_for_a_spread_address_goes_round_each_group_once():
+    net = Spreading(3, group=3)
+    a, b, c = net.nodes
+    with_known_neighbours(net)
+    number(net)
+    for node in net.nodes:
+        vips = [packed(each) for each in VIP.values()]
+        node.commit(*map(PortsListed, vips), *(ServicePort(each, socket.IPPROTO_TCP, 80) for each in vips))
+    # One hop leads to the target, unless that is the owner.
+    for how in (CLUSTER, local({a: 1, b: 2, c: 4})):
+        net.spread(how)
+        assert copies(net, ACK, FIN, RST, times=10) == {3 + 3, 1 + 3 + 3}
+        assert copies(net, ACK, FIN, to=81, times=5) <= {3 + 3, 1 + 3 + 3}
+    net.spread(local({b: 1, c: 1}))
+    assert copies(net, ACK, FIN) == {1 + 2 + 3}
+    assert copies(net, SYN) == {1}
+    assert copies(net, SYN, to=81, times=5) == {0}
 
 
 def is_reset(connection) -> bool:

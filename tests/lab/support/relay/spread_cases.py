@@ -284,7 +284,7 @@ def nodes_that_name_each_other_cause_no_loop():
         before = net.total()
         bare_ack(net, version, 1234)
         wait("the end of the search", lambda before=before: net.total().unknown > before.unknown)
-        assert net.total().relayed - before.relayed == ttl.LARGE_GROUP + ttl.SMALL_GROUP
+        assert net.total().relayed - before.relayed == len(net.nodes) + ttl.SMALL_GROUP
 
 
 @case

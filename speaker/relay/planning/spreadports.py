@@ -1,0 +1,42 @@
+"""The ports of the spread addresses. A new connection is spread only if its port is that of a spread Service. Pure."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from announcer.relay.messages import OtherPort, PortsListed, ServicePort
+from cluster.address import Address
+from election.spread import Spread
+from speaker.decide.readonly import DecisionView
+
+_PROTOCOLS: Final = {"TCP": 6, "UDP": 17}
+"""Those that are spread, with their numbers."""
+
+
+class SpreadPorts:
+    """Holds the ServicePort entries that the rules have."""
+
+    def __init__(self, view: DecisionView) -> None:
+        self._view = view
+        self._written: dict[Address, set[ServicePort | PortsListed]] = {}
+
+    def read(
+        self, address: Address, spread: Spread | None
+    ) -> tuple[frozenset[OtherPort], list[ServicePort | PortsListed]]:
+        """The ports of the address's Services that are not spread, and the changes of the rules."""
+        others: set[OtherPort] = set()
+        wanted: set[ServicePort | PortsListed] = set()
+        before = self._written.pop(address, set()) if self._written else set()
+        if spread is not None:
+            self._written[address] = wanted = {PortsListed(address.packed)}
+            for key in self._view.users(address):
+                service = self._view.services.get(key)
+                for each in service.spec.ports if service is not None else ():
+                    if each.protocol in _PROTOCOLS and 0 < each.port <= 0xFFFF:
+                        wanted.add(port := ServicePort(address.packed, _PROTOCOLS[each.protocol], each.port))
+                        if key not in spread.services:
+                            others.add(OtherPort(*port))
+        return frozenset(others), [
+            *(each._replace(present=False) for each in before - wanted),
+            *wanted - before,
+        ]
