@@ -86,6 +86,8 @@ class Variant:
     """Today's with a value of --failure-detection, or those of 0.2.0 or of the latest release."""
     grace_s: int | None = None
     """The speakers' --connection-grace-period, if it is not the default."""
+    client_lists: bool = True
+    """The speakers' --reset-idle-clients."""
 
     @override
     def __str__(self) -> str:
@@ -93,6 +95,7 @@ class Variant:
         more += "".join(f"-{each}" for each in (self.helm, self.second_network, self.layout) if each)
         more += f"-{self.speakers}" * (self.speakers != "default")
         more += f"-grace-{self.grace_s}" * bool(self.grace_s)
+        more += "-no-lists" * (not self.client_lists)
         return f"{self.announce}-{self.family}-{self.proxy_mode}-{self.relay}{more}"
 
     @property
@@ -109,6 +112,7 @@ class Variant:
             *["--relay=off"] * (self.relay == "off"),
             *["--failure-detection=quick"] * (self.speakers == "quick"),
             *[f"--connection-grace-period={self.grace_s}s"] * bool(self.grace_s),
+            *["--reset-idle-clients=false"] * (not self.client_lists),
         ]
 
 
