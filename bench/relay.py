@@ -1,34 +1,37 @@
-"""What the relay costs beside --relay=off: throughput, connection rate, memory, CPU time, and the time to apply a verdict.
+"""What the relay costs beside --relay=off: CPU time for traffic, kube-proxy's delay, a speaker at rest, and a verdict's time.
 
-`python -m bench.relay [--quick] [--json FILE]`, about 5 min. Three labs with Kubernetes' own kube-proxy run side by side: with
-the relay, without it, and with the latest release. It needs Kubernetes' programs (`make kube-programs`). docs/figures/cost.md has the method.
+`python -m bench.relay [--quick] [--only PART] [--proxy-mode MODE] [--json FILE]`, about 8 min, as root. It needs wrk and
+conntrack (`tools/setup-tools.sh bench`), and Kubernetes' programs. kube-proxy 1.34.3 reads the client lists at each sync,
+and 1.35.4 does not. So name the programs of 1.34.3 in $KUBEBUILDER_ASSETS. docs/figures/cost.md has the method.
 """
 
 import argparse
 import os
+import shutil
 import sys
 import tempfile
-from collections.abc import Mapping, Sequence
-from contextlib import AsyncExitStack
+import time
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import replace
 from pathlib import Path
-from statistics import mean, median, stdev
+from statistics import mean, median
 from typing import Final, NamedTuple
 
 import anyio
 import msgspec
 
-from bench import relay_client, relay_planning, relay_verdict
+from bench import relay_planning, relay_sync, relay_traffic, relay_verdict
 from bench.facts import commit
 from bench.limits import Limit, failures
+from bench.relay_traffic import CONTROL, DEFAULT, NO_LISTS, OFF, SPREAD
 from bench.speaker_rest import RELAY_MB, Reading, usage
 from bench.yard import compile_product, enter
-from chaos import released
 from chaos.errors import ChaosError
-from chaos.instruments import backend
 from chaos.lab.errors import LabError
-from chaos.lab.plan import CLIENT
+from chaos.lab.tools import tool_environment
 from chaos.relay.processes import speaker_processes
-from chaos.relay.site import CLUSTER, LOCAL, PORT_SHIFT, Site, Variant, running_site
+from chaos.relay.site import Site, Variant, running_site
 from chaos.results import to_json
 from cluster.errors import ClusterError
 
@@ -37,18 +40,15 @@ VERDICT_MS: Final = 100.0
 """Half of what a failover of 0.7 s leaves after the 0.5 s of detection. It gets no margin."""
 RELAY_CORE: Final = 0.004
 """The share of a core that the relay may add to a node at rest."""
-LOSS: Final = 10.0
-"""In percent. Every new connection passes the rules, which costs 4 to 8 in a loop that does nothing but connect."""
-MAX_SPREAD: Final = 15.0
-"""In percent. Pairs of runs that differ more among themselves show the machine, not the relay. A quiet one gives 7 to 12."""
+PARTS: Final = ("verdicts", "rest", "traffic", "sync")
 SIDES: Final = {
-    "off": Variant(relay="off", nodes=NODES),
-    "auto": Variant(nodes=NODES),
-    "release": Variant(nodes=NODES, speakers="latest"),
+    OFF: Variant(nodes=NODES, relay="off"),
+    DEFAULT: Variant(nodes=NODES),
+    NO_LISTS: Variant(nodes=NODES, client_lists=False),
+    SPREAD: Variant(nodes=NODES, spread=True),
+    CONTROL: Variant(nodes=NODES, relay="off"),
 }
-"""Their runs take turns in this order and back, so today's relay is next to both others."""
-_TRAFFIC: Final = {"bulk": (LOCAL, backend.BULK_PORT), "connections": (CLUSTER, backend.LINE_PORT)}
-"""The one connection of a download takes the same path each time only with policy Local."""
+"""The first two labs serve all parts. The others run only for the traffic."""
 
 
 class Size(NamedTuple):
@@ -56,88 +56,67 @@ class Size(NamedTuple):
 
     settle_s: float = 10.0
     rest_s: float = 45.0
-    runs: int = 20
-    run_s: float = 0.7
+    blocks: int = 10
+    rounds: int = 25
+    connections: int = 50_000
+    changes: int = 7
+    refresh_s: float = 20.0
     addresses: int = 5000
     verdicts: int = 9
 
 
-QUICK: Final = Size(settle_s=0, rest_s=2, runs=2, run_s=0.2, addresses=50, verdicts=1)
+QUICK: Final = Size(
+    settle_s=0,
+    rest_s=2,
+    blocks=1,
+    rounds=2,
+    connections=300,
+    changes=1,
+    refresh_s=0,
+    addresses=50,
+    verdicts=1,
+)
 
 
 class Side(msgspec.Struct, frozen=True):
-    """One lab. Traffic has a figure for each run, and the rest one for each node, summed over its speaker's processes."""
+    """One lab at rest. Each node has a figure, summed over its speaker's processes."""
 
-    gbit_s: tuple[float, ...]
-    connections_s: tuple[float, ...]
     pss_mb: tuple[float, ...]
     core: tuple[float, ...]
-    connections_cpu_s: tuple[float, ...] = ()
-    """For each second of the client's CPU time, which other load changes less than the rate."""
 
 
-class Loss(NamedTuple):
-    """How much lower a rate is with today's relay: the mean and the standard deviation of pairs of runs, in percent."""
+class Rest(msgspec.Struct, frozen=True):
+    """Both labs in the same window."""
 
-    what: str
-    percent: float
-    spread: float
+    seconds: float
+    off: Side
+    on: Side
 
-    @classmethod
-    def of(cls, what: str, off: Sequence[float], on: Sequence[float]) -> "Loss":
-        """Compare each run with its neighbour in time, so that a slow change of the machine's speed cancels out."""
-        pairs = [200 * (a - b) / (a + b) for a, b in zip(off, on, strict=True)]
-        return cls(what, mean(pairs), stdev(pairs))
-
-    @property
-    def conclusive(self) -> bool:
-        """Whether the pairs agree well enough to show a loss."""
-        return self.spread <= MAX_SPREAD
+    def limits(self) -> list[Limit]:
+        """What the relay may add to the average node."""
+        off, on = self.off, self.on
+        return [
+            Limit("memory added", mean(on.pss_mb) - mean(off.pss_mb), RELAY_MB, "MB"),
+            Limit("CPU added", 100 * (mean(on.core) - mean(off.core)), 100 * RELAY_CORE, "% of a core"),
+        ]
 
 
 class Facts(msgspec.Struct, frozen=True):
-    """The whole run. `load` is the machine's load average before it."""
+    """The whole run. `load` is the machine's load average before it. A part that was left out is empty."""
 
     commit: str
     load: float
-    rest_s: float
-    off: Side
-    on: Side
-    verdicts: tuple[relay_verdict.Row, ...]
-    release: Side | None = None
-    version: str = ""
-    """That of `release`."""
-
-    def losses(self) -> list[Loss]:
-        """What the relay costs in each rate."""
-        rates = (
-            ("throughput", self.off.gbit_s, self.on.gbit_s),
-            ("connection rate", self.off.connections_s, self.on.connections_s),
-            ("connections per CPU second", self.off.connections_cpu_s, self.on.connections_cpu_s),
-        )
-        if old := self.release:
-            rates += (
-                (f"connection rate beside {self.version}", old.connections_s, self.on.connections_s),
-                (
-                    f"connections per CPU second beside {self.version}",
-                    old.connections_cpu_s,
-                    self.on.connections_cpu_s,
-                ),
-            )
-        return [Loss.of(*each) for each in rates if each[1]]
+    kube_proxy: str = ""
+    proxy_mode: str = ""
+    traffic: tuple[relay_traffic.Row, ...] = ()
+    sync: relay_sync.Facts | None = None
+    rest: Rest | None = None
+    verdicts: tuple[relay_verdict.Row, ...] = ()
 
     def limits(self) -> list[Limit]:
-        """What is asked of the figures. An inconclusive loss is not judged, and its spread breaks a limit."""
-        off, on = self.off, self.on
+        """What is asked of the figures."""
         return [
-            *(
-                Limit(f"{one.what} lost", one.percent, LOSS, "%")
-                if one.conclusive
-                else Limit(f"{one.what} is inconclusive, spread", one.spread, MAX_SPREAD, "%")
-                for one in self.losses()
-            ),
-            Limit("memory added", mean(on.pss_mb) - mean(off.pss_mb), RELAY_MB, "MB"),
-            Limit("CPU added", 100 * (mean(on.core) - mean(off.core)), 100 * RELAY_CORE, "% of a core"),
+            *(limit for part in (*self.traffic, self.sync, self.rest) if part for limit in part.limits()),
             *(
                 Limit(f"a node {what}, {row.nodes} nodes", median(times), VERDICT_MS, "ms", margin=False)
                 for row in self.verdicts
@@ -146,58 +125,65 @@ class Facts(msgspec.Struct, frozen=True):
         ]
 
 
-async def at_rest(sites: Mapping[str, Site], size: Size) -> dict[str, list[tuple[float, float]]]:
-    """The memory and the share of a core of each node's speaker. The labs share one window."""
+def say(text: str) -> None:
+    """Print the next step."""
+    print(time.strftime("%H:%M:%S"), text, flush=True)
+
+
+async def at_rest(off: Site, on: Site, size: Size) -> Rest:
+    """The memory and the share of a core of each node's speaker."""
     await anyio.sleep(size.settle_s)
-    before = {
-        side: [{pid: Reading.of(pid) for pid in speaker_processes(site, node)} for node in site.up]
-        for side, site in sites.items()
-    }
+    before = [
+        [{pid: Reading.of(pid) for pid in speaker_processes(site, node)} for node in site.up]
+        for site in (off, on)
+    ]
     await anyio.sleep(size.rest_s)
 
     def summed(readings: Mapping[int, Reading]) -> tuple[float, float]:
         used = [usage(pid, reading, Reading.of(pid)) for pid, reading in readings.items()]
         return sum(one.pss_mb for one in used), sum(one.core for one in used)
 
-    return {side: list(map(summed, nodes)) for side, nodes in before.items()}
+    return Rest(size.rest_s, *(Side(*zip(*map(summed, nodes), strict=True)) for nodes in before))
 
 
-async def rate(site: Site, mode: str, seconds: float) -> list[float]:
-    """One run of the client: its rate by the clock, and by its CPU time."""
-    service, port = _TRAFFIC[mode]
-    arguments = [mode, site.addresses[service], str(port + PORT_SHIFT), str(seconds)]
-    code, output = await site.lab.run(
-        CLIENT.name, [sys.executable, "-I", "-S", relay_client.__file__, *arguments]
-    )
-    if code:
-        raise ChaosError(f"the client failed: {output}")
-    return list(map(float, output.split()))
+@asynccontextmanager
+async def labs(sides: Sequence[str], proxy_mode: str) -> AsyncIterator[dict[str, Site]]:
+    """Start these together, since a start mostly waits. Errors are raised in a group."""
+    sites: dict[str, Site] = {}
+    started, done = anyio.Event(), anyio.Event()
+
+    async def keep(side: str) -> None:
+        async with running_site(replace(SIDES[side], proxy_mode=proxy_mode)) as sites[side]:
+            if len(sites) == len(sides):
+                started.set()
+            await done.wait()
+
+    say(f"starting the labs: {', '.join(sides)}")
+    async with anyio.create_task_group() as tasks:
+        for side in sides:
+            tasks.start_soon(keep, side)
+        await started.wait()
+        yield {side: sites[side] for side in sides}
+        done.set()
 
 
-async def in_labs(size: Size) -> Sequence[Side]:
-    """The figures of each of the SIDES."""
-    async with AsyncExitStack() as stack:
-        sites = {}
-        for side, variant in SIDES.items():
-            print(f"starting the lab {variant}", flush=True)
-            sites[side] = await stack.enter_async_context(running_site(variant))
-        print(f"at rest, {size.settle_s + size.rest_s:g} s", flush=True)
-        rest = await at_rest(sites, size)
-        print(f"traffic, {size.runs} runs", flush=True)
-        rates = {side: {mode: [] for mode in _TRAFFIC} for side in SIDES}
-        for mode in _TRAFFIC:
-            for run in range(size.runs):
-                for side in list(SIDES)[:: -1 if run % 2 else 1]:
-                    rates[side][mode].append(await rate(sites[side], mode, size.run_s))
-        await sites["auto"].neighbours_are("proven")
-
-    def figures(side: str) -> Side:
-        gbit_s, _ = zip(*rates[side]["bulk"], strict=True)
-        connections_s, connections_cpu_s = zip(*rates[side]["connections"], strict=True)
-        pss_mb, core = zip(*rest[side], strict=True)
-        return Side(gbit_s, connections_s, pss_mb, core, connections_cpu_s)
-
-    return list(map(figures, SIDES))
+async def in_labs(parts: Collection[str], size: Size, proxy_mode: str) -> dict[str, object]:
+    """The fields of Facts that need labs."""
+    async with labs((OFF, DEFAULT), proxy_mode) as sites:
+        off, on = sites.values()
+        version, mode = await relay_sync.kube_proxy(on)
+        found: dict[str, object] = {"kube_proxy": version, "proxy_mode": mode}
+        if "rest" in parts:
+            say(f"at rest, {size.settle_s + size.rest_s:g} s")
+            found["rest"] = await at_rest(off, on, size)
+        if "traffic" in parts:
+            async with labs((NO_LISTS, SPREAD, CONTROL), proxy_mode) as further:
+                say(f"traffic, {size.blocks * size.rounds} rounds")
+                found["traffic"] = await relay_traffic.measure(sites | further, size.blocks, size.rounds)
+        if "sync" in parts:
+            say(f"kube-proxy {version} in {mode} mode, {size.connections} connections")
+            found["sync"] = await relay_sync.measure(off, on, size.connections, size.changes, size.refresh_s)
+    return found
 
 
 def verdicts(size: Size) -> tuple[relay_verdict.Row, ...]:
@@ -210,26 +196,55 @@ def verdicts(size: Size) -> tuple[relay_verdict.Row, ...]:
         return msgspec.json.decode(file.read(), type=tuple[relay_verdict.Row, ...])
 
 
+def show(facts: Facts) -> None:
+    """Print the figures that no limit names."""
+    for row in facts.traffic:
+        print(f"{row.case}: {row.off_us:.1f} us with --relay=off")
+        for side, added in row.added.items():
+            print(f"    {side:9} {added}")
+    if sync := facts.sync:
+        for node in sync.nodes:
+            times = f"{median(node.on_s):.2f} s, and {median(node.off_s):.2f} s with --relay=off"
+            print(f"{node.name}: a change takes {times}; {node.listed} clients are listed")
+        print(f"full lists: {sorted(sync.full)}; named by vipring status: {sorted(sync.named)}")
+
+
 def main(argv: list[str] | None = None) -> int:
     """Measure; 1 when a limit is broken or a lab fails."""
     parser = argparse.ArgumentParser(
         prog="python -m bench.relay", description=(__doc__ or "").splitlines()[0]
     )
     parser.add_argument("--quick", action="store_true", help="only show that it works, and judge no figure")
+    parser.add_argument("--only", action="append", choices=PARTS, help="measure this part; may be repeated")
+    parser.add_argument(
+        "--proxy-mode", choices=("nftables", "iptables"), default="nftables", help="kube-proxy's mode"
+    )
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the facts to FILE as well")
     args = parser.parse_args(argv)
+    parts = set(args.only or PARTS)
+    for program in ("wrk", "conntrack") if "traffic" in parts else ():
+        if not shutil.which(program, path=tool_environment()["PATH"]):
+            parser.error(f"{program} is missing; `tools/setup-tools.sh bench` installs it")
     size, measured, load = QUICK if args.quick else Size(), commit(), os.getloadavg()[0]
     compile_product()
-    rows = verdicts(size)
+    rows = verdicts(size) if "verdicts" in parts else ()
     try:
-        off, on, release = anyio.run(in_labs, size)
-    except (ChaosError, LabError, ClusterError) as error:
+        found = anyio.run(in_labs, parts, size, args.proxy_mode) if parts != {"verdicts"} else {}
+    except ExceptionGroup as group:
+        error = group
+        while isinstance(error, ExceptionGroup):
+            error = error.exceptions[0]
+        if not isinstance(error, ChaosError | LabError | ClusterError):
+            raise
         print(f"failed: {error}", file=sys.stderr)
         return 1
-    facts = Facts(measured, load, size.rest_s, off, on, rows, release, released.VERSIONS[released.LATEST])
+    facts = Facts(measured, load, verdicts=rows, **found)
     if args.json:
         args.json.write_text(to_json(facts))
-    code = failures([*facts.limits(), *relay_planning.limits(size.addresses, size.verdicts)])
+    show(facts)
+    code = failures(
+        [*facts.limits(), *(relay_planning.limits(size.addresses, size.verdicts) if rows else ())]
+    )
     return 0 if args.quick else code
 
 

@@ -14,14 +14,14 @@ case "${1:-}" in
 main) wanted="$main" ;;
 test) wanted="$main tcpdump:tcpdump kubectl:kubernetes-client serf:serf vtysh:frr bird:bird2 gobgpd:gobgpd"
   wanted="$wanted /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream buildah:buildah newuidmap:uidmap skopeo:skopeo keepalived:keepalived"
-  wanted="$wanted chromium:chromium npm:npm promtool:prometheus jq:jq sysctl:procps" ;;
+  wanted="$wanted chromium:chromium npm:npm promtool:prometheus jq:jq sysctl:procps wrk:wrk conntrack:conntrack" ;;
 image) wanted="buildah:buildah newuidmap:uidmap" ;;
 nodes) wanted="containerd:containerd runc:runc /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox-static"
   wanted="$wanted /usr/lib/python3/dist-packages/grpc:python3-grpcio" ;;
 kernels) wanted="qemu-system-x86_64:qemu-system-x86 modprobe:kmod iptables-legacy:iptables ipset:ipset"
   wanted="$wanted /usr/share/keyrings/debian-archive-keyring.gpg:debian-archive-keyring" ;;
 docs) wanted="npm:npm" ;;
-bench) wanted="exabgp:exabgp" ;;
+bench) wanted="exabgp:exabgp wrk:wrk conntrack:conntrack" ;;
 venv) wanted="" ;;
 base) wanted="mmdebstrap:mmdebstrap" ;;
 *) wanted="$lab" ;;

@@ -14,6 +14,9 @@ from bench import (
     new_service,
     other_services,
     relay,
+    relay_sync,
+    relay_traffic,
+    relay_verdict,
     resets,
     speaker_rest,
     spread_maps,
@@ -124,51 +127,71 @@ def baseline_table(comparisons: Sequence[speaker_rest.Comparison]) -> list[str]:
 
 
 def relay_table(text: bytes) -> list[str]:
-    """The relay beside --relay=off and the latest release, and its time for a verdict."""
+    """The relay beside --relay=off, and its time for a verdict."""
     facts = msgspec.json.decode(text, type=relay.Facts)
+    return [
+        *traffic_table(facts.traffic),
+        *(sync_table(facts.sync) if facts.sync else []),
+        *(rest_table(facts.rest) if facts.rest else []),
+        *verdict_table(facts.verdicts),
+        f"{origin(text)}, kube-proxy {facts.kube_proxy} in {facts.proxy_mode} mode.",
+        *exceeded(facts.limits()),
+    ]
+
+
+def traffic_table(found: Sequence[relay_traffic.Row]) -> list[str]:
+    """What the relay adds to the CPU time of a request."""
+    sides = {
+        relay_traffic.DEFAULT: "added by default",
+        relay_traffic.NO_LISTS: "without client lists",
+        relay_traffic.SPREAD: "with spreading",
+        relay_traffic.CONTROL: "control",
+    }
+    rows = [
+        [one.case, str(one.rounds), f"{one.off_us:.0f}", *(str(one.added[side]) for side in sides)]
+        for one in found
+    ]
+    return [*table(["CPU time of traffic", "rounds", "`--relay=off`, µs", *sides.values()], rows), ""]
+
+
+def sync_table(facts: relay_sync.Facts) -> list[str]:
+    """kube-proxy's delay beside many connections."""
+    rows = [
+        [one.name, extremes(one.off_s, "{:.2f}"), extremes(one.on_s, "{:.2f}"), f"{one.listed:,}"]
+        for one in facts.nodes
+    ]
+    head = ["kube-proxy's delay", "`--relay=off`, s", "with the relay, s", "listed clients"]
+    lists = "No speaker reported a full list."
+    if facts.full:
+        named = len(facts.full.intersection(facts.named))
+        lists = f"The lists of {len(facts.full)} namespaces were full, and `vipring status` named {named} of them."
+    changes = len(facts.nodes[0].on_s)
+    note = f"Each lab had {facts.connections:,} open connections and {changes} changes. {lists}"
+    return [*table(head, rows), "", note, ""]
+
+
+def rest_table(rest: relay.Rest) -> list[str]:
+    """A speaker with the relay and without."""
+    rows = [
+        [name, extremes(side.pss_mb), extremes((100 * share for share in side.core), "{:.2f}") + " %"]
+        for name, side in (("`--relay=off`", rest.off), ("with the relay", rest.on))
+    ]
+    return [*table([f"{rest.seconds:g} s at rest", "PSS, MB", "CPU, share of a core"], rows), ""]
+
+
+def verdict_table(found: Sequence[relay_verdict.Row]) -> list[str]:
+    """The time from a verdict to the kernel's rules."""
     rows = [
         [
-            name,
-            extremes(side.gbit_s),
-            extremes(side.connections_s, "{:.0f}"),
-            extremes(side.pss_mb),
-            extremes((100 * share for share in side.core), "{:.2f}") + " %",
-        ]
-        for name, side in (
-            ("`--relay=off`", facts.off),
-            ("with the relay", facts.on),
-            (f"{facts.version}, with its relay", facts.release),
-        )
-        if side
-    ]
-    times = [
-        [
-            str(one.nodes),
-            str(one.addresses),
-            str(one.replicas),
+            *map(str, (one.nodes, one.addresses, one.replicas, len(one.death_ms))),
             extremes(one.death_ms, "{:.0f}"),
             extremes(one.return_ms, "{:.0f}"),
             f"{one.first_ms:.0f}",
         ]
-        for one in facts.verdicts
+        for one in found
     ]
-    losses = [
-        [one.what, f"{one.percent:.1f} %" if one.conclusive else "inconclusive", f"{one.spread:.1f} %"]
-        for one in facts.losses()
-    ]
-    return [
-        *table(["", "Gbit/s", "connections per second", "PSS, MB", "CPU, share of a core"], rows),
-        "",
-        *table(["pairs of runs", "mean loss with the relay", "standard deviation"], losses),
-        "",
-        *table(
-            ["nodes", "addresses", "replicas", "a node dies, ms", "it returns, ms", "first rules, ms"], times
-        ),
-        "",
-        f"{origin(text)}, {len(facts.on.gbit_s)} runs of traffic, "
-        f"{facts.rest_s:g} s at rest, {len(facts.verdicts[0].death_ms)} verdicts.",
-        *exceeded(facts.limits()),
-    ]
+    head = ["nodes", "addresses", "replicas", "verdicts", "a node dies, ms", "it returns, ms"]
+    return [*table([*head, "first rules, ms"], rows), ""]
 
 
 def arp_table(text: bytes) -> list[str]:

@@ -8,7 +8,7 @@ import pytest
 from announcer.layer2.wire import arp as arp_wire
 from announcer.layer2.wire import ndp as ndp_wire
 from announcer.layer2.wire.frame import Wire
-from bench import arp, relay, speaker_rest
+from bench import arp, speaker_rest
 from bench.limits import Limit, failures
 from bench.pages.cost import baseline_table
 from bench.questions import QUESTIONS
@@ -96,20 +96,6 @@ def test_one_family_does_not_get_the_memory_of_two() -> None:
     five = [Usage(90.0, 9.0, 8.0, 0.001, 12.0)] * 5
     found = (speaker_rest.limits(2000, five, five, family=each)[0] for each in (Family.IPV4, Family.DUAL))
     assert [limit.kept for limit in found] == [False, True]
-
-
-@pytest.mark.parametrize(
-    ("on", "what", "kept"),
-    [
-        ((101, 198, 299, 404), "throughput lost", True),
-        ((84, 165, 250, 330), "throughput lost", False),
-        ((140, 120, 400, 300), "throughput is inconclusive, spread", False),
-    ],
-)
-def test_a_loss_shows_although_the_machines_speed_drifts_and_noise_proves_nothing(on, what, kept) -> None:
-    off, with_relay = (relay.Side(rates, rates, (50.0,), (0.01,)) for rates in ((100, 200, 300, 400), on))
-    first = relay.Facts("0123456", 0.0, 1.0, off, with_relay, ()).limits()[0]
-    assert (first.what, first.kept) == (what, kept)
 
 
 @pytest.mark.parametrize(
