@@ -80,8 +80,8 @@ def entries(words: Words, tag: int) -> Entries:
         f"{words.icmp} type time-exceeded {words.quoted_note} drop",
         prerouting=f"tcp flags & (rst | urg) == rst tcp urgptr < {_UNNUMBERED} ct status confirmed "
         f"iifname . {ip} daddr @iif_addresses meta pkttype @live jump copy_reset",
-        output=f"tcp urgptr {_UNNUMBERED} ct state untracked {words.ttl} set 1 tcp urgptr set {tag - TAGS.start:#x} accept",
-        postrouting=f"tcp flags & (syn | fin | rst) != 0 tcp urgptr 0 {ip} saddr @service_addresses goto copy_reply",
+        output=f"{words.protocol} tcp tcp urgptr {_UNNUMBERED} ct state untracked {words.ttl} set 1 tcp urgptr set {tag - TAGS.start:#x} accept",
+        postrouting=f"{words.protocol} tcp tcp flags & (syn | fin | rst) != 0 tcp urgptr 0 {ip} saddr @service_addresses goto copy_reply",
     )
 
 

@@ -247,9 +247,9 @@ def _proof(words: Words, version: int, clients: clientrules.Entries) -> str:
         {clients.output}
         {ip} saddr {foreign} meta l4proto tcp notrack
         # So is a path proof. The speaker has given it a source address from the network of another interface.
-        {is_path_proof} notrack
+        {words.protocol} {icmp} {is_path_proof} notrack
         # And the keepalive probe that precedes a reset.
-        {resetrules.UNTRACK}
+        {words.protocol} tcp {resetrules.UNTRACK}
     }}
     # After all standard chains. The test ends here, and never leaves the node.
     chain after_firewall {{
@@ -261,7 +261,7 @@ def _proof(words: Words, version: int, clients: clientrules.Entries) -> str:
     # After conntrack (-200), which remembers the neighbour as a proof's original destination.
     chain output {{
         type filter hook output priority -190;
-        meta l4proto {icmp} {ip} saddr != {foreign} goto send_proof
+        {words.protocol} {icmp} {ip} saddr != {foreign} goto send_proof
     }}
     # Turns the speaker's tagged ping into a packet from a foreign source to this node, sent by way of the neighbour.
     chain send_proof {{
@@ -277,9 +277,8 @@ def _proof(words: Words, version: int, clients: clientrules.Entries) -> str:
     # Before any firewall: a proof has no DNAT, so its fate there would not tell that of a client's packet.
     chain forward {{
         type filter hook forward priority -450;
-        meta l4proto != {icmp} accept
         {ip} saddr {foreign} {is_proof} goto answer_proof
-        {is_path_proof} goto answer_proof
+        {words.protocol} {icmp} {is_path_proof} goto answer_proof
     }}
     # Turns a proof into an echo reply. Only a neighbour's packet can have the TTL 254 here.
     chain answer_proof {{

@@ -19,6 +19,11 @@ class Words(NamedTuple):
     """The quoted packet is TCP, and has an urgent pointer."""
 
     @property
+    def protocol(self) -> str:
+        """For rules that every packet passes. The kernel compares it inline, unlike "meta l4proto"."""
+        return "ip protocol" if self.ip == "ip" else "ip6 nexthdr"
+
+    @property
     def undo_dnat(self) -> str:
         """The end of a rule that gives a TCP packet its original destination."""
         return self.undo_dnat_of("tcp")
