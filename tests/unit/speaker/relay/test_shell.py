@@ -11,9 +11,11 @@ from announcer.relay.handle import attach
 from announcer.relay.messages import (
     Applied,
     Available,
+    ClientListUsage,
     Commit,
     Connections,
     Counters,
+    ListUsage,
     ReadCounters,
     Reason,
     ResetLimit,
@@ -119,6 +121,22 @@ async def test_the_status_has_the_limits_of_the_resets_while_the_process_reports
         assert list(bench.relay._status().reset_limits) == ["Flowtable"]
         await bench.send(Available(4, "nftables"))
         assert bench.relay._status().reset_limits == {}
+
+
+async def test_status_and_metrics_have_the_client_lists_and_their_budget(monkeypatch):
+    monkeypatch.setattr(RelayCore, "namespaces_of", lambda _, number: ("a", "b") if number == 7 else ())
+    async with started(monkeypatch) as bench:
+        usage = ClientListUsage((ListUsage(4, 7, 90, 100, True), ListUsage(4, 8, 0, 100, False)))
+        await bench.send(Available(4, "nftables"), Available(6, "nftables"), usage)
+        await anyio.wait_all_tasks_blocked()
+        assert bench.relay._status().client_list_budget == "KubeProxyVersionUnknown"
+        assert bench.relay._core._planner.client_lists.has_budget
+        samples = [one for each in bench.relay.metrics() for one in each.samples if "client_list" in one.name]
+        assert [one.value for one in samples] == [90, 100, 1]
+        assert samples[0].labels == {"namespaces": "a,b", "family": "IPv4"}
+        await bench.send(Available(4, "iptables-nft"), Available(6, "iptables-nft"))
+        assert bench.relay._status().client_list_budget == ""
+        assert bench.relay._core._planner.client_lists.has_budget is False
 
 
 async def test_in_ipvs_mode_the_speaker_is_ready_but_tells_the_ring_of_no_neighbour_to_spread_to(monkeypatch):

@@ -6,7 +6,15 @@ from ipaddress import ip_address
 
 import pytest
 
-from announcer.relay.messages import BUCKETS, BucketMap, NeighbourNumber, OtherPort, SpreadAddress
+from announcer.relay.messages import (
+    BUCKETS,
+    BucketMap,
+    NeighbourNumber,
+    OtherPort,
+    PortsListed,
+    ServicePort,
+    SpreadAddress,
+)
 from speaker.decide.views import MAINTENANCE_LABEL
 from speaker.relay.diagnostics import status
 from speaker.relay.planning import planner, spreading
@@ -175,9 +183,13 @@ def test_the_ports_of_a_service_that_only_shares_the_address_are_left_alone():
     cluster.set_service("b", VIP, on=["n1"], ports=[(53, "UDP"), (9, "SCTP")])
     cluster.run(1)
     assert cluster["n1"].kernel.of(OtherPort) == [OtherPort(VIP.packed, 17, 53)]
+    assert sorted(each[1:3] for each in cluster["n1"].kernel.of(ServicePort)) == [(6, 80), (17, 53)]
     cluster.remove_service("b")
     cluster.run(1)
     assert not cluster["n1"].kernel.of(OtherPort)
+    assert cluster["n1"].kernel.of(ServicePort) == [ServicePort(VIP.packed, 6, 80)]
+    assert cluster["n1"].kernel.of(PortsListed) == [PortsListed(VIP.packed)]
     cluster.remove_service("a")
     cluster.run(1)
+    assert not cluster["n1"].kernel.of(ServicePort) + cluster["n1"].kernel.of(PortsListed)
     assert not any(map(cluster["n1"].kernel.of, (SpreadAddress, BucketMap, NeighbourNumber)))

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from announcer.relay.messages import IPVS_MODE, Available, Reason, ResetLimit, Unavailable
 from speaker.relay.availability import VERSIONS, Availability
-from speaker.status import RelayPartStatus, RelayStatus, Unready
+from speaker.status import BudgetReason, ClientListStatus, RelayPartStatus, RelayStatus, Unready
 from tests.clusters import snapshot
 from tests.unit.vipring.health.snapshots import ALL, WELL, says, told
 from vipring import __version__
@@ -41,6 +41,30 @@ def without_ring(ring):
 
 
 ALONE = replace(relay(), resets=RelayPartStatus(False, "a cause of its own", "OfALaterVersion"))
+
+
+@pytest.mark.parametrize(
+    ("budget", "cause", "remedy"),
+    [
+        (
+            BudgetReason.SLOW_VERSION,
+            "slow down kube-proxy v1.34.3",
+            "upgrade kube-proxy to 1.33.11, 1.34.7, 1.35.4",
+        ),
+        (BudgetReason.UNKNOWN_VERSION, "version is unknown", "127.0.0.1:10249"),
+        ("", "at 666 connections, so", "give the clients timeouts"),
+    ],
+)
+def test_a_full_client_list_names_its_namespaces_and_the_way_out(budget, cause, remedy):
+    roomy = ClientListStatus(("quiet",), 4, 10, 666)
+    well = replace(relay(), client_lists=(roomy,), client_list_budget=budget, kube_proxy_version="v1.34.3")
+    full = replace(well, client_lists=(roomy, ClientListStatus(("shop",), 4, 666, 666, full=True)))
+    assert told(says(WELL, *ALL, relay=well)) == []
+    (found,) = findings(says(says(WELL, *ALL, relay=well), "n2", relay=full))
+    assert (found.id, found.severity, found.nodes) == ("ClientListFull", "note", ("n2",))
+    assert "namespace shop " in found.cause
+    assert cause in found.cause
+    assert remedy in found.remedy
 
 
 def test_working_resets_are_no_finding():
