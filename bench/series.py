@@ -26,6 +26,7 @@ PAIRWISE: Final = (
     Variant(announce="next-hops", family=Family.IPV6, proxy_mode="iptables"),
 )
 SECOND_NETWORKS: Final = (Variant(second_network="unlisted"), Variant(second_network="unaddressed"))
+FIREWALL: Final = Variant(nodes=3, layout="firewall")
 LARGE: Final = Variant(nodes=30)
 RUNS: Final = 3
 RELEASES: Final = ("downgrade", "upgrade")
@@ -66,6 +67,7 @@ SERIES: Final[Mapping[str, Series]] = {
     **{f"{each}-{run}": Series(each, _MAIN_CASES) for each in (MAIN, OFF) for run in range(2, RUNS + 1)},
     **{str(variant): Series(variant, _share(number)) for number, variant in enumerate(PAIRWISE)},
     **{str(variant): Series(variant, _SECOND_NETWORK) for variant in SECOND_NETWORKS},
+    str(FIREWALL): Series(FIREWALL, _MAIN_CASES),
     str(LARGE): Series(LARGE, ("rolling-update", "owner-dies")),
 }
 
@@ -228,7 +230,7 @@ def _broken_across_runs(found: Mapping[str, Facts]) -> list[str]:
     results = [result for facts in found.values() for result in facts.results]
     lines = [
         f"{variant}, {line}"
-        for variant in (MAIN, *PAIRWISE, *SECOND_NETWORKS, LARGE)
+        for variant in (MAIN, *PAIRWISE, *SECOND_NETWORKS, FIREWALL, LARGE)
         for line in slow_recoveries(variant, (one for one in results if one.variant == str(variant)))
     ]
     # A single run says little, because earlier cases leave closed conntrack entries.

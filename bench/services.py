@@ -35,6 +35,7 @@ def command(variant: Variant, cases: Iterable[str]) -> list[str]:
         f"--speakers={variant.speakers}",
         *[f"--grace-period={variant.grace_s}"] * bool(variant.grace_s),
         *["--spread"] * variant.spread,
+        *["--firewall"] * (variant.layout == "firewall"),
         *([f"--helm={variant.helm}"] if variant.helm else []),
         *([f"--second-network={variant.second_network}"] if variant.second_network else []),
     ]

@@ -1,4 +1,4 @@
-"""Nodes with more than one plain interface on the data network. All functions raise LabError."""
+"""Data networks with more than a plain switch and one plain interface for each node. All functions raise LabError."""
 
 from __future__ import annotations
 
@@ -8,8 +8,15 @@ from chaos.lab.lab import Lab
 from chaos.lab.network.awkward import run
 from chaos.lab.network.switch import SWITCH
 
-Layout: TypeAlias = Literal["spare-port", "open-spare-port", "wifi", "dhcpv6"]
-"""eth1 without an address, with rp_filter or without. eth1 in the subnet of eth0. A /128 with an on-link route."""
+Layout: TypeAlias = Literal["spare-port", "open-spare-port", "wifi", "dhcpv6", "firewall"]
+"""eth1 without an address, with rp_filter or without. eth1 in the subnet of eth0. A /128 with an on-link route.
+
+With `firewall`, the switch tracks connections and drops invalid packets, as Proxmox's does. That needs br_netfilter.
+"""
+_FIREWALL: Final = (
+    "table inet hypervisor { counter refused { }; "
+    "chain guests { type filter hook forward priority 0; ct state invalid counter name refused drop; }; }"
+)
 WITH_SECOND_PORT: Final = frozenset({"spare-port", "open-spare-port", "wifi"})
 
 
@@ -24,7 +31,12 @@ async def set_carrier(lab: Lab, port: str, *, up: bool) -> None:
 
 
 async def arrange(lab: Lab, layout: Layout) -> None:
-    """Change every node."""
+    """Change the switch, or every node."""
+    if layout == "firewall":
+        hooks = (f"net.bridge.bridge-nf-call-{each}=1" for each in ("iptables", "ip6tables"))
+        await run(lab, SWITCH, ["sysctl", "-q", *hooks])
+        await run(lab, SWITCH, ["nft", _FIREWALL])
+        return
     for node in lab.plan.nodes:
         if layout in WITH_SECOND_PORT:
             port, namespace = second_port(node.name), lab.entrance(node.name)[1].removeprefix("--net=")

@@ -54,6 +54,12 @@ class RelayNeighbour(msgspec.Struct, frozen=True):
     state: str
 
 
+class ClientList(msgspec.Struct, frozen=True):
+    """One of a relay's client lists."""
+
+    size: int
+
+
 class Relay(msgspec.Struct, frozen=True):
     """One speaker's relay. Earlier releases have none."""
 
@@ -61,6 +67,7 @@ class Relay(msgspec.Struct, frozen=True):
     reason: str = ""
     neighbours: tuple[RelayNeighbour, ...] = ()
     tee_versions: tuple[int, ...] = ()
+    client_lists: tuple[ClientList, ...] = ()
 
     @property
     def decided(self) -> bool:

@@ -31,7 +31,8 @@ def _effect(found: Found, case: str) -> str:
             f"{sum(one.failed for one in requests)} of {sum(one.total for one in requests)} requests failed"
         )
     for name in CASES[case].never:
-        failed += f"; {sum(result.forbidden[name] for result in results)} {name}"
+        if counts := [result.forbidden[name] for result in results if name in result.forbidden]:
+            failed += f"; {sum(counts)} {name}"
     spared = sum(one.total - one.doomed for one in connections)
     return failed + f"; {sum(one.needless for one in connections)} of {spared} connections broke" * bool(
         spared

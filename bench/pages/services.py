@@ -7,7 +7,7 @@ from typing import Final
 from bench import dns_and_edit_series, interruption_series, series
 from bench.facts import ROOT
 from bench.pages.marks import busy, filled, short, table
-from bench.series import LARGE, MAIN, OFF, PAIRWISE, SECOND_NETWORKS, Facts
+from bench.series import FIREWALL, LARGE, MAIN, OFF, PAIRWISE, SECOND_NETWORKS, Facts
 from chaos import released
 from chaos.relay import dns, edits, interruptions
 from chaos.relay.cases import CASES, Case
@@ -117,6 +117,19 @@ def second_networks(found: Found) -> list[str]:
     return table(["case", "the nodes have other addresses there", "they have none"], rows)
 
 
+def firewall(found: Found) -> list[str]:
+    """The main cases behind a stateful firewall."""
+    rows = [
+        [
+            CASES[case].summary,
+            _seconds(series.last_failures(found, FIREWALL, case) if case in _DEATHS else []),
+            *(_total(found, [FIREWALL], case, kind) for kind in (_NEW, _OPEN)),
+        ]
+        for case in series.SERIES[str(FIREWALL)].cases
+    ]
+    return table(["case", "last failed request", "failed requests", "broken connections"], rows)
+
+
 def large_cluster(found: Found) -> list[str]:
     """Each run in the largest cluster."""
     rows = [
@@ -192,6 +205,10 @@ def measured(found: Found) -> list[str]:
         "**The pool is on a [second network](../relay.md#a-second-network).** The same figures, with layer 2, IPv4 and nftables.",
         "",
         *second_networks(found),
+        "",
+        "**The switch has a stateful firewall that drops invalid packets**, with three nodes, layer 2, IPv4 and nftables.",
+        "",
+        *firewall(found),
         "",
         f"**{LARGE.nodes} nodes**, with layer 2, IPv4 and nftables. Each row is one run.",
         "",

@@ -30,6 +30,7 @@ async def _run(args: argparse.Namespace) -> None:
         proxy_mode=args.proxy_mode,
         nodes=args.nodes,
         second_network=args.second_network,
+        layout="firewall" if args.firewall else None,
         spread=args.spread,
         helm=args.helm,
         speakers=args.speakers,
@@ -75,6 +76,9 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         "--second-network",
         choices=["unlisted", "unaddressed"],
         help="the Nodes list only a management network; on the clients' they have another address, or none",
+    )
+    parser.add_argument(
+        "--firewall", action="store_true", help="the switch tracks connections, and drops invalid packets"
     )
     parser.add_argument("--spread", action="store_true", help=f"give the Services the annotation {SPREAD}")
     parser.add_argument(

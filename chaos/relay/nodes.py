@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import re
 import signal
 import subprocess
 import sys
@@ -154,6 +155,12 @@ async def _upgrade(site: Site) -> None:
 async def _roll_back(site: Site) -> None:
     await site.helm.roll_back()
     await _rolled(site)
+
+
+async def _unused_chains(site: Site) -> int:
+    """The relay's chains without a rule."""
+    tables = [await site.lab.run(node, ["nft", "--terse", "list table ip vipring_relay"]) for node in site.up]
+    return sum(len(re.findall(r"chain \w+ \{\s*(?:type .*;\s*)?\}", text)) for _, text in tables)
 
 
 @contextlib.asynccontextmanager
@@ -362,12 +369,14 @@ _ALL: Final = (
         summary="`helm upgrade` from the previous release",
         setting=_on_release,
         act=_upgrade,
+        never={"unused chains": _unused_chains},
     ),
     Case(
         name="helm-rollback",
         summary="`helm rollback` of that",
         setting=_upgraded_from_release,
         act=_roll_back,
+        never={"unused chains": _unused_chains},
     ),
     Case(
         name="upgrade-standby-down",

@@ -231,7 +231,7 @@ def broken_promises(case: Case, result: Result, *, recovery_s: float, some_hang:
     With `some_hang`, connections that must be reset may hang instead, but only a few, and never all of them.
     """
     may_hang = _HUNG_AFTER_A_DEATH if case.keeps_connections else _HUNG_WITHOUT_RELAY
-    found = [f"{count} {name}" for name, count in result.forbidden.items() if count]
+    found = [f"{count} {name}" for name, count in result.forbidden.items() if count > 0]
     for one in result.figures:
         excused = some_hang and bool(one.reset) and (one.hung or 0) <= may_hang * one.total
         if one.service == CLOSED:

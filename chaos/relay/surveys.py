@@ -27,7 +27,6 @@ LINK_MBIT_S: Final = 50
 SMALL_MTU: Final = 1300
 GROWTH_KB: Final = 500
 """What Python's allocator may add at rest. A full client list would take more, even at 8 bytes for each client."""
-_FULL_LIST: Final = 65_000
 _FLOOD_S: Final = 90.0
 """A starved flood takes longer than its minute. The client that opens connections meanwhile has ports for 100 s."""
 _DOWNLOADS: Final = 64
@@ -186,11 +185,13 @@ class Growth(msgspec.Struct, frozen=True, tag="growth"):
     most_kb: int
     listed: int
     """The clients in the fullest client list of any node."""
+    size: int = 65_535
+    """The room of each list."""
 
     @property
     def kept(self) -> bool:
         """Whether the flood filled a list in time, and no process grew."""
-        return self.seconds <= _FLOOD_S and self.listed >= _FULL_LIST and self.most_kb <= GROWTH_KB
+        return self.seconds <= _FLOOD_S and self.listed >= 0.99 * self.size and self.most_kb <= GROWTH_KB
 
     @override
     def __str__(self) -> str:

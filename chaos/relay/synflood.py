@@ -71,6 +71,7 @@ async def flood(site: Site) -> Growth:
         raise ChaosError(f"the flood failed: {output.strip()}")
     seconds = time.monotonic() - began
     most_kb = max(_resident_kb(pid) - kb for pid, kb in before.items())
-    return Growth(
-        synflood.SYNS, seconds, len(before), most_kb, max([await _listed(site, node) for node in site.up])
-    )
+    listed = max([await _listed(site, node) for node in site.up])
+    views = (await site.stage.statuses(site.up)).values()
+    size = max(each.size for view in views for each in view.relay.client_lists)
+    return Growth(synflood.SYNS, seconds, len(before), most_kb, listed, size)
