@@ -5,6 +5,9 @@ from collections.abc import Callable, Sequence
 from operator import attrgetter
 from typing import Final
 
+import msgspec
+
+from bench import relay
 from bench.compare import results
 from bench.compare.results import (
     BUSY,
@@ -22,9 +25,10 @@ from bench.compare.results import (
     Run,
     Step,
 )
-from bench.facts import ROOT
+from bench.facts import RESULTS, ROOT
 from bench.pages import picture
 from bench.pages.marks import busy, filled, short, table
+from bench.relay_traffic import DEFAULT
 from chaos.website.objects import CLUSTER, LOCAL
 
 PAGE: Final = ROOT / "docs" / "figures" / "metallb.md"
@@ -76,6 +80,19 @@ def _cost(found: Comparison, product: Product, component: str, form: str) -> str
     return form.format(pods=len(runs[0].costs[component]), pss=pss, anonymous=anonymous, core=100 * core)
 
 
+def _healthy_cost() -> list[str]:
+    """MetalLB adds no rule to a packet's way, so bench.relay takes --relay=off for it."""
+    facts = msgspec.json.decode((RESULTS / "relay.json").read_bytes(), type=relay.Facts)
+    added = {row.case: row.added[DEFAULT].median for row in facts.traffic}
+    connection, pods = added["Local, new connection"], added["Pod to Pod, keep-alive request"]
+    return [
+        "Healthy cluster: [CPU time added](docs/figures/cost.md#the-relay) to a new connection, and to a request between Pods",
+        "none; it has no rules",
+        f"{connection:.0f} % and {pods:.0f} %",
+        "defaults; servers that do nothing",
+    ]
+
+
 def headline(found: Comparison) -> list[str]:
     """The README's table: medians, but the worst count of broken connections."""
 
@@ -116,6 +133,7 @@ def headline(found: Comparison) -> list[str]:
         row("That node only pauses for 2 s: broken connections", broken(Step.PAUSE_2)),
         row("Planned move of the address: broken connections", broken(Step.MOVE), label),
         row("Rolling update of the speakers: broken connections", broken(Step.UPDATE)),
+        _healthy_cost(),
         row("Idle speaker: memory on each node", cost("speaker", memory)),
         row("Idle speaker: share of a CPU core", cost("speaker", "{core:.1f} %")),
         row("Idle controllers: memory and CPU", cost("controller", replicas)),

@@ -7,6 +7,7 @@ Limits:
 
 * While nodes disagree about a group, a SYN can pass more than four of them. If a fifth accepts it, the
   connection is reset.
+* While only some nodes spread an address with a large group, a search can return to its first node too early.
 * A packet that arrives with a TTL below 24 may not reach every node of a large group.
 """
 
