@@ -19,4 +19,5 @@ def test_a_quick_run_has_every_figure(tmp_path):
     assert min(facts.rest.off.core + facts.rest.on.core) > 0
     assert min(facts.rest.on.pss_mb) > min(facts.rest.off.pss_mb)
     assert all(min(row.death_ms + row.return_ms) > 0 for row in facts.verdicts)
-    assert any(line.startswith("| 200 | 3 |") for line in cost.relay_table(file.read_bytes()))
+    largest = f"| 200 | {relay.QUICK.addresses} | 3 |"
+    assert any(line.startswith(largest) for line in cost.relay_table(file.read_bytes()))
