@@ -61,7 +61,7 @@ class Case(NamedTuple):
 
 
 CASES: Final = (
-    Case("Local", "new connection", {DEFAULT: 22, NO_LISTS: 10}),
+    Case("Local", "new connection", {DEFAULT: 22, NO_LISTS: 10, SPREAD: 80}),
     Case("Local", "keep-alive request", {}, connections=32),
     Case("Local", "download", {DEFAULT: 10}),
     Case("Cluster", "new connection", {}),
