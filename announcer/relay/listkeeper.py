@@ -1,17 +1,19 @@
 """Renews this node's connections in its neighbours' client lists, and measures the lists that this node keeps."""
 
 import math
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import closing, suppress
 from time import monotonic
 from typing import Final
 
+from announcer.layer2.process.kernelroutes import KernelRoutes
 from announcer.relay.kernel import conntrack, nftables
 from announcer.relay.kernel.netlink import Netfilter
 from announcer.relay.messages import ClientListUsage, ListUsage
 from announcer.relay.resetting import keepalives
 from announcer.relay.resetting.jobs import Job, Jobs
-from announcer.relay.ruleset import clientrules
+from announcer.relay.ruleset import clientrules, resetrules
+from announcer.relay.ruleset.unknown import TAGS
 from announcer.relay.table import Table
 
 FIRST_REFRESH_S: Final = 60.0
@@ -35,8 +37,8 @@ class ListKeeper:
         """Infinite without lists."""
         self._measure_at = -math.inf
         self._reported = ClientListUsage()
-        self._refused: dict[tuple[int, int], tuple[int, float]] = {}
-        """By IP version and list: its counter, and until when a connection that it has refused may be missing."""
+        self._refused: dict[tuple[int, int], tuple[int, int, float]] = {}
+        """By IP version and list: its counter, its size, and until when a connection that it has refused may be missing."""
 
     def check(self, now: float, *, measure: bool) -> None:
         """Start the work that is due."""
@@ -48,8 +50,7 @@ class ListKeeper:
         elif now >= self._refresh_at:
             self._refresh_at = now + clientrules.REFRESH_S
             for version, table in tables.items():
-                ends = conntrack.waiting_clients(version, table.entries.addresses)
-                self._jobs.start(keepalives.refresh(version, ends))
+                self._jobs.start(keepalives.send_packets(version, _refreshes(version, table)))
         if measure and now >= self._measure_at and (tables or self._reported.lists):
             self._measure_at = math.inf
             self._jobs.start(self._measure(tables))
@@ -62,20 +63,36 @@ class ListKeeper:
                 for number in sorted(table.client_lists):
                     name = clientrules.name(number)
                     clients = yield from _count(kernel, version, name)
-                    full = self._has_refused((version, number), counters[name]) or clients >= table.list_size
+                    full = (
+                        self._has_refused((version, number), counters[name], table.list_size)
+                        or clients >= table.list_size
+                    )
                     lists.append(ListUsage(version, number, clients, table.list_size, full))
             if (usage := ClientListUsage(tuple(lists))) != self._reported:
                 self._reported = usage
                 self._report(usage)
         self._measure_at = started + max(MEASURE_S, (monotonic() - started) / MEASURE_SHARE)
 
-    def _has_refused(self, key: tuple[int, int], counter: int) -> bool:
+    def _has_refused(self, key: tuple[int, int], counter: int, size: int) -> bool:
         """A refused connection that is still open is listed, or refused again, at its node's next refresh."""
-        before, until = self._refused.get(key, (0, -math.inf))
-        if counter > before:
+        before, its_size, until = self._refused.get(key, (0, size, -math.inf))
+        if size > its_size:
+            until = -math.inf
+        elif counter > before:
             until = monotonic() + 1.1 * clientrules.REFRESH_S
-            self._refused[key] = counter, until
+        self._refused[key] = counter, size, until
         return monotonic() < until
+
+
+def _refreshes(version: int, table: Table) -> Iterator[tuple[bytes, list[bytes]] | None]:
+    """Each open connection's next hop and note, and None for each pause. This node and its Pods die with it, so they need none."""
+    next_hops, outside = table.entries.next_hops(), {None, *table.entries.interfaces}
+    with closing(KernelRoutes()) as routes:
+        for ends in conntrack.waiting_clients(version, next_hops):
+            if ends is None:
+                yield None
+            elif routes.attached_to(ends[0][:-4]) in outside:
+                yield next_hops[ends[1][:-4]], [resetrules.refresh(*ends, table.tag - TAGS.start)]
 
 
 def _count(kernel: Netfilter, version: int, name: str) -> Generator[None, None, int]:

@@ -10,6 +10,8 @@ from speaker.status import BudgetReason
 
 CORRECTED: Final = {(1, 33): 11, (1, 34): 7, (1, 35): 4}
 """The first patch releases that read no elements: Kubernetes' pull request 137501. All later minor releases have it."""
+KEPT_THROUGH: Final = 6
+"""A known version outlasts so many failed requests in a row, which take about two minutes."""
 _VERSION: Final = re.compile(r"v?([0-9]{1,6})\.([0-9]{1,6})\.([0-9]{1,6})")
 
 
@@ -20,14 +22,14 @@ class ListBudget:
         self.modes: Collection[str] = ()
         """kube-proxy's, in the IP versions that are relayed."""
         self.version: str | None = None
-        """kube-proxy's. None before the first request has ended, and empty if it is unknown."""
-        self._has_failed = False
+        """kube-proxy's. None before the first requests have ended, and empty if it is unknown."""
+        self._failures = 0
 
     def answered(self, version: str) -> None:
-        """The result of a request, or nothing. One failure changes nothing, because kube-proxy may be restarting."""
-        if version or self._has_failed or self.version is None:
+        """The result of a request, or nothing. The first failures change nothing, because kube-proxy may be restarting."""
+        self._failures = 0 if version else self._failures + 1
+        if version or self._failures > (KEPT_THROUGH if self.version else 1):
             self.version = version
-        self._has_failed = not version
 
     @property
     def needs_version(self) -> bool:

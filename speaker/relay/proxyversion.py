@@ -17,7 +17,7 @@ Reader: TypeAlias = Callable[[Iterable[str]], Awaitable[str]]
 
 INTERVAL_S: Final = 300.0
 """Between two requests. Each makes kube-proxy collect all its metrics."""
-RETRY_S: Final = 15.0
+RETRY_S: Final = 2.0
 """The first wait after a failure. It doubles with each further one."""
 PORT: Final = 10249
 """The default of kube-proxy's metricsBindAddress."""

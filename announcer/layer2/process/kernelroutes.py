@@ -1,13 +1,15 @@
-"""Asks the kernel whether it takes an address for its own: linux/rtnetlink.h, rtnetlink(7). Then the kernel answers for it."""
+"""Asks the kernel for its route to an address: linux/rtnetlink.h, rtnetlink(7)."""
 
 import _socket as socket
 import struct
+import sys
 from typing import Final
 
-from announcer.netlink import RTM_NEWROUTE, attribute, message, messages
+from announcer.netlink import RTM_NEWROUTE, attribute, attributes, message, messages
 
 RTM_GETROUTE: Final = 26
 RTA_DST: Final = 1
+_RTA_OIF, _RTA_GATEWAY, _RTA_VIA = 4, 5, 18
 _RTN_LOCAL: Final = 2
 _FAMILIES: Final = {4: socket.AF_INET, 16: socket.AF_INET6}
 _ANSWER_BYTES: Final = 4_096
@@ -23,14 +25,29 @@ class KernelRoutes:
             socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE
         )
 
+    def close(self) -> None:
+        """Close the socket."""
+        self._socket.close()
+
     def has(self, address: bytes) -> bool:
         """Whether an address, packed, is one of this node: on an interface, or by a route of type local."""
+        route = self._route(address)
+        return route is not None and ROUTE.unpack_from(route)[2] == _RTN_LOCAL
+
+    def attached_to(self, address: bytes) -> int | None:
+        """The index of the interface that reaches an address without a gateway, or None."""
+        fields = attributes((self._route(address) or b"")[ROUTE.size :])
+        if _RTA_OIF not in fields or _RTA_GATEWAY in fields or _RTA_VIA in fields:
+            return None
+        return int.from_bytes(fields[_RTA_OIF], sys.byteorder)
+
+    def _route(self, address: bytes) -> bytes | None:
         body = ROUTE.pack(_FAMILIES[len(address)], len(address) * 8, 0, 0)
         try:
             self._socket.send(message(RTM_GETROUTE, body + attribute(RTA_DST, address)))
             # The kernel has answered when `send` returns.
             kind, _, _, route = next(messages(self._socket.recv(_ANSWER_BYTES)))
         except (OSError, ValueError):
-            return False
+            return None
         # Any other kind means that there is no route at all.
-        return kind == RTM_NEWROUTE and ROUTE.unpack_from(route)[2] == _RTN_LOCAL
+        return route if kind == RTM_NEWROUTE else None

@@ -16,6 +16,7 @@ from announcer.memoryfile import memory_file
 from announcer.netlink import aligned, attribute, attributes
 from announcer.relay.kernel import refusals
 from announcer.relay.kernel.netlink import CREATE, NESTED, Netfilter, Request, name
+from announcer.relay.messages import CLIENT_LISTS
 from announcer.relay.ruleset.elements import CHAIN_MAPS, PACKET_HOST, Change
 from announcer.relay.ruleset.rules import TABLE
 
@@ -219,7 +220,7 @@ def counters(kernel: Netfilter, version: int) -> dict[str, int]:
     return dict(filter(None, map(_counter, kernel.dump(Request(_GET_OBJECT, version, OWN_TABLE)))))
 
 
-@lru_cache(maxsize=32)
+@lru_cache(maxsize=32 + 2 * CLIENT_LISTS)
 def _counter(message: bytes) -> tuple[str, int] | None:
     """Most counters stand still, so their messages repeat."""
     fields = attributes(message)
@@ -236,20 +237,18 @@ def has_set(kernel: Netfilter, version: int, set_name: str) -> bool:
         return False
 
 
-def sets(kernel: Netfilter, version: int) -> list[tuple[str, int, int]]:
-    """The name, size and timeout in milliseconds of each set of the relay's table. 0 stands for none."""
+def set_sizes(kernel: Netfilter, version: int) -> dict[str, int]:
+    """The size of each set of the relay's table, or 0."""
     try:
         found = [attributes(each) for each in kernel.dump(Request(_GET_SET, version, OWN_TABLE))]
     except FileNotFoundError:
-        return []
-    return [
-        (
-            fields[2].rstrip(b"\0").decode(errors="replace"),
-            int.from_bytes(attributes(fields.get(9, b"")).get(1, b"")),
-            int.from_bytes(fields.get(11, b"")),
+        return {}
+    return {
+        fields[2].rstrip(b"\0").decode(errors="replace"): int.from_bytes(
+            attributes(fields.get(9, b"")).get(1, b"")
         )
         for fields in found
-    ]
+    }
 
 
 def has_element(kernel: Netfilter, version: int, set_name: str, key: bytes) -> bool:

@@ -18,7 +18,9 @@ def send(version: int, ends: Iterable[tuple[bytes, bytes] | None], attempt: int)
 
     Each pair is a client and a server, as `resetrules.probes` takes them. Without NET_RAW, nothing is sent.
     """
-    return _send(version, (pair and (pair[0], resetrules.probes(*pair, attempt)) for pair in ends))
+    return send_packets(
+        version, (pair and (pair[0][:-4], resetrules.probes(*pair, attempt)) for pair in ends)
+    )
 
 
 def send_tracked(
@@ -28,19 +30,17 @@ def send_tracked(
 
     Their SYN-ACKs pass a firewall on this node that admits only tracked packets, as kube-router does for a NetworkPolicy.
     """
-    return _send(
+    return send_packets(
         version,
-        (each and (each[0], resetrules.probes(each[0], each[1], attempt, each[2])) for each in connections),
+        (
+            each and (each[0][:-4], resetrules.probes(each[0], each[1], attempt, each[2]))
+            for each in connections
+        ),
     )
 
 
-def refresh(version: int, ends: Iterable[tuple[bytes, bytes] | None]) -> Job:
-    """Renew these connections in their client lists. The rules hand each packet to the next hop, instead of the client."""
-    return _send(version, (pair and (pair[0], [resetrules.refresh(*pair)]) for pair in ends))
-
-
-def _send(version: int, probes: Iterable[tuple[bytes, list[bytes]] | None]) -> Job:
-    """Each packet is routed towards its client, also if NAT has yet to give it that destination."""
+def send_packets(version: int, probes: Iterable[tuple[bytes, list[bytes]] | None]) -> Job:
+    """Route packets towards the address before them, whatever their destination is. NAT may have yet to set that."""
     kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK
     with suppress(OSError), closing(socket.socket(FAMILY[version], kind, socket.IPPROTO_RAW)) as sender:
         with suppress(PermissionError):
@@ -49,8 +49,8 @@ def _send(version: int, probes: Iterable[tuple[bytes, list[bytes]] | None]) -> J
             if each is None:
                 yield None
                 continue
-            client, packets = each
-            destination = socket.inet_ntop(FAMILY[version], client[:-4]), 0
+            towards, packets = each
+            destination = socket.inet_ntop(FAMILY[version], towards), 0
             for packet in packets:
                 with suppress(OSError):
                     sender.sendto(packet, destination)

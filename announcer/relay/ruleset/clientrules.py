@@ -23,18 +23,13 @@ TIMEOUT_S: Final = 1500
 """A connection is forgotten so long after its latest note. Derived: it must outlast one lost refresh."""
 PREFIX: Final = "clients_"
 _REPEATED: Final = "repeated_notes"
+_FEW_REPEATED: Final = 256
+"""The size of that set beside small lists."""
 _UNNUMBERED: Final = f"{TAGS.start:#x}"
 """The urgent pointer while a packet is copied. It is the tag of the number 0, which no node has.
 
 The notes of 0.6.0 keep it. They are addressed like the client's packets, and their acknowledgement number has a `key_prefix`.
 """
-
-
-class Shape(NamedTuple):
-    """What a set cannot change on every kernel."""
-
-    size: int
-    timeout_s: int
 
 
 class Entries(NamedTuple):
@@ -56,9 +51,11 @@ def numbers(chains: Iterable[bytes]) -> frozenset[int]:
     return frozenset(int(each[len(PREFIX) :]) for each in set(chains))
 
 
-def shapes(lists: Collection[int], size: int) -> dict[str, Shape]:
-    """The sets that `text` declares for these lists."""
-    return {_REPEATED: Shape(256, 20)} | {name(each): Shape(size, TIMEOUT_S) for each in lists}
+def sizes(lists: Collection[int], size: int) -> dict[str, int]:
+    """The sets that `text` declares for these lists. Not every kernel can change a set's size."""
+    return {_REPEATED: size if size == FULL_LIST_SIZE else _FEW_REPEATED} | dict.fromkeys(
+        map(name, lists), size
+    )
 
 
 def key_prefix(node: int) -> bytes:
@@ -87,8 +84,7 @@ def entries(words: Words, tag: int) -> Entries:
 
 def text(words: Words, lists: Collection[int], size: int) -> str:
     """The sets and chains. `lists` has the numbers of the lists, each with room for `size` connections."""
-    ip, ttl, sets = words.ip, words.ttl, shapes(lists, size)
-    copy = f"meta pkttype @live tcp urgptr set {_UNNUMBERED} dup to oifname . {ip} saddr map @iif_next_hops"
+    ip, ttl = words.ip, words.ttl
     entry = f"""
     # Before conntrack (-200), which would call a note invalid.
     chain {ENTRY_CHAIN} {{
@@ -98,12 +94,9 @@ def text(words: Words, lists: Collection[int], size: int) -> str:
     return f"""
     # A SYN-ACK, FIN or reset on its way to a client.
     chain copy_reply {{
-        # The process's refresh is copied like them, but never reaches the client.
-        {ttl} 1 ct state untracked {copy}
-        {ttl} 1 ct state untracked drop
         # A Pod's answer to a stray packet ends no listed connection, and a flood must not cost more.
         tcp flags & syn == 0 ct status & assured == 0 return
-        ct direction reply {copy}
+        ct direction reply meta pkttype @live tcp urgptr set {_UNNUMBERED} dup to oifname . {ip} saddr map @iif_next_hops
         tcp urgptr set 0
     }}
     # A client's reset, which the server does not answer.
@@ -113,7 +106,7 @@ def text(words: Words, lists: Collection[int], size: int) -> str:
         tcp urgptr set 0
     }}{entry if lists else ""}
     # The connections whose SYN-ACK was retransmitted. The timeout outlasts the longest gap between two.
-    {_set(words, _REPEATED, sets[_REPEATED])}
+    {_set(words, _REPEATED, sizes(lists, size)[_REPEATED], "20s")}
     # The sender's number goes into the acknowledgement number, once in each byte order.
     # The mark gives it a type that a set's key can have.
     chain take_note {{
@@ -123,32 +116,35 @@ def text(words: Words, lists: Collection[int], size: int) -> str:
         {ip} saddr vmap @{MAP}
         {ip} daddr vmap @{MAP}
         drop
-    }}{"".join(_list(words, name(each), sets[name(each)]) for each in sorted(lists))}
+    }}{"".join(_list(words, name(each), size) for each in sorted(lists))}
     """
 
 
-def _set(words: Words, set_name: str, shape: Shape) -> str:
+def _set(words: Words, set_name: str, size: int, timeout: str) -> str:
     """Without an explicit size, the kernel allows FULL_LIST_SIZE elements, and does not allocate their table at once."""
     end = f"{words.address} . inet_service"
-    size = "" if shape.size == FULL_LIST_SIZE else f" size {shape.size};"
-    return f"set {set_name} {{ type mark . {end} . {end};{size} flags dynamic, timeout; timeout {shape.timeout_s}s; }}"
+    limit = "" if size == FULL_LIST_SIZE else f" size {size};"
+    return (
+        f"set {set_name} {{ type mark . {end} . {end};{limit} flags dynamic, timeout; timeout {timeout}; }}"
+    )
 
 
-def _list(words: Words, list_name: str, shape: Shape) -> str:
+def _list(words: Words, list_name: str, size: int) -> str:
+    """The set's own timeout is that of 0.6.0, which refreshes nothing after a rollback. These rules give theirs."""
     source, destination = f"{words.ip} saddr . tcp sport", f"{words.ip} daddr . tcp dport"
     key, of_client = f"meta mark . {destination} . {source}", f"meta mark . {source} . {destination}"
     return f"""
     # The open connections that other nodes carry for one namespace, and the notes for which there was no room.
-    {_set(words, list_name, shape)}
+    {_set(words, list_name, size, "1d")}
     counter {list_name} {{ }}
     # A SYN-ACK adds its connection, and a FIN or reset from either side removes it.
     chain {list_name} {{
         tcp flags & syn == 0 delete @{list_name} {{ {key} }} delete @{list_name} {{ {of_client} }} drop
-        tcp urgptr {_UNNUMBERED} update @{list_name} {{ {of_client} }} drop
+        tcp urgptr {_UNNUMBERED} update @{list_name} {{ {of_client} timeout {TIMEOUT_S}s }} drop
         tcp urgptr {_UNNUMBERED} counter name {list_name} drop
         # After a third SYN-ACK, the client has most likely abandoned the handshake. No FIN would remove it.
         {resetrules.NOT_FROM_PROCESS} {key} @{_REPEATED} update @{_REPEATED} {{ {key} }} delete @{list_name} {{ {key} }} drop
         {resetrules.NOT_FROM_PROCESS} {key} @{list_name} update @{_REPEATED} {{ {key} }}
-        update @{list_name} {{ {key} }} drop
+        update @{list_name} {{ {key} timeout {TIMEOUT_S}s }} drop
         counter name {list_name} drop
     }}"""

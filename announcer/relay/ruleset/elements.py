@@ -116,6 +116,15 @@ class Entries:
         return self._client_lists
 
     @property
+    def interfaces(self) -> set[int]:
+        """The indexes of those on which clients arrive."""
+        return {int.from_bytes(key[:4], sys.byteorder) for key in self._committed[_SEGMENTS]}
+
+    def next_hops(self) -> dict[bytes, bytes]:
+        """One next hop for each address that has any."""
+        return {key[4:]: via for key, via in sorted(self._committed["next_hops"].items())}
+
+    @property
     def gateways(self) -> set[bytes]:
         """The neighbours to which any entry relays."""
         maps = (self._committed[name] for name in ("next_hops", "search_origins", "neighbours"))

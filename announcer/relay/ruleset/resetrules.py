@@ -66,15 +66,15 @@ def probes(client: bytes, server: bytes, attempt: int, reply: Ends | None = None
     return [keepalive, _segment(reply or (server, client), attempt, _SYN | _ACK, window)]
 
 
-def refresh(client: bytes, server: bytes) -> bytes:
-    """The SYN-ACK that renews an open connection in its client list: announcer/relay/ruleset/clientrules.py.
+def refresh(client: bytes, server: bytes, node: int) -> bytes:
+    """The note by which the node with this number renews an open connection: announcer/relay/ruleset/clientrules.py.
 
     The process knows no sequence numbers, and a SYN-ACK is the one segment that conntrack passes without them.
     """
-    return _segment((server, client), 0, _SYN | _ACK, _WINDOW, ttl=1)
+    return _segment((server, client), 0, _SYN | _ACK, _WINDOW, ttl=1, urgent=node)
 
 
-def _segment(ends: Ends, attempt: int, flags: int, window: int, ttl: int = 64) -> bytes:
+def _segment(ends: Ends, attempt: int, flags: int, window: int, *, ttl: int = 64, urgent: int = 0) -> bytes:
     """The client ignores an empty segment that happens to fall into its window. So each attempt has a very different sequence number.
 
     Conntrack on a NAT router passes only an acknowledgement of the past. So that number changes by half of its range.
@@ -83,5 +83,5 @@ def _segment(ends: Ends, attempt: int, flags: int, window: int, ttl: int = 64) -
     numbers = (attempt << 30) % 2**32, _ACKNOWLEDGED | attempt % 2 << 31
     fields = *(end[-4:-2] for end in ends), *numbers, _SEGMENT.size // 4 << 4, flags, window
     pseudo_header = source + destination + struct.pack("!HH", _TCP, _SEGMENT.size)
-    checksum = -int.from_bytes(pseudo_header + _SEGMENT.pack(*fields, 0, 0)) % 0xFFFF
-    return ip_packet(source, destination, _TCP, ttl, _SEGMENT.pack(*fields, checksum, 0))
+    checksum = -int.from_bytes(pseudo_header + _SEGMENT.pack(*fields, 0, urgent)) % 0xFFFF
+    return ip_packet(source, destination, _TCP, ttl, _SEGMENT.pack(*fields, checksum, urgent))

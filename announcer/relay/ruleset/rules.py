@@ -45,7 +45,7 @@ def script(
     `tag` is one of `unknown.TAGS`. `was_spreading`: the table has sets or chains of spreading now.
     `inherited`: it has those of announcer/relay/ruleset/indexsets.py. `ipvs`: kube-proxy runs in that mode.
     `client_lists` has the numbers of those of announcer/relay/ruleset/clientrules.py, each of `list_size`.
-    `outdated_sets` exist with another size or timeout, and are replaced. `on_demand` are the optional base chains to have.
+    `outdated_sets` exist with another size, and are replaced. `on_demand` are the optional base chains to have.
 
     A new chain needs a name that the latest release declares too. Otherwise a rollback leaves it behind.
     """

@@ -6,6 +6,7 @@ from typing import Final
 
 from announcer.relay.messages import OtherPort, PortsListed, ServicePort
 from cluster.address import Address
+from cluster.limits import MAX_PORTS
 from election.spread import Spread
 from speaker.decide.readonly import DecisionView
 
@@ -31,7 +32,11 @@ class SpreadPorts:
             self._written[address] = wanted = {PortsListed(address.packed)}
             for key in self._view.users(address):
                 service = self._view.services.get(key)
-                for each in service.spec.ports if service is not None else ():
+                ports = service.spec.ports if service is not None else []
+                if len(ports) > MAX_PORTS:
+                    # A speaker does not hold the further ports, so any port may be open.
+                    wanted.discard(PortsListed(address.packed))
+                for each in ports:
                     if each.protocol in _PROTOCOLS and 0 < each.port <= 0xFFFF:
                         wanted.add(port := ServicePort(address.packed, _PROTOCOLS[each.protocol], each.port))
                         if key not in spread.services:

@@ -35,6 +35,8 @@ from tests.lab.support.relay.relay_hosts import (
     IP,
     PATIENCE_S,
     QUIET_S,
+    ROUTER,
+    SEGMENT,
     VERSIONS,
     VIP,
     Connection,
@@ -267,11 +269,17 @@ def vanished_clients_leave_a_full_list_and_living_ones_stay():
     half_closed = connections(net)
     for each in half_closed:
         each.client.shutdown(socket.SHUT_WR)
-    # No other node could reset this one, so no refresh may list it.
+    # This client dies with its node, so no refresh may list it.
     internal = net.connect(4, source=a.pod)
     assert not usage(b, clients=6).full
     vanished = [net.connect(4) for _ in range(120)]
     assert usage(b, full=True)[2:] == (120, 120, True)
+    # From now on, only the Pods' packets have a route to the client, as with a rule for their source.
+    a.ip(
+        f"route add default via {address(4, SEGMENT, ROUTER)} table 100",
+        f"rule add from {c.endpoint[4]} to {address(4, CLIENTS, 2)} table 100",
+        f"route replace default via {a.endpoint[4]}",
+    )
     vanish(net, vanished)
     usage(b, clients=6, full=False)
     at_rest([*old, internal])

@@ -250,11 +250,11 @@ def upgrade_and_rollback_keep_the_listed_clients_and_leave_no_unused_chain():
     run_release(released.LATEST, a, *a.state(b), *client_cases.LISTS)
     run_release(released.LATEST, b, *b.state(a), *client_cases.LISTS, *unused)
     opened = connections(net)
-    for lists in (client_cases.LISTS, client_cases.LISTS, ()):
+    for size, lists in ((100, client_cases.LISTS), (50, client_cases.LISTS), (50, ())):
         b.start()
         b.commit()
         assert client_cases.listed(b) == len(opened), "before the new speaker has a complete state"
-        b.commit(*b.state(a), *lists, ClientListSize(100), replace=True)
+        b.commit(*b.state(a), *lists, ClientListSize(size), replace=True)
         assert unused_chains(b) == []
         assert not re.findall(r"expires \d+h", b.nft("list ruleset"))
         opened += connections(net)

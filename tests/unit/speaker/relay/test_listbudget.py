@@ -7,7 +7,7 @@ import pytest
 from anyio.abc import SocketAttribute
 
 from announcer.relay.messages import FULL_LIST_SIZE, ClientListSize
-from speaker.relay.listbudget import ListBudget
+from speaker.relay.listbudget import KEPT_THROUGH, ListBudget
 from speaker.relay.planning.clientlists import BUDGET, ClientLists
 from speaker.relay.proxyversion import read_version
 from speaker.status import BudgetReason
@@ -32,16 +32,18 @@ def budget(mode, *answers):
     ],
 )
 def test_the_version_decides_in_nftables_mode(reason, versions):
-    assert {budget("nftables", each).reason for each in versions} == {reason}
+    assert {budget("nftables", each, each).reason for each in versions} == {reason}
     assert {budget("iptables-nft", each).reason for each in versions} == {None}
 
 
 def test_a_restart_of_either_program_shrinks_no_list():
     assert not ListBudget().is_decided
     assert not budget("nftables").is_decided
+    assert not budget("nftables", "").is_decided
     assert budget("ipvs").is_decided
-    assert budget("nftables", "v1.35.4", "", "v1.35.4", "").reason is None
-    assert budget("nftables", "v1.35.4", "", "").reason is UNKNOWN
+    restart = ["v1.35.4", *[""] * KEPT_THROUGH]
+    assert budget("nftables", *restart, *restart).reason is None
+    assert budget("nftables", *restart, "").reason is UNKNOWN
     assert budget("nftables", "v1.35.4", "v1.34.3").reason is SLOW
 
 

@@ -28,7 +28,7 @@ from gossip.meta import Meta
 from speaker.announcer import Failed, KubeProxyFound, Loop, MissingRules, NeighboursProven
 from speaker.decide.decider import Decider
 from speaker.readiness import sentence
-from speaker.relay import announcer
+from speaker.relay import announcer, proxyversion
 from speaker.relay.announcer import CHECK_S, MAX_QUIET_CHECKS, QUIET_CHECKS, Relay
 from speaker.relay.core import RelayCore
 from speaker.relay.topology import Link
@@ -124,11 +124,13 @@ async def test_the_status_has_the_limits_of_the_resets_while_the_process_reports
 
 
 async def test_status_and_metrics_have_the_client_lists_and_their_budget(monkeypatch):
+    monkeypatch.setattr(proxyversion, "RETRY_S", 0.001)
     monkeypatch.setattr(RelayCore, "namespaces_of", lambda _, number: ("a", "b") if number == 7 else ())
     async with started(monkeypatch) as bench:
         usage = ClientListUsage((ListUsage(4, 7, 90, 100, True), ListUsage(4, 8, 0, 100, False)))
         await bench.send(Available(4, "nftables"), Available(6, "nftables"), usage)
-        await anyio.wait_all_tasks_blocked()
+        while not bench.relay._status().client_list_budget:
+            await anyio.lowlevel.checkpoint()
         assert bench.relay._status().client_list_budget == "KubeProxyVersionUnknown"
         assert bench.relay._core._planner.client_lists.has_budget
         samples = [one for each in bench.relay.metrics() for one in each.samples if "client_list" in one.name]

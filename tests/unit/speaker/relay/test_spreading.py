@@ -15,6 +15,7 @@ from announcer.relay.messages import (
     ServicePort,
     SpreadAddress,
 )
+from cluster.limits import MAX_PORTS
 from speaker.decide.views import MAINTENANCE_LABEL
 from speaker.relay.diagnostics import status
 from speaker.relay.planning import planner, spreading
@@ -175,6 +176,14 @@ def test_without_the_annotation_open_connections_are_searched_for_a_while_and_th
         assert set(targets(machine)) == {"n1", "n2"}
     cluster.run(40)
     assert machine.kernel.entries == plain
+
+
+def test_any_port_may_be_open_if_a_service_has_more_than_a_speaker_holds():
+    cluster = started(2, simulated=["n1"])
+    for count, listed in ((MAX_PORTS, True), (MAX_PORTS + 50, False)):
+        cluster.set_service("a", VIP, on=["n1"], spread=True, ports=[(1 + n, "UDP") for n in range(count)])
+        cluster.run(1)
+        assert bool(cluster["n1"].kernel.of(PortsListed)) == listed
 
 
 def test_the_ports_of_a_service_that_only_shares_the_address_are_left_alone():
