@@ -27,6 +27,8 @@ _CONFIGS = {
     True: config(_POOL, bgp("ipAddressPools: [lan]"), peer("dualStackAddressFamily: true")),
 }
 
+PORTS = ((80, "TCP"), (80, "UDP"))
+
 
 class Speakers(Cluster):
     """Without the relay, the same speakers run, but their probes and commands reach no kernel."""
@@ -69,7 +71,9 @@ class Speakers(Cluster):
             if state != "none"
         ]
         policy = "Local" if setting.local else "Cluster"
-        self.set_service("a", self.address, on=endpoints, policy=policy, spread=setting.spread and self.relay)
+        self.set_service(
+            "a", self.address, on=endpoints, policy=policy, spread=setting.spread and self.relay, ports=PORTS
+        )
         self.start(*self.machines)
         for machine in self.running() if self.relay else ():
             # An earlier release has no such method.
