@@ -93,8 +93,8 @@ def _healthy_cost() -> list[str]:
     ]
 
 
-def headline(found: Comparison) -> list[str]:
-    """The README's table: medians, but the worst count of broken connections."""
+def headline(found: Comparison, *further: list[str]) -> list[str]:
+    """The README's table: medians, but the worst count of broken connections. Other benchmarks give the `further` rows."""
 
     def outage(client: str) -> Callable[[Product], str]:
         return lambda product: _outage(found, product, client)
@@ -133,13 +133,12 @@ def headline(found: Comparison) -> list[str]:
         row("That node only pauses for 2 s: broken connections", broken(Step.PAUSE_2)),
         row("Planned move of the address: broken connections", broken(Step.MOVE), label),
         row("Rolling update of the speakers: broken connections", broken(Step.UPDATE)),
-        _healthy_cost(),
         row("Idle speaker: memory on each node", cost("speaker", memory)),
         row("Idle speaker: share of a CPU core", cost("speaker", "{core:.1f} %")),
         row("Idle controllers: memory and CPU", cost("controller", replicas)),
         row("Idle reporters: memory and CPU", cost("reporter", replicas), *reporter),
     ]
-    return table(["Measured", _name(found, Product.METALLB), Product.VIPRING, "Setting"], rows)
+    return table(["Measured", _name(found, Product.METALLB), Product.VIPRING, "Setting"], [*rows, *further])
 
 
 def drawn(found: Comparison) -> str:
@@ -241,7 +240,7 @@ def rendered(page: str) -> str:
 
 def introduced(readme: str) -> str:
     """The README with its table."""
-    return filled(readme, {"bench.compare": lambda: headline(results.recorded())})
+    return filled(readme, {"bench.compare": lambda: headline(results.recorded(), _healthy_cost())})
 
 
 def write() -> None:

@@ -126,6 +126,7 @@ def firewall(found: Found) -> list[str]:
             *(_total(found, [FIREWALL], case, kind) for kind in (_NEW, _OPEN)),
         ]
         for case in series.SERIES[str(FIREWALL)].cases
+        if series.figures(found, [FIREWALL], case, "requests")
     ]
     return table(["case", "last failed request", "failed requests", "broken connections"], rows)
 
