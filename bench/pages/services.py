@@ -121,7 +121,7 @@ def firewall(found: Found) -> list[str]:
     """The main cases behind a stateful firewall."""
     rows = [
         [
-            CASES[case].summary,
+            f"behind it, {CASES[case].summary}",
             _seconds(series.last_failures(found, FIREWALL, case) if case in _DEATHS else []),
             *(_total(found, [FIREWALL], case, kind) for kind in (_NEW, _OPEN)),
         ]

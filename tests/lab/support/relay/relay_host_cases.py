@@ -233,7 +233,8 @@ def a_note_to_a_release_ends_no_handshake():
 
 
 def unused_chains(node: Node) -> list[str]:
-    return re.findall(r"chain (\w+) \{\s*(?:type .*;\s*)?\}", node.nft("list ruleset"))
+    """nft prints an empty line for a rule that it cannot translate, such as TEE for IPv6."""
+    return re.findall(r"chain (\w+) \{\n(?:\s*type .*\n)?\t\}", node.nft("list ruleset"))
 
 
 @UPGRADES.add
@@ -287,7 +288,8 @@ def a_healthy_node_has_few_base_chains():
     assert on_the_way() == {*healthy, "after_dnat", "reset_unknown"}, "until the speaker has a complete state"
     a.commit(*a.state(b), replace=True)
     assert on_the_way() == healthy - {"before_conntrack"}
-    assert unused_chains(a) == []
+    a.nft("table ip control { chain plain { }; chain base { type filter hook input priority 0; }; }")
+    assert unused_chains(a) == ["plain", "base"]
     assert not any(isinstance(event, Restored) for event in a.events)
 
 
