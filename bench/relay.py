@@ -60,7 +60,7 @@ class Size(NamedTuple):
     rounds: int = 25
     connections: int = 50_000
     changes: int = 7
-    refresh_s: float = 20.0
+    refresh_s: float = 120.0
     addresses: int = 5000
     verdicts: int = 9
 

@@ -84,6 +84,11 @@ class Facts(msgspec.Struct, frozen=True):
         """The namespaces with a full list."""
         return {name for node in self.nodes for each in node.lists if each.full for name in each.namespaces}
 
+    @property
+    def unlisted(self) -> int:
+        """The connections that no node lists."""
+        return self.connections - sum(node.listed for node in self.nodes)
+
     def limits(self) -> list[Limit]:
         """What is asked of the figures."""
         return [
@@ -91,6 +96,7 @@ class Facts(msgspec.Struct, frozen=True):
                 Limit(f"kube-proxy is later on {node.name}", node.later_s, LATER_S, "s", margin=False)
                 for node in self.nodes
             ),
+            Limit("unlisted connections, although no list is full", 0 if self.full else self.unlisted, 0, ""),
             Limit("full lists that `vipring status` omits", len(self.full - set(self.named)), 0, ""),
         ]
 
@@ -197,6 +203,14 @@ async def _lists(site: Site) -> dict[str, tuple[ClientList, ...]]:
     return found
 
 
+def _are_counted(lists: Mapping[str, Sequence[ClientList]], connections: int) -> bool:
+    """A speaker counts long lists only about once a minute."""
+    every = [each for found in lists.values() for each in found]
+    return sum(each.clients for each in every) >= connections or sum(each.full for each in every) == len(
+        NAMESPACES
+    )
+
+
 async def _named(site: Site) -> tuple[str, ...]:
     command = [sys.executable, "-m", "vipring", "status", "--json", f"--kubeconfig={site.lab.kubeconfig}"]
     findings = msgspec.json.decode(await run_tool(command, allowed=(0, 1, 2)))["findings"]
@@ -205,7 +219,7 @@ async def _named(site: Site) -> tuple[str, ...]:
 
 
 async def measure(off: Site, on: Site, connections: int, changes: int, refresh_s: float) -> Facts:
-    """The labs take turns. The speakers get `refresh_s` to count their lists. Raises ChaosError, LabError or ClusterError."""
+    """The labs take turns. The speakers get up to `refresh_s` to count their lists. Raises ChaosError, LabError or ClusterError."""
     addresses, ports = await _addresses(on), itertools.count(2)
     times: Mapping[Site, list[dict[str, float]]] = {off: [], on: []}
     async with _held(on, addresses, connections), _held(off, addresses, connections):
@@ -215,8 +229,9 @@ async def measure(off: Site, on: Site, connections: int, changes: int, refresh_s
                 # Both labs share the processors, and a slow sync of one must not reach into the other's turn.
                 await anyio.sleep(_REST_S)
                 found.append(await _change(site, next(ports)))
-        await anyio.sleep_until(counted)
-        lists, named = await _lists(on), await _named(on)
+        while not _are_counted(lists := await _lists(on), connections) and anyio.current_time() < counted:
+            await anyio.sleep(_REST_S)
+        named = await _named(on)
     nodes = (
         Node(node, *(tuple(each[node] for each in found) for found in times.values()), lists[node])
         for node in on.up

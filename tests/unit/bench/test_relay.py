@@ -18,13 +18,13 @@ def row(case, factors):
     return relay_traffic.Row.of(case, rounds)
 
 
-def sync(on_s=0.1, *, full=False, named=()):
+def sync(on_s=0.1, *, full=False, named=(), connections=666):
     lists = (relay_sync.ClientList(("shop",), 666, 666, full),)
     nodes = (
         relay_sync.Node("n1", (0.1, 0.1, 0.9), (on_s, on_s, 0.1), lists),
         relay_sync.Node("n2", (0.1,) * 3, (0.1,) * 3, ()),
     )
-    return relay_sync.Facts(50_000, nodes, named)
+    return relay_sync.Facts(connections, nodes, named)
 
 
 def failed(part):
@@ -34,7 +34,8 @@ def failed(part):
 @pytest.mark.parametrize(
     ("case", "factors", "broken"),
     [
-        ("Local, new connection", {DEFAULT: 1.21, NO_LISTS: 1.09, SPREAD: 2}, None),
+        ("Local, new connection", {DEFAULT: 1.21, NO_LISTS: 1.09, SPREAD: 1.79}, None),
+        ("Local, new connection", {SPREAD: 1.81}, "spread"),
         ("Local, new connection", {DEFAULT: 1.23}, "default"),
         ("Local, new connection", {NO_LISTS: 1.11}, "no lists"),
         ("Pod to Pod, keep-alive request", {DEFAULT: 1.07}, None),
@@ -46,6 +47,11 @@ def failed(part):
 )
 def test_added_time_is_judged_although_the_machines_speed_drifts(case, factors, broken) -> None:
     assert [broken in what for what in failed(row(case, factors))] == [True] * bool(broken)
+
+
+def test_only_a_full_list_may_lack_connections() -> None:
+    assert failed(sync(connections=667)) == ["unlisted connections, although no list is full"]
+    assert failed(sync(connections=667, full=True, named=("shop",))) == []
 
 
 def test_one_late_node_breaks_the_limit() -> None:
