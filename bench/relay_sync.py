@@ -169,6 +169,7 @@ async def _held(site: Site, addresses: Sequence[str], connections: int) -> Async
             # nginx closes idle connections when less than a sixteenth of its own are free.
             servers.append(await stack.enter_async_context(relay_web.nginx(entrance, count * 9 // 8 + 100)))
             await relay_web.reachable(site, CLIENT.name, f"http://{address}/")
+            print(f"{site.variant}: opening {count} connections to {address}", flush=True)
             await site.lab.start(CLIENT.name, [*_CLIENT, "hold", address, str(relay_web.PORT), str(count)])
         yield
         if (left := sum(server.counts()[0] for server in servers)) != connections:
