@@ -230,8 +230,10 @@ async def measure(off: Site, on: Site, connections: int, changes: int, refresh_s
                 # Both labs share the processors, and a slow sync of one must not reach into the other's turn.
                 await anyio.sleep(_REST_S)
                 found.append(await _change(site, next(ports)))
-        while not _are_counted(lists := await _lists(on), connections) and anyio.current_time() < counted:
+        lists = await _lists(on)
+        while not _are_counted(lists, connections) and anyio.current_time() < counted:
             await anyio.sleep(_REST_S)
+            lists = await _lists(on)
         named = await _named(on)
     nodes = (
         Node(node, *(tuple(each[node] for each in found) for found in times.values()), lists[node])

@@ -33,6 +33,7 @@ SLOW = {
     "a_full_list_costs_another_namespace_nothing": 4,
     "probes_end_when_the_node_returns": 4,
     "vanished_clients_leave_a_full_list_and_living_ones_stay": 9,
+    "a_stray_segment_visits_each_node_once": 4,
     "more_nodes_than_a_buckets_group": 10,
     "a_thousand_neighbours": 4,
     "mixed_planned_changes_break_nothing": 10,
@@ -106,7 +107,12 @@ def test_tee(name: str) -> None:
     run_case(tee_cases, name)
 
 
-@pytest.mark.parametrize("name", marked(firewall_cases.CASES))
+def test_no_download_stalls_behind_a_firewall() -> None:
+    run_case(firewall_cases, "no_download_stalls_after_a_loss_in_its_handshake")
+
+
+@pytest.mark.slow(seconds=5)
+@pytest.mark.parametrize("name", [each.__name__ for each in firewall_cases.REPEATED])
 def test_behind_a_firewall(name: str) -> None:
     run_case(firewall_cases, name)
 

@@ -50,7 +50,7 @@ def no_download_stalls_after_a_loss_in_its_handshake():
     assert client_cases.listed(b) == len(clients)
 
 
-for each in (
+REPEATED = (
     client_cases.idle_clients_of_a_dead_node_get_a_reset_and_no_other_does,
     client_cases.vanished_clients_leave_a_full_list_and_living_ones_stay,
     relay_cases.second_chance,
@@ -59,7 +59,9 @@ for each in (
     relay_cases.dead_nodes_connections_are_reset,
     search_cases.a_search_ends_where_it_began,
     spread_cases.planned_changes_break_nothing,
-):
+)
+"""Cases of the other modules."""
+for each in REPEATED:
     case(each)
 
 
