@@ -16,7 +16,8 @@ from gossip.wire.messages import NodeState
 from tests.interop.network import free_port
 from tests.interop.peers import KEY, NEWEST, build
 
-pytestmark = [pytest.mark.interop, pytest.mark.anyio]
+# On a new machine, this test may be the one for which Go first builds the peer. PATIENCE_S limits the exchange itself.
+pytestmark = [pytest.mark.interop, pytest.mark.anyio, pytest.mark.timeout(600)]
 
 HOST = "127.0.0.1"
 OTHERS = 300
