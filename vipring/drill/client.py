@@ -5,7 +5,9 @@ from __future__ import annotations
 import contextlib
 import errno
 import itertools
+import math
 import os
+import resource
 import selectors
 import socket
 import struct
@@ -19,11 +21,15 @@ from vipring.drill.errors import DrillError
 from vipring.drill.exchange import Exchange, Failure, Response
 from vipring.drill.neighbour import Neighbour
 from vipring.drill.ports import SourcePorts
-from vipring.drill.replies import TIMEOUT, Answers
+from vipring.drill.replies import ANSWER, TIMEOUT, UNFOLLOWED, Answers, Wait
 from vipring.drill.target import Door
 
 LATE_S: Final = 0.02
 """A longer delay counts as a stall of this process. With a lower value, ordinary jitter would count too."""
+MOST_FOLLOWED: Final = 400
+"""So many requests stay open after their timeout. With the command's MOST_OPEN, they fit the usual 1024 file descriptors."""
+_OTHER_FILES: Final = 64
+"""So many file descriptors are left to the rest of the process."""
 _RESET: Final = struct.pack("ii", 1, 0)
 _READ_BYTES: Final = 65536
 
@@ -42,9 +48,21 @@ class Client:
     whether it does. So it is served like a client that has to ask who has the address.
 
     Every request that was sent before `settled` has been answered or has failed. `failure` and `response` are the latest ones.
+
+    A request fails after `timeout_s`. By TCP it is still followed until it is `hang_timeout_s` old, as a browser would wait.
+    What becomes of it then changes only `answers.ended`.
     """
 
-    def __init__(self, address: str, way_in: Door, *, rate: float, forget: bool, timeout_s: float) -> None:
+    def __init__(
+        self,
+        address: str,
+        way_in: Door,
+        *,
+        rate: float,
+        forget: bool,
+        timeout_s: float,
+        hang_timeout_s: float = 0.0,
+    ) -> None:
         self.answers = Answers(1 / rate)
         self.forgets = False
         self.failure: Failure | None = None
@@ -53,11 +71,15 @@ class Client:
         self._target = (address, way_in.port)
         self._door = way_in
         self._timeout_s = timeout_s
+        self._follow_s = hang_timeout_s - timeout_s if way_in.protocol == "TCP" else 0.0
+        self._most_followed = _most_followed(math.ceil(rate * timeout_s))
         self._family = socket.AF_INET6 if ":" in address else socket.AF_INET
         self._selector = selectors.DefaultSelector()
         self._ports = SourcePorts()
         self._open: dict[int, _Request] = {}
+        self._followed: dict[int, _Request] = {}
         self._neighbour = Neighbour(address) if forget else None
+        self._asking = True
         self._over = threading.Event()
         self._thread = threading.Thread(target=self._run, name="drill-client", daemon=True)
 
@@ -82,7 +104,12 @@ class Client:
             found.answered.copy(),
             found.held_up.copy(),
             found.reasons.copy(),
+            found.ended.copy(),
         )
+
+    def stop_asking(self) -> None:
+        """Send no further request. Those that are open go on."""
+        self._asking = False
 
     def _run(self) -> None:
         due = time.monotonic()
@@ -97,15 +124,16 @@ class Client:
                 due = now
             due += self.answers.interval_s
             self._give_up(now)
-            self._ask(number, now)
-        for number in list(self._open):
+            if self._asking:
+                self._ask(number, now)
+        for number in [*self._open, *self._followed]:
             self._close(number)
         self._selector.close()
 
     def _held_up(self, now: float, seconds: float) -> None:
         """A request must not time out because this process did not run."""
         self.answers.held_up.append((now, seconds))
-        for request in self._open.values():
+        for request in (*self._open.values(), *self._followed.values()):
             request.deadline += seconds
 
     def _ask(self, number: int, now: float) -> None:
@@ -128,7 +156,7 @@ class Client:
         for key, _ in self._selector.select(seconds):
             number: int = key.data
             try:
-                self._advance(number, self._open[number])
+                self._advance(number, self._open.get(number) or self._followed[number])
             except OSError as error:
                 self._fail(number, _failure(error))
 
@@ -150,30 +178,47 @@ class Client:
         if isinstance(result, Failure):
             self._fail(number, result)
         elif result is not None:
-            self.response = result
-            self._answer(number)
+            self._answer(number, result)
         elif output := request.exchange.take_output():
             sock.sendall(output)
 
-    def _answer(self, number: int) -> None:
-        self.answers.answered[number] = now = time.monotonic()
-        self._close(number)
+    def _answer(self, number: int, response: Response | None = None) -> None:
+        now = time.monotonic()
+        if number in self._followed:
+            self._end(number, ANSWER, now)
+            return
+        self.response, self.answers.answered[number] = response, now
+        self._end(number, ANSWER, now)
         # Right after an answer: a gap that begins here begins for other programs of this machine at the same time.
         if self._neighbour is not None and self._neighbour.forget(now):
             self.forgets = True
 
     def _fail(self, number: int, failure: Failure) -> None:
-        self.failure, self.answers.reasons[number] = failure, failure.code
-        if number in self._open:
-            self._close(number)
+        if number not in self._followed:
+            self.failure, self.answers.reasons[number] = failure, failure.code
+        self._end(number, failure.code, time.monotonic())
 
     def _give_up(self, now: float) -> None:
-        for number in [number for number, request in self._open.items() if now >= request.deadline]:
-            self._fail(number, Failure(TIMEOUT))
+        for number in _overdue(self._followed, now):
+            self._end(number, TIMEOUT, now)
+        for number in _overdue(self._open, now):
+            self.failure, self.answers.reasons[number] = Failure(TIMEOUT), TIMEOUT
+            if self._follow_s <= 0:
+                self._end(number, TIMEOUT, now)
+            elif len(self._followed) >= self._most_followed:
+                self._end(number, UNFOLLOWED, now)
+            else:
+                self._followed[number] = self._open.pop(number)
+                self._followed[number].deadline += self._follow_s
         self.settled = self.answers.sent[min(self._open)] if self._open else now
 
+    def _end(self, number: int, outcome: str, now: float) -> None:
+        self.answers.ended[number] = Wait(now - self.answers.sent[number], outcome)
+        if number in self._open or number in self._followed:
+            self._close(number)
+
     def _close(self, number: int) -> None:
-        sock = self._open.pop(number).sock
+        sock = (self._open if number in self._open else self._followed).pop(number).sock
         with contextlib.suppress(KeyError, ValueError):
             self._selector.unregister(sock)
         if self._door.protocol == "TCP":
@@ -181,6 +226,16 @@ class Client:
             with contextlib.suppress(OSError):
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
         sock.close()
+
+
+def _most_followed(in_flight: int) -> int:
+    """Old requests must not take the file descriptors of new ones, which would then fail. macOS allows only 256."""
+    allowed, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return min(MOST_FOLLOWED, allowed - in_flight - _OTHER_FILES)
+
+
+def _overdue(requests: dict[int, _Request], now: float) -> list[int]:
+    return [number for number, request in requests.items() if now >= request.deadline]
 
 
 def _failure(error: OSError) -> Failure:

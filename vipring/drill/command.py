@@ -42,7 +42,7 @@ RATE: Final = 100
 WEBSITE_RATE: Final = 20
 """Lower, because each request costs the website a handshake and a page."""
 MOST_OPEN: Final = 500
-"""So many requests may wait for an answer at once. Each needs a file descriptor."""
+"""So many requests may be within --request-timeout at once. Each needs a file descriptor, like the client's MOST_FOLLOWED."""
 
 
 def drill(
@@ -81,13 +81,23 @@ def drill(
         ),
     ] = None,
     request_timeout: Annotated[
-        float, duration_option("--request-timeout", "The timeout for each request.", least=0.1)
+        float, duration_option("--request-timeout", "A slower request counts as failed.", least=0.1)
     ] = 1,
+    hang_timeout: Annotated[
+        float,
+        duration_option(
+            "--hang-timeout",
+            "Keep waiting for a slower request, as a browser does, until it is this old. 0 turns that off.",
+        ),
+    ] = 60,
     timeout: Annotated[
         float, duration_option("--timeout", "Give up if requests still fail this long after the failover.")
     ] = 120,
     max_outage: Annotated[
         float | None, duration_option("--max-outage", "Exit 1 if the outage is longer, such as 2s.")
+    ] = None,
+    max_wait: Annotated[
+        float | None, duration_option("--max-wait", "Exit 1 if a request takes longer, such as 10s.")
     ] = None,
     warm: Annotated[
         bool,
@@ -108,11 +118,11 @@ def drill(
 
     Run the command on your clients' network. It first lists the other addresses that will move, and asks for
     confirmation. Then it connects to the address repeatedly, crashes the speaker that announces it, and waits until
-    requests stop failing.
+    requests stop failing. It also reports the slowest request.
 
     You need `get` on services. In the speakers' namespace, you also need `list` and `patch` on pods, and `get` on
-    pods/proxy and pods/log. Exit 1 if the drill was refused, the cluster did not recover, or the outage was longer than
-    --max-outage.
+    pods/proxy and pods/log. Exit 1 if the drill was refused, the cluster did not recover, or --max-outage or --max-wait
+    was exceeded.
     """
     from vipring.drill.run import How
     from vipring.kube import lab
@@ -125,6 +135,8 @@ def drill(
     rate = rate or (RATE if url is None else WEBSITE_RATE)
     if rate * request_timeout > MOST_OPEN:
         fail(f"--request-timeout is too long for --rate {rate}; allowed: at most {MOST_OPEN / rate:g}s", 2)
+    if max_wait is not None and max_wait > max(hang_timeout, request_timeout):
+        fail(f"--max-wait is longer than the drill waits for a request; add --hang-timeout {max_wait:g}s", 2)
     how = How(
         rate=rate,
         question=udp_question.encode() if udp_question else None,
@@ -133,6 +145,7 @@ def drill(
         website=_website(url, cacert, insecure=insecure),
         request_timeout_s=request_timeout,
         served_within_s=timeout,
+        hang_timeout_s=hang_timeout,
     )
     where = Where(kubeconfig=kubeconfig, context=context)
     if refusal := lab.refusal(where):
@@ -142,12 +155,12 @@ def drill(
     end_as_interrupted()
     try:
         where, key = locate_service(where, namespace, service)
-        aim, played = _drill(where, key, how, yes=yes)
+        aim, played = _drill(where, key, how, yes=yes, needs_tcp=max_wait is not None)
     except SourceError as error:
         fail(str(error))
     except KeyboardInterrupt:
         fail("interrupted; the speaker's pod is as it was", 130)
-    _tell(where, aim, played, max_outage, as_json=as_json)
+    _tell(where, aim, played, max_outage, max_wait, as_json=as_json)
 
 
 def _website(url: str | None, cacert: Path | None, *, insecure: bool) -> Website | None:
@@ -164,7 +177,7 @@ def _website(url: str | None, cacert: Path | None, *, insecure: bool) -> Website
         fail(str(error), 2)
 
 
-def _drill(where: Where, key: str, how: How, *, yes: bool) -> tuple[Target, Played]:
+def _drill(where: Where, key: str, how: How, *, yes: bool, needs_tcp: bool) -> tuple[Target, Played]:
     from vipring.drill.cluster import Cluster
     from vipring.drill.errors import DrillError
     from vipring.drill.report import before
@@ -177,6 +190,8 @@ def _drill(where: Where, key: str, how: How, *, yes: bool) -> tuple[Target, Play
 
     try:
         aim = where.run(lambda client: prepare(Cluster(client, where), key, how))
+        if needs_tcp and aim.door.protocol != "TCP":
+            fail(f"--max-wait needs TCP, but the drill asks {key} by UDP: use --max-outage")
         for line in before(aim, by_hand=how.by_hand):
             typer.echo(line, err=True)
         if not yes and not typer.confirm("Begin?", err=True):
@@ -186,10 +201,18 @@ def _drill(where: Where, key: str, how: How, *, yes: bool) -> tuple[Target, Play
         fail(where.advice(str(error)))
 
 
-def _tell(where: Where, aim: Target, played: Played, max_outage_s: float | None, *, as_json: bool) -> None:
+def _tell(
+    where: Where,
+    aim: Target,
+    played: Played,
+    max_outage_s: float | None,
+    max_wait_s: float | None,
+    *,
+    as_json: bool,
+) -> None:
     from vipring.drill.report import after, document
 
-    found = document(aim, played, max_outage_s)
+    found = document(aim, played, max_outage_s, max_wait_s)
     if as_json:
         print_json(found)
     else:

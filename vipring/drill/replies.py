@@ -9,6 +9,9 @@ from itertools import pairwise
 from typing import Final
 
 TIMEOUT: Final = "timeout"
+ANSWER: Final = "answer"
+UNFOLLOWED: Final = "unfollowed"
+"""The request timed out while too many older ones were pending, so nobody knows how it would have ended."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,12 +27,21 @@ class Gap:
         return self.end - self.start
 
 
+@dataclass(frozen=True, slots=True)
+class Wait:
+    """How long a patient client waited for one request. `outcome` is ANSWER, UNFOLLOWED, or the code of a failure."""
+
+    seconds: float
+    outcome: str
+
+
 @dataclass(slots=True)
 class Answers:
     """The questions of one client, `interval_s` apart, by the times at which they were sent and answered.
 
     `held_up` are times at which the client itself did not run, with their lengths: a gap there is not the cluster's.
     `reasons` has a code for each request that failed. Periods include their start and exclude their end.
+    `ended` is what a patient client got. Only there does an answer count that came after the request's timeout.
     """
 
     interval_s: float
@@ -37,6 +49,7 @@ class Answers:
     answered: dict[int, float] = field(default_factory=dict)
     held_up: list[tuple[float, float]] = field(default_factory=list)
     reasons: dict[int, str] = field(default_factory=dict)
+    ended: dict[int, Wait] = field(default_factory=dict)
 
     @property
     def noise_s(self) -> float:
@@ -80,6 +93,14 @@ class Answers:
             start = periods.pop().start if periods and at - periods[-1].end < apart_s else at
             periods.append(Gap(start, at + self.interval_s))
         return periods
+
+    def pending(self, since: float, until: float) -> list[float]:
+        """When those requests between two times were sent for which a patient client still waits."""
+        return [at for n, at in self.sent.items() if since <= at < until and n not in self.ended]
+
+    def waits(self, since: float, until: float) -> tuple[Wait, ...]:
+        """How the other requests between two times have ended."""
+        return tuple(self.ended[n] for n, at in self.sent.items() if since <= at < until and n in self.ended)
 
     def _failed(self, since: float, until: float) -> list[int]:
         return [n for n, at in self.sent.items() if since <= at < until and n not in self.answered]

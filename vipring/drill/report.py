@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Final
 
 import msgspec
 
-from vipring.drill.replies import counted, onset
+from vipring.drill.replies import ANSWER, TIMEOUT, UNFOLLOWED, Wait, counted, onset
 from vipring.drill.run import Played
 from vipring.drill.target import Target
 
@@ -14,6 +15,12 @@ BEGINS_MS: Final = 150.0
 """So long after the death of the speaker a client's gap may begin: until then it remembers who had the address."""
 LINGERS_MS: Final = 3000.0
 """If requests fail for so much longer than the gap, the move of the address does not explain it."""
+_ENDINGS: Final = {
+    ANSWER: "was answered",
+    TIMEOUT: "had no answer when the drill gave up",
+    UNFOLLOWED: "was not followed further",
+    "ECONNRESET": "was reset",
+}
 
 
 class DrillDocument(msgspec.Struct, frozen=True):
@@ -27,6 +34,10 @@ class DrillDocument(msgspec.Struct, frozen=True):
 
     `failing_ms` is for how long some requests failed, summed over `failing_periods`. In those, `lost` of `failing_requests`
     failed, and `failures` counts them by reason. `recovered` is false if requests still failed at the end.
+
+    A patient client waits beyond the request's timeout. Its slowest request took `slowest_ms`, and `slowest_outcome` is `answer`
+    or the reason of a failure. It saw `patient_lost` requests fail, by reason in `patient_failures`. These leave out how the
+    `unfollowed` requests would have ended. UDP has no patient client.
     """
 
     service: str
@@ -50,10 +61,17 @@ class DrillDocument(msgspec.Struct, frozen=True):
     failing_requests: int = 0
     failures: dict[str, int] = {}
     recovered: bool = True
+    slowest_ms: float | None = None
+    slowest_outcome: str | None = None
+    patient_lost: int | None = None
+    patient_failures: dict[str, int] = {}
+    unfollowed: int = 0
 
 
-def document(aim: Target, played: Played, max_outage_s: float | None = None) -> DrillDocument:
-    """The facts. An outage of more than `max_outage_s` is a problem."""
+def document(
+    aim: Target, played: Played, max_outage_s: float | None = None, max_wait_s: float | None = None
+) -> DrillDocument:
+    """The facts. An outage of more than `max_outage_s` is a problem, and so is a request of more than `max_wait_s`."""
     heir, notes = played.takeover, list(played.notes)
     noticed, announced, served = _phases(played)
     if heir is not None and announced is None:
@@ -70,7 +88,7 @@ def document(aim: Target, played: Played, max_outage_s: float | None = None) -> 
             "some requests failed while the address answered others, as when they go to a dead node's Pods: "
             "see `vipring help docs/website.md`"
         )
-    return DrillDocument(
+    found = DrillDocument(
         service=aim.service,
         address=aim.address,
         owner=aim.owner,
@@ -92,6 +110,24 @@ def document(aim: Target, played: Played, max_outage_s: float | None = None) -> 
         failing_requests=sum(played.answers.count(each.start, each.end - half) for each in played.failing),
         failures=played.answers.failures(played.since, played.until),
         recovered=played.recovered,
+    )
+    return _with_waits(found, played.waits, max_wait_s) if played.waits else found
+
+
+def _with_waits(found: DrillDocument, waits: tuple[Wait, ...], max_wait_s: float | None) -> DrillDocument:
+    slowest = max(waits, key=lambda wait: wait.seconds)
+    failures = Counter(wait.outcome for wait in waits if wait.outcome not in (ANSWER, UNFOLLOWED))
+    problem = found.problem
+    if problem is None and max_wait_s is not None and slowest.seconds > max_wait_s:
+        problem = f"a request took {_ms(slowest.seconds * 1000)}, which is longer than --max-wait ({_ms(max_wait_s * 1000)})"
+    return msgspec.structs.replace(
+        found,
+        problem=problem,
+        slowest_ms=round(slowest.seconds * 1000, 1),
+        slowest_outcome=slowest.outcome,
+        patient_lost=failures.total(),
+        patient_failures=dict(failures.most_common()),
+        unfollowed=sum(wait.outcome == UNFOLLOWED for wait in waits),
     )
 
 
@@ -137,6 +173,7 @@ def after(found: DrillDocument, *, near: bool, noise_ms: float) -> list[str]:
         lines.append(
             f"longest time without an answer: {_ms(found.gap_ms)} (asked every {_ms(found.interval_ms)})"
         )
+    lines += _patient(found)
     if found.connections_survived or found.connections_broken:
         lines.append(
             f"open TCP connections: {found.connections_survived} survived, {found.connections_broken} broke"
@@ -162,6 +199,26 @@ def _failing(found: DrillDocument) -> str:
         f"requests failed for {'' if found.recovered else 'at least '}{_ms(found.failing_ms)}{periods}: "
         f"{found.lost} of {found.failing_requests} in that time ({counted(found.failures)})"
     )
+
+
+def _patient(found: DrillDocument) -> list[str]:
+    """What a client got that waits for each answer."""
+    if found.slowest_ms is None or found.slowest_outcome is None:
+        return []
+    ending = _ENDINGS.get(found.slowest_outcome, f"failed ({found.slowest_outcome})")
+    lines = [f"slowest request: {_ms(found.slowest_ms)}, and it {ending}"]
+    if found.lost:
+        reasons = f" ({counted(found.patient_failures)})" if found.patient_lost else ""
+        lines.append(
+            f"failed for a patient client too: {'at least ' if found.unfollowed else ''}{found.patient_lost} "
+            f"of the {found.lost} failed requests{reasons}"
+        )
+    if found.unfollowed:
+        lines.append(
+            f"too many requests hung at once, so the drill followed the oldest and dropped {found.unfollowed}: "
+            "those may have taken longer, and a lower --rate drops fewer"
+        )
+    return lines
 
 
 def _unnoticed(found: DrillDocument, *, near: bool) -> list[str]:

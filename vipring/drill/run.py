@@ -18,9 +18,9 @@ from vipring.drill.connections import NO_CONNECTIONS, OpenConnections, Outcome
 from vipring.drill.errors import DrillError
 from vipring.drill.neighbour import on_segment
 from vipring.drill.phases import Takeover, death, entries, takeover
-from vipring.drill.replies import Answers, Gap, onset
+from vipring.drill.replies import Answers, Gap, Wait, onset
 from vipring.drill.target import Target, door, owned, target
-from vipring.drill.watch import STEADY_S, Tell, baseline, progress, recovery, steady_s, within
+from vipring.drill.watch import STEADY_S, Tell, baseline, patience, progress, recovery, steady_s, within
 from vipring.drill.website import Website
 from vipring.health.announcements import announcement
 from vipring.kube.pods import RunningPod
@@ -43,6 +43,7 @@ class How:
     """`question` makes a UDP port answer; `warm` keeps this machine's neighbour entry; by hand the user pulls the plug.
 
     Requests may go on failing for `served_within_s` after the address has moved, or after the crashed speaker is back.
+    A request has failed after `request_timeout_s`, but is followed until it is `hang_timeout_s` old.
     """
 
     rate: float
@@ -52,13 +53,15 @@ class How:
     website: Website | None = None
     request_timeout_s: float
     served_within_s: float
+    hang_timeout_s: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Played:
     """What came of a drill. `died` is when the speaker ended, in seconds of its node's clock; `wall_s` added to a time of this
     machine's monotonic clock gives its wall clock; `problem` is what is not as it was; `forgot` whether this machine had to ask anew who has the address, `near` whether it is on the address's segment.
-    `failing` are the periods in which some requests failed, and `recovered` says whether the last one has ended."""
+    `failing` are the periods in which some requests failed, and `recovered` says whether the last one has ended.
+    `waits` is what a patient client got for each request; UDP has none."""
 
     answers: Answers
     since: float
@@ -74,6 +77,7 @@ class Played:
     connections: Outcome = NO_CONNECTIONS
     failing: tuple[Gap, ...] = ()
     recovered: bool = True
+    waits: tuple[Wait, ...] = ()
 
 
 async def prepare(cluster: Cluster, key: str, how: How) -> Target:
@@ -96,7 +100,12 @@ async def play(cluster: Cluster, aim: Target, how: How, tell: Tell) -> Played:
     Raises DrillError where nothing was broken, or nobody can tell what came of it.
     """
     client = Client(
-        aim.address, aim.door, rate=how.rate, forget=not how.warm, timeout_s=how.request_timeout_s
+        aim.address,
+        aim.door,
+        rate=how.rate,
+        forget=not how.warm,
+        timeout_s=how.request_timeout_s,
+        hang_timeout_s=how.hang_timeout_s,
     )
     with client, OpenConnections(aim.address, aim.door) as held:
         doubts = await baseline(client, aim)
@@ -115,10 +124,14 @@ async def play(cluster: Cluster, aim: Target, how: How, tell: Tell) -> Played:
             recovered = await recovery(client, how.served_within_s, tell)
             await anyio.sleep_until(judged)
         until, connections = client.settled, held.outcome()
-    answers = client.snapshot()
-    if how.by_hand and (first := answers.first_gap(since, moved)) is not None:
-        # A stray failure while the user walked to the plug is no part of the outage.
-        since = max(since, first.start - how.request_timeout_s)
+        # The outage is measured up to here, however long the pending requests take.
+        client.stop_asking()
+        answers = client.snapshot()
+        if how.by_hand and (first := answers.first_gap(since, moved)) is not None:
+            # A stray failure while the user walked to the plug is no part of the outage.
+            since = max(since, first.start - how.request_timeout_s)
+        tcp = aim.door.protocol == "TCP"
+        waits = await patience(client, since, until, how.hang_timeout_s, tell) if tcp else ()
     gap, wall_s = answers.longest_gap(since), time.time() - time.monotonic()
     failing = tuple(answers.failing(since, until, steady_s(answers.interval_s)))
     began = (since if gap is None else onset(gap, failing)) + wall_s
@@ -139,6 +152,7 @@ async def play(cluster: Cluster, aim: Target, how: How, tell: Tell) -> Played:
         connections=connections,
         failing=failing,
         recovered=recovered,
+        waits=waits,
     )
 
 

@@ -1,4 +1,4 @@
-"""Waiting on a drill's client: until the address works, and until no request fails any more."""
+"""Waiting on a drill's client: until the address works, until no request fails any more, and until none is pending."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from vipring.drill.client import Client
 from vipring.drill.connections import JUDGED_AFTER_S
 from vipring.drill.errors import DrillError
 from vipring.drill.exchange import CERTIFICATE, Failure
-from vipring.drill.replies import TIMEOUT, counted
+from vipring.drill.replies import TIMEOUT, Wait, counted
 from vipring.drill.target import Target
 
 STEADY_S: Final = JUDGED_AFTER_S + 1.0
@@ -78,6 +78,22 @@ async def recovery(client: Client, within_s: float, tell: Tell) -> bool:
     seconds = steady_s(client.answers.interval_s)
     tell(f"watching until no request has failed for {seconds:.0f} s")
     return await _steady(client, seconds, within_s)
+
+
+async def patience(
+    client: Client, since: float, until: float, limit_s: float, tell: Tell
+) -> tuple[Wait, ...]:
+    """Wait until the requests between two times have ended; returns how. The client ends each after `limit_s`."""
+    due = time.monotonic()
+    while pending := (answers := client.snapshot()).pending(since, until):
+        if (now := time.monotonic()) >= due:
+            due = now + PROGRESS_S
+            tell(
+                f"waiting for unanswered requests as a browser would: {len(pending)} left, "
+                f"the oldest at {now - min(pending):.0f} s of {limit_s:g} s (--hang-timeout)"
+            )
+        await anyio.sleep(POLL_S)
+    return answers.waits(since, until)
 
 
 async def _steady(client: Client, seconds: float, within_s: float) -> bool:

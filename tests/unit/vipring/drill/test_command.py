@@ -66,6 +66,17 @@ def test_the_owner_must_run_vipring(tmp_path):
     assert told == "vipring: n1, which owns 198.18.1.1, runs no speaker of vipring\n"
 
 
+@pytest.mark.system
+def test_a_limit_that_udp_cannot_exceed_is_refused(tmp_path, monkeypatch):
+    monkeypatch.delattr("vipring.drill.run.Client")
+    dns = {**SERVICE, "spec": {"type": "LoadBalancer", "ports": [{"port": 53, "protocol": "UDP"}]}}
+    assert drill(tmp_path, "--yes", "--max-wait=10s", service=dns) == (
+        1,
+        "",
+        "vipring: --max-wait needs TCP, but the drill asks default/other by UDP: use --max-outage\n",
+    )
+
+
 TIDIES = """
 import signal, sys, anyio
 from vipring.drill.command import end_as_interrupted
@@ -109,6 +120,8 @@ def test_it_cleans_up_however_often_it_is_told_to_end(number):
         ("--insecure", "need --url"),
         ("--rate 500 --request-timeout 2s", "allowed: at most 1s"),
         ("--max-outage soon", "is no duration"),
+        ("--max-wait 90s", "add --hang-timeout 90s"),
+        ("--max-wait 10s --hang-timeout 0", "add --hang-timeout 10s"),
     ],
 )
 def test_a_mistake_gets_one_line(tmp_path, typed, said):

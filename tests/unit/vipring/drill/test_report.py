@@ -8,7 +8,7 @@ import pytest
 
 from vipring.drill.connections import Outcome
 from vipring.drill.phases import Takeover
-from vipring.drill.replies import Answers, Gap
+from vipring.drill.replies import Answers, Gap, Wait
 from vipring.drill.report import after, before, document
 from vipring.drill.run import Played
 from vipring.drill.target import Door, Moving, Target
@@ -162,3 +162,45 @@ def test_the_phases_count_from_the_first_failure_if_the_longest_gap_came_later()
     late = partial_outage(gap=Gap(30.0, 30.6), died=None, takeover=Takeover("n2", 101.41, 101.51))
     found = document(AIM, late)
     assert (found.noticed_ms, found.announced_ms, found.served_ms) == (400.0, 500.0, None)
+
+
+@pytest.mark.parametrize(
+    ("outcome", "ending", "failed"),
+    [
+        ("answer", "was answered", "0 of the 1667 failed requests"),
+        ("HTTP 504", "failed (HTTP 504)", "1 of the 1667 failed requests (HTTP 504: 1)"),
+        ("ECONNRESET", "was reset", "1 of the 1667 failed requests (ECONNRESET: 1)"),
+        ("timeout", "had no answer when the drill gave up", "1 of the 1667 failed requests (timeout: 1)"),
+    ],
+)
+def test_the_slowest_request_and_how_it_ended(outcome, ending, failed):
+    found = document(AIM, partial_outage(waits=(Wait(0.01, "answer"), Wait(30, outcome), Wait(3, "answer"))))
+    assert (found.slowest_ms, found.slowest_outcome, found.problem) == (30000.0, outcome, None)
+    assert after(found, near=True, noise_ms=50.0)[2:5] == [
+        f"slowest request: 30.00 s, and it {ending}",
+        f"failed for a patient client too: {failed}",
+        "took over: n2",
+    ]
+
+
+def test_requests_that_were_not_followed_are_neither_answered_nor_failed():
+    found = document(AIM, partial_outage(waits=(Wait(60, "timeout"), *[Wait(1, "unfollowed")] * 7)))
+    assert (found.patient_lost, found.patient_failures, found.unfollowed) == (1, {"timeout": 1}, 7)
+    failed, dropped = after(found, near=True, noise_ms=50.0)[3:5]
+    assert "at least 1 of" in failed
+    assert "followed the oldest and dropped 7" in dropped
+
+
+def test_a_hang_exceeds_only_its_own_limit():
+    hung = partial_outage(waits=(Wait(55, "HTTP 504"),))
+    assert document(AIM, hung, 49).problem is document(AIM, hung, 49, 55).problem is None
+    assert (
+        document(AIM, hung, 49, 10).problem
+        == "a request took 55.00 s, which is longer than --max-wait (10.00 s)"
+    )
+    assert "--max-outage" in document(AIM, hung, 2, 10).problem
+
+
+def test_without_a_patient_client_nothing_is_claimed():
+    found = document(AIM, partial_outage())
+    assert (found.slowest_ms, found.slowest_outcome, found.patient_lost) == (None, None, None)

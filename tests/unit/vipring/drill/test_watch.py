@@ -10,7 +10,7 @@ from vipring.drill import watch
 from vipring.drill.connections import JUDGED_AFTER_S
 from vipring.drill.errors import DrillError
 from vipring.drill.exchange import Failure, Response
-from vipring.drill.replies import Answers
+from vipring.drill.replies import Answers, Wait
 from vipring.drill.target import Door, Target
 from vipring.drill.website import website
 
@@ -72,6 +72,22 @@ async def test_failures_are_told_while_they_last(scripted):
     assert told == [
         "some requests have failed for 5.0 s so far: 167 of the last 500 (timeout: 167)",
         "some requests have failed for 9.0 s so far: 133 of the last 500 (timeout: 133)",
+    ]
+
+
+@pytest.mark.parametrize(("ends_at", "ages"), [(20, []), (32, [18, 23, 28])])
+async def test_it_waits_only_while_a_request_of_the_drill_is_pending(scripted, ends_at, ages):
+    """The first and the last request never end, but they were sent before and after the measurement."""
+    client, told, hung = scripted(), [], Wait(ends_at - 2, "HTTP 504")
+    client.settled = 20.0
+    client.snapshot = lambda: Answers(
+        1, {0: 0.0, 1: 2.0, 2: 19.0}, ended={1: hung} if client.settled >= ends_at else {}
+    )
+    assert await watch.patience(client, 1, 19, 60, told.append) == (hung,)
+    assert client.settled == ends_at
+    assert told == [
+        f"waiting for unanswered requests as a browser would: 1 left, the oldest at {age} s of 60 s (--hang-timeout)"
+        for age in ages
     ]
 
 
