@@ -15,7 +15,8 @@ from cluster.flags import is_on
 from cluster.objects import Container, EndpointSlice, Pod
 from speaker.journal.causes import Cause
 from vipring.health.checks.environment import CILIUM, METALLB, SERVICE_LB, VIPRING
-from vipring.health.inspection import Balancer, Flapping, KubeProxy, PooledVip, Webhook
+from vipring.health.inspection import Balancer, Flapping, IngressController, KubeProxy, PooledVip, Webhook
+from vipring.health.snapshot import ServiceFacts
 from vipring.history.model import Timeline
 from vipring.kube.apitypes import Ingress, Workload
 from vipring.kube.objects import WEBHOOKS, Ref, Tree, at, webhooks
@@ -29,6 +30,18 @@ _PRODUCTS: Final = {
     "PureLB": r"purelb/(.*/)?allocator",
 }
 """What the names of their images contain."""
+_NAME: Final = "app.kubernetes.io/name"
+_INGRESS_CONTROLLERS: Final = (
+    ("Traefik", {_NAME: "traefik"}),
+    ("ingress-nginx", {_NAME: "ingress-nginx", "app.kubernetes.io/component": "controller"}),
+    ("Envoy Gateway", {"control-plane": "envoy-gateway"}),
+    ("Envoy", {_NAME: "envoy", "app.kubernetes.io/managed-by": "envoy-gateway"}),
+    ("NGINX Gateway Fabric", {_NAME: "nginx-gateway-fabric"}),
+    ("NGINX Gateway Fabric", {_NAME: "nginx-gateway"}),
+    ("HAProxy", {_NAME: "kubernetes-ingress"}),
+    ("Contour", {"app": "contour"}),
+)
+"""The labels that their makers' charts or manifests give the Pods. Images would not do, because some also serve other Pods."""
 _FAILURES: Final = frozenset({Cause.NODE_DEAD, Cause.LINK_LOST})
 
 
@@ -163,6 +176,24 @@ def cpu_limits(speakers: Iterable[RunningPod]) -> dict[str, str]:
         for each in pod.spec.containers
         if each.name == pod.speaker_container and "cpu" in each.resources.limits
     }
+
+
+def ingress_controllers(
+    deployments: Iterable[Workload], services: Collection[ServiceFacts]
+) -> Iterator[IngressController]:
+    """The well-known ingress and Gateway controllers among the Deployments. `services` are all LoadBalancers."""
+    for deployment in deployments:
+        labels = deployment.spec.template.metadata.labels.items()
+        if product := next((name for name, known in _INGRESS_CONTROLLERS if known.items() <= labels), ""):
+            near = (each for each in services if each.key.startswith(f"{deployment.metadata.namespace}/"))
+            yield IngressController(
+                product=product,
+                key=deployment.metadata.key,
+                replicas=deployment.spec.replicas,
+                services=tuple(
+                    each.key for each in near if each.selector and each.selector.items() <= labels
+                ),
+            )
 
 
 def ingress_backends(ingresses: Iterable[Ingress]) -> tuple[str, ...]:

@@ -68,6 +68,7 @@ async def inspect(
     return replace(
         reader.seen,
         endpoint_nodes=facts.endpoint_nodes(reader.slices, services),
+        ingress_controllers=tuple(facts.ingress_controllers(reader.deployments, snapshot.services)),
         unchecked=dict(sorted(unchecked.items())),
     )
 
@@ -92,12 +93,13 @@ async def failures_of(
 
 
 class _Reader:
-    """Each method adds to `seen` or `slices` as soon as it has a part, and raises ClusterError."""
+    """Each method adds to `seen`, `slices` or `deployments` as soon as it has a part, and raises ClusterError."""
 
     def __init__(self, client: ApiClient, seen: Inspection) -> None:
         self._client = client
         self.seen = seen
         self.slices: list[EndpointSlice] = []
+        self.deployments: list[Workload] = []
 
     async def version(self) -> None:
         version = await self._client.get("/version", Tree)
@@ -115,9 +117,10 @@ class _Reader:
         self.seen = replace(self.seen, kube_proxy=found)
 
     async def balancers(self) -> None:
-        for kind in ("DaemonSet", "Deployment"):
-            workloads, _ = await self._client.list(Ref(kind).path, Workload)
-            self._add_balancers(*facts.balancers(kind, workloads))
+        daemon_sets, _ = await self._client.list(Ref("DaemonSet").path, Workload)
+        self._add_balancers(*facts.balancers("DaemonSet", daemon_sets))
+        self.deployments, _ = await self._client.list(Ref("Deployment").path, Workload)
+        self._add_balancers(*facts.balancers("Deployment", self.deployments))
         for version in ("v2", "v2alpha1"):
             path = f"/apis/cilium.io/{version}/ciliumloadbalancerippools"
             if page := await if_there(self._client.list(path, Tree)):

@@ -165,6 +165,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "CpuLimit": Kind("warning"),
     "MixedVersions": Kind("note", subject=_RING),
     "SingleNodeService": Kind("note"),
+    "SingleIngressReplica": Kind("note"),
     "CordonedNodeAnnounces": Kind("note"),
     "PoolAlmostFull": Kind("note"),
     "Maintenance": Kind("note", subject=_SPEAKER),

@@ -96,6 +96,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     reachability.check_isolation,
     environment.check_environment,
     resilience.check_single_nodes,
+    resilience.check_ingress_replicas,
     resilience.check_cordons,
     resilience.check_flapping,
     datapath.check_connections,

@@ -31,6 +31,18 @@ class Balancer(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     lb_class: str = ""
 
 
+class IngressController(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A Deployment of an ingress or Gateway controller.
+
+    `key` is namespace/name, and `replicas` is the wanted number. `services` are the LoadBalancers that select its Pods.
+    """
+
+    product: str = ""
+    key: str = ""
+    replicas: int = 0
+    services: tuple[str, ...] = ()
+
+
 class PooledVip(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """An address that kube-vip holds, and the pool that contains it."""
 
@@ -133,3 +145,4 @@ class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     connections: tuple[Connection, ...] | None = None
     unchecked: dict[str, str] = {}
     pooled_vips: tuple[PooledVip, ...] = ()
+    ingress_controllers: tuple[IngressController, ...] = ()

@@ -58,10 +58,12 @@ class _TemplateSpec(Placement, frozen=True):
 
 
 class _Template(Object, frozen=True):
+    metadata: ObjectMeta = ObjectMeta()
     spec: _TemplateSpec = _TemplateSpec()
 
 
 class _WorkloadSpec(Object, frozen=True):
+    replicas: int = 1
     template: _Template = _Template()
 
 

@@ -50,6 +50,24 @@ def _single(nodes: Mapping[str, str], why: str, remedy: str) -> Iterator[Finding
         yield finding("SingleNodeService", what, cause, remedy, nodes=nodes.values(), services=nodes)
 
 
+def check_ingress_replicas(snapshot: Snapshot) -> Iterator[Finding]:
+    """Ingress and Gateway controllers with one replica. `check_single_nodes` judges those behind one of vipring's addresses."""
+    if snapshot.inspection is None or snapshot.table is None or len(snapshot.speakers) < 2:
+        return
+    served = {key for row in snapshot.table.addresses for key in row.services}
+    if single := [
+        f"{each.key} ({each.product})"
+        for each in snapshot.inspection.ingress_controllers
+        if each.replicas == 1 and served.isdisjoint(each.services)
+    ]:
+        yield finding(
+            "SingleIngressReplica",
+            named("Deployment", sorted(single)),
+            "it has one replica, so websites fail for minutes after the death of its node",
+            "run more replicas, and spread them over nodes",
+        )
+
+
 def check_cordons(snapshot: Snapshot) -> Iterator[Finding]:
     """Cordoned nodes that go on announcing, because the cordon does not count as maintenance."""
     if snapshot.inspection is None or snapshot.table is None or len(snapshot.speakers) < 2:

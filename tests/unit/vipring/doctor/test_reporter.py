@@ -10,6 +10,7 @@ from tests.unit.vipring.fakeapi import PODS, fake_api
 from tests.unit.vipring.health.snapshots import WELL, replica
 from vipring.doctor.gather import gather
 from vipring.doctor.inspector import inspect
+from vipring.health.checks.environment import BALANCERS
 from vipring.history.journals import Journals
 from vipring.kube.client import Where
 
@@ -64,6 +65,16 @@ def test_only_the_endpoints_behind_an_ingress_or_a_load_balancer_are_kept(tmp_pa
 def test_a_missing_right_to_list_ingresses_is_a_gap(tmp_path):
     seen = asking(tmp_path, {INGRESSES: 403}, lambda client: inspect(client, snapshot(), []))
     assert seen.unchecked["Services behind an Ingress"].startswith("403")
+
+
+@pytest.mark.parametrize("allowed", [True, False])
+def test_ingress_controllers_come_from_the_list_of_deployments(tmp_path, allowed):
+    template = {"metadata": {"labels": {"control-plane": "envoy-gateway"}}}
+    one = {"items": [{"metadata": {"namespace": "a", "name": "eg"}, "spec": {"template": template}}]}
+    objects = {"/apis/apps/v1/daemonsets": one, "/apis/apps/v1/deployments": one if allowed else 403}
+    seen = asking(tmp_path, objects, lambda client: inspect(client, snapshot(), []))
+    assert [(each.key, each.replicas) for each in seen.ingress_controllers] == [("a/eg", 1)] * allowed
+    assert (BALANCERS in seen.unchecked) != allowed
 
 
 def test_a_bundle_has_the_pod_log_and_status_of_a_reporter_without_secrets(tmp_path):
