@@ -171,8 +171,8 @@ class Scenario:
                 async with anyio.create_task_group() as tasks:
                     for peer in self.peers:
                         tasks.start_soon(peer.change_key, what, key)
-            # Every member is probed some times under the key that is left.
-            await anyio.sleep(len(self.peers))
+                # Every member is probed some times. A packet that was sent before this step arrives before the next.
+                await anyio.sleep(len(self.peers) if what == "remove" else 1)
             assert not (others := await self.who_disagrees()), others
         for peer in self.peers:
             peer.key = OTHER_KEY
