@@ -15,6 +15,7 @@ import anyio
 import httpx2
 import msgspec
 
+from announcer.relay.probettl import PROBE_TTL, TTL_OPTIONS
 from cluster.api.tls import client_context
 from reporter.detector import FAST_S
 from reporter.probes import Answer, Probe
@@ -59,6 +60,7 @@ class Prober:
             sock.setblocking(False)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
             sock.setsockopt(*_RECEIVE_ERRORS[sock.family], 1)
+            sock.setsockopt(*TTL_OPTIONS[sock.family], PROBE_TTL)
             result = sock.connect_ex((probe.address, probe.port))
             if result == errno.EINPROGRESS:
                 loop.add_writer(sock, self._ended, sock, probe)

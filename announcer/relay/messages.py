@@ -260,6 +260,15 @@ class ResetConnections(NamedTuple):
     """Connections from these ports are left alone."""
 
 
+class RefuseConnections(NamedTuple):
+    """Answer SYNs to an endpoint's own address with a reset, for a minute: announcer/relay/ruleset/synrules.py."""
+
+    death: Death
+    endpoint: Packed
+    port: Port = 0
+    """0 stands for all ports."""
+
+
 class DeleteUnanswered(NamedTuple):
     """Delete the unreplied TCP entries for which kube-proxy has picked an endpoint. Commands share passes over the table."""
 
@@ -269,11 +278,15 @@ class DeleteUnanswered(NamedTuple):
 
 
 class StopResets(NamedTuple):
-    """End the work of one ResetConnections. Without `endpoint`, end all of this death, and forget its connections."""
+    """End the resets and refusals of one endpoint. Without `endpoint`, end all of this death, and forget its connections."""
 
     death: Death
     endpoint: Scope = b""
     port: Port = 0
+
+    def covers(self, work: tuple[int, bytes, int]) -> bool:
+        """Whether it ends the work with this death, endpoint and port."""
+        return work == self if self.endpoint else work[0] == self.death
 
 
 class ProbeClients(NamedTuple):
@@ -322,7 +335,9 @@ Entry: TypeAlias = (
     | PortsListed
     | NeighbourNumber
 )
-ResetCommand: TypeAlias = ListConnections | ResetConnections | DeleteUnanswered | StopResets
+ResetCommand: TypeAlias = (
+    ListConnections | ResetConnections | RefuseConnections | DeleteUnanswered | StopResets
+)
 Command: TypeAlias = (
     Entry
     | BucketMap
@@ -444,6 +459,8 @@ class Counters(NamedTuple):
     """Packets that were handed to the target of their bucket, or passed on for lack of an endpoint."""
     held: int = 0
     """Tagged packets whose connection no node had. They were dropped, so that they cause no reset."""
+    refused: int = 0
+    """SYNs that got a reset because of a RefuseConnections."""
 
 
 class Connections(NamedTuple):

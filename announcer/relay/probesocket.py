@@ -12,6 +12,7 @@ from announcer.echo import echo_filter
 from announcer.layer2.process.filters import attach_filter
 from announcer.relay import probes
 from announcer.relay.probes import EndpointAddress, Kind, Probe
+from announcer.relay.probettl import PROBE_TTL, TTL_OPTIONS
 
 _READS_A_CALL: Final = 256
 _RECEIVE_BYTES: Final = 128
@@ -114,6 +115,7 @@ class ProbeSocket:
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 1)
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _SYN_TIMEOUT_MS)
+            connection.setsockopt(*TTL_OPTIONS[family], PROBE_TTL)
             target = socket.inet_ntop(family, endpoint.address), endpoint.port
             if connection.connect_ex(target) == errno.EINPROGRESS:
                 self._poll.register(connection, select.EPOLLOUT)

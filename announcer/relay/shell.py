@@ -38,6 +38,7 @@ from announcer.relay.messages import (
 )
 from announcer.relay.protocol import COMMANDS, EVENTS
 from announcer.relay.resetting.clientprober import ClientProber
+from announcer.relay.resetting.refuser import Refuser
 from announcer.relay.resetting.resetter import Resetter
 from announcer.relay.ruleset.elements import version_of_entry
 from announcer.relay.table import Table
@@ -89,6 +90,7 @@ class _Shell:
         """Earlier requests for a count are skipped. Infinite while one is under way."""
         self._jobs: deque[Generator[None, None, Event]] = deque()
         self._resetter = Resetter(self._channel.send, self._working_versions, self._prepare_resets)
+        self._refuser = Refuser(self._resetter.jobs, self._prepare_refusals)
         self._prober = ClientProber(self._channel.send, self._resetter.jobs)
         self._lists = ListKeeper(self._tables, self._channel.send, self._resetter.jobs)
 
@@ -165,6 +167,7 @@ class _Shell:
                 self._tables[command.version].maps.stage(command)
                 self._staged.add(command.version)
             case _ if isinstance(command, ResetCommand):
+                self._refuser.obey(command)
                 self._resetter.obey(command)
             case _:
                 self._stage([command])
@@ -236,6 +239,9 @@ class _Shell:
 
     def _prepare_resets(self, version: int) -> None:
         self._tables[version].prepare_resets(monotonic())
+
+    def _prepare_refusals(self, version: int, seconds: float) -> None:
+        self._tables[version].prepare_resets(monotonic(), seconds)
 
     def _working_versions(self) -> list[int]:
         return [version for version, table in self._tables.items() if table.works]

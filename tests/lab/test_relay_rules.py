@@ -30,6 +30,8 @@ SLOW = {
     "a_search_ends_where_it_began_in_a_group_of_any_size": 10,
     "a_closed_entry_catches_nothing_while_it_counts_down": 5,
     "many_next_hops": 2,
+    "later_only_a_repeated_syn_is_refused_so_a_new_pod_gets_its_connections": 5,
+    "the_probes_of_speakers_and_reporters_are_not_refused": 3,
     "a_full_list_costs_another_namespace_nothing": 4,
     "probes_end_when_the_node_returns": 4,
     "vanished_clients_leave_a_full_list_and_living_ones_stay": 9,

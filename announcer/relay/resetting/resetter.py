@@ -137,9 +137,7 @@ class Resetter:
             self._keep_running(self._begin_batches)
 
     def _stop(self, command: StopResets) -> None:
-        def is_meant(origin: _Origin) -> bool:
-            return origin == _Origin(*command) if command.endpoint else origin.death == command.death
-
+        is_meant = command.covers
         if not command.endpoint:
             self._listings.pop(command.death, None)
         # The speaker repeats those that it still wants.

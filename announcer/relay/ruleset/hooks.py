@@ -31,7 +31,7 @@ FORWARD_RESETS: Final = Hook(
     "forward",
     -445,
     resetrules.CHAIN,
-    'Only while connections are reset. Before Linux 5.11, "reject" does not work in prerouting.',
+    'Only while connections are reset or refused. Before Linux 5.11, "reject" does not work in prerouting.',
 )
 LOCAL_RESETS: Final = Hook(
     "reset_local",

@@ -12,6 +12,7 @@ import struct
 from typing import Final, TypeAlias
 
 from announcer.relay.probes import ip_packet
+from announcer.relay.ruleset import synrules
 from announcer.relay.ruleset.words import Words
 
 Ends: TypeAlias = tuple[bytes, bytes]
@@ -33,17 +34,18 @@ _SYN, _ACK = 0x02, 0x10
 
 
 def text(words: Words, other_resets: str) -> str:
-    """The set and the chains. CHAIN ends with the rules `other_resets`."""
+    """The sets and the chains. CHAIN also has the rules `other_resets`."""
     end = f"{words.address} . inet_service"
     connection = f"{words.ip} saddr . tcp sport . {words.ip} daddr . tcp dport"
     return f"""
     # The connections to reset: the client, and the endpoint that kube-proxy has picked.
     set {SET} {{ type {end} . {end}; flags dynamic, timeout; timeout {TIMEOUT_S}s; }}
-    # The client's next packet removes the element. A SYN is never rejected, because a refusal is a sign of life.
+    {synrules.sets(words)}
+    # The client's next packet removes its element of {SET}. A SYN belongs to a new connection, so that rule lets it pass.
     chain {CHAIN} {{
         # A NAT router may reject a probe itself. The client has not heard of that, so it needs the next probe.
         tcp flags & rst != 0 tcp sequence & 0x7fffffff == {_ACKNOWLEDGED:#x} return
-        {connection} @{SET} delete @{SET} {{ {connection} }} tcp flags & (syn | rst) == 0 goto reset_client{other_resets}
+        {connection} @{SET} delete @{SET} {{ {connection} }} tcp flags & (syn | rst) == 0 goto reset_client{other_resets}{synrules.rules(words)}
     }}
     # With br_netfilter, a reset leaves by the bridge and skips NAT. So it must answer the packet as the client sent it.
     chain reset_client {{

@@ -36,6 +36,7 @@ def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, 
             counters.held,
         ),
         ("dropped_packets", "First packets that were dropped to avoid an endpoint.", counters.dropped),
+        ("refused_packets", "SYNs to a dead node's marked Pods that got a reset.", counters.refused),
         ("spread_packets", "Packets that were handed to the node of their bucket.", counters.spread),
     ):
         yield CounterMetricFamily(f"vipring_relay_{name}", text, value=value)

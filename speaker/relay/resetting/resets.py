@@ -6,6 +6,8 @@ A reset must never hit a connection that works. So each needs all of this (docs/
 * The connection existed at that verdict.
 * A round of SYNs to that very target has just gone unanswered.
 * A majority has just answered a ping (speaker/relay/probing/majority.py).
+
+New connections to a marked Pod are refused from the same moment on (docs/decisions/097-refused-syns.md).
 """
 
 from __future__ import annotations
@@ -20,6 +22,7 @@ from typing import Final, NamedTuple
 from announcer.relay.messages import (
     DeleteUnanswered,
     ListConnections,
+    RefuseConnections,
     ResetCommand,
     ResetConnections,
     StopResets,
@@ -345,5 +348,8 @@ class Resets:
             own_ports, target.others_reset = self._options.own_ports(), True
             self._outputs.append(ApiServerDead())
         target.due = now + self._options.rng.uniform(*OWN_DELAY_S) if own_ports else math.inf
+        if target.kind is Target.MARKED_POD:
+            # This goes first, because a proxy dials the same Pod again as soon as it has its reset.
+            self._outputs.append(RefuseConnections(death.number, *target.key))
         self._outputs.append(ResetConnections(death.number, *target.key, tuple(sorted(own_ports))))
         self._counts.expect((death.number, *target.key), death.node, target.kind, now)

@@ -3,6 +3,8 @@
 Each needs namespaces of its own: `python -m tests.lab.support.relay.reset_cases NAME`.
 """
 
+import asyncio
+import errno
 import socket
 from collections import Counter
 
@@ -11,12 +13,16 @@ from announcer.relay.messages import (
     DeleteFlows,
     DeleteUnanswered,
     ListConnections,
+    RefuseConnections,
     ResetConnections,
     StopResets,
 )
+from announcer.relay.probes import Kind
 from announcer.relay.resetting import keepalives
 from announcer.relay.resetting.resetter import WAITS_S
-from announcer.relay.ruleset import resetrules
+from announcer.relay.ruleset import resetrules, synrules
+from reporter.network import Prober
+from reporter.probes import Answer, Probe
 from tests.lab.support.relay.relay_cases import Cases, connections
 from tests.lab.support.relay.relay_hosts import (
     IP,
@@ -40,7 +46,7 @@ from tests.lab.support.relay.relay_hosts import (
 CASES = Cases()
 case = CASES.add
 ON_THE_HOST = Cases()
-"""The guests do not run these, because they do not load br_netfilter."""
+"""The guests do not run these, because they have neither br_netfilter nor the reporter's libraries."""
 DEAF = (
     "table inet deaf { chain input { type filter hook prerouting priority -300; meta l4proto tcp drop; }; }"
 )
@@ -373,6 +379,88 @@ def an_unanswered_syn_gets_a_new_choice_and_no_refusal():
     a.child.send(*(DeleteUnanswered(packed(b.endpoint[version])) for version in VERSIONS))
     assert [net.accept(client).node for client in waiting] == [a] * 4
     assert all(each.works() for each in established)
+
+
+def start_dial(source: Host, server: Node, version: int, port: int = 8080) -> socket.socket:
+    client = source.socket(version)
+    client.setblocking(False)
+    client.connect_ex((server.endpoint[version], port))
+    return client
+
+
+def is_refused(client: socket.socket, seconds: float = PATIENCE_S) -> bool:
+    readable([client], seconds)
+    return client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) == errno.ECONNREFUSED
+
+
+def refused_elements(node: Node, stage: synrules.Stage, port: int = 0) -> int:
+    sets = (node.nft(f"list set {ip} vipring_relay {stage.set_of(port)}") for ip in IP.values())
+    return sum(text.count("expires") for text in sets)
+
+
+def refuse(node: Node, dead: Node, port: int = 0, *, ports: int = 1) -> None:
+    node.child.send(*(RefuseConnections(1, packed(dead.endpoint[version]), port) for version in VERSIONS))
+    wait("the elements", lambda: refused_elements(node, synrules.STAGES[1], port) == ports * len(VERSIONS))
+
+
+@case
+def waiting_and_new_dials_to_a_dead_pod_are_refused_until_the_stop():
+    net, a, b = two_nodes()
+    ingress_policy(a)
+    b.pod.nft(DEAF)
+    waiting = [start_dial(host, b, version) for version in VERSIONS for host in (a.pod, a)]
+    refuse(a, b)
+    new = [start_dial(host, b, version) for version in VERSIONS for host in (a.pod, a)]
+    assert [is_refused(each, QUIET_S) for each in new] == [True] * 4
+    assert [is_refused(each) for each in waiting] == [True] * 4
+    assert a.counters().refused == 8
+    a.child.send(StopResets(1))
+    wait("the end", lambda: not any(refused_elements(a, stage) for stage in synrules.STAGES))
+    b.pod.nft("delete table inet deaf")
+    assert all(direct(net, host, b, version).works() for version in VERSIONS for host in (a.pod, a))
+
+
+@case
+def only_the_named_port_is_refused_and_no_syn_to_a_service():
+    net, a, b = two_nodes()
+    refuse(a, b, port=8081)
+    assert all(direct(net, a.pod, b, version).works() for version in VERSIONS)
+    refuse(a, b, port=8080, ports=2)
+    assert all(is_refused(start_dial(a.pod, b, version)) for version in VERSIONS)
+    assert all(net.connect(version, source=host).works() for version in VERSIONS for host in (a.pod, a))
+
+
+@case
+def later_only_a_repeated_syn_is_refused_so_a_new_pod_gets_its_connections():
+    net, a, b = two_nodes()
+    refuse(a, b)
+    wait("the end of the first stage", lambda: not refused_elements(a, synrules.STAGES[0]))
+    assert all(direct(net, host, b, version).works() for version in VERSIONS for host in (a.pod, a))
+    b.pod.nft(DEAF)
+    dials = [start_dial(host, b, version) for version in VERSIONS for host in (a.pod, a)]
+    assert [is_refused(each) for each in dials] == [True] * 4
+
+
+async def answers_to_the_reporter(server: Node) -> list[Answer]:
+    answers = []
+    prober = Prober(lambda _, answer: answers.append(answer))
+    for version in VERSIONS:
+        prober.send(Probe("n", server.endpoint[version], 8080))
+    await asyncio.sleep(QUIET_S)
+    prober.close()
+    return answers
+
+
+@ON_THE_HOST.add
+def the_probes_of_speakers_and_reporters_are_not_refused():
+    _, a, b = two_nodes()
+    for alive in (False, True):
+        b.pod.nft("delete table inet deaf" if alive else DEAF)
+        refuse(a, b)
+        with a.pod.entered():
+            assert asyncio.run(answers_to_the_reporter(b)) == [Answer.ACCEPTED] * 2 * alive
+        assert [a.answered(b, version, Kind.ECHO, 8080) for version in VERSIONS] == [alive] * 2
+        assert is_refused(start_dial(a.pod, b, 4), QUIET_S)
 
 
 if __name__ == "__main__":

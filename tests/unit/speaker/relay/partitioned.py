@@ -13,6 +13,7 @@ from announcer.relay.messages import (
     ConnectionsReset,
     DeleteUnanswered,
     ListConnections,
+    RefuseConnections,
     ResetConnections,
     StopResets,
 )
@@ -55,7 +56,7 @@ class Partitioned(Cluster):
         self.sides, self.marked, self.boots = {}, {}, dict.fromkeys(self.machines, 0)
         self.hung, self.without_ping, self.living_addresses = set(), set(), set()
         self.resets, self.sweeps, self.stops, self.summaries, self.faults = [], [], [], [], []
-        self.renewals = []
+        self.renewals, self.refusals = [], []
         self.ring_s = {}
         """For a speaker and a member, another time than RING_S."""
         self._reached, self._ring_dead, self._listed, self._returned = {}, set(), {}, {}
@@ -168,6 +169,10 @@ class Partitioned(Cluster):
                 self.resets.append(reset)
                 self.faults += [f"{reset}: {fault}" for fault in self._faults_of(reset)]
                 machine.core.receive_resets(ConnectionsReset(*command[:3], 1), self.now)
+            case RefuseConnections():
+                refusal = Reset(self.now, machine.name, self.node_of[command.endpoint], command)
+                self.refusals.append(refusal)
+                self.faults += [f"{refusal}: {fault}" for fault in self._faults_of(refusal)]
             case DeleteUnanswered():
                 self.sweeps.append((self.now, machine.name, command))
             case StopResets():

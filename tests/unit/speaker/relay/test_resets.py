@@ -84,6 +84,21 @@ def test_unanswered_entries_are_deleted_from_the_mark_on_and_all_work_ends(clust
     assert (cluster.probes["SYN"], len(cluster.sweeps), len(cluster.resets)) == before
 
 
+def test_a_marked_pod_is_refused_with_its_resets_until_its_node_answers(cluster):
+    cluster.sides = {"n3": 1}
+    cluster.wait(1)
+    cluster.mark("n3")
+    cluster.wait(9)
+    of_pods = [(each.at, each.by, each.command[:3]) for each in cluster.resets if not each.to_api]
+    assert [(each.at, each.by, each.command) for each in cluster.refusals] == of_pods
+    assert sorted(each.by for each in cluster.refusals) == ["n1", "n2"]
+    cluster.stops.clear()
+    cluster.sides = {}
+    cluster.wait(0.2)
+    for refusal in cluster.refusals:
+        assert any(by == refusal.by and stop.covers(refusal.command) for by, stop in cluster.stops)
+
+
 def test_without_the_option_only_load_balancers_are_touched():
     cluster = Partitioned(3, resets=False)
     cluster.set_service("web", VIP, on=cluster.machines)
@@ -107,6 +122,7 @@ def test_a_short_cut_resets_no_connection_to_a_pod(cluster, seconds):
     cut(cluster, "n3", seconds)
     assert cluster.resets
     assert all(each.to_api and each.node == "n3" for each in cluster.resets)
+    assert not cluster.refusals
 
 
 @pytest.mark.parametrize("seconds", [1, 3, 6, 20])
