@@ -20,7 +20,7 @@ from statistics import mean
 
 from bench.facts import RESULTS, ROOT
 
-SUITES = ("compare", "services", "dns_and_edits", "interruptions", "nodes", "website", "spread")
+SUITES = ("compare", "services", "dns_and_edits", "interruptions", "nodes", "website", "visitors", "spread")
 """These keep a directory of results, with the load average of each run."""
 OPTIONS = {
     "outages": "",
@@ -93,7 +93,8 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("--metallb", type=Path, metavar="DIR", help="as for python -m bench.compare")
     args = parser.parse_args(argv)
     if args.metallb:
-        known["compare"].append(f"--metallb={args.metallb.absolute()}")
+        for name in ("compare", "visitors"):
+            known[name].append(f"--metallb={args.metallb.absolute()}")
     else:
         # Nothing is recorded then, so one run is enough.
         known["compare"].append("--trial")

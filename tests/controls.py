@@ -151,6 +151,13 @@ CONTROLS = {
         ),
         slow_s=180,
     ),
+    "refusals": Control(
+        "With the reporter, no visitor waits for a proxy's dial timeout.",
+        "kube/test_website.py::test_a_power_cut_in_the_ordinary_cluster_leaves_nothing_hanging",
+        ("speaker/relay/resetting/resets.py", "if target.kind is Target.MARKED_POD:", "if False:"),
+        (r"BROKEN +worst-death, a patient client's longest wait: [23]\d",),
+        slow_s=150,
+    ),
     "cordon": Control(
         "With --cordon-is-maintenance, a drain moves the addresses before the reboot.",
         "unit/speaker/test_cordon.py::test_a_cordon_moves_the_address_only_with_the_flag[Cluster]",

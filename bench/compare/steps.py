@@ -2,7 +2,6 @@
 
 import contextlib
 import itertools
-import json
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from functools import partial
@@ -30,7 +29,6 @@ from chaos.errors import ChaosError
 from chaos.instruments import running, traffic
 from chaos.instruments.traffic_figures import Connection
 from chaos.instruments.webclient import TIMEOUT_S, Client
-from chaos.lab.plan import CLIENT
 from chaos.scenarios import maintenance
 from chaos.scenarios.acts import pods
 from chaos.stage import until
@@ -101,7 +99,7 @@ async def measure(
         print(f"  idle, for {SETTLE_S + IDLE_S:g} s", flush=True)
         await anyio.sleep(SETTLE_S)
         run.costs = await idle_costs(site, IDLE_S)
-    direct = [Client(DIRECT[policy], site.addresses[name]) for policy, name in SERVICES.items()]
+    direct = [Client(DIRECT[policy], site.addresses[name], patient=True) for policy, name in SERVICES.items()]
     sites = clients.of_sites(site, SITES, _FIRST_SITE_PORT, _SITE_PORTS)
     outside = site.outside, [*direct, *(client._replace(name=WEBSITE) for client in sites)]
     async with clients.running(lab.run_dir, {"outside": outside}) as requests:
@@ -156,13 +154,13 @@ class _Steps:
     async def _move(self) -> None:
         async with self._step(Step.MOVE):
             await self._label("true")
-            await self._until_announced(by_owner=False)
+            await steering.until_announced(self._site, by_owner=False)
         await self._label(None)
 
     async def _update(self) -> None:
         async with self._step(Step.UPDATE):
             await pods.roll(self._site.stage, self._site.stage.daemon_set)
-            await self._until_announced(by_owner=True)
+            await steering.until_announced(self._site, by_owner=True)
 
     async def _power_cut(self) -> None:
         await steering.steer(self._site, OWNER)
@@ -177,7 +175,7 @@ class _Steps:
     @contextlib.asynccontextmanager
     async def _step(self, step: Step) -> AsyncIterator[None]:
         """Begin at rest, with new connections through OWNER. End when requests succeed again."""
-        await self._until_announced(by_owner=True)
+        await steering.until_announced(self._site, by_owner=True)
         await self._at_rest()
         await self._until_clean(f"before {step}")
         with contextlib.ExitStack() as stack:
@@ -225,15 +223,3 @@ class _Steps:
         """MetalLB heeds the first label, and vipring's chart the second."""
         patch = {"metadata": {"labels": dict.fromkeys((EXCLUDE_LABEL, maintenance.LABEL), value)}}
         await self._site.lab.api.patch(f"/api/v1/nodes/{OWNER}", patch, msgspec.Raw)
-
-    async def _until_announced(self, *, by_owner: bool) -> None:
-        """Wait until the client's ARP cache leads all addresses to OWNER, or all to other nodes."""
-        lab = self._site.lab
-
-        async def announced() -> bool:
-            _, listed = await lab.run(CLIENT.name, ["ip", "-json", "neighbour"])
-            macs = {entry["dst"]: entry.get("lladdr") for entry in json.loads(listed)}
-            found = [macs.get(address) for address in self._site.addresses.values()]
-            return all(mac and (mac == lab.node_mac(OWNER)) == by_owner for mac in found)
-
-        await until(f"the addresses do not {'come to' if by_owner else 'leave'} {OWNER}", announced, WITHIN_S)

@@ -29,7 +29,8 @@ from bench.facts import RESULTS, ROOT
 from bench.pages import picture
 from bench.pages.marks import busy, filled, short, table
 from bench.relay_traffic import DEFAULT
-from chaos.website.objects import CLUSTER, LOCAL
+from bench.visitors import results as visits
+from chaos.website.objects import CLUSTER, LOCAL, TRAEFIK, TUNED
 
 PAGE: Final = ROOT / "docs" / "figures" / "metallb.md"
 PICTURE: Final = PAGE.with_suffix(".svg")
@@ -45,7 +46,7 @@ def _name(found: Comparison, product: Product) -> str:
     return f"{product} {found.metallb}".strip() if product is Product.METALLB else product
 
 
-def _outage(found: Comparison, product: Product, client: str) -> str:
+def _outage(found: Comparison, product: Product, client: str, *, counted: bool = True) -> str:
     """The medians of the time until the last failure, and of the number of failures."""
     if not (outages := [one.requests[client] for one in found.effects(product, Step.DEATH)]):
         return _UNKNOWN
@@ -53,7 +54,7 @@ def _outage(found: Comparison, product: Product, client: str) -> str:
         statistics.median(one.seconds for one in outages),
         statistics.median(one.failed for one in outages),
     )
-    return f"{_seconds(seconds)} s ({count:.0f} failed)"
+    return f"{_seconds(seconds)} s" + f" ({count:.0f} requests)" * counted
 
 
 def _resets(runs: Sequence[Resets]) -> str:
@@ -67,17 +68,15 @@ def _resets(runs: Sequence[Resets]) -> str:
     return f"{_seconds(statistics.median(last))} s{hanging}"
 
 
-def _cost(found: Comparison, product: Product, component: str, form: str) -> str:
-    """The medians of a component's Pods at the latest commit, in a format with the fields pods, pss, anonymous and core."""
+def _speaker_cost(found: Comparison, product: Product) -> str:
+    """The medians at the latest commit."""
     if not (runs := [run for run in found.of(product) if run.costs]):
         return _UNKNOWN
-    if component not in runs[0].costs:
-        return "none"
     pss, anonymous, core = (
-        statistics.median(found.of_commit(runs[-1].commit).costs(product, component, attrgetter(name)))
+        statistics.median(found.of_commit(runs[-1].commit).costs(product, "speaker", attrgetter(name)))
         for name in ("pss_mb", "anonymous_mb", "core")
     )
-    return form.format(pods=len(runs[0].costs[component]), pss=pss, anonymous=anonymous, core=100 * core)
+    return f"{pss:.0f} MB ({anonymous:.0f} MB not reclaimable), {100 * core:.1f} % of a core"
 
 
 def _healthy_cost() -> list[str]:
@@ -89,56 +88,58 @@ def _healthy_cost() -> list[str]:
         "Healthy cluster: [CPU time added](docs/figures/cost.md#the-relay) to a new connection, and to a request between Pods",
         "none; it has no rules",
         f"{connection:.0f} % and {pods:.0f} %",
-        "defaults; servers that do nothing",
     ]
 
 
-def headline(found: Comparison, *further: list[str]) -> list[str]:
-    """The README's table: medians, but the worst count of broken connections. Other benchmarks give the `further` rows."""
+def _visitors(runs: Sequence[visits.Run], product: Product, traefik: str, policy: str) -> str:
+    """The most errors of one power cut, and the longest wait of all."""
+    chosen = visits.kinds(traefik=traefik, policy=policy)
+    if not (seen := [visits.experience(one, chosen) for one in visits.visits(runs, product)]):
+        return _UNKNOWN
+    errors = max(one.errors.total() for one in seen)
+    return f"{errors} error{'s' * (errors != 1)}, {_seconds(max(one.longest_wait_s for one in seen))} s"
 
-    def outage(client: str) -> Callable[[Product], str]:
-        return lambda product: _outage(found, product, client)
 
-    def broken(step: Step) -> Callable[[Product], str]:
-        def cell(product: Product) -> str:
-            fates = [one.connections[CLUSTER] for one in found.effects(product, step)]
-            worst = max(fates, key=attrgetter("broken"), default=None)
-            return f"{worst.broken} of {worst.total}" if worst else _UNKNOWN
+def headline(found: Comparison, visited: Sequence[visits.Run] = (), *further: list[str]) -> list[str]:
+    """The README's table: medians, but the worst run of visitors and of broken connections.
 
-        return cell
+    Other benchmarks give the `further` rows.
+    """
 
-    def resets(kind: str) -> Callable[[Product], str]:
-        return lambda product: _resets(found.resets(product, CLUSTER, kind))
+    def outage(product: Product) -> str:
+        cluster, local = (_outage(found, product, DIRECT[policy], counted=False) for policy in POLICIES)
+        return cluster if cluster == local else f"{cluster}, or {local} with policy Local"
 
-    def cost(component: str, form: str) -> Callable[[Product], str]:
-        return lambda product: _cost(found, product, component, form)
+    def broken(product: Product) -> str:
+        steps = [found.effects(product, step) for step in (Step.MOVE, Step.UPDATE)]
+        if not all(steps):
+            return _UNKNOWN
+        return " and ".join(str(max(one.connections[CLUSTER].broken for one in each)) for each in steps)
 
-    def row(
-        what: str, cell: Callable[[Product], str], setting: str = "defaults", ours: Product = Product.VIPRING
-    ) -> list[str]:
-        return [what, cell(Product.METALLB), cell(ours), setting]
+    def resets(product: Product) -> str:
+        busy_ones, idle_ones = (_resets(found.resets(product, CLUSTER, kind)) for kind in (BUSY, IDLE))
+        return busy_ones if busy_ones == idle_ones else f"busy: {busy_ones}; idle: {idle_ones}"
 
-    reporter = "the reporter", Product.REPORTER
-    label = "[a label on the node](docs/figures/metallb.md#method)"
-    replicas = "{pods} \N{MULTIPLICATION SIGN} {pss:.0f} MB, {core:.1f} % each"
-    memory = "{pss:.0f} MB ({anonymous:.0f} MB without program files)"
+    def visitors(traefik: str, policy: str) -> Callable[[Product], str]:
+        return lambda product: _visitors(visited, product, traefik, policy)
+
+    def row(what: str, cell: Callable[[Product], str], ours: Product = Product.VIPRING) -> list[str]:
+        return [what, cell(Product.METALLB), cell(ours)]
+
     rows = [
-        row("Power cut: last failed request to a Service", outage(DIRECT[CLUSTER])),
-        row("The same with policy Local", outage(DIRECT[LOCAL]), "external traffic policy Local"),
-        row("Power cut: last failed request to nine websites behind Traefik", outage(WEBSITE)),
-        row("The same with the reporter", outage(WEBSITE), *reporter),
-        row("Power cut: broken connections through that node", broken(Step.DEATH)),
-        row("Power cut: time until the busy ones get their reset", resets(BUSY)),
-        row("The same for the idle ones", resets(IDLE)),
-        row("That node only pauses for 2 s: broken connections", broken(Step.PAUSE_2)),
-        row("Planned move of the address: broken connections", broken(Step.MOVE), label),
-        row("Rolling update of the speakers: broken connections", broken(Step.UPDATE)),
-        row("Idle speaker: memory on each node", cost("speaker", memory)),
-        row("Idle speaker: share of a CPU core", cost("speaker", "{core:.1f} %")),
-        row("Idle controllers: memory and CPU", cost("controller", replicas)),
-        row("Idle reporters: memory and CPU", cost("reporter", replicas), *reporter),
+        row("Power cut: last failed request to a Service", outage),
+        row("Power cut: errors and longest wait of a website's visitors", visitors(TRAEFIK, CLUSTER)),
+        row("The same with the reporter", visitors(TRAEFIK, CLUSTER), Product.REPORTER),
+        row(
+            "The same with [the recommended set-up](docs/recommended.md)",
+            visitors(TUNED, LOCAL),
+            Product.REPORTER,
+        ),
+        row("Power cut: time until open connections get their reset", resets),
+        row("Planned move, and rolling update: broken connections of 100", broken),
+        row("Idle speaker on each node", lambda product: _speaker_cost(found, product)),
     ]
-    return table(["Measured", _name(found, Product.METALLB), Product.VIPRING, "Setting"], [*rows, *further])
+    return table(["Measured", _name(found, Product.METALLB), Product.VIPRING], [*rows, *further])
 
 
 def drawn(found: Comparison) -> str:
@@ -177,6 +178,12 @@ def measured(found: Comparison) -> list[str]:
             for one in (effect.requests[client] for effect in found.effects(product, step))
         ]
 
+    def patient(step: Step, client: str) -> Callable[[Product], list[str]]:
+        return lambda product: [
+            "-" if one.longest_wait_s is None else f"{one.patient_failed}, {_seconds(one.longest_wait_s)} s"
+            for one in (effect.requests[client] for effect in found.effects(product, step))
+        ]
+
     def connections(step: Step, policy: str) -> Callable[[Product], list[str]]:
         return lambda product: [
             f"{one.broken} ({one.hung} hung)" if one.hung else str(one.broken)
@@ -197,6 +204,8 @@ def measured(found: Comparison) -> list[str]:
     lines = []
     for step in reversed(Step):
         rows = {f"failed requests: {client}": requests(step, client) for client in CLIENTS}
+        waits = {f"patient errors and longest wait: {client}": patient(step, client) for client in CLIENTS}
+        rows |= {name: runs for name, runs in waits.items() if any({*runs(one)} - {"-"} for one in products)}
         rows |= {f"broken connections: {DIRECT[policy]}": connections(step, policy) for policy in POLICIES}
         if step is Step.DEATH:
             rows |= {
@@ -240,7 +249,9 @@ def rendered(page: str) -> str:
 
 def introduced(readme: str) -> str:
     """The README with its table."""
-    return filled(readme, {"bench.compare": lambda: headline(results.recorded(), _healthy_cost())})
+    return filled(
+        readme, {"bench.compare": lambda: headline(results.recorded(), visits.recorded(), _healthy_cost())}
+    )
 
 
 def write() -> None:

@@ -1,4 +1,4 @@
-"""A bar chart in SVG: the share of failed requests in each second after a power cut, with one strip for each product."""
+"""A bar chart in SVG: the share of requests without a prompt answer in each second after a power cut, with one strip for each product."""
 
 from collections.abc import Mapping, Sequence
 from html import escape
@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from bench.compare.results import WINDOW_S
 
-_TITLE: Final = "Failed requests after a node loses power"
+_TITLE: Final = "Failed or slow requests after a power cut"
 _WIDTH: Final = 500
 _LEFT: Final = 62
 _STEP: Final = 6

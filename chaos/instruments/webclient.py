@@ -1,13 +1,16 @@
-"""HTTP clients at a steady rate and without retries, until they are killed.
+"""HTTP clients at a steady rate, until they are killed.
 
 It runs as a script in a host's or a Pod's network namespace, with the standard library only:
 
     python -I -S chaos/instruments/webclient.py FILE '[{"name": "new", "address": "198.18.1.0"}]'
 
-Each object of the list is a `Client`. FILE gets one line for each request. `started` is in seconds of the monotonic clock,
-and `error` is empty for the status 200:
+Each object of the list is a `Client`. FILE gets this line for each request:
 
-    [name, started, body, error]
+    [name, started, body, error, waited, outcome]
+
+`started` is in seconds of the monotonic clock. `error` is what a client gets that neither repeats nor waits for more than TIMEOUT_S.
+`outcome` is what a patient one gets after `waited` seconds. Both are empty for the status 200.
+A request that goes on after its `error` has two lines, and `waited` is null in the first.
 """
 
 from __future__ import annotations
@@ -18,6 +21,7 @@ import errno
 import itertools
 import json
 import random
+import resource
 import socket
 import struct
 import sys
@@ -30,7 +34,10 @@ HOST: Final = "website.test"
 REQUESTS_PER_S: Final = 30
 TIMEOUT_S: Final = 1.0
 """No longer than the first retransmission of a SYN takes: a lost SYN is a failed request."""
+PATIENCE_S: Final = 60.0
+"""A browser waits at least so long."""
 _POOL: Final = 10
+_CONNECTION_LOST: Final = ("ECONNRESET", "EPIPE", "closed")
 
 
 class Client(NamedTuple):
@@ -48,6 +55,8 @@ class Client(NamedTuple):
     """For session affinity: it uses the first of `sources` whose answer has this body."""
     host: str = HOST
     per_s: float = REQUESTS_PER_S
+    patient: bool = False
+    """It waits for PATIENCE_S. Like a browser, it repeats a request if a kept connection fails (RFC 9112, 9.3.1)."""
 
 
 class _Sender:
@@ -64,7 +73,7 @@ class _Sender:
         if self._client.tied_to:
             await self._find_source()
         if self._client.keep:
-            await asyncio.gather(*(self._exchange() for _ in range(_POOL)), return_exceptions=True)
+            await asyncio.gather(*(self._attempt(TIMEOUT_S) for _ in range(_POOL)))
         due = time.monotonic()
         async with asyncio.TaskGroup() as tasks:
             while True:
@@ -76,36 +85,50 @@ class _Sender:
     async def _find_source(self) -> None:
         for source in self._client.sources:
             self._source = source
-            with contextlib.suppress(OSError):
-                if await self._exchange() == ("200", self._client.tied_to):
-                    return
+            if await self._attempt(TIMEOUT_S) == (self._client.tied_to, ""):
+                return
         sys.exit(f"{self._client.name}: no source address leads to {self._client.tied_to}")
 
     async def _request(self) -> None:
-        started = time.monotonic()
-        try:
-            status, body = await self._exchange()
-            error = "" if status == "200" else status
-        except TimeoutError:
-            body, error = "", "timeout"
-        except OSError as failure:
-            body, error = "", errno.errorcode.get(failure.errno or 0, "closed")
-        self._out.write(json.dumps([self._client.name, started, body, error]) + "\n")
+        started, error = time.monotonic(), None
 
-    async def _exchange(self) -> tuple[str, str]:
+        def write(body: str, waited: float | None, outcome: str) -> None:
+            nonlocal error
+            error = outcome if error is None else error
+            self._out.write(json.dumps([self._client.name, started, body, error, waited, outcome]) + "\n")
+
+        slow = asyncio.get_running_loop().call_later(TIMEOUT_S, write, "", None, "timeout")
+        patient, kept = self._client.patient, bool(self._idle)
+        body, outcome = await self._attempt(PATIENCE_S if patient else TIMEOUT_S)
+        if patient and kept and outcome in _CONNECTION_LOST:
+            write("", None, outcome)
+            body, outcome = await self._attempt(started + PATIENCE_S - time.monotonic(), new=True)
+        slow.cancel()
+        write(body, round(time.monotonic() - started, 3), outcome)
+
+    async def _attempt(self, timeout_s: float, *, new: bool = False) -> tuple[str, str]:
+        """The body, and the error."""
+        try:
+            async with asyncio.timeout(timeout_s):
+                status, body = await self._exchange(new=new or not self._idle)
+        except TimeoutError:
+            return "", "timeout"
+        except OSError as failure:
+            return "", errno.errorcode.get(failure.errno or 0, "closed")
+        return body, "" if status == "200" else status
+
+    async def _exchange(self, *, new: bool) -> tuple[str, str]:
         loop = asyncio.get_running_loop()
         with contextlib.ExitStack() as stack:
-            new = not self._idle
             sock = stack.enter_context(socket.socket(self._family) if new else self._idle.popleft())
-            async with asyncio.timeout(TIMEOUT_S):
-                if new:
-                    await self._connect(sock)
-                await loop.sock_sendall(sock, self._text)
-                data = b""
-                while (answer := _parse(data)) is None:
-                    if not (more := await loop.sock_recv(sock, 4096)):
-                        raise ConnectionError
-                    data += more
+            if new:
+                await self._connect(sock)
+            await loop.sock_sendall(sock, self._text)
+            data = b""
+            while (answer := _parse(data)) is None:
+                if not (more := await loop.sock_recv(sock, 4096)):
+                    raise ConnectionError
+                data += more
             if self._client.keep and b"connection: close" not in data.lower():
                 self._idle.append(sock)
                 stack.pop_all()
@@ -132,5 +155,7 @@ async def _run(clients: list[Client], out: TextIO) -> None:
 
 
 if __name__ == "__main__":
+    # Thousands of patient requests may wait at once.
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with open(sys.argv[1], "w", buffering=1, encoding="ascii") as file:
         asyncio.run(_run([Client(**fields) for fields in json.loads(sys.argv[2])], file))

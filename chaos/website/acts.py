@@ -15,14 +15,15 @@ import msgspec
 from chaos import install
 from chaos.errors import ChaosError
 from chaos.helm import RELEASE
+from chaos.instruments.webclient import Client
 from chaos.kubectl import Kubectl
 from chaos.scenarios.acts import pods, ringport
 from chaos.stage import until
 from chaos.website import clients, crowd, idle
 from chaos.website.changes import Changes, first_times, watching
-from chaos.website.objects import APP
-from chaos.website.results import Count, Result, Time, worst
-from chaos.website.site import WITHIN_S, Site, processes
+from chaos.website.objects import APP, APP_PORT, CALLER
+from chaos.website.results import Count, Result, Time, patient, worst
+from chaos.website.site import WITHIN_S, Site, entrance, processes
 
 CLEAN_S: Final = 5.0
 """A case ends when nothing has been wrong for so long."""
@@ -88,8 +89,9 @@ async def power_cut(site: Site, *, node: str, watch_s: float = 0.0, full: bool =
         await _until_withdrawn(changes, due if site.layout.reporters else 0)
         ended = await running.clean_for(CLEAN_S, since=cut, until=cut + GIVE_UP_S)
         outages = {name: clients.outage(running.requests(), name, cut) for name in running.names}
-    times = {kind: one.seconds for kind, one in worst(outages).items()}
-    counts = mark_counts(changes, node, due) | {Count.CUT_SHORT: int(not ended)}
+    seen = patient(outages[name] for name in clients.THROUGH_TRAEFIK)
+    times = {kind: one.seconds for kind, one in worst(outages).items()} | seen.times
+    counts = mark_counts(changes, node, due) | {Count.CUT_SHORT: int(not ended)} | seen.counts
     return Result(times | mark_times(changes, node, cut), counts, outages)
 
 
@@ -139,7 +141,7 @@ async def link_cut(
     await site.settled()
     site.ring_is_fresh = False
     async with idle.counting(site, node) as connections, recorded(site) as changes:
-        cut = min([await site.lab.disconnect(node, network) for network in networks])
+        cut = site.last_cut = min([await site.lab.disconnect(node, network) for network in networks])
         await anyio.sleep(cut + seconds - time.monotonic())
         back = min([await site.lab.connect(node, network) for network in networks])
         print(f"  {node} was cut off from {wall_clock(cut)} to {wall_clock(back)}", flush=True)
@@ -158,6 +160,21 @@ async def link_cut(
         mark_times(changes, node, cut) | {Time.READY: ready_s},
         mark_counts(changes, node, due) | counts | dict(connections),
     )
+
+
+async def return_after_refusals(site: Site, *, node: str, seconds: float) -> Result:
+    """`link_cut`, while a Pod on another node calls the own address of the node's marked Pod."""
+    await site.start_afresh()
+    await site.settled()
+    caller, callee = await site.pod(CALLER, site.lab.nodes[-1]), await site.pod(APP, node)
+    direct = Client("direct", callee.status.pod_ip, APP_PORT)
+    async with clients.running(site.lab.run_dir, {"pod": (entrance(caller), [direct])}) as running:
+        result = await link_cut(site, node=node, seconds=seconds)
+        outage = clients.outage(running.requests(), direct.name, site.last_cut)
+    if "ECONNREFUSED" not in outage.errors:
+        raise ChaosError(f"no connection was refused during the cut: {outage.errors}")
+    times = result.times | {Time.SERVED: round(max(0.0, outage.seconds - seconds), 3)}
+    return Result(times, result.counts, {direct.name: outage})
 
 
 # -- the node lives -----------------------------------------------------------------------------------------

@@ -46,8 +46,8 @@ def _death(name: str, summary: str, limits: Mapping[Time, float], act: Act, runs
 
 def _judged(name: str, summary: str, limits: Mapping[Time, float], act: Act, runs: int = 3) -> Case:
     """A death in the ordinary cluster."""
-    case = _death(name, summary, {**limits, **_OPEN_CONNECTIONS}, act, runs)
-    return replace(case, never=(*case.never, Count.UNRECORDED))
+    case = _death(name, summary, {**limits, **_OPEN_CONNECTIONS, Time.LONGEST_WAIT: 10.0}, act, runs)
+    return replace(case, never=(*case.never, Count.UNRECORDED, Count.UNMARKED_EARLY))
 
 
 def _cut(name: str, summary: str, act: Act, *never: Count, runs: int = 3) -> Case:
@@ -101,6 +101,14 @@ _SERIES: Final[tuple[Series, ...]] = (
                 "a node of the ordinary cluster is cut off for 20 s",
                 partial(acts.link_cut, node="n2", seconds=20),
                 never=(*_IN_NO_CUT, Count.UNMARKED, Count.LEFT_OPEN),
+            ),
+            Case(
+                "cut-7",
+                "for 7 s, so it returns while SYNs to its Pods are refused",
+                partial(acts.return_after_refusals, node="n2", seconds=7),
+                3,
+                {Time.SERVED: 1.0},
+                never=_IN_NO_CUT,
             ),
             _harmless("hung-speaker", "a speaker hangs", "n3", acts.hang_speaker),
             _harmless(

@@ -82,6 +82,11 @@ class Changes:
         """Each time that a Pod got a mark."""
         return [one for one in self.log if one.state == "marked"]
 
+    def unmarked(self) -> set[str]:
+        """The Pods that were ready again after a mark."""
+        marked = {one.pod: one.at for one in reversed(self.marks())}
+        return {one.pod for one in self.log if one.state == "ready" and one.at > marked.get(one.pod, one.at)}
+
     def withdrawals(self) -> list[Change]:
         """Each time that an endpoint stopped being ready, except for its Pod's deletion."""
         return [one for one in self.log if one.slice and one.state == "unready"]

@@ -17,7 +17,7 @@ import msgspec
 from anyio.abc import Process
 
 from chaos.errors import ChaosError
-from chaos.instruments import webclient
+from chaos.instruments import browser, webclient
 from chaos.instruments.webclient import TIMEOUT_S, Client
 from chaos.lab.plan import CLIENT
 from chaos.website.objects import APP, CALLER, CLUSTER, LOCAL, STICKY, host
@@ -41,28 +41,38 @@ _SOURCES: Final = range(200, 250)
 
 
 class Request(msgspec.Struct, frozen=True, array_like=True):
-    """A line of webclient.py."""
+    """A line of webclient.py, which explains the fields."""
 
     client: str
     started: float
     pod: str
     error: str
+    waited: float | None = 0.0
+    outcome: str = ""
 
 
 class Outage(msgspec.Struct, frozen=True):
     """What one client saw. `seconds` run from the fault to the start of its last failed request.
 
     `errors` counts the failures by kind. `sent` counts the requests that started in those seconds.
+    The last two are those of a patient client, and None in runs without one. A request that still waits counts as an error there.
     """
 
     seconds: float
     sent: int
     errors: dict[str, int]
+    patient_errors: dict[str, int] | None = None
+    longest_wait_s: float | None = None
 
     @property
     def failed(self) -> int:
         """The number of failed requests."""
         return sum(self.errors.values())
+
+    @property
+    def patient_failed(self) -> int:
+        """The same for a patient client."""
+        return sum((self.patient_errors or {}).values())
 
 
 def outage(requests: Sequence[Request], client: str, fault: float) -> Outage:
@@ -71,11 +81,21 @@ def outage(requests: Sequence[Request], client: str, fault: float) -> Outage:
     failed = [one for one in own if one.error]
     end = max([fault, *(one.started for one in failed)])
     sent = sum(bool(one.error) or fault <= one.started <= end for one in own)
-    return Outage(round(end - fault, 3), sent, dict(Counter(one.error for one in failed)))
+    now = max((one.started + (one.waited or 0) for one in requests), default=fault)
+    outcomes = ("no answer yet" if one.waited is None else one.outcome for one in own)
+    return Outage(
+        round(end - fault, 3),
+        sent,
+        dict(Counter(one.error for one in failed)),
+        dict(Counter(filter(None, outcomes))),
+        round(max((now - one.started if one.waited is None else one.waited for one in own), default=0), 3),
+    )
 
 
 def clean_s(requests: Sequence[Request], clients: Sequence[str], since: float) -> float:
-    """For how long, from `since` at the earliest, all clients are known to have had no failure."""
+    """For how long, from `since` at the earliest, all clients are known to have had no failure. 0 while a request waits."""
+    if any(one.waited is None for one in requests):
+        return 0.0
     newest = dict.fromkeys(clients, since)
     for one in requests:
         newest[one.client] = max(newest[one.client], one.started)
@@ -91,10 +111,10 @@ class Clients:
         self.names = names
         self._processes = processes
         self._read = dict.fromkeys(processes, 0)
-        self._requests: list[Request] = []
+        self._requests: dict[tuple[str, float], Request] = {}
 
     def requests(self) -> list[Request]:
-        """All that have ended. Raises ChaosError if a client has failed."""
+        """All that have ended or failed. Raises ChaosError if a client has failed."""
         for path, process in self._processes.items():
             if process.returncode is not None:
                 raise ChaosError(f"a client has ended with {process.returncode}")
@@ -102,8 +122,9 @@ class Clients:
                 file.seek(self._read[path])
                 lines, end, _ = file.read().rpartition(b"\n")
             self._read[path] += len(lines + end)
-            self._requests += msgspec.json.Decoder(Request).decode_lines(lines)
-        return self._requests
+            for one in msgspec.json.Decoder(Request).decode_lines(lines):
+                self._requests[one.client, one.started] = one
+        return list(self._requests.values())
 
     async def clean_for(self, seconds: float, *, since: float, until: float) -> bool:
         """Wait until no request has failed for so long. False if the monotonic time `until` comes first."""
@@ -134,11 +155,14 @@ async def running_clients(site: Site, tied_to: str) -> AsyncIterator[Clients]:
 
 
 def _through_traefik(site: Site) -> list[Client]:
-    return [Client(name, site.addresses[to], keep=keep) for name, (to, keep) in THROUGH_TRAEFIK.items()]
+    return [
+        Client(name, site.addresses[to], keep=keep, patient=True)
+        for name, (to, keep) in THROUGH_TRAEFIK.items()
+    ]
 
 
 def of_sites(site: Site, names: Sequence[str], first_port: int, ports: int) -> list[Client]:
-    """A client with so many source ports for each site. They take turns with Traefik's Services, and with new and kept connections."""
+    """A patient client with so many source ports for each site. They take turns with Traefik's Services, and with new and kept connections."""
     kinds = itertools.cycle((service, keep) for keep in (False, True) for service in (CLUSTER, LOCAL))
     return [
         Client(
@@ -148,6 +172,7 @@ def of_sites(site: Site, names: Sequence[str], first_port: int, ports: int) -> l
             source_ports=(first, first + ports),
             host=host(name),
             per_s=_PER_SITE,
+            patient=True,
         )
         for name, (service, keep), first in zip(names, kinds, itertools.count(first_port, ports))
     ]
@@ -162,14 +187,36 @@ async def running(
     async with contextlib.AsyncExitStack() as stack:
         for name, (enter, clients) in places.items():
             path = directory / f"requests-{name}.jsonl"
-            path.write_bytes(b"")
-            listed = json.dumps([_with_ports(one, number)._asdict() for number, one in enumerate(clients)])
-            script = [sys.executable, "-I", "-S", webclient.__file__, str(path), listed]
-            command = [*enter, "setpriv", "--pdeathsig", "KILL", *script]
-            process = await anyio.open_process(command, stdout=None, stderr=None, start_new_session=True)
-            processes[path] = await stack.enter_async_context(process)
-            stack.callback(kill, process)
+            listed = [_with_ports(one, number) for number, one in enumerate(clients)]
+            processes[path] = await _start(stack, enter, webclient.__file__, path, listed)
         yield Clients([one.name for _, clients in places.values() for one in clients], processes)
+
+
+@contextlib.asynccontextmanager
+async def running_browser(
+    directory: Path, enter: Sequence[str], groups: Sequence[browser.Group]
+) -> AsyncIterator[Clients]:
+    """The same for Chromium's visitors, in one place."""
+    path = directory / "requests-browser.jsonl"
+    async with contextlib.AsyncExitStack() as stack:
+        process = await _start(stack, enter, browser.__file__, path, groups)
+        yield Clients([group.name for group in groups], {path: process})
+
+
+async def _start(
+    stack: contextlib.AsyncExitStack,
+    enter: Sequence[str],
+    script: str,
+    path: Path,
+    clients: Sequence[Client | browser.Group],
+) -> Process:
+    await anyio.Path(path).write_bytes(b"")
+    arguments = [script, str(path), json.dumps([one._asdict() for one in clients])]
+    command = [*enter, "setpriv", "--pdeathsig", "KILL", sys.executable, "-I", "-S", *arguments]
+    process = await anyio.open_process(command, stdout=None, stderr=None, start_new_session=True)
+    await stack.enter_async_context(process)
+    stack.callback(kill, process)
+    return process
 
 
 def _with_ports(client: Client, number: int) -> Client:

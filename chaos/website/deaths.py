@@ -22,7 +22,7 @@ from chaos.stage import until
 from chaos.website import acts, clients, held, metrics, objects, steering
 from chaos.website.clients import REUSING, TO_CLUSTER_IP, Outage
 from chaos.website.objects import APP, BACK, CALLER, FRONT, SITES
-from chaos.website.results import Count, Result, Time
+from chaos.website.results import Count, Result, Time, patient
 from chaos.website.site import OWNER, WITHIN_S, Site, entrance
 
 GIVE_UP_S: Final = 45.0
@@ -178,8 +178,10 @@ async def _death(site: Site, node: str, *, steered: bool) -> Result:
     counts[Count.CUT_SHORT] = int(not clean or set(ends) != holding.names)
     counts[Count.COUNTED] = metrics.increase(before, await metrics.resets(site, survivors))
     counts[Count.UNRECORDED] = int(not await metrics.in_timeline(site, node, counts[Count.COUNTED]))
-    times = request_times(outages) | dict(sorted(hangs.items())) | acts.mark_times(changes, node, cut)
-    return Result(times, counts, outages, note=note)
+    counts[Count.UNMARKED_EARLY] = len(changes.unmarked())
+    seen = patient(outages[name] for name in SITES)
+    times = request_times(outages) | seen.times | dict(sorted(hangs.items()))
+    return Result(times | acts.mark_times(changes, node, cut), counts | seen.counts, outages, note=note)
 
 
 def request_times(outages: Mapping[str, Outage]) -> dict[Time, float]:

@@ -20,6 +20,8 @@ APP: Final = "app"
 STICKY: Final = "sticky"
 """A second Service of those Pods, with ClientIP affinity."""
 TRAEFIK: Final = "traefik"
+TUNED: Final = "tuned"
+"""A second Traefik with the recommended settings, which only chaos/website/visitors.py installs."""
 LOCAL: Final = "local"
 CLUSTER: Final = "cluster"
 """Traefik's Services, named after their traffic policy."""
@@ -37,7 +39,7 @@ GUIDE_FLAGS: Final = (
     "--providers.providersthrottleduration=100ms",
     "--providers.file.filename=/conf/tls.yaml",
 )
-"""Traefik's settings in docs/website.md: a short throttle, and a default certificate."""
+"""Traefik's settings in docs/traefik.md: a short throttle, and a default certificate."""
 _TRAEFIK_PORT: Final = 8000
 _PING_PORT: Final = 8080
 _RBAC: Final = "rbac.authorization.k8s.io"
@@ -74,8 +76,10 @@ def host(site: str) -> str:
     return f"{site}.test"
 
 
-def _ingress(name: str, host_name: str) -> Object:
-    path = {"path": "/", "pathType": "Prefix", "backend": {"service": {"name": name, "port": {"number": 80}}}}
+def ingress(name: str, host_name: str, backend: str = "") -> Object:
+    """An Ingress of the Service `backend`, or else of that with its own name."""
+    target = {"service": {"name": backend or name, "port": {"number": 80}}}
+    path = {"path": "/", "pathType": "Prefix", "backend": target}
     rules = [{"host": host_name, "http": {"paths": [path]}}]
     return named("networking.k8s.io/v1", "Ingress", name, spec={"rules": rules})
 
@@ -98,7 +102,7 @@ def application(replicas: int, *, ipv6: bool = False) -> list[Object]:
         _workload(CALLER, pod, None),
         *(service(name, {"app": name}, APP_PORT) for name in (APP, CALLER)),
         service(STICKY, {"app": APP}, APP_PORT, sessionAffinity="ClientIP"),
-        _ingress(APP, HOST),
+        ingress(APP, HOST),
     ]
 
 
@@ -113,7 +117,7 @@ def sites(replicas: int) -> list[Object]:
         back,
         service(FRONT, {"app": FRONT}, tiers.HTTP_PORT),
         *(service(name, {"app": APP}, APP_PORT) for name in SITES),
-        *(_ingress(name, host(name)) for name in (*SITES, FRONT, BACK)),
+        *(ingress(name, host(name)) for name in (*SITES, FRONT, BACK)),
         named(
             "v1", "ConfigMap", "tiers", data={"tiers.py": Path(tiers.__file__).read_text(encoding="utf-8")}
         ),
@@ -130,7 +134,7 @@ def entrance_services(owner: str, addresses: Mapping[str, str]) -> list[Object]:
     """The Services of `entrances`."""
     own, direct = entrances(owner)
     return [
-        load_balancer(own, TRAEFIK, _TRAEFIK_PORT, addresses[own], LOCAL),
+        traefik_service(own, TRAEFIK, addresses[own], LOCAL),
         load_balancer(direct, APP, APP_PORT, addresses[direct], CLUSTER),
     ]
 
@@ -149,14 +153,26 @@ def traefik_command(flags: Sequence[str] = ()) -> list[str]:
     ]
 
 
-def traefik(program: Path, addresses: Mapping[str, str], replicas: int | None) -> list[Object]:
-    """Traefik, whose Services LOCAL and CLUSTER get the `addresses`. Without `replicas` it is a DaemonSet."""
-    command = traefik_command()
-    pod = _with_files(_server(command, {"port": _PING_PORT, "path": "/ping"}), TRAEFIK)
-    made = make_certificate([HOST], datetime.now(UTC))
-    store = {"defaultCertificate": {"certFile": made.certificate_pem, "keyFile": made.key_pem}}
+def traefik_service(name: str, app: str, address: str, policy: str) -> Object:
+    """A LoadBalancer Service of TRAEFIK or TUNED."""
+    return load_balancer(name, app, _TRAEFIK_PORT, address, policy)
+
+
+def traefik_workload(
+    name: str, program: Path, flags: Sequence[str] = (), replicas: int | None = None
+) -> Object:
+    """It has the ConfigMap of its name in /conf. Without `replicas` it is a DaemonSet."""
+    command = traefik_command(flags)
+    pod = _with_files(_server(command, {"port": _PING_PORT, "path": "/ping"}), name)
     pod["volumes"].append({"name": TRAEFIK, "hostPath": {"path": str(program)}})
     pod["containers"][0]["volumeMounts"].append({"name": TRAEFIK, "mountPath": command[0], "readOnly": True})
+    return _workload(name, {**pod, "serviceAccountName": TRAEFIK}, replicas)
+
+
+def traefik(program: Path, addresses: Mapping[str, str], replicas: int | None) -> list[Object]:
+    """Traefik, whose Services LOCAL and CLUSTER get the `addresses`. Without `replicas` it is a DaemonSet."""
+    made = make_certificate([HOST], datetime.now(UTC))
+    store = {"defaultCertificate": {"certFile": made.certificate_pem, "keyFile": made.key_pem}}
     read = {
         "": ["services", "secrets", "configmaps", "nodes", "namespaces"],
         "discovery.k8s.io": ["endpointslices"],
@@ -178,8 +194,8 @@ def traefik(program: Path, addresses: Mapping[str, str], replicas: int | None) -
             roleRef={"apiGroup": _RBAC, "kind": "ClusterRole", "name": TRAEFIK},
             subjects=[{"kind": "ServiceAccount", "name": TRAEFIK, "namespace": "default"}],
         ),
-        _workload(TRAEFIK, {**pod, "serviceAccountName": TRAEFIK}, replicas),
-        *(load_balancer(name, TRAEFIK, _TRAEFIK_PORT, addresses[name], name) for name in (LOCAL, CLUSTER)),
+        traefik_workload(TRAEFIK, program, replicas=replicas),
+        *(traefik_service(name, TRAEFIK, addresses[name], name) for name in (LOCAL, CLUSTER)),
     ]
 
 

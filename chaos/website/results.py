@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
 
 import msgspec
@@ -17,6 +17,7 @@ class Time(StrEnum):
     CLUSTER_IP = "requests to a ClusterIP fail"
     AFFINITY = "requests with affinity fail"
     SITES = "the nine plain sites fail"
+    LONGEST_WAIT = "a patient client's longest wait"
     TWO_TIERS = "the site of two tiers fails"
     FRESH_PORTS = "a client with fresh ports fails"
     REUSED_PORTS = "a client with 100 ports fails longer by"
@@ -31,6 +32,7 @@ class Time(StrEnum):
     LAST_SLICE = "last endpoint withdrawn"
     LAST_MARK = "last mark"
     READY = "all ready after the link's return"
+    SERVED = "its Pod answers after the link's return"
     ROLLOUT = "a rollout takes"
 
 
@@ -40,6 +42,8 @@ class Count(StrEnum):
     MARKED = "marked"
     UNMARKED = "left without a mark"
     WRONGED = "wrongly marked or withdrawn"
+    UNMARKED_EARLY = "marks removed while the node was dead"
+    ERRORS = "errors of a patient client"
     RESTARTED = "restarted or deleted"
     CROWDED = "rollouts that left a node without a reporter"
     IDLE = "idle connections"
@@ -62,6 +66,15 @@ def worst(outages: Mapping[str, Outage]) -> dict[Time, Outage]:
         Time.CLUSTER_IP: outages[TO_CLUSTER_IP],
         Time.AFFINITY: outages[WITH_AFFINITY],
     }
+
+
+def patient(outages: Iterable[Outage]) -> Result:
+    """What these patient clients got together."""
+    found = list(outages)
+    return Result(
+        {Time.LONGEST_WAIT: max(one.longest_wait_s or 0.0 for one in found)},
+        {Count.ERRORS: sum(one.patient_failed for one in found)},
+    )
 
 
 class Result(msgspec.Struct, frozen=True, omit_defaults=True):

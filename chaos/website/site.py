@@ -69,6 +69,8 @@ class Layout:
     """The speakers announce by BGP with BFD to FRR, and the outside clients are behind that router."""
     grace_s: float | None = None
     """The chart's `speaker.connectionGracePeriod`, unless it has its default."""
+    traefik: Path | None = None
+    """The program, unless it is the one that the lab installs."""
 
     @property
     def marked_apps(self) -> tuple[str, ...]:
@@ -126,7 +128,7 @@ class Site:
         self.rng = random.Random(self.seed)
         self.deaths = 0
         self.last_cut = 0.0
-        """What `power_off` has last returned."""
+        """When a node last lost its power or its links, in monotonic seconds."""
         self._off = ""
         self._traefik_flags: tuple[str, ...] = ()
 
@@ -312,7 +314,7 @@ async def running_website(
         raise ChaosError("nginx is missing; install it with: apt-get install nginx-light")
     if layout.ordinary and not await anyio.Path(_GRPC).exists():
         raise ChaosError("gRPC is missing; install it with: apt-get install python3-grpcio")
-    traefik = await anyio.to_thread.run_sync(tool, "traefik")
+    traefik = layout.traefik or await anyio.to_thread.run_sync(tool, "traefik")
     addresses, spare = await _plan_addresses(layout, (LOCAL, CLUSTER, *more_services))
     async with Lab(layout.nodes, settings=layout.settings(), archives=archives) as lab:
         site = Site(lab, layout, addresses, spare)

@@ -6,7 +6,7 @@ All functions raise ChaosError, LabError or ClusterError.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any, Final
 
 import anyio
@@ -15,10 +15,10 @@ from chaos.errors import ChaosError
 from chaos.lab.apiserver.store import SERVICE_NETWORK
 from chaos.lab.kubernetes.stacked import ETCD_URL
 from chaos.lab.lab import Lab
-from chaos.lab.plan import API_PORT, API_VIP
+from chaos.lab.plan import API_PORT, API_VIP, CLIENT
 from chaos.stage import until
-from chaos.website.objects import TRAEFIK
-from chaos.website.site import WITHIN_S, Site
+from chaos.website.objects import TRAEFIK, TUNED
+from chaos.website.site import OWNER, WITHIN_S, Site
 
 _TABLE: Final = "ip steering"
 _WATCHES_S: Final = 3.0
@@ -68,8 +68,9 @@ async def move_etcd_leader(lab: Lab, node: str) -> None:
 
 
 async def _other_traefiks(site: Site, node: str) -> dict[str, str]:
-    pods = await site.stage.pods(f"app={TRAEFIK}")
-    return {pod.spec.node_name: pod.status.pod_ip for pod in pods if pod.spec.node_name != node}
+    """The node of each, by its Pod's address."""
+    pods = await site.stage.pods(f"app in ({TRAEFIK},{TUNED})")
+    return {pod.status.pod_ip: pod.spec.node_name for pod in pods if pod.spec.node_name != node}
 
 
 def _sockets(source: str) -> list[str]:
@@ -77,9 +78,9 @@ def _sockets(source: str) -> list[str]:
 
 
 async def traefiks_served_by(site: Site, node: str) -> list[str]:
-    """The other nodes whose Traefik is connected to this node's API server, and to no other."""
+    """The node of each other Traefik that is connected to this node's API server, and to no other."""
     lab, found = site.lab, []
-    for other, source in (await _other_traefiks(site, node)).items():
+    for source, other in (await _other_traefiks(site, node)).items():
         if [one for one in lab.nodes if await output(lab, one, "ss", "-Htn", *_sockets(source))] == [node]:
             found.append(other)
     return found
@@ -91,17 +92,17 @@ async def lead_traefiks_to(site: Site, node: str) -> None:
 
     async def led() -> bool:
         for other in set(lab.nodes) - {node}:
-            for source in sources.values():
+            for source in sources:
                 await output(lab, other, "ss", "--kill", "-Htn", *_sockets(source))
         await anyio.sleep(_WATCHES_S)
         return len(await traefiks_served_by(site, node)) == len(sources)
 
-    for other, source in sources.items():
+    for source, other in sources.items():
         rule = f"ip saddr {source} ip daddr {SERVICE_NETWORK[1]} tcp dport 443 dnat to {lab.node_address(node)}:{API_PORT}"
         chain = f"chain before {{ type nat hook prerouting priority dstnat - 10; {rule}; }}"
         await output(lab, other, "nft", f"table {_TABLE} {{ {chain}; }}")
     await until(f"Traefik does not connect to the API server on {node}", led, WITHIN_S)
-    for other in sources:
+    for other in set(sources.values()):
         await output(lab, other, "nft", f"delete table {_TABLE}")
 
 
@@ -115,6 +116,19 @@ async def has_api_vip(lab: Lab, node: str) -> bool:
     )
 
 
+async def until_announced(site: Site, *, by_owner: bool, services: Collection[str] = ()) -> None:
+    """Wait until the client's ARP cache leads the addresses of these Services, or all, to OWNER or to other nodes."""
+    lab = site.lab
+
+    async def announced() -> bool:
+        _, listed = await lab.run(CLIENT.name, ["ip", "-json", "neighbour"])
+        macs = {entry["dst"]: entry.get("lladdr") for entry in json.loads(listed)}
+        found = [macs.get(site.addresses[name]) for name in services or site.addresses]
+        return all(mac and (mac == lab.node_mac(OWNER)) == by_owner for mac in found)
+
+    await until(f"the addresses do not {'come to' if by_owner else 'leave'} {OWNER}", announced, WITHIN_S)
+
+
 async def steer(site: Site, node: str) -> None:
     """Give a node etcd's leader, and the connections of the other Traefiks to an API server."""
     await lead_traefiks_to(site, node)
@@ -126,7 +140,7 @@ async def describe(site: Site, node: str, *, steered: bool) -> str:
     leads = await etcd_leader(site.lab) == node
     served = len(await traefiks_served_by(site, node))
     note = f"{node}, etcd's {'leader' if leads else 'follower'}, API server of {served} of the other Traefiks"
-    if steered and not (leads and served == len(site.lab.nodes) - 1):
+    if steered and not (leads and served == len(await _other_traefiks(site, node))):
         raise ChaosError(f"the steering has not held: {note}")
     if site.layout.api_vip and not await has_api_vip(site.lab, node):
         raise ChaosError(f"kube-proxy does not use keepalived's address on {node}")

@@ -73,3 +73,39 @@ def test_clients_keep_connections_find_their_source_and_count_a_502(tmp_path):
     assert len(peers["new"]) > 0.9 * len(found["new"])
     assert peers["tied"] == {"127.0.0.3"}
     assert [{one.error for one in found[name]} for name in kinds] == [{""}, {""}, {""}, {"502"}]
+
+
+def test_a_patient_client_repeats_a_request_on_a_lost_connection_and_waits_for_a_late_answer(tmp_path):
+    path = tmp_path / "requests.jsonl"
+    path.touch()
+    released = threading.Event()
+
+    class Troubled(Handler):
+        """Closes each connection at its second request. The answers for `late.test` wait until one has counted as failed."""
+
+        served = False
+
+        def do_GET(self):
+            if self.headers["Host"] == "late.test":
+                released.wait()
+            self.close_connection, self.served = self.served, True
+            if not self.close_connection:
+                super().do_GET()
+
+    async def both_recovered():
+        seen = msgspec.json.Decoder(Request).decode_lines(path.read_bytes().rpartition(b"\n")[0])
+        if any(one.client == "late" and one.waited is None for one in seen):
+            released.set()
+        recovered = {(one.client, one.error) for one in seen if one.waited is not None and not one.outcome}
+        return {("kept", "closed"), ("late", "timeout")} <= recovered and seen
+
+    with Server(("127.0.0.1", 0), Troubled) as server, contextlib.ExitStack() as stack:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        stack.callback(server.shutdown)
+        stack.callback(released.set)
+        common = {"address": "127.0.0.1", "port": server.server_port, "patient": True}
+        clients = [{"name": "kept", "keep": True, **common}, {"name": "late", "host": "late.test", **common}]
+        command = [sys.executable, "-I", "-S", webclient.__file__, str(path), json.dumps(clients)]
+        stack.callback(stack.enter_context(subprocess.Popen(command)).kill)
+        seen = anyio.run(wait, both_recovered, 60)
+    assert not [one for one in seen if one.waited is not None and one.outcome]

@@ -178,12 +178,9 @@ def test_the_readme_has_median_times_and_the_worst_count():
     lines = page.headline(
         comparison(run(Product.METALLB, 52.2, broken=100), *ours, run(Product.REPORTER, 1.0))
     )
-    assert cells(lines, "Power cut: last failed request to nine websites") == [
-        ["52 s (522 failed)", "0.5 s (5 failed)"]
-    ]
-    assert cells(lines, "The same with the reporter") == [["52 s (522 failed)", "1.0 s (10 failed)"]]
-    assert cells(lines, "Planned move") == [["100 of 100", "3 of 100"]]
-    assert cells(lines, "Idle speaker") == [["50 MB (20 MB without program files)"] * 2, ["1.5 %"] * 2]
+    assert cells(lines, "Power cut: last failed request") == [["52 s", "0.5 s"]]
+    assert cells(lines, "Planned move") == [["100 and 100", "3 and 3"]]
+    assert cells(lines, "Idle speaker") == [["50 MB (20 MB not reclaimable), 1.5 % of a core"] * 2]
 
 
 def test_a_reset_counts_only_if_it_comes_while_the_client_still_waits():
@@ -200,8 +197,9 @@ def test_a_reset_counts_only_if_it_comes_while_the_client_still_waits():
     theirs = cut(Product.METALLB, (True, reset, 6.4), (True, "timeout", 29.9), (False, reset, 70))
     ours = cut(Product.VIPRING, (True, reset, 5.1), (True, reset, 6.3), (False, reset, 5.2))
     lines = page.headline(comparison(theirs, ours, run(Product.VIPRING)))
-    assert cells(lines, "Power cut: time until") == [["6.4 s, but 1 of 2 hang", "6.3 s"]]
-    assert cells(lines, "The same for the idle") == [["none within 30 s", "5.2 s"]]
+    assert cells(lines, "Power cut: time until") == [
+        ["busy: 6.4 s, but 1 of 2 hang; idle: none within 30 s", "busy: 6.3 s; idle: 5.2 s"]
+    ]
 
 
 def test_a_failed_lab_stays_in_the_figures_and_shows_no_zero():

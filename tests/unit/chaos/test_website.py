@@ -25,8 +25,17 @@ def requests(client, until, failing=()):
 
 def test_an_outage_lasts_until_the_last_failure_of_that_client():
     seen = requests("a", 20, failing={10, 99, 101, 115}) + requests("b", 20, failing={190})
-    assert outage(seen, "a", fault=10.0) == Outage(1.5, 17, {"502": 3})
-    assert outage(requests("a", 20), "a", fault=10.05) == Outage(0.0, 0, {})
+    assert outage(seen, "a", fault=10.0) == Outage(1.5, 17, {"502": 3}, {}, 0)
+    assert outage(requests("a", 20), "a", fault=10.05) == Outage(0.0, 0, {}, {}, 0)
+
+
+def test_a_patient_client_counts_only_final_errors_and_a_request_that_still_waits():
+    slow = [Request("a", 11, "pod", "timeout", 5.5), Request("a", 12, "", "timeout", 6, "502")]
+    assert outage([*requests("a", 20), *slow], "a", fault=10) == Outage(2, 23, {"timeout": 2}, {"502": 1}, 6)
+    hanging = [*requests("a", 20), Request("a", 10.5, "", "timeout", None)]
+    found = outage(hanging, "a", fault=10)
+    assert (found.patient_errors, found.longest_wait_s) == ({"no answer yet": 1}, 9.5)
+    assert clean_s(hanging, ["a"], since=10) == 0
 
 
 def test_time_is_clean_only_as_far_as_every_client_has_reported():

@@ -1,0 +1,171 @@
+"""The errors and the longest wait of visitors with Chromium, when a node of the ordinary cluster dies or pauses.
+
+Each product gets one lab, which needs root. Its runs replace that product's in bench/results/visitors/, in the README and in
+docs/figures/visitors.md. Exits with 1 if a promise was broken, or a lab has failed.
+
+examples:
+  python -m bench.visitors                                  vipring with the reporter and without, in 25 minutes
+  python -m bench.visitors --metallb ../metallb             MetalLB too
+  python -m bench.visitors --trial --product reporter       one power cut and one pause, which are not recorded
+"""
+
+import argparse
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Final
+
+import anyio
+
+from bench import services
+from bench.compare.metallb import CONTENT, MetalLB
+from bench.compare.results import Product
+from bench.pages import compare as readme
+from bench.pages import visitors as page
+from bench.visitors import results
+from bench.visitors.results import Run
+from bench.website import FAILURES
+from chaos import install
+from chaos.errors import ChaosError
+from chaos.helm import build_image
+from chaos.instruments import browser
+from chaos.lab.kubernetes.programs import tool
+from chaos.website import visitors
+from chaos.website.site import OWNER, Layout, install_vipring, running_website
+from chaos.website.visitors import Visit
+from vipring.daemon.exceptions import leaves
+from vipring.terminal import end_as_interrupted
+
+CUTS: Final = 5
+PAUSES_S: Final = (1, 2, 3, 4)
+"""Only vipring with the reporter gets these."""
+_PRODUCTS: Final = {product.name.lower(): product for product in reversed(Product)}
+
+
+async def play(
+    layout: Layout,
+    archives: dict[str, Path],
+    metallb: MetalLB | None,
+    faults: Sequence[float],
+    logs: Path | None,
+    done: Callable[[float, Visit | None, str], None],
+) -> None:
+    """One lab. Each of the `faults` is the length of a pause, or 0 for a power cut. An error ends the lab."""
+    pause_s = faults[0]
+    try:
+        async with running_website(layout, archives, logs, list(visitors.SERVICES)) as site:
+            await (metallb.install(site) if metallb else install_vipring(site))
+            await visitors.install(site, layout.traefik)
+            for pause_s in faults:
+                await site.start_afresh()
+                await visitors.until_served(site)
+                if metallb is None:
+                    await site.settled()
+                site.ring_is_fresh = not pause_s
+                done(
+                    pause_s,
+                    await (visitors.pause(site, pause_s) if pause_s else visitors.power_cut(site)),
+                    "",
+                )
+    except* (*FAILURES, OSError) as group:
+        done(pause_s, None, str(leaves(group)[0]))
+
+
+def parse(argv: list[str] | None = None) -> argparse.Namespace:
+    """The arguments. Exits with 2 if they are invalid."""
+    parser = argparse.ArgumentParser(
+        prog="python -m bench.visitors",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("--metallb", type=Path, metavar="DIR", help=f"a directory with {CONTENT}")
+    parser.add_argument(
+        "--product", action="append", choices=_PRODUCTS, default=[], help="run only this one; may be repeated"
+    )
+    parser.add_argument(
+        "--runs",
+        type=int,
+        choices=range(1, 21),
+        metavar="N",
+        help=f"power cuts in each lab (default: {CUTS})",
+    )
+    parser.add_argument("--traefik", type=Path, metavar="FILE", help="use this program instead of the lab's")
+    parser.add_argument("--logs", type=Path, metavar="DIR", help="keep each lab's logs in a folder of DIR")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--add", action="store_true", help="keep the recorded runs, and add the new ones")
+    mode.add_argument("--trial", action="store_true", help="one power cut and one pause; record nothing")
+    args = parser.parse_args(argv)
+    if "metallb" in args.product and not args.metallb:
+        parser.error("--product metallb needs --metallb")
+    if args.traefik and not args.traefik.is_file():
+        parser.error(f"--traefik: {args.traefik} is no file")
+    args.product = args.product or [name for name in _PRODUCTS if args.metallb or name != "metallb"]
+    return args
+
+
+def measure(args: argparse.Namespace, product: Product, scratch: Path, runs: list[Run]) -> None:
+    """Add a product's runs. Each is recorded as soon as it ends."""
+    fresh = services.fresh_facts()
+    metallb = MetalLB.read(args.metallb) if product is Product.METALLB else None
+    archives = metallb.archives(scratch) if metallb else {install.image_name(): anyio.run(build_image)}
+    traefik = (args.traefik or tool("traefik")).absolute()
+    release = subprocess.run([traefik, "version"], capture_output=True, text=True, check=True).stdout.split()[
+        1
+    ]
+    kept = [run for run in results.recorded() if args.add or run.product is not product]
+    first = len(runs)
+
+    def done(pause_s: float, visit: Visit | None, error: str) -> None:
+        run = Run(
+            product=product,
+            version=metallb.version if metallb else fresh.commit,
+            kubernetes=fresh.kubernetes,
+            traefik=release,
+            load=round(os.getloadavg()[0], 1),
+            pause_s=pause_s,
+            visit=visit,
+            error=error,
+        )
+        runs.append(run)
+        print("".join(f"  {line}\n" for line in page.lines(run)), end="", flush=True)
+        if not args.trial:
+            results.record([*kept, *runs[first:]])
+
+    # One of the two reporters dies with the node, which is the harder case.
+    layout = Layout(ordinary=True, reporters=(OWNER, "n2") * (product is Product.REPORTER), traefik=traefik)
+    pauses = PAUSES_S[-1:] if args.trial else PAUSES_S
+    faults = [0] * (args.runs or (1 if args.trial else CUTS)) + [*pauses] * bool(layout.reporters)
+    anyio.run(play, layout, archives, metallb, faults, args.logs and args.logs / product.name.lower(), done)
+
+
+def main(argv: list[str] | None = None) -> int:
+    """Measure, and judge."""
+    args = parse(argv)
+    end_as_interrupted()
+    runs: list[Run] = []
+    try:
+        if shutil.which(browser.PROGRAM) is None:
+            raise ChaosError("Chromium is missing; install it with: apt-get install chromium")
+        for name in dict.fromkeys(args.product):
+            print(f"== {_PRODUCTS[name]}", flush=True)
+            with tempfile.TemporaryDirectory(prefix="vipring-visitors-") as scratch:
+                measure(args, _PRODUCTS[name], Path(scratch), runs)
+    except FAILURES as error:
+        print(f"failed: {error}", file=sys.stderr)
+        return 1
+    except KeyboardInterrupt:
+        return 130
+    if not args.trial:
+        page.write()
+        readme.write()
+    limits = results.limits(runs)
+    print("".join(f"{limit.line()}\n" for limit in limits), end="")
+    return int(any(limit.failed for limit in limits) or any(run.error for run in runs))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

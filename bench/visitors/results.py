@@ -1,0 +1,85 @@
+"""The recorded visits, and which promises they broke."""
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+
+from bench.compare.results import Product
+from bench.facts import RESULTS
+from bench.limits import Limit
+from chaos.website.objects import TRAEFIK, TUNED
+from chaos.website.visitors import KINDS, Kind, Visit
+
+FILE: Final = RESULTS / "visitors" / "runs.json"
+LONGEST_WAIT_S: Final = {TRAEFIK: 10.0, TUNED: 8.0}
+"""After a power cut, with the reporter."""
+
+
+class Run(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """One fault: a pause, or a power cut if `pause_s` is 0. A run that could not be measured has an `error` and no `visit`.
+
+    `version` is MetalLB's, or vipring's commit. `load` is the machine's load average at the end.
+    """
+
+    product: Product
+    version: str
+    kubernetes: str
+    traefik: str
+    load: float
+    pause_s: float = 0
+    visit: Visit | None = None
+    error: str = ""
+
+
+class Experience(NamedTuple):
+    """What some groups of visitors got in one run: their errors by kind, and their longest wait."""
+
+    errors: Counter[str]
+    longest_wait_s: float
+
+
+def visits(runs: Iterable[Run], product: Product, *, paused: bool = False) -> list[Visit]:
+    """Those of a product's power cuts, or of its pauses."""
+    return [run.visit for run in runs if run.visit and run.product is product and bool(run.pause_s) == paused]
+
+
+def kinds(**fields: object) -> list[Kind]:
+    """Those with these fields."""
+    return [kind for kind in KINDS if fields.items() <= kind._asdict().items()]
+
+
+def experience(visit: Visit, of: Iterable[Kind]) -> Experience:
+    """That of these groups together."""
+    outages = [visit.outages[kind.name] for kind in of]
+    errors = sum((Counter(one.patient_errors) for one in outages), Counter())
+    return Experience(errors, max(one.longest_wait_s or 0.0 for one in outages))
+
+
+def limits(runs: Sequence[Run]) -> list[Limit]:
+    """The promises of vipring with the reporter. Each holds for the worst run."""
+    found = []
+    if cuts := visits(runs, Product.REPORTER):
+        for traefik, bound in LONGEST_WAIT_S.items():
+            longest_s = max(experience(one, kinds(traefik=traefik)).longest_wait_s for one in cuts)
+            found.append(Limit(f"power cuts, longest wait behind {traefik}", longest_s, bound, "s"))
+        errors = sum(experience(one, kinds(traefik=TUNED)).errors.total() for one in cuts)
+        found.append(Limit(f"power cuts, errors behind {TUNED}", errors, 0, ""))
+        found.append(Limit("marks removed from a dead node", sum(one.unmarked for one in cuts), 0, ""))
+    if pauses := visits(runs, Product.REPORTER, paused=True):
+        found.append(
+            Limit("pauses, errors", sum(experience(one, KINDS).errors.total() for one in pauses), 0, "")
+        )
+    return found
+
+
+def recorded() -> list[Run]:
+    """The runs that the pages show."""
+    return msgspec.json.decode(FILE.read_bytes(), type=list[Run]) if FILE.exists() else []
+
+
+def record(runs: Sequence[Run]) -> None:
+    """Replace them."""
+    FILE.parent.mkdir(exist_ok=True)
+    FILE.write_bytes(msgspec.json.encode(runs) + b"\n")

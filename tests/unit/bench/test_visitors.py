@@ -1,0 +1,66 @@
+"""What the visitors' bench judges and shows, and that it runs the manual's settings."""
+
+import yaml
+from msgspec.structs import replace
+
+from bench.compare.results import Comparison, Product
+from bench.facts import ROOT
+from bench.pages import compare
+from bench.pages import visitors as page
+from bench.visitors.results import Run, limits
+from chaos.website.clients import Outage
+from chaos.website.objects import CLUSTER, LOCAL, TRAEFIK, TUNED
+from chaos.website.visitors import KINDS, RECOMMENDED_FILE, RECOMMENDED_FLAGS, Kind, Visit
+
+PLAIN = Kind(TRAEFIK, CLUSTER, tls=True, new=False)
+RECOMMENDED = Kind(TUNED, LOCAL, tls=False, new=True)
+
+
+def run(kind=PLAIN, errors=0, wait_s=6.0, product=Product.REPORTER, pause_s=0):
+    """Only visitors of this kind notice anything."""
+    outages = {each.name: Outage(0, 0, {}, {}, 0.1) for each in KINDS}
+    outages[kind.name] = Outage(4, 100, {"timeout": 30}, {"502": errors} if errors else {}, wait_s)
+    versions = {"version": "0123456789ab", "kubernetes": "v1.34.3", "traefik": "3.7.9"}
+    return Run(product=product, **versions, load=1, pause_s=pause_s, visit=Visit(outages, recovered=True))
+
+
+def broken(*runs):
+    return [limit.what for limit in limits(runs) if limit.failed]
+
+
+def test_each_promise_holds_for_the_worst_run():
+    assert broken(run(errors=9, wait_s=10), run(RECOMMENDED, wait_s=8), run(pause_s=4)) == []
+    assert broken(run(), run(), run(wait_s=30)) == ["power cuts, longest wait behind traefik"]
+    assert broken(run(), run(RECOMMENDED, wait_s=10)) == ["power cuts, longest wait behind tuned"]
+    assert broken(run(), run(RECOMMENDED, errors=1)) == ["power cuts, errors behind tuned"]
+    assert broken(run(errors=1, pause_s=2)) == ["pauses, errors"]
+    assert broken(replace(run(), visit=replace(run().visit, unmarked=1))) == [
+        "marks removed from a dead node"
+    ]
+    assert broken(run(errors=500, wait_s=60, product=Product.METALLB)) == []
+
+
+def test_the_readme_has_the_worst_run_of_both_products_with_the_same_settings():
+    theirs = run(errors=90, wait_s=60, product=Product.METALLB), run(RECOMMENDED, 1, 9, Product.METALLB)
+    ours = run(errors=3), run(errors=1, wait_s=7), run(RECOMMENDED, wait_s=5), run(errors=50, pause_s=4)
+    rows = compare.headline(Comparison("", "", []), [*theirs, *ours])[3:6]
+    assert [row.strip("| ").split(" | ")[1:] for row in rows] == [
+        ["90 errors, 60 s", "not measured"],
+        ["90 errors, 60 s", "3 errors, 7.0 s"],
+        ["1 error, 9.0 s", "0 errors, 5.0 s"],
+    ]
+
+
+def test_a_failed_run_stays_on_the_page():
+    failed = replace(run(), visit=None, error="no address\nmore")
+    assert page.measured([run(), failed])[-1].endswith("could not be measured: `no address`")
+
+
+def test_the_lab_has_the_values_of_the_manual():
+    values = yaml.safe_load((ROOT / "docs/traefik.md").read_text().split("```text")[1].split("```")[0])
+    middlewares = (
+        f"--entrypoints.{name}.http.middlewares={','.join(port['http']['middlewares'])}"
+        for name, port in values["ports"].items()
+    )
+    assert (*values["additionalArguments"], *middlewares) == RECOMMENDED_FLAGS
+    assert values["providers"]["file"]["content"] == RECOMMENDED_FILE
