@@ -9,7 +9,7 @@ import msgspec
 from bench.compare.results import Product
 from bench.facts import RESULTS
 from bench.limits import Limit
-from chaos.website.objects import TRAEFIK, TUNED
+from chaos.website.objects import LOCAL, TRAEFIK, TUNED
 from chaos.website.visitors import KINDS, Kind, Visit
 
 FILE: Final = RESULTS / "visitors" / "runs.json"
@@ -64,8 +64,8 @@ def limits(runs: Sequence[Run]) -> list[Limit]:
         for traefik, bound in LONGEST_WAIT_S.items():
             longest_s = max(experience(one, kinds(traefik=traefik)).longest_wait_s for one in cuts)
             found.append(Limit(f"power cuts, longest wait behind {traefik}", longest_s, bound, "s"))
-        errors = sum(experience(one, kinds(traefik=TUNED)).errors.total() for one in cuts)
-        found.append(Limit(f"power cuts, errors behind {TUNED}", errors, 0, ""))
+        errors = sum(experience(one, kinds(traefik=TUNED, policy=LOCAL)).errors.total() for one in cuts)
+        found.append(Limit("power cuts, errors with the recommended set-up", errors, 0, ""))
         found.append(Limit("marks removed from a dead node", sum(one.unmarked for one in cuts), 0, ""))
     if pauses := visits(runs, Product.REPORTER, paused=True):
         found.append(

@@ -125,7 +125,7 @@ def _run(groups: list[Group], profile: Path, out: TextIO) -> str:
 
 if __name__ == "__main__":
     path = Path(sys.argv[1])
-    folder = path.with_name(f"chromium-{time.monotonic():.0f}")
+    folder = path.with_suffix("")
     folder.mkdir()
     with path.open("w", buffering=1, encoding="ascii") as file:
         sys.exit(_run([Group(**fields) for fields in json.loads(sys.argv[2])], folder, file))

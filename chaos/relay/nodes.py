@@ -269,8 +269,11 @@ async def _cold_start(site: Site) -> Wait:
         async def answering() -> bool:
             return all(client.record().clean_s(began) >= 1.5 for client in clients)
 
-        with contextlib.suppress(ChaosError):
+        try:
             await until("the addresses do not answer", answering, WITHIN_S)
+        except ChaosError:
+            for service, client in zip((CLUSTER, LOCAL), clients, strict=True):
+                print(f"  the last requests to {service}: {client.record().requests[-5:]}", flush=True)
     return Wait("every address after the boot", time.monotonic() - began, WITHIN_S)
 
 

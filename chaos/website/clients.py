@@ -197,7 +197,7 @@ async def running_browser(
     directory: Path, enter: Sequence[str], groups: Sequence[browser.Group]
 ) -> AsyncIterator[Clients]:
     """The same for Chromium's visitors, in one place."""
-    path = directory / "requests-browser.jsonl"
+    path = directory / f"visitors-{time.monotonic():.0f}.jsonl"
     async with contextlib.AsyncExitStack() as stack:
         process = await _start(stack, enter, browser.__file__, path, groups)
         yield Clients([group.name for group in groups], {path: process})

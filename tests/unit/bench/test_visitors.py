@@ -32,7 +32,7 @@ def test_each_promise_holds_for_the_worst_run():
     assert broken(run(errors=9, wait_s=10), run(RECOMMENDED, wait_s=8), run(pause_s=4)) == []
     assert broken(run(), run(), run(wait_s=30)) == ["power cuts, longest wait behind traefik"]
     assert broken(run(), run(RECOMMENDED, wait_s=10)) == ["power cuts, longest wait behind tuned"]
-    assert broken(run(), run(RECOMMENDED, errors=1)) == ["power cuts, errors behind tuned"]
+    assert broken(run(), run(RECOMMENDED, errors=1)) == ["power cuts, errors with the recommended set-up"]
     assert broken(run(errors=1, pause_s=2)) == ["pauses, errors"]
     assert broken(replace(run(), visit=replace(run().visit, unmarked=1))) == [
         "marks removed from a dead node"
