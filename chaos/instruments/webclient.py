@@ -90,7 +90,8 @@ class _Sender:
         sys.exit(f"{self._client.name}: no source address leads to {self._client.tied_to}")
 
     async def _request(self) -> None:
-        started, error = time.monotonic(), None
+        started = time.monotonic()
+        error: str | None = None
 
         def write(body: str, waited: float | None, outcome: str) -> None:
             nonlocal error

@@ -314,7 +314,8 @@ async def running_website(
         raise ChaosError("nginx is missing; install it with: apt-get install nginx-light")
     if layout.ordinary and not await anyio.Path(_GRPC).exists():
         raise ChaosError("gRPC is missing; install it with: apt-get install python3-grpcio")
-    traefik = layout.traefik or await anyio.to_thread.run_sync(tool, "traefik")
+    if (traefik := layout.traefik) is None:
+        traefik = await anyio.to_thread.run_sync(tool, "traefik")
     addresses, spare = await _plan_addresses(layout, (LOCAL, CLUSTER, *more_services))
     async with Lab(layout.nodes, settings=layout.settings(), archives=archives) as lab:
         site = Site(lab, layout, addresses, spare)

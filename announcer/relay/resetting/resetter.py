@@ -77,7 +77,7 @@ class Resetter:
         self._passed: list[Connection] = []
 
     def obey(self, command: ResetCommand) -> None:
-        """Queue the work of a command."""
+        """Queue the work of a command. announcer/relay/resetting/refuser.py does that of the others."""
         match command:
             case ListConnections(death):
                 self._listings[death] = None
@@ -91,6 +91,8 @@ class Resetter:
                 self._keep_running(self._sweep)
             case StopResets():
                 self._stop(command)
+            case _:
+                pass
 
     def reset(self, connection: Connection) -> None:
         """Reset a connection that a DeleteFlows has found."""
