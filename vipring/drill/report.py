@@ -120,6 +120,9 @@ def _with_waits(found: DrillDocument, waits: tuple[Wait, ...], max_wait_s: float
     problem = found.problem
     if problem is None and max_wait_s is not None and slowest.seconds > max_wait_s:
         problem = f"a request took {_ms(slowest.seconds * 1000)}, which is longer than --max-wait ({_ms(max_wait_s * 1000)})"
+    unfollowed = sum(wait.outcome == UNFOLLOWED for wait in waits)
+    if problem is None and max_wait_s is not None and unfollowed:
+        problem = f"--max-wait cannot judge {unfollowed} requests, because too many hung at once: use a lower --rate"
     return msgspec.structs.replace(
         found,
         problem=problem,
@@ -127,7 +130,7 @@ def _with_waits(found: DrillDocument, waits: tuple[Wait, ...], max_wait_s: float
         slowest_outcome=slowest.outcome,
         patient_lost=failures.total(),
         patient_failures=dict(failures.most_common()),
-        unfollowed=sum(wait.outcome == UNFOLLOWED for wait in waits),
+        unfollowed=unfollowed,
     )
 
 

@@ -130,10 +130,13 @@ async def play(cluster: Cluster, aim: Target, how: How, tell: Tell) -> Played:
         if how.by_hand and (first := answers.first_gap(since, moved)) is not None:
             # A stray failure while the user walked to the plug is no part of the outage.
             since = max(since, first.start - how.request_timeout_s)
+        failing = tuple(answers.failing(since, until, steady_s(answers.interval_s)))
+        if client.snapshot().pending(since, until):
+            # Whoever interrupts the wait need not repeat the power cut for this figure.
+            tell(f"requests failed for {sum(each.seconds for each in failing):.2f} s")
         tcp = aim.door.protocol == "TCP"
         waits = await patience(client, since, until, how.hang_timeout_s, tell) if tcp else ()
     gap, wall_s = answers.longest_gap(since), time.time() - time.monotonic()
-    failing = tuple(answers.failing(since, until, steady_s(answers.interval_s)))
     began = (since if gap is None else onset(gap, failing)) + wall_s
     seconds = time.monotonic() - since
     died, heir, notes = await _logged(cluster, aim, "" if how.by_hand else value, began, seconds)

@@ -6,6 +6,7 @@ import threading
 import time
 from collections import Counter
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from unittest.mock import AsyncMock, Mock
 
@@ -178,3 +179,5 @@ async def test_a_drill_outlasts_a_hang_and_reports_its_504(monkeypatch):
         0,
     )
     assert "--max-wait" in document(aim, played, max_wait_s=how.request_timeout_s).problem
+    dropped = replace(played, waits=(Wait(1.0, "unfollowed"),))
+    assert [bool(document(aim, dropped, max_wait_s=limit).problem) for limit in (None, 10)] == [False, True]
