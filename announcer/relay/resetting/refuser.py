@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from contextlib import closing, suppress
 from time import monotonic
+from typing import Final
 
 from announcer.relay.kernel import nftables
 from announcer.relay.kernel.netlink import Netfilter
@@ -11,6 +12,9 @@ from announcer.relay.probes import version_of
 from announcer.relay.resetting.jobs import Job, Jobs
 from announcer.relay.ruleset import synrules
 from announcer.relay.ruleset.elements import Change
+
+_RETRIES_S: Final = (0.1, 0.4, 0.5, 0.0)
+"""Each attempt that fails is followed by one of these waits."""
 
 
 class Refuser:
@@ -39,11 +43,16 @@ class Refuser:
         self._changed.add(version_of(command.endpoint))
 
     def _write(self) -> Job:
-        versions, self._changed = self._changed, set()
-        for version in versions:
-            with suppress(OSError), closing(Netfilter()) as kernel:
-                self._replace_elements(kernel, version)
-        yield None
+        """The speaker sends each command once, so a failed transaction is repeated."""
+        for wait_s in _RETRIES_S:
+            for version in tuple(self._changed):
+                with suppress(OSError), closing(Netfilter()) as kernel:
+                    self._replace_elements(kernel, version)
+                    self._changed.remove(version)
+            if not self._changed:
+                return
+            yield wait_s
+        self._changed.clear()
 
     def _replace_elements(self, kernel: Netfilter, version: int) -> None:
         now = monotonic()
