@@ -7,6 +7,7 @@ commit and load average. The pages are written at the end.
     python -m bench --list          what there is
     python -m bench demo arp        only these
     python -m bench --metallb DIR   with the README's comparison, which is not recorded otherwise
+    python -m bench --traefik FILE  the same for the visitors
 """
 
 import argparse
@@ -91,7 +92,9 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(known)} (default: all)")
     parser.add_argument("--list", action="store_true", help="print the command of each, and run none")
     parser.add_argument("--metallb", type=Path, metavar="DIR", help="as for python -m bench.compare")
+    parser.add_argument("--traefik", type=Path, metavar="FILE", help="as for python -m bench.visitors")
     args = parser.parse_args(argv)
+    known["visitors"].append(f"--traefik={args.traefik.absolute()}" if args.traefik else "--trial")
     if args.metallb:
         for name in ("compare", "visitors"):
             known[name].append(f"--metallb={args.metallb.absolute()}")

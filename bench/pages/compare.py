@@ -97,7 +97,10 @@ def _visitors(runs: Sequence[visits.Run], product: Product, traefik: str, policy
     if not (seen := [visits.experience(one, chosen) for one in visits.visits(runs, product)]):
         return _UNKNOWN
     errors = max(one.errors.total() for one in seen)
-    return f"{errors} error{'s' * (errors != 1)}, {_seconds(max(one.longest_wait_s for one in seen))} s"
+    prefix = "" if all(one.recovered for one in visits.visits(runs, product)) else "at least "
+    return (
+        f"{prefix}{errors} error{'s' * (errors != 1)}, {_seconds(max(one.longest_wait_s for one in seen))} s"
+    )
 
 
 def headline(found: Comparison, visited: Sequence[visits.Run] = (), *further: list[str]) -> list[str]:

@@ -70,7 +70,7 @@ def _remarks(runs: Sequence[Run]) -> Iterable[str]:
             yield f"* Run {number} ({run.product}) could not be measured: `{run.error.splitlines()[0]}`"
         elif not run.visit.recovered:
             yield f"* Run {number} ({run.product}) ended before the recovery, so its figures are lower bounds."
-    yield from (f"* {limit.line()}" for limit in results.limits(runs) if limit.failed)
+    yield from (f"* {limit.line()}" for limit in results.limits(runs) if not limit.kept)
 
 
 def measured(runs: Sequence[Run]) -> list[str]:

@@ -4,13 +4,14 @@ Each product gets one lab, which needs root. Its runs replace that product's in 
 docs/figures/visitors.md. Exits with 1 if a promise was broken, or a lab has failed.
 
 examples:
-  python -m bench.visitors                                  vipring with the reporter and without, in 25 minutes
-  python -m bench.visitors --metallb ../metallb             MetalLB too
-  python -m bench.visitors --trial --product reporter       one power cut and one pause, which are not recorded
+  python -m bench.visitors --trial --product reporter               one power cut and one pause, not recorded
+  python -m bench.visitors --traefik ../traefik                     vipring with the reporter and without, in 25 minutes
+  python -m bench.visitors --traefik ../traefik --metallb ../metallb   MetalLB too
 """
 
 import argparse
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -43,6 +44,8 @@ from vipring.terminal import end_as_interrupted
 CUTS: Final = 5
 PAUSES_S: Final = (1, 2, 3, 4)
 """Only vipring with the reporter gets these."""
+_OLDEST_TRAEFIK: Final = [3, 7, 6]
+"""Earlier ones repeat a GET alike, but refuse uploads with these settings."""
 _PRODUCTS: Final = {product.name.lower(): product for product in reversed(Product)}
 
 
@@ -93,7 +96,9 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         metavar="N",
         help=f"power cuts in each lab (default: {CUTS})",
     )
-    parser.add_argument("--traefik", type=Path, metavar="FILE", help="use this program instead of the lab's")
+    parser.add_argument(
+        "--traefik", type=Path, metavar="FILE", help="Traefik 3.7.6 or later; a trial may use the lab's"
+    )
     parser.add_argument("--logs", type=Path, metavar="DIR", help="keep each lab's logs in a folder of DIR")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--add", action="store_true", help="keep the recorded runs, and add the new ones")
@@ -116,6 +121,10 @@ def measure(args: argparse.Namespace, product: Product, scratch: Path, runs: lis
     release = subprocess.run([traefik, "version"], capture_output=True, text=True, check=True).stdout.split()[
         1
     ]
+    if not args.trial and [*map(int, re.findall(r"\d+", release)[:3])] < _OLDEST_TRAEFIK:
+        raise ChaosError(
+            f"the manual's settings need a newer Traefik than {release}; add --traefik or --trial"
+        )
     kept = [run for run in results.recorded() if args.add or run.product is not product]
     first = len(runs)
 

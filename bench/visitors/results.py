@@ -60,6 +60,8 @@ def experience(visit: Visit, of: Iterable[Kind]) -> Experience:
 def limits(runs: Sequence[Run]) -> list[Limit]:
     """The promises of vipring with the reporter. Each holds for the worst run."""
     found = []
+    if judged := [run.visit for run in runs if run.visit and run.product is Product.REPORTER]:
+        found.append(Limit("runs without a recovery", sum(not one.recovered for one in judged), 0, ""))
     if cuts := visits(runs, Product.REPORTER):
         for traefik, bound in LONGEST_WAIT_S.items():
             longest_s = max(experience(one, kinds(traefik=traefik)).longest_wait_s for one in cuts)

@@ -47,7 +47,7 @@ def _death(name: str, summary: str, limits: Mapping[Time, float], act: Act, runs
 def _judged(name: str, summary: str, limits: Mapping[Time, float], act: Act, runs: int = 3) -> Case:
     """A death in the ordinary cluster."""
     case = _death(name, summary, {**limits, **_OPEN_CONNECTIONS, Time.LONGEST_WAIT: 10.0}, act, runs)
-    return replace(case, never=(*case.never, Count.UNRECORDED, Count.UNMARKED_EARLY))
+    return replace(case, never=(*case.never, Count.UNRECORDED, Count.UNMARKED_EARLY, Count.HUNG))
 
 
 def _cut(name: str, summary: str, act: Act, *never: Count, runs: int = 3) -> Case:
@@ -103,9 +103,9 @@ _SERIES: Final[tuple[Series, ...]] = (
                 never=(*_IN_NO_CUT, Count.UNMARKED, Count.LEFT_OPEN),
             ),
             Case(
-                "cut-7",
-                "for 7 s, so it returns while SYNs to its Pods are refused",
-                partial(acts.return_after_refusals, node="n2", seconds=7),
+                "cut-6",
+                "for 6 s, so it returns while SYNs to its Pods are refused",
+                partial(acts.return_after_refusals, node="n2", seconds=6),
                 3,
                 {Time.SERVED: 1.0},
                 never=_IN_NO_CUT,

@@ -193,14 +193,20 @@ async def running(
 
 
 @contextlib.asynccontextmanager
-async def running_browser(
+async def running_browsers(
     directory: Path, enter: Sequence[str], groups: Sequence[browser.Group]
 ) -> AsyncIterator[Clients]:
-    """The same for Chromium's visitors, in one place."""
-    path = directory / f"visitors-{time.monotonic():.0f}.jsonl"
+    """The same for Chromium's visitors, in one place.
+
+    The new visitors get a browser of their own. They fill its pool of sockets, which would close those of the open pages.
+    """
+    processes = {}
     async with contextlib.AsyncExitStack() as stack:
-        process = await _start(stack, enter, browser.__file__, path, groups)
-        yield Clients([group.name for group in groups], {path: process})
+        for new in (False, True):
+            path = directory / f"{'new' if new else 'open'}-{time.monotonic():.0f}.jsonl"
+            chosen = [group for group in groups if group.new == new]
+            processes[path] = await _start(stack, enter, browser.__file__, path, chosen)
+        yield Clients([group.name for group in groups], processes)
 
 
 async def _start(

@@ -179,7 +179,7 @@ async def _death(site: Site, node: str, *, steered: bool) -> Result:
     counts[Count.COUNTED] = metrics.increase(before, await metrics.resets(site, survivors))
     counts[Count.UNRECORDED] = int(not await metrics.in_timeline(site, node, counts[Count.COUNTED]))
     counts[Count.UNMARKED_EARLY] = len(changes.unmarked())
-    seen = patient(outages[name] for name in SITES)
+    seen = patient(outages[name] for name in (FRONT, *SITES))
     times = request_times(outages) | seen.times | dict(sorted(hangs.items()))
     return Result(times | acts.mark_times(changes, node, cut), counts | seen.counts, outages, note=note)
 

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from enum import StrEnum
+from typing import Final
 
 import msgspec
 
 from chaos.website.clients import THROUGH_TRAEFIK, TO_CLUSTER_IP, WITH_AFFINITY, Outage
+
+_HANG_S: Final = 15.0
+"""No busy machine explains a longer wait, so it counts in each run, and not only in the median."""
 
 
 class Time(StrEnum):
@@ -44,6 +48,7 @@ class Count(StrEnum):
     WRONGED = "wrongly marked or withdrawn"
     UNMARKED_EARLY = "marks removed while the node was dead"
     ERRORS = "errors of a patient client"
+    HUNG = "patient clients that waited for over 15 s"
     RESTARTED = "restarted or deleted"
     CROWDED = "rollouts that left a node without a reporter"
     IDLE = "idle connections"
@@ -71,9 +76,13 @@ def worst(outages: Mapping[str, Outage]) -> dict[Time, Outage]:
 def patient(outages: Iterable[Outage]) -> Result:
     """What these patient clients got together."""
     found = list(outages)
+    waits = [one.longest_wait_s or 0.0 for one in found]
     return Result(
-        {Time.LONGEST_WAIT: max(one.longest_wait_s or 0.0 for one in found)},
-        {Count.ERRORS: sum(one.patient_failed for one in found)},
+        {Time.LONGEST_WAIT: max(waits)},
+        {
+            Count.ERRORS: sum(one.patient_failed for one in found),
+            Count.HUNG: sum(wait_s > _HANG_S for wait_s in waits),
+        },
     )
 
 

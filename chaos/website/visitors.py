@@ -50,6 +50,8 @@ _TLS_FLAGS: Final = (
     f"--entrypoints.websecure.address=:{_TLS_PORT}",
     "--entrypoints.websecure.http.tls=true",
 )
+_SETTLE_S: Final = 8.0, 10.0
+"""Chromium's start keeps the machine busy for some seconds. The fault must not always meet the same moment of a timer."""
 _DAEMON_SETS: Final = "/apis/apps/v1/namespaces/default/daemonsets"
 
 
@@ -152,11 +154,10 @@ async def _visiting(site: Site) -> AsyncIterator[clients.Clients]:
         for kind in KINDS
     ]
     doomed = (await site.pod(APP, OWNER)).metadata.name
-    async with clients.running_browser(site.lab.run_dir, site.outside, groups) as running:
+    async with clients.running_browsers(site.lab.run_dir, site.outside, groups) as running:
         await steering.until_announced(site, by_owner=True, services=SERVICES)
         await acts.warm_up(running, dict.fromkeys(running.names, doomed))
-        # The fault must not come at the same moment of a kubelet's or Traefik's timers each time.
-        await anyio.sleep(site.rng.uniform(0, 2))
+        await anyio.sleep(site.rng.uniform(*_SETTLE_S))
         yield running
 
 

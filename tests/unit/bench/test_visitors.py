@@ -37,6 +37,7 @@ def test_each_promise_holds_for_the_worst_run():
     assert broken(replace(run(), visit=replace(run().visit, unmarked=1))) == [
         "marks removed from a dead node"
     ]
+    assert broken(replace(run(), visit=replace(run().visit, recovered=False))) == ["runs without a recovery"]
     assert broken(run(errors=500, wait_s=60, product=Product.METALLB)) == []
 
 
