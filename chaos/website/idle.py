@@ -46,7 +46,8 @@ def tally(
     """Sort the broken connections by whether the death of `node` would explain them. The `told` ones got their error while idle."""
 
     def kind(path: Path) -> Count:
-        if path.node != node or path.target is Target.SPARED:
+        through = path.target is Target.LOAD_BALANCER and path.source == node
+        if not through and (path.node != node or path.target is Target.SPARED):
             return Count.RESET_OTHERS
         return Count.RESET_API if path.target is Target.API else Count.RESET_PODS
 

@@ -143,14 +143,15 @@ def test_the_worst_site_counts_and_reused_ports_are_compared_with_fresh_ones():
 @pytest.mark.parametrize(
     ("broken", "count", "left_open"),
     [
-        (Path("n1", "n2", Target.CLUSTER_IP), Count.RESET_PODS, 7),
-        (Path("n1", "n2", Target.LOAD_BALANCER), Count.RESET_PODS, 7),
-        (Path("n2", "n1", Target.LOAD_BALANCER), Count.RESET_OTHERS, 8),
-        (Path("n3", "n2", Target.POD), Count.RESET_PODS, 7),
-        (Path("n1", "n2", Target.API), Count.RESET_API, 7),
-        (Path("n1", "n2", Target.SPARED), Count.RESET_OTHERS, 8),
-        (Path("n2", "n1", Target.API), Count.RESET_OTHERS, 8),
-        (Path("n1", "n3", Target.POD), Count.RESET_OTHERS, 8),
+        (Path("n1", "n2", Target.CLUSTER_IP), Count.RESET_PODS, 9),
+        (Path("n1", "n2", Target.LOAD_BALANCER), Count.RESET_PODS, 9),
+        (Path("n2", "n1", Target.LOAD_BALANCER), Count.RESET_PODS, 9),
+        (Path("n3", "n1", Target.LOAD_BALANCER), Count.RESET_OTHERS, 10),
+        (Path("n3", "n2", Target.POD), Count.RESET_PODS, 9),
+        (Path("n1", "n2", Target.API), Count.RESET_API, 9),
+        (Path("n1", "n2", Target.SPARED), Count.RESET_OTHERS, 10),
+        (Path("n2", "n1", Target.API), Count.RESET_OTHERS, 10),
+        (Path("n1", "n3", Target.POD), Count.RESET_OTHERS, 10),
     ],
 )
 def test_only_connections_to_the_nodes_marked_pods_and_api_server_may_break(broken, count, left_open):
