@@ -35,7 +35,7 @@ from chaos.scenarios import SCENARIOS
 
 BROKEN: Final = ROOT / ".lab" / "broken"
 """What client, observer, tap and speakers wrote in runs that broke a promise."""
-BUDGET_MIN: Final = 65.0
+BUDGET_MIN: Final = 70.0
 """No scenario is begun that its measured runs would carry beyond it."""
 INTERRUPTED: Final = (130, -signal.SIGINT)
 """How `python -m chaos run` ends after SIGINT, and before it has begun."""
