@@ -310,11 +310,20 @@ class Reconciler:
         ours = held or FROM_POOL in service.metadata.annotations
         why = awaited_pool(service, current, self.allocator) if ours else ""
         write = self._writes.open.get(key)
-        if outcome := self.grace.outcome(service, current, why):
+        former = former_addresses(service, write)
+        if outcome := self.grace.outcome(
+            service, current, why if current else self._awaited(service, former)
+        ):
             keep_requested(service, self.allocator)
         else:
-            outcome = converge(service, current, self.allocator, former_addresses(service, write))
+            outcome = converge(service, current, self.allocator, former)
         return with_former(service, write, outcome, current if why else ())
+
+    def _awaited(self, service: Service, former: tuple[Address, ...]) -> str:
+        """Why a Service without an address takes none from the present pools yet; empty if it may."""
+        if self.config is None or not self.config.pools or any(map(self.allocator.covers, former)):
+            return ""
+        return awaited_pool(service, former, self.allocator)
 
     def _wait(self, service: Service) -> Step:
         """The step for a pending Service while there is no configuration: an Event says so."""
@@ -437,6 +446,8 @@ class Reconciler:
 
     def _load(self, config: Config, *, mended: bool) -> LogFact:
         self.allocator.set_pools(config.pools, config.source)
+        if self.config is None or self.config.pools != config.pools:
+            self.grace.pools_changed()
         self.config = config
         self._use_reader = UseReader(config, self.allocator.reservations, self._lb_class)
         self._queue_all()

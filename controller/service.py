@@ -359,9 +359,10 @@ def _allocate(
     if needs_both(service) and len(versions_of(service)) < 2:
         raise AllocationError(_not_enough(service))
     requested = requested_addresses(service)
-    if former:
+    # Two former addresses may now be in different pools, so each is also tried alone.
+    for wanted in dict.fromkeys((tuple(former), *zip(former))) if former else ():
         with contextlib.suppress(AllocationError):
-            return _allocate_with(service, [*dict.fromkeys((*requested, *former))], terms, allocator)
+            return _allocate_with(service, [*dict.fromkeys((*requested, *wanted))], terms, allocator)
     return _allocate_with(service, requested, terms, allocator)
 
 

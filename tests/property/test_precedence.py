@@ -91,7 +91,8 @@ def test_its_own_request_outranks_a_former_address_but_not_that_of_another():
 
 def test_a_service_that_another_pool_has_served_stays_there():
     cluster = without_pool(Cluster(resources(POOL), service()))
-    assert cluster.apply(resources(OTHER)) == cluster.apply(resources(POOL, OTHER)) == ["198.18.2.0"]
+    assert cluster.apply(resources(OTHER)) == []
+    assert cluster.after(GRACE_S) == cluster.apply(resources(POOL, OTHER)) == ["198.18.2.0"]
     assert FORMER not in cluster.services["web"].metadata.annotations
 
 

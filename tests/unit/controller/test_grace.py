@@ -174,3 +174,29 @@ def test_a_request_for_the_kept_address_wins_and_another_is_kept():
         cluster.put(each)
     cluster.after(0)
     assert (cluster.after(GRACE_S), cluster.ips("fixed")) == (["198.18.2.1"], [B0])
+
+
+def without_pools(cluster):
+    cluster.apply(resources())
+    assert cluster.after(GRACE_S) == []
+    return cluster
+
+
+@pytest.mark.parametrize("restart", [False, True])
+def test_a_service_waits_for_its_own_pool_if_another_returns_first(restart):
+    cluster = without_pools(Cluster(resources(A, B), service(ingress=[B0])))
+    cluster.after(3 * GRACE_S)
+    cluster.apply(resources(A))
+    cluster = cluster.restarted() if restart else cluster
+    assert cluster.after(GRACE_S - 1) == []
+    assert "in case its pool returns" in cluster.core.pending["default/web"].error
+    assert cluster.apply(resources(A, B)) == [B0]
+    assert (cluster.core.pending, cluster.core.grace.waiting) == ({}, {})
+
+
+def test_a_dual_stack_service_keeps_one_address_if_its_pool_returns_split_by_family():
+    cluster = Cluster(resources(pool("both", f"{A0}/29", f"{SIX}/125")), dual())
+    assert cluster.ips() == [A0, SIX]
+    assert without_pools(cluster).apply(resources(pool("four", f"{A0}/29"), pool("six", f"{SIX}/125"))) == [
+        A0
+    ]
