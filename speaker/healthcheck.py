@@ -11,6 +11,8 @@ import anyio
 import httpx2
 
 from cluster.api.tls import client_context
+from cluster.objects import Node, Service, host_ip_of
+from cluster.services.families import version_in, versions_of
 from speaker.decide.decider import Decider
 
 _TIMEOUT_S: Final = 0.5
@@ -47,10 +49,20 @@ class HealthChecks:
     async def _ask(self, client: httpx2.AsyncClient, keys: Iterator[str]) -> None:
         decider = self._decider
         for key in keys:
-            host, service = decider.node_object(decider.node).host_ip, decider.services.get(key)
-            port = service.spec.health_check_node_port if service is not None else 0
-            lags = bool(host and port) and await _lags(client, host, port)
+            lags = False
+            if (service := decider.services.get(key)) and (port := service.spec.health_check_node_port):
+                for host in _hosts(decider.node_object(decider.node), service):
+                    lags = lags or await _lags(client, host, port)
             self._put(partial(decider.warmup.answered, key, lags=lags))
+
+
+def _hosts(node: Node, service: Service) -> list[str]:
+    """The node's address in each IP family of the Service, or else its first. kube-proxy answers for one family on each."""
+    found = (
+        host_ip_of([each for each in node.status.addresses if version_in(each.address) == version])
+        for version in versions_of(service)
+    )
+    return [*filter(None, found)] or [*filter(None, [node.host_ip])]
 
 
 async def _lags(client: httpx2.AsyncClient, host: str, port: int) -> bool:

@@ -457,7 +457,10 @@ class Decider(DecisionState):
         if not announced:
             return None
         view = dataclasses.replace(view, addresses=announced)
-        return self.warmup.apply(view, self._views.get(key), self._now) if self._rules.extensions else view
+        if not self._rules.extensions:
+            return view
+        routed = any(self._announced_by(address, view.key) & ANYCAST for address in announced)
+        return self.warmup.apply(view, self._views.get(key), self._now, routed=routed)
 
     def _change(self, address: Address, now: float) -> OwnerChange | None:
         previous = self._before[address]

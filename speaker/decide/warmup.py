@@ -21,7 +21,8 @@ class EndpointWarmup:
     Service's nodes are new, the earliest ones count at once.
 
     The own `node` also asks its kube-proxy, and waits for up to LAG_S while that lags. The other speakers elect it
-    earlier, but the owner answers until its successor takes over.
+    earlier, but the owner answers until its successor takes over. In layer 2, that also holds for an owner whose Pod is
+    terminating but still serves, as in a rollout of one replica.
 
     A Service whose policy changes to Cluster counts as Local for the same time. Until kube-proxy has seen that change,
     it drops the traffic on nodes without an endpoint.
@@ -36,15 +37,23 @@ class EndpointWarmup:
         self._lags: dict[str, bool] = {}
         """The Services about which kube-proxy is asked, and whether it has been found to lag."""
         self._since: dict[str, dict[str, float]] = {}
+        self._outgoing: set[str] = set()
+        """The Services whose terminating endpoints count as ready, until kube-proxy no longer lags."""
         self._newly_cluster: dict[str, float] = {}
         self.newly_spread: Final[dict[str, float]] = {}
 
-    def apply(self, view: ServiceView, before: ServiceView | None, now: float) -> ServiceView:
-        """The view to elect with. `before` is the previous result, or None if the Service had no address."""
+    def apply(
+        self, view: ServiceView, before: ServiceView | None, now: float, *, routed: bool = False
+    ) -> ServiceView:
+        """The view to elect with. `before` is the previous result, or None if the Service had no address.
+
+        `routed`: BGP announces it. The old node then withdraws its route at once, so the new one must not wait.
+        """
         since = self._since.pop(view.key, {})
         lags = self._lags.pop(view.key, None if self._node in since else False)
         spread_at = self.newly_spread.pop(view.key, None)
         cluster_at = self._newly_cluster.pop(view.key, now)
+        self._outgoing.discard(view.key)
         if not self._settle_s or before is None:
             return view
         if not view.local:
@@ -59,7 +68,12 @@ class EndpointWarmup:
         ready = _ready(view)
         fresh = {node: since.get(node, now) for node in ready - _ready(before)}
         fresh = {node: at for node, at in fresh.items() if now - at < self._wait_s(lags=lags)}
-        if fresh.keys() == ready:
+        outgoing: set[str | None] = set()
+        if fresh.keys() == ready and self._node in fresh and lags is not None and not routed:
+            outgoing.update({each.node for each in view.endpoints if each.serving} & _ready(before))
+        if outgoing:
+            self._outgoing.add(view.key)
+        elif fresh.keys() == ready:
             # In a rolling update, the previous node's kube-proxy has seen its endpoint by now.
             first = min(fresh.values(), default=now)
             fresh = {node: at for node, at in fresh.items() if at > first}
@@ -71,6 +85,8 @@ class EndpointWarmup:
         endpoints = tuple(
             dataclasses.replace(each, ready=False, serving=True)
             if each.ready and each.node in fresh
+            else dataclasses.replace(each, ready=True)
+            if each.serving and each.node in outgoing
             else each
             for each in view.endpoints
         )
@@ -93,6 +109,7 @@ class EndpointWarmup:
         """The Service has no address any more."""
         self._since.pop(key, None)
         self._lags.pop(key, None)
+        self._outgoing.discard(key)
         self._newly_cluster.pop(key, None)
         self.newly_spread.pop(key, None)
 
@@ -103,6 +120,7 @@ class EndpointWarmup:
             for key, since in self._since.items()
             if now - min(since.values()) >= self._wait_s(lags=self._lags.get(key))
         ]
+        warm += self._outgoing - self._lags.keys()
         edits = chain(self._newly_cluster.items(), self.newly_spread.items())
         return warm + [key for key, at in edits if now - at >= self._settle_s]
 

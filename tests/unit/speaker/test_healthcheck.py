@@ -7,11 +7,11 @@ import pytest
 from anyio.abc import SocketAttribute
 from msgspec.structs import replace
 
-from cluster.objects import NodeAddress, NodeStatus
+from cluster.objects import EndpointConditions, NodeAddress, NodeStatus
 from election.order import Order
 from speaker.decide.decider import Decider
 from speaker.decide.warmup import LAG_S
-from speaker.healthcheck import HealthChecks
+from speaker.healthcheck import HealthChecks, _hosts
 from tests.unit.speaker.builders import CONFIG, VIP, node, piece, service
 from tests.unit.speaker.decide.builders import NODES
 
@@ -80,6 +80,54 @@ def test_what_ends_the_wait_at_once(event):
     made = lagging()
     event(made)
     assert (owner_at(made, 5.0), made.warmup.questions()) == (NEW, [])
+
+
+def rolled_out(*, serving=True):
+    """The one old Pod terminates as soon as the new one is ready."""
+    made = decider_of(NEW, OLD)
+    made.set_slice(piece("web", OLD, NEW))
+    made.take(0.0)
+    made.warmup.answered(WEB, lags=True)
+    terminate(made, serving=serving)
+    return made
+
+
+def terminate(made, *, serving):
+    new, old = piece("web", NEW, OLD).endpoints
+    ending = replace(old, conditions=EndpointConditions(ready=False, serving=serving, terminating=True))
+    made.set_slice(replace(piece("web"), endpoints=[new, ending]))
+
+
+@pytest.mark.parametrize(
+    "event",
+    [lambda made: made.warmup.answered(WEB, lags=False), lambda made: terminate(made, serving=False)],
+    ids=["kube-proxy is ready", "the old Pod ends"],
+)
+def test_a_rollout_of_one_replica_waits_while_kube_proxy_lags_and_the_old_pod_serves(event):
+    made = rolled_out()
+    assert (owner_at(made, 0.1), owner_at(made, 0.5)) == (OLD, OLD)
+    event(made)
+    assert (owner_at(made, 0.6), made.warmup.due(0.7)) == (NEW, [])
+
+
+def test_that_wait_has_the_same_limit():
+    made = rolled_out()
+    assert (owner_at(made, 0.1), owner_at(made, LAG_S - 0.1), owner_at(made, LAG_S)) == (OLD, OLD, NEW)
+
+
+@pytest.mark.parametrize(
+    ("cluster_ips", "hosts"),
+    [
+        (["2001:2::1"], ["2001:2::a"]),
+        (["198.18.9.1", "2001:2::1"], ["198.18.0.1", "2001:2::a"]),
+        ([], ["198.18.0.1"]),
+    ],
+)
+def test_kube_proxy_is_asked_in_each_family_of_the_service(cluster_ips, hosts):
+    addresses = [NodeAddress("InternalIP", each) for each in ("198.18.0.1", "2001:2::a")]
+    web = service("web", str(VIP))
+    web = replace(web, spec=replace(web.spec, cluster_ip="", cluster_ips=cluster_ips))
+    assert _hosts(replace(node(NEW), status=NodeStatus(addresses=addresses)), web) == hosts
 
 
 def test_the_end_of_another_pod_does_not():

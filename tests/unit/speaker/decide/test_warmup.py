@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from ipaddress import ip_address
 
 from election.model import EndpointView, ServiceView
@@ -41,6 +42,12 @@ def test_of_pods_that_replace_others_the_first_one_counts_when_the_last_old_one_
     assert counted(without) == {"b"}
     assert warmup.due(13.0) == ["default/web"]
     assert counted(warmup.apply(view("b", "c"), without, 13.0)) == {"b", "c"}
+
+
+def test_a_terminating_pod_keeps_the_address_in_layer_2_but_not_the_route() -> None:
+    rollout = replace(view(), endpoints=(EndpointView("a", ready=False, serving=True), *view("b").endpoints))
+    for routed, node in ((False, "a"), (True, "b")):
+        assert counted(EndpointWarmup(2.0, "b").apply(rollout, view("a"), 1.0, routed=routed)) == {node}
 
 
 def test_nobody_waits_under_policy_cluster_at_first_sight_or_without_a_time() -> None:
