@@ -24,6 +24,10 @@ class AnycastAddresses:
         self._node = node
         self._looked_up: set[Address] = set()
         self._depending: set[Address] = set()
+        self._left_to: dict[str, set[Address]] = {}
+        """The addresses that this node does not announce, by one node that does."""
+        self._announcer: dict[Address, str] = {}
+        """The inverse."""
         self._known: set[Address] = set()
         """Addresses that some node has announced since a Service got them."""
         self.nobodys: Final[set[Address]] = set()
@@ -41,7 +45,8 @@ class AnycastAddresses:
         answers = {each.key: announces(self._election, each, address)(self._node) for each in services}
         found = [key for key, answer in answers.items() if answer.refusal is None]
         self._looked_up.add(address)
-        if found or self.is_anyones(address, services):
+        self._note_announcer(address, None if found else self._any_node(address, services))
+        if found or address in self._announcer:
             self._known.add(address)
             self.nobodys.discard(address)
         else:
@@ -62,15 +67,34 @@ class AnycastAddresses:
         """The address is unused, or no longer anycast."""
         for known in (self._looked_up, self._depending, self._known, self.nobodys):
             known.discard(address)
+        self._note_announcer(address, None)
+
+    def _note_announcer(self, address: Address, node: str | None) -> None:
+        if (before := self._announcer.pop(address, None)) is not None:
+            self._left_to[before].remove(address)
+            if not self._left_to[before]:
+                del self._left_to[before]
+        if node is not None:
+            self._announcer[address] = node
+            self._left_to.setdefault(node, set()).add(address)
 
     def is_anyones(self, address: Address, services: Iterable[ServiceView]) -> bool:
         """Whether there is a node that announces the address for one of these Services."""
-        answers = (announces(self._election, each, address) for each in services)
-        return any(answer(node).refusal is None for answer in answers for node in self._election.eligible)
+        return self._any_node(address, services) is not None
+
+    def _any_node(self, address: Address, services: Iterable[ServiceView]) -> str | None:
+        answers, nodes = (
+            (announces(self._election, each, address) for each in services),
+            self._election.eligible,
+        )
+        return next((node for answer in answers for node in nodes if answer(node).refusal is None), None)
 
     def moved(self, node: str | None) -> Collection[Address]:
         """The addresses to recompute after a node was added, changed or removed. None stands for any other node."""
-        return tuple(self._looked_up if node == self._node else self._depending)
+        if node == self._node:
+            return tuple(self._looked_up)
+        changed = (name for name in self._left_to if name == node or name not in self._election.eligible)
+        return self._depending.union(*(self._left_to[name] for name in changed))
 
     def announcing(self, address: Address, services: Iterable[ServiceView], known: Alike) -> frozenset[str]:
         """The nodes that announce the address and have a peer for it. `known` keeps the results, which most Services share."""

@@ -155,7 +155,7 @@ class SpreadPlanner:
             self._lingering.setdefault(address, self._now + LINGER_S)
         else:
             self._lingering.pop(address, None)
-        known.how, known.other_ports = how or known.how, other_ports
+        known.how, known.other_ports = how or known.how, other_ports if links else frozenset()
         had_maps = bool(self._maps)
         before, known.wanted = known.wanted, {link: self._map(link, known.how.rule) for link in links}
         for each in before.values():

@@ -81,3 +81,12 @@ def test_what_was_announced_on_a_vanished_interface_only_is_announced_no_more() 
     assert announced.interfaces_changed([]) == [ServiceWithdrawn(WEB, "interfaceDown")]
     assert not announced.is_announcing(IP)
     assert announced.reported(IP, "eth1") == [ServiceAnnounced(WEB)]
+
+
+def test_a_service_that_was_deleted_during_a_handover_is_withdrawn_when_that_is_called_off() -> None:
+    announced = Announcements(lambda _: False)
+    announced.decided(offered(WEB, API))
+    announced.reported(IP, "eth0")
+    assert announced.decided(Decisions((), frozenset(), (), {WEB: "notOwner", API: "notOwner"})) == []
+    assert announced.decided(offered(WEB)) == [ServiceWithdrawn(API, "notOwner")]
+    assert announced.shown() == [WEB]

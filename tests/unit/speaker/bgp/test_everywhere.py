@@ -35,6 +35,15 @@ def test_under_policy_local_an_endpoint_on_the_node_is_needed(policy, expected):
     assert set(made.everywhere(VIP).values()) == {Reason.NO_ENDPOINTS}
 
 
+def test_a_node_that_does_not_announce_counts_the_death_of_the_last_one_that_does():
+    made, counts = decider("Local", "n1", endpoints=("n2", "n3")), []
+    for members in (["n1", "n2", "n3"], ["n1", "n3"], ["n1"], ["n1", "n2"]):
+        made.set_members(members, "changed")
+        assert not announced(made)
+        counts.append(made.unowned)
+    assert counts == [0, 0, 1, 0]
+
+
 def test_nobody_is_elected():
     made = decider()
     changes = []

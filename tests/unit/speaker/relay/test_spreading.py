@@ -186,6 +186,22 @@ def test_any_port_may_be_open_if_a_service_has_more_than_a_speaker_holds():
         assert bool(cluster["n1"].kernel.of(PortsListed)) == listed
 
 
+def test_a_node_without_its_segment_keeps_no_port_out_of_spreading():
+    cluster = started(2, simulated=["n1"])
+    machine = cluster["n1"]
+    cluster.set_service("a", VIP, on=["n1"], spread=True, ports=[(80, "TCP")])
+    cluster.set_service("b", VIP, on=["n1"], ports=[(53, "UDP")])
+    cluster.run(1)
+    assert machine.kernel.of(OtherPort)
+    machine.core.set_segments([], cluster.now)
+    cluster.run(1)
+    cluster.set_service("b", VIP, on=["n1"], spread=True, ports=[(53, "UDP")])
+    cluster.run(1)
+    machine.core.set_segments(machine.segments, cluster.now)
+    cluster.run(5)
+    assert not machine.kernel.of(OtherPort)
+
+
 def test_the_ports_of_a_service_that_only_shares_the_address_are_left_alone():
     cluster = started(2, simulated=["n1"])
     cluster.set_service("a", VIP, on=["n1"], spread=True, ports=[(80, "TCP")])
