@@ -154,7 +154,10 @@ class Speaker:
         decider.set_members((), "")
         self._events = ServiceEvents(node, decider.services)
         loop = Loop(put=self._put, emit=self._apply, record=self._events.record)
-        self._bgp = Bgp(node, decider, loop, self._settled, rng=self._rng)
+        pods = SpeakerPods(own_address=ring.bind_address if ring is not None else "")
+        self._bgp = Bgp(
+            node, decider, loop, self._settled, rng=self._rng, pod_stays=partial(pods.stays_on, node)
+        )
         announcers: list[Announcer] = [Layer2(node, responder, decider, loop)]
         if ndp is not None:
             announcers.append(
@@ -184,7 +187,6 @@ class Speaker:
         )
         announcers += (self._bgp, relaying)
         self._gate = StartGate()
-        pods = SpeakerPods(own_address=ring.bind_address if ring is not None else "")
         reach = Reachability(ring.port if ring is not None else DEFAULT_RING_PORT)
         keeper = self._ring = self._keeper(ring, decider, pods, reach) if ring is not None else None
         self._leased = [each for each in announcers if isinstance(each, LeaseHolder)]

@@ -46,19 +46,27 @@ class Bgp(Announcer, Advertiser):
     """The BGP announcer. It has no readiness check or link monitor: a session that is down affects neither layer 2 nor the Pod.
 
     `settled` returns whether every input has been decided. Sessions open only then, so that a router gets all routes
-    at once after a graceful restart.
+    at once after a graceful restart. `pod_stays` returns whether this speaker's Pod is known not to be deleted.
     """
 
     protocol = BGP
 
     def __init__(
-        self, node: str, decider: DecisionView, loop: Loop, settled: Callable[[], bool], *, rng: random.Random
+        self,
+        node: str,
+        decider: DecisionView,
+        loop: Loop,
+        settled: Callable[[], bool],
+        *,
+        rng: random.Random,
+        pod_stays: Callable[[], bool] = lambda: False,
     ) -> None:
         self.announced = Announcements(lambda _: False)
         self._node = node
         self._decider = decider
         self._loop = loop
         self._settled = settled
+        self._pod_stays = pod_stays
         self._routes = Routes()
         self._rng = rng
         self._routers: PeerSessions | None = None
@@ -311,8 +319,12 @@ class Bgp(Announcer, Advertiser):
 
     @override
     def close(self) -> None:
-        """Close the sessions without a NOTIFICATION, so that the routers keep the routes (RFC 4724)."""
+        """Close the sessions without a NOTIFICATION, so that the routers keep the routes (RFC 4724).
+
+        If the speaker of a cordoned node stops although its Pod stays, the node is shutting down. Its routes then go at once.
+        """
         self._leaving = True
         if self._routers is not None:
             self._routers.watch.close()
-            self._routers.close()
+            cordoned = self._decider.node_object(self._node).spec.unschedulable
+            self._routers.close(withdraw=cordoned and self._pod_stays())

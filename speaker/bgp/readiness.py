@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from functools import cached_property
 from typing import Final, NamedTuple
 
-from cluster.config.model import Peer
+from cluster.config.model import BgpAdvertisement, Peer, selected
 from cluster.text import few
 from speaker.bgp.names import place_of
 from speaker.decide.readonly import DecisionView
@@ -55,7 +55,9 @@ class Expectation:
         stable = (each for each in self._own if each.up_s is not None and each.up_s >= STABLE_S)
         missing = set(VERSIONS).difference(*(each.versions for each in stable))
         routers = {
-            place_of(peer) for peer in self._peers if peer.selects(labels) and any(map(peer.gets, missing))
+            place_of(peer)
+            for peer in self._peers
+            if peer.selects(labels) and any(map(peer.gets, missing)) and self._could_advertise_to(peer)
         }
         self._lacking = [peer for peer in self._peers if place_of(peer) in routers]
         """The peers, of any node, for those routers of this node that get a family for which it has no session."""
@@ -97,6 +99,20 @@ class Expectation:
     @cached_property
     def _unadvertised(self) -> list[str]:
         return self._decider.unadvertised()
+
+    def _could_advertise_to(self, peer: Peer) -> bool:
+        """Whether this node could have a route for the peer, with any Service. Refused objects might give it one."""
+        decider = self._decider
+        if self._config_error or decider.config is None:
+            return True
+        labels = self._labels(decider.node)
+        return not decider.is_excluded() and any(
+            isinstance(each, BgpAdvertisement)
+            and each.goes_to(peer)
+            and selected(each.node_selectors, labels)
+            for pool in decider.config.pools
+            for each in pool.advertisements
+        )
 
     def _labels(self, node: str) -> Mapping[str, str]:
         return self._decider.node_object(node).metadata.labels

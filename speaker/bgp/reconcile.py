@@ -94,10 +94,10 @@ class PeerSessions:
         self.watch.follow(self.by_name)
         return ended
 
-    def close(self) -> None:
-        """Close the sessions without a NOTIFICATION, so that the routers keep the routes."""
+    def close(self, *, withdraw: bool = False) -> None:
+        """Close the sessions. The routers keep the routes, unless `withdraw` sends them a NOTIFICATION."""
         for router in self.by_name.values():
-            router.stop(None)
+            router.stop(cease(Cease.SHUTDOWN) if withdraw else None)
 
     async def closed(self) -> None:
         """After `close`: wait until each router's FIN or RST has come back, at most `LAST_WORDS_S`."""

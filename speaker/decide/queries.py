@@ -16,7 +16,7 @@ from cluster.objects import Endpoint, EndpointCounts, EndpointSlice, Node, Servi
 from cluster.services.slim import is_announceable
 from election.anycast import announces
 from election.election import Election
-from election.model import NodeView, Ranking, Reason, ServiceView
+from election.model import NodeView, Ranking, Reason, ServiceView, node_refusal
 from election.order import Order, digest
 from election.relay import GroupRule, group_rule
 from election.spread import Spread, spread_of
@@ -127,6 +127,11 @@ class DecisionState:
         """Whether this node is in maintenance or excluded. It still forwards, but leaves its addresses to other nodes."""
         view = self.election.node(self.node)
         return self.in_maintenance() or (view is not None and view.excluded)
+
+    def is_excluded(self) -> bool:
+        """Whether the exclude label keeps this node from advertising any route."""
+        reason = node_refusal(self.election.node(self.node), self.election.order, anycast=True)
+        return reason is Reason.NODE_EXCLUDED
 
     def is_ours(self, service: Service) -> bool:
         """Whether a Service is a LoadBalancer of the class that this speaker serves."""

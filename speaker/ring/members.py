@@ -80,6 +80,11 @@ class SpeakerPods:
         """Every speaker pod."""
         return self._pods.values()
 
+    def stays_on(self, node: str) -> bool:
+        """Whether the node has a speaker pod that is not being deleted."""
+        pods = self._pods.values()
+        return any(pod.spec.node_name == node and pod.metadata.deletion_timestamp is None for pod in pods)
+
     def running(self) -> list[str]:
         """Addresses of the other speakers that run, sorted. The pod of a machine without power stays Running for good."""
         return sorted(self.running_nodes())

@@ -4,12 +4,14 @@ import json
 from dataclasses import replace
 from ipaddress import IPv4Address, ip_network
 
+import msgspec
 import pytest
 
 from announcer.bgp.outgoing import GRACEFUL_SHUTDOWN, Route
 from announcer.bgp.session import Changed, State
 from announcer.bgp.wire.notification import Cease
 from cluster.config.model import BgpAdvertisement, LabelRequirement, NodeSelector, Peer
+from cluster.objects import Node, NodeSpec, ObjectMeta
 from speaker.announcements import ServiceAnnounced, ServiceWithdrawn
 from speaker.announcer import Announcer
 from speaker.bgp import announcer as module
@@ -19,7 +21,7 @@ from speaker.bgp.routes import Routes
 from speaker.decide.views import MAINTENANCE_LABEL
 from tests.unit.speaker.bgp.builders import VIP, labelled
 from tests.unit.speaker.bgp.stage import ONE, PREFIX, Listener, Stage
-from tests.unit.speaker.builders import CONFIG, piece, service
+from tests.unit.speaker.builders import CONFIG, piece, pod, service
 
 TWO = Peer(64512, 64500, IPv4Address("198.18.0.2"), peer_port=1179)
 
@@ -183,3 +185,20 @@ def test_a_route_that_is_given_up_loses_its_preference():
     assert routes.route(PREFIX, ONE).local_pref == 150
     routes.set_leaving(VIP)
     assert routes.route(PREFIX, ONE).local_pref == 0
+
+
+@pytest.mark.parametrize(
+    ("cordoned", "deleted", "subcode"),
+    [(True, None, Cease.SHUTDOWN), (True, "2026-01-01T00:00:00Z", None), (False, None, None)],
+    ids=["a drained node shuts down", "its speaker is replaced", "a speaker restarts"],
+)
+def test_only_a_speaker_that_stops_for_a_shutdown_has_its_routes_withdrawn(cordoned, deleted, subcode):
+    stage = Stage()
+    stage.decider.set_node(Node(ObjectMeta(name="n1"), spec=NodeSpec(unschedulable=cordoned)))
+    own = pod("speaker", "n1", "198.18.0.11")
+    stage.pods.set_pod(
+        msgspec.structs.replace(own, metadata=ObjectMeta(name="speaker", deletion_timestamp=deleted))
+    )
+    stage.bgp.close()
+    (router,) = stage.bgp.routers.values()
+    assert getattr(router.ended, "subcode", None) == subcode

@@ -21,6 +21,7 @@ from speaker.bgp.scrape import SessionScraper, sessions_in
 from speaker.bgp.startup import StartupCheck
 from speaker.decide.changes import Offer
 from speaker.decide.decider import Decider
+from speaker.decide.views import EXCLUDE_LABEL, MAINTENANCE_LABEL
 from speaker.metrics import registry
 from speaker.readiness import sentence
 from speaker.ring.members import SpeakerPods
@@ -36,9 +37,9 @@ RACK_B = "nodeSelectors: [{matchLabels: {rack: b}}]"
 WEB = frozenset({"default/web"})
 
 
-def decider(*objects):
+def decider(*objects, advertisement=""):
     made = Decider(node="n1", order=Order.CURRENT)
-    made.set_config(config(pool(), *objects))
+    made.set_config(config(pool(), *objects, *[bgp(advertisement, "default")] * (advertisement is not None)))
     for number, (name, rack) in enumerate(RACKS.items(), 11):
         status = NodeStatus(
             addresses=[NodeAddress("Hostname", name), NodeAddress("InternalIP", f"198.18.0.{number}")]
@@ -60,6 +61,21 @@ def test_only_peers_that_select_the_node_are_expected():
     for name in (ROUTER, PEER.name, f"{ROUTER} from 198.18.0.12"):
         assert expected.missed(OtherSession("n2", name)) == f"the speaker on n2 has a session with {name}"
     assert expected.missed(OtherSession("n2", UNKNOWN, WEB)) is None
+
+
+@pytest.mark.parametrize("advertisement", [None, RACK_B, "peers: [other]"])
+def test_a_session_that_could_carry_no_route_is_not_expected(advertisement):
+    other = peer(RACK_B, "other", "myASN: 64512, peerASN: 64500, peerAddress: 198.18.0.2")
+    made = decider(peer(), other, advertisement=advertisement)
+    assert Expectation(made, [], None).met
+    assert Expectation(made, [], "BGPAdvertisement a: refused").missed(OtherSession("n2", ROUTER))
+
+
+@pytest.mark.parametrize(("label", "met"), [(EXCLUDE_LABEL, True), (MAINTENANCE_LABEL, False)])
+def test_an_excluded_node_needs_no_session_but_one_in_maintenance_does(label, met):
+    made = decider(peer())
+    made.set_node(Node(ObjectMeta(name="n1", labels={label: "true"})))
+    assert Expectation(made, [], None).met is met
 
 
 def test_another_peer_for_the_same_router_counts():
@@ -103,7 +119,9 @@ def test_one_session_is_enough_once_it_has_lasted(up_s, met):
 )
 def test_beside_an_invalid_object_what_others_still_announce_is_expected(valid, other, missed):
     """The Service has policy Local and its endpoint on n3, so this node has no route for it in any case."""
-    expected = Expectation(decider(*valid), [OwnSession(ROUTER, 9.0, "")], "BGPPeer tor: no such Secret")
+    expected = Expectation(
+        decider(*valid, advertisement=None), [OwnSession(ROUTER, 9.0, "")], "BGPPeer tor: no such Secret"
+    )
     assert not expected.met
     assert expected.nodes_to_ask([]) == ["n2", "n3"]
     assert expected.missed(other) == missed
