@@ -85,6 +85,9 @@ def speaker(argv: Sequence[str]) -> int:
     if refused := sandbox.refusal():
         return fail("speaker", refused, EXIT_FAILED)
 
+    if {"-h", "--help"} & set(argv) and (status := _speaker_help(argv)) is not None:
+        return status
+
     # All three processes need these modules. Loaded before the forks, they are in memory once.
     import ipaddress  # noqa: F401
 
@@ -96,8 +99,7 @@ def speaker(argv: Sequence[str]) -> int:
     from speaker.layer2.excluded import excluded_interfaces
 
     try:
-        # Printing the help must not cost a program that calls this function its capability.
-        launched = None if {"-h", "--help"} & set(argv) else _launch_relay()
+        launched = _launch_relay()
         excluded = excluded_interfaces()
         responder = launch(excluded)
     except AnnouncerError as error:
@@ -127,6 +129,17 @@ def speaker(argv: Sequence[str]) -> int:
         ndp.close()
         if relay is not None:
             relay.stop()
+
+
+def _speaker_help(argv: Sequence[str]) -> int | None:
+    """Print the help without forking or dropping a capability. None if the word was not the flag, but a flag's value."""
+    from vipring.daemon.flags import FlagError, parse_speaker
+
+    try:
+        parse_speaker(argv, os.environ)
+    except FlagError as error:
+        return fail("speaker", str(error), error.status)
+    return None
 
 
 def _launch_relay() -> tuple[Link, int] | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import socket
 import time
@@ -48,6 +49,8 @@ REST: Final = 3.0
 """So many times as long as the building of a page took nothing is built: questions cannot keep the process busy."""
 PIECE_BYTES: Final = 64 * 1024
 """A page is sent in pieces, each when the client has taken the one before: it is in memory once, however many read it."""
+END_S: Final = 1.0
+"""The longest wait for open requests at the shutdown."""
 BACKLOG: Final = 256
 """Connections that wait to be accepted."""
 
@@ -253,6 +256,12 @@ class _Server(uvicorn.Server):
         finally:
             for each in self.servers:
                 each.close()
+            # A request that still waits ends with its connection. If its task were cancelled, uvicorn would log an error.
+            for connection in list(self.server_state.connections):
+                connection.transport.abort()
+            if self.server_state.tasks:
+                with anyio.move_on_after(END_S, shield=True):
+                    await asyncio.wait(self.server_state.tasks)
 
     @override
     @contextlib.contextmanager

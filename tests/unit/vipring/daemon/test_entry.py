@@ -71,6 +71,13 @@ def test_help_needs_nothing(program: str) -> None:
     assert "example" in done.stdout
 
 
+def test_the_speakers_help_forks_nothing() -> None:
+    script = "import os; from vipring.daemon import entry; del os.fork; entry.speaker(['--help'])"
+    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stderr) == (0, "")
+    assert "--config" in done.stdout
+
+
 def test_flags_are_checked_before_anything_heavy_is_imported() -> None:
     done = subprocess.run(
         [sys.executable, "-X", "importtime", "-m", "vipring", "speaker"],

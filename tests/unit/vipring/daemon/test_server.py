@@ -425,6 +425,26 @@ async def test_a_request_ends_with_its_connection(path, caplog):
 
 
 @pytest.mark.system
+async def test_a_request_that_waits_has_ended_without_an_error_when_the_server_has(caplog):
+    began, ended = anyio.Event(), anyio.Event()
+
+    async def page(_params):
+        began.set()
+        try:
+            await anyio.sleep_forever()
+        finally:
+            ended.set()
+
+    async with served(replace(pages(None), members=page)) as client:
+        stream = await anyio.connect_tcp("127.0.0.1", client.base_url.port)
+        await stream.send(b"GET /members?after=1 HTTP/1.1\r\nHost: x\r\n\r\n")
+        await began.wait()
+    async with stream:
+        assert ended.is_set()
+    assert caplog.records == []
+
+
+@pytest.mark.system
 async def test_a_lookup_holds_no_page_back_and_no_page_holds_the_metrics_back():
     waits = {"lookup": anyio.Event(), "build": anyio.Event()}
 
