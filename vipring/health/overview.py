@@ -187,14 +187,17 @@ def _summary(
     ready = sum(each.state in {"ready", "maintenance"} for each in speakers)
     asked = sum(each.state != "notAsked" for each in speakers)
     served = f"{announced} of {counted(len(addresses), 'address')} announced"
-    if not addresses and any(CATALOG[each.id].blind for each in found):
+    unknown = sum(each.state == "unknown" for each in addresses)
+    if addresses and unknown == len(addresses):
+        served, unknown = f"{counted(unknown, 'address')} not confirmed", 0
+    elif not addresses and any(CATALOG[each.id].blind for each in found):
         served = "addresses unknown"
     elif not addresses and uninformed:
         served = "no address is announced"
     figures = f"{served}, {ready} of {counted(asked, 'speaker')} ready"
     if asked < len(speakers):
         figures += f", {len(speakers) - asked} more not asked"
-    if unknown := sum(each.state == "unknown" for each in addresses):
+    if unknown:
         figures += f", {counted(unknown, 'address')} not confirmed"
     # A single node has no moves.
     beside = ("", NO_RELAY, NO_SECOND_CHOICE) if len(speakers) < 2 else ("",)

@@ -85,7 +85,7 @@ _REASONS: Final = {
 _ENDINGS: Final[dict[str, str]] = {
     Ending.RETURNED: "the node answered again",
     Ending.REBOOTED: "the node had rebooted, so its kubelet decides",
-    Ending.CONFIRMED: "Kubernetes agreed",
+    Ending.CONFIRMED: "Kubernetes agreed, or the Node was deleted",
     Ending.OVERRULED: "the other replica overruled it",
     UNKNOWN: "the reporter's record ends",
 }

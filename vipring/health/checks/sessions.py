@@ -86,7 +86,10 @@ def _trouble(status: SpeakerStatus, session: PeerStatus, *, reached: bool) -> st
     # A router may refuse a speaker for a moment after its predecessor has gone.
     if (young and (established or not session.error)) or (reached and has_just_started(status)):
         return "PodStarting"
-    return "BfdDown" if established or codes.bfd_fault(session) else "BgpSessionDown"
+    # BFD may have ended the session and be up again. The router then refuses the next one for another reason.
+    return (
+        "BfdDown" if established or (codes.bfd_fault(session) and session.bfd != "up") else "BgpSessionDown"
+    )
 
 
 def check_routes(snapshot: Snapshot) -> Iterator[Finding]:

@@ -216,15 +216,15 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
     def nodes(state: State) -> list[str]:
         return [node for node, each in known.items() if each.state == state]
 
-    def look(among: list[str]) -> str:
-        return pod_commands(snapshot.namespace, speakers[among[0]].pod)
+    def look(among: list[str], *, crashed: bool = True) -> str:
+        return pod_commands(snapshot.namespace, speakers[among[0]].pod, crashed=crashed)
 
     if down := nodes("down"):
         yield of_nodes(
             "NodeDown",
             down,
             f"the speaker does not answer, and {known[down[0]].reason}",
-            f"check the machine and its network; if it runs, {look(down)}",
+            f"check the machine and its network; if it runs, {look(down, crashed=False)}",
         )
     for why, missed in grouped((why, node) for node, why in down_by_url(snapshot).items()):
         remedy = "check the machine and its network; if it runs, ask its speaker with --url"

@@ -36,12 +36,12 @@ def named(noun: str, names: Sequence[str]) -> str:
     return f"{plural(noun, len(names))} {few(names)}"
 
 
-def pod_commands(namespace: str, pod: PodFacts | None) -> str:
-    """Where to read on about a Pod."""
+def pod_commands(namespace: str, pod: PodFacts | None, *, crashed: bool = True) -> str:
+    """Where to read on about a Pod. Unless it may have `crashed`, its restarts are those of earlier boots."""
     if pod is None:
         return "read the speaker's log"
     where = f"-n {namespace} {pod.name}"
-    if pod.restarts:
+    if pod.restarts and crashed:
         return f"see `kubectl logs {where} --previous`"
     return (
         f"see `kubectl describe pod {where}`"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 from ipaddress import ip_network
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -29,7 +30,7 @@ from vipring.health.catalog import CATALOG
 from vipring.health.collecting.answers import as_brief, as_table, current_pods, teller
 from vipring.health.collecting.objects import pod_facts, service_facts
 from vipring.health.findings import findings
-from vipring.health.overview import overview
+from vipring.health.overview import _summary, overview
 from vipring.health.snapshot import Controller, DaemonSetFacts, Snapshot, Speaker
 from vipring.kube.apitypes import DetailedService
 from vipring.kube.pods import RunningPod
@@ -160,6 +161,14 @@ def test_a_speaker_that_is_not_ready_says_why(why, age_s, expected) -> None:
 )
 def test_what_all_speakers_report_is_one_finding(fields, expected) -> None:
     assert told(says(snapshot(routed=2), *ALL, **fields)) == [(*expected, *ALL)]
+
+
+@pytest.mark.parametrize(("bfd", "found"), [("down", "BfdDown"), ("up", "BgpSessionDown")])
+def test_a_session_that_bfd_has_ended_is_bfds_fault_only_while_that_is_down(bfd, found) -> None:
+    ended = each_of(
+        state="active", error="refused", bfd=bfd, bfd_fault="endedSession", router="198.18.0.1:179"
+    )
+    assert told(says(snapshot(routed=1), "n2", peers=ended)) == [("warning", found, "n2")]
 
 
 def test_one_session_down_affects_nobody() -> None:
@@ -324,6 +333,12 @@ def test_by_url_a_dead_node_is_named_also_after_the_ring_has_forgotten_it(forgot
     assert told(known) == [("warning", "NodeDown", "n3")] * named + [("note", "NotChecked")]
     assert [each.state for each in overview(known).speakers] == ["ready", "notAsked", *["down"] * named]
     assert ("1 of 2 speakers ready, 1 more not asked" in overview(known).summary) == named
+
+
+def test_addresses_that_nobody_was_asked_about_do_not_count_as_unannounced() -> None:
+    speakers = [SimpleNamespace(state=state) for state in ("ready", "notAsked")]
+    summary = _summary([], speakers, [SimpleNamespace(state="unknown")] * 6, uninformed=False)
+    assert summary == "All is well: 6 addresses not confirmed, 1 of 1 speaker ready, 1 more not asked."
 
 
 def test_a_speaker_of_the_first_release_is_shown_with_what_it_cannot_tell() -> None:
