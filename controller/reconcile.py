@@ -7,6 +7,7 @@ so that a restart keeps every address.
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 from collections.abc import Iterator, Mapping
 
@@ -20,12 +21,14 @@ from cluster.services.uses import UseReader
 from controller.allocator import Allocator
 from controller.clashes import clash_warning, predates, seniority, set_uses, users_of_held
 from controller.configwords import no_config, stale_event, stale_pools, unused_event
+from controller.errors import AllocationError
 from controller.former import former_addresses, with_former
 from controller.grace import Grace
 from controller.notices import Notices
 from controller.outcome import EventFact, LogFact, Outcome, Pending, Step, ingress_of
 from controller.pools import Terms
 from controller.precedence import Request, Rounds, request_of
+from controller.request import requested_addresses
 from controller.service import (
     annotations_for,
     awaited_pool,
@@ -321,8 +324,16 @@ class Reconciler:
 
     def _awaited(self, service: Service, former: tuple[Address, ...]) -> str:
         """Why a Service without an address takes none from the present pools yet; empty if it may."""
-        if self.config is None or not self.config.pools or any(map(self.allocator.covers, former)):
+        if (
+            not former
+            or self.config is None
+            or not self.config.pools
+            or any(map(self.allocator.covers, former))
+        ):
             return ""
+        with contextlib.suppress(AllocationError):
+            if requested_addresses(service):
+                return ""
         return awaited_pool(service, former, self.allocator)
 
     def _wait(self, service: Service) -> Step:
@@ -446,7 +457,7 @@ class Reconciler:
 
     def _load(self, config: Config, *, mended: bool) -> LogFact:
         self.allocator.set_pools(config.pools, config.source)
-        if self.config is None or self.config.pools != config.pools:
+        if self.config is None or _ranges(self.config) != _ranges(config):
             self.grace.pools_changed()
         self.config = config
         self._use_reader = UseReader(config, self.allocator.reservations, self._lb_class)
@@ -490,6 +501,10 @@ class Reconciler:
     def _queue_neighbours(self, key: str) -> None:
         if self.allocator.external_uses.by_address:
             self._queue.update(dict.fromkeys(users_of_held(key, self.allocator)))
+
+
+def _ranges(config: Config) -> set[object]:
+    return {each for pool in config.pools for each in pool.networks}
 
 
 def _wants_address(service: Service) -> bool:

@@ -53,7 +53,7 @@ class HealthChecks:
             if (service := decider.services.get(key)) and (port := service.spec.health_check_node_port):
                 for host in _hosts(decider.node_object(decider.node), service):
                     lags = lags or await _lags(client, host, port)
-            self._put(partial(decider.warmup.answered, key, lags=lags))
+            self._put(partial(decider.kube_proxy_answered, key, lags=lags))
 
 
 def _hosts(node: Node, service: Service) -> list[str]:

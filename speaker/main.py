@@ -156,7 +156,12 @@ class Speaker:
         loop = Loop(put=self._put, emit=self._apply, record=self._events.record)
         pods = SpeakerPods(own_address=ring.bind_address if ring is not None else "")
         self._bgp = Bgp(
-            node, decider, loop, self._settled, rng=self._rng, pod_stays=partial(pods.stays_on, node)
+            node,
+            decider,
+            loop,
+            self._settled,
+            rng=self._rng,
+            pod_stays=lambda: self._leaving and self._failure is None and pods.stays_on(node),
         )
         announcers: list[Announcer] = [Layer2(node, responder, decider, loop)]
         if ndp is not None:
@@ -483,6 +488,8 @@ class Speaker:
                 self._boot.update(now, tick=tick)
                 if self.state.decider.pending:
                     self._perform(self.state.decider.take(now))
+                    if self.state.decider.warmup.has_new_question:
+                        self._health_checks.tick()
                 self._apply(self._gate.try_open(self.state.announcers, now))
             if self.state.wait or self._boot.probing or not self._settled():
                 ticker.schedule.changed(now)

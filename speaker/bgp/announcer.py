@@ -46,7 +46,7 @@ class Bgp(Announcer, Advertiser):
     """The BGP announcer. It has no readiness check or link monitor: a session that is down affects neither layer 2 nor the Pod.
 
     `settled` returns whether every input has been decided. Sessions open only then, so that a router gets all routes
-    at once after a graceful restart. `pod_stays` returns whether this speaker's Pod is known not to be deleted.
+    at once after a graceful restart. `pod_stays` returns whether this speaker was asked to stop, although its Pod is not being deleted.
     """
 
     protocol = BGP

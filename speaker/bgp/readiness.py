@@ -52,13 +52,10 @@ class Expectation:
         self._config_error = config_error
         self._peers = decider.config.peers if decider.config is not None else ()
         labels = self._labels(decider.node)
+        needed = [peer for peer in self._peers if peer.selects(labels) and self._could_advertise_to(peer)]
         stable = (each for each in self._own if each.up_s is not None and each.up_s >= STABLE_S)
-        missing = set(VERSIONS).difference(*(each.versions for each in stable))
-        routers = {
-            place_of(peer)
-            for peer in self._peers
-            if peer.selects(labels) and any(map(peer.gets, missing)) and self._could_advertise_to(peer)
-        }
+        missing = set(VERSIONS).difference(*(each.versions for each in stable if _is_with(each, needed)))
+        routers = {place_of(peer) for peer in needed if any(map(peer.gets, missing))}
         self._lacking = [peer for peer in self._peers if place_of(peer) in routers]
         """The peers, of any node, for those routers of this node that get a family for which it has no session."""
         self._routed: dict[str, bool] = {}
@@ -127,7 +124,7 @@ class Expectation:
         return self._routed[key]
 
 
-def _is_with(session: OtherSession, peers: Iterable[Peer]) -> bool:
+def _is_with(session: OwnSession | OtherSession, peers: Iterable[Peer]) -> bool:
     # The name of one of several sessions with a router ends in its source address.
     router = session.peer.partition(" ")[0]
     return any(router in (peer.name, place_of(peer)) for peer in peers)

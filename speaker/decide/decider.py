@@ -257,6 +257,13 @@ class Decider(DecisionState):
             self._dirty.setdefault(key, "endpointsChanged")
 
     look = tick
+
+    def kube_proxy_answered(self, key: str, *, lags: bool) -> None:
+        """This node's kube-proxy has answered a question of `warmup`."""
+        self.warmup.answered(key, lags=lags)
+        if not lags and self.warmup.keeps_outgoing(key):
+            self._dirty.setdefault(key, "endpointsChanged")
+
     """The released name."""
 
     def take(self, now: float) -> Decisions:

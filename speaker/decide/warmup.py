@@ -101,6 +101,15 @@ class EndpointWarmup:
         if self._lags.pop(key, None) is not None and lags:
             self._lags[key] = True
 
+    @property
+    def has_new_question(self) -> bool:
+        """Whether one has had no answer yet."""
+        return not all(self._lags.values())
+
+    def keeps_outgoing(self, key: str) -> bool:
+        """Whether a terminating Pod has the Service's address, so that it must move as soon as kube-proxy is ready."""
+        return key in self._outgoing
+
     def stop_waiting(self, keys: Iterable[str]) -> list[str]:
         """The owners of these Services may no longer answer. Returns those that have waited for kube-proxy."""
         return [key for key in keys if self._lags.get(key) and self._lags.pop(key)] if self._lags else []
@@ -120,7 +129,6 @@ class EndpointWarmup:
             for key, since in self._since.items()
             if now - min(since.values()) >= self._wait_s(lags=self._lags.get(key))
         ]
-        warm += self._outgoing - self._lags.keys()
         edits = chain(self._newly_cluster.items(), self.newly_spread.items())
         return warm + [key for key, at in edits if now - at >= self._settle_s]
 

@@ -100,7 +100,7 @@ def terminate(made, *, serving):
 
 @pytest.mark.parametrize(
     "event",
-    [lambda made: made.warmup.answered(WEB, lags=False), lambda made: terminate(made, serving=False)],
+    [lambda made: made.kube_proxy_answered(WEB, lags=False), lambda made: terminate(made, serving=False)],
     ids=["kube-proxy is ready", "the old Pod ends"],
 )
 def test_a_rollout_of_one_replica_waits_while_kube_proxy_lags_and_the_old_pod_serves(event):

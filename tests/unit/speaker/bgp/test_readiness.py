@@ -71,6 +71,13 @@ def test_a_session_that_could_carry_no_route_is_not_expected(advertisement):
     assert Expectation(made, [], "BGPAdvertisement a: refused").missed(OtherSession("n2", ROUTER))
 
 
+def test_a_session_that_carries_no_route_does_not_stand_in_for_one_that_does():
+    other = peer(name="other", base="myASN: 64512, peerASN: 64500, peerAddress: 198.18.0.2")
+    made = decider(peer(), other, advertisement="peers: [other]")
+    assert not Expectation(made, [OwnSession(ROUTER, 9.0, "")], None).met
+    assert Expectation(made, [OwnSession("198.18.0.2:179", 9.0, "")], None).met
+
+
 @pytest.mark.parametrize(("label", "met"), [(EXCLUDE_LABEL, True), (MAINTENANCE_LABEL, False)])
 def test_an_excluded_node_needs_no_session_but_one_in_maintenance_does(label, met):
     made = decider(peer())
