@@ -22,6 +22,7 @@ from bench import failover, services, spread, website
 from bench.__main__ import main as every_bench
 from bench.compare.__main__ import parse as parse_compare
 from bench.switch.__main__ import parse as parse_switch
+from bench.visitors.__main__ import parse as parse_visitors
 from chaos.relay.__main__ import parse as parse_relay
 from tests.chart.helm import CHART, Helm
 from tests.contract.kubectl import Kubectl
@@ -200,7 +201,13 @@ def test_a_module_takes_the_flags_and_cases(called: list[list[str]], tmp_path, m
     (tmp_path / "DIR/chart").mkdir(parents=True)
     for file in ("chart/Chart.yaml", "speaker.tar"):
         (tmp_path / "DIR" / file).touch()
-    parsers = {"chaos.relay": parse_relay, "bench.compare": parse_compare, "bench.switch": parse_switch}
+    (tmp_path / "FILE").touch()
+    parsers = {
+        "chaos.relay": parse_relay,
+        "bench.compare": parse_compare,
+        "bench.switch": parse_switch,
+        "bench.visitors": parse_visitors,
+    }
     for flag, module, *arguments in called:
         assert flag == "-m"
         parsers[module]([word for word in arguments if word != "--help"])
