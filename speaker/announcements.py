@@ -67,9 +67,10 @@ class Announcements:
         for offer in decisions.offered:
             if offer.ip in self._interfaces:
                 notices += self._announce(offer)
-                # These waited for the end of a handover, which is called off now.
-                stale = self._shown[offer.ip].keys() - self._offers[offer.ip].keys()
-                notices += self._withdraw(ServiceAddress(service, offer.ip) for service in sorted(stale))
+        for address in dict.fromkeys(offer.ip for offer in decisions.offered if offer.ip in self._shown):
+            # These waited for the end of a handover, which is called off now.
+            stale = self._shown[address].keys() - self._offers[address].keys()
+            notices += self._withdraw(ServiceAddress(service, address) for service in sorted(stale))
         return notices
 
     def reported(self, address: Address, interface: str) -> list[Notice]:

@@ -139,15 +139,14 @@ class Resetter:
             self._keep_running(self._begin_batches)
 
     def _stop(self, command: StopResets) -> None:
-        is_meant = command.covers
         if not command.endpoint:
             self._listings.pop(command.death, None)
         # The speaker repeats those that it still wants.
         self._unanswered.clear()
-        self._orders = {origin: ports for origin, ports in self._orders.items() if not is_meant(origin)}
-        for connection in [found for found, origin in self._waiting.items() if is_meant(origin)]:
+        self._orders = {origin: ports for origin, ports in self._orders.items() if not command.covers(origin)}
+        for connection in [found for found, origin in self._waiting.items() if command.covers(origin)]:
             del self._waiting[connection]
-        stopped = [connection for connection, origin in self._under_way.items() if is_meant(origin)]
+        stopped = [connection for connection, origin in self._under_way.items() if command.covers(origin)]
         for connection in stopped:
             del self._under_way[connection]
         for version in {connection.version for connection in stopped}:
