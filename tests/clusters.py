@@ -212,6 +212,7 @@ class Cluster:
                     desired=len(self.nodes),
                     scheduled=len(self.nodes),
                     updated=len(self.nodes),
+                    max_unavailable=1,
                 ),
             ),
         )

@@ -118,6 +118,7 @@ CATALOG: Final[dict[str, Kind]] = {
     "BgpSessionDown": Kind("warning", subject=_BGP),
     "BootWait": Kind("note", ("SpeakerNotReady", "PodStarting"), passing=True, subject=_SPEAKER),
     "SpeakerNotReady": Kind("warning", subject=_SPEAKER),
+    "UpdateStuck": Kind("warning", subject=_SPEAKER),
     "UnknownPool": Kind("error", subject=_ALLOCATION),
     "PoolExhausted": Kind("error", subject=_ALLOCATION),
     "ServicePending": Kind("error", caveat="a Service lacks an address", subject=_ALLOCATION),

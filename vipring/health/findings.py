@@ -32,6 +32,7 @@ from vipring.health.checks import (
     sessions,
     speakers,
     spreading,
+    updates,
 )
 from vipring.health.snapshot import Snapshot
 
@@ -63,6 +64,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     boot.check_lost_rules,
     speakers.check_restarts,
     speakers.check_daemon_sets,
+    updates.check_updates,
     speakers.check_links,
     speakers.check_ring,
     heartbeats.check_packet_loss,
@@ -71,6 +73,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     speakers.check_second_choice,
     protection.check_other_proxies,
     protection.check_protection,
+    protection.check_segments,
     interfaces.check_interfaces,
     interfaces.check_unusable,
     handovers.check_handovers,

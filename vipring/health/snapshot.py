@@ -195,6 +195,8 @@ class DaemonSetFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     desired: int = 0
     scheduled: int = 0
     updated: int = 0
+    max_unavailable: int = 0
+    """How many nodes without a ready Pod stop a rolling update. 0 under OnDelete, and in a snapshot from before 0.7.0."""
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -62,8 +62,18 @@ class _Template(Object, frozen=True):
     spec: _TemplateSpec = _TemplateSpec()
 
 
+class _RollingUpdate(Object, frozen=True):
+    max_unavailable: int | str = 1
+
+
+class _UpdateStrategy(Object, frozen=True):
+    type: str = "RollingUpdate"
+    rolling_update: _RollingUpdate | None = None
+
+
 class _WorkloadSpec(Object, frozen=True):
     replicas: int = 1
+    update_strategy: _UpdateStrategy = _UpdateStrategy()
     template: _Template = _Template()
 
 

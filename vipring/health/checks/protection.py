@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from announcer.relay.messages import OTHER_PROXIES
 from cluster.text import few
-from speaker.status import Gap, SpeakerStatus, UnprotectedStatus
+from speaker.status import Gap, RelayStatus, SpeakerStatus, UnprotectedStatus
 from vipring.health.catalog import Finding, finding
 from vipring.health.checks.addresses import routing_nodes
 from vipring.health.checks.speakers import FIRST_S, has_just_started, relay_remedy, without_relay
@@ -81,7 +81,7 @@ def _affected(
     routing: dict[tuple[int | tuple[str, ...], int], set[str]] = {}
     addresses, nodes = {}, set()
     for row in table.addresses if gaps else ():
-        alike = row.nodes if row.node_set is None else row.node_set, 6 if ":" in row.address else 4
+        alike = row.nodes if row.node_set is None else row.node_set, _version(row.address)
         if alike not in routing:
             routing[alike] = routers[alike[1]].intersection(routing_nodes(row, table))
             nodes |= routing[alike]
@@ -90,6 +90,57 @@ def _affected(
         if routing[alike] or row.address in owned:
             addresses[row.address] = row.services
     return addresses, sorted(nodes)
+
+
+def check_segments(snapshot: Snapshot) -> Iterator[Finding]:
+    """BGP addresses whose nodes lie on several segments. A router's rehash can move a connection out of its relay group."""
+    table = snapshot.table
+    if table is None:
+        return
+    relays = {node: each.relay for node, each in snapshot.heard().items() if each.relay and _relays(each)}
+    remote = {version: _remote_nodes(relays, version) for version in (4, 6)}
+    pairs: dict[tuple[int | tuple[str, ...], int], tuple[str, str] | None] = {}
+    addresses, nodes = {}, set[str]()
+    for row in table.addresses:
+        version = _version(row.address)
+        alike = row.nodes if row.node_set is None else row.node_set, version
+        if alike not in pairs:
+            apart = remote[version]
+            routing = apart.keys() & routing_nodes(row, table)
+            pairs[alike] = next(
+                ((node, min(others)) for node in sorted(routing) if (others := apart[node] & routing)), None
+            )
+            if pairs[alike]:
+                nodes |= routing
+        if pairs[alike]:
+            addresses[row.address] = row.services
+    if pair := next(filter(None, pairs.values()), None):
+        yield finding(
+            "AddressUnprotected",
+            named("address", [*addresses]),
+            "the relay cannot keep open connections through a router's rehash, because the advertising nodes "
+            f"lie on several segments, such as {pair[0]} and {pair[1]}",
+            "advertise each address from one segment with the BGPAdvertisement's `nodeSelectors`, "
+            "or use resilient hashing on the router",
+            nodes=nodes,
+            services=(key for keys in addresses.values() for key in keys),
+        )
+
+
+def _remote_nodes(relays: Mapping[str, RelayStatus], version: int) -> dict[str, set[str]]:
+    """For each node, those that share no segment with it. A node that is alone is left out, since it reports NO_NEIGHBOUR."""
+    found = {}
+    for node, relay in relays.items():
+        near = {
+            each.node for each in relay.neighbours if each.interface and _version(each.address) == version
+        }
+        if near:
+            found[node] = {each.node for each in relay.neighbours} - near
+    return found
+
+
+def _version(address: str) -> int:
+    return 6 if ":" in address else 4
 
 
 def check_other_proxies(snapshot: Snapshot) -> Iterator[Finding]:

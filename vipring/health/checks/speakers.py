@@ -11,7 +11,7 @@ from speaker.status import RelayPart, SpeakerStatus, Unready
 from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.checks.interfaces import unexplained
 from vipring.health.checks.nodeaddresses import changed_addresses
-from vipring.health.snapshot import PodFacts, Snapshot, Speaker, seconds_between
+from vipring.health.snapshot import DaemonSetFacts, PodFacts, Snapshot, Speaker, seconds_between
 from vipring.health.wording.sentences import WITHOUT_RING, lost_everywhere, why_not_ready
 from vipring.health.wording.words import WAIT, grouped, of_nodes, pod_commands
 from vipring.kube import codes
@@ -283,6 +283,23 @@ def _keeps_restarting(snapshot: Snapshot, pod: PodFacts, status: SpeakerStatus) 
     return snapshot.age_s(pod.created) / pod.restarts < SHORT_RUN_S
 
 
+def lacks_pods(snapshot: Snapshot, daemon_set: DaemonSetFacts) -> bool:
+    """Whether a node that the DaemonSet selects has no Pod. Its status may be older than the list of Pods."""
+    desired = sum(each.desired for each in snapshot.daemon_sets)
+    return daemon_set.scheduled < daemon_set.desired and len(snapshot.speakers) < desired
+
+
+def is_creating_pods(snapshot: Snapshot, daemon_set: DaemonSetFacts) -> bool:
+    """Whether a missing Pod may still come. Between the end of a Pod and the creation of the next one, nothing else shows an update."""
+    newest_s = min(
+        (snapshot.age_s(each.pod.created) for each in snapshot.speakers if each.pod), default=SPEAKER_START_S
+    )
+    leaving = any(
+        state == "left" and _left_s(snapshot, node) < WAITING_S for node, state in snapshot.missed().items()
+    )
+    return leaving or min(newest_s, snapshot.age_s(daemon_set.created)) < WAITING_S
+
+
 def check_daemon_sets(snapshot: Snapshot) -> Iterator[Finding]:
     """Speakers for which there is not even a Pod."""
     if not snapshot.speakers and not any(each.desired for each in snapshot.daemon_sets):
@@ -298,20 +315,10 @@ def check_daemon_sets(snapshot: Snapshot) -> Iterator[Finding]:
                 severity="warning",
             )
     for each in snapshot.daemon_sets:
-        if each.scheduled >= each.desired or len(snapshot.speakers) >= sum(
-            one.desired for one in snapshot.daemon_sets
-        ):
+        if not lacks_pods(snapshot, each):
             continue
         cause = f"only {each.scheduled} of {each.desired} nodes have a speaker's Pod"
-        # Between the end of a Pod and the creation of the next one, nothing else shows an update.
-        newest_s = min(
-            (snapshot.age_s(one.pod.created) for one in snapshot.speakers if one.pod), default=SPEAKER_START_S
-        )
-        leaving = any(
-            state == "left" and _left_s(snapshot, node) < WAITING_S
-            for node, state in snapshot.missed().items()
-        )
-        if leaving or min(newest_s, snapshot.age_s(each.created)) < WAITING_S:
+        if is_creating_pods(snapshot, each):
             if any(one.state == "starting" for one in conditions(snapshot).values()):
                 continue
             yield finding("PodStarting", f"DaemonSet {each.name}", cause, WAIT)

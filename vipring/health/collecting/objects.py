@@ -6,6 +6,7 @@ Annotations, arguments and variables stay out, because they can hold secrets.
 from __future__ import annotations
 
 import hashlib
+import math
 from collections.abc import Collection, Iterable, Sequence
 
 from cluster.annotations import POOL_ANNOTATIONS, SPREAD, bad_flags, first_annotation
@@ -136,4 +137,16 @@ def daemon_set_facts(daemons: Workload) -> DaemonSetFacts:
         desired=status.desired_number_scheduled,
         scheduled=status.current_number_scheduled,
         updated=status.updated_number_scheduled,
+        max_unavailable=_max_unavailable(daemons),
     )
+
+
+def _max_unavailable(daemons: Workload) -> int:
+    """Kubernetes rounds a percentage up. With maxSurge the limit is 0, and one new Pod that is not ready stops the update."""
+    strategy = daemons.spec.update_strategy
+    if strategy.type != "RollingUpdate":
+        return 0
+    limit = strategy.rolling_update.max_unavailable if strategy.rolling_update else 1
+    if isinstance(limit, str):
+        limit = math.ceil(int(limit.removesuffix("%")) * daemons.status.desired_number_scheduled / 100)
+    return max(limit, 1)
