@@ -10,7 +10,7 @@ VENV   := .venv
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.stamp
 
-.PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag demo lab check check-tests test needs-main needs-all test-extended test-newest test-all test-interop kube-programs kube-tools test-kube test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover fuzz lint lock
+.PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag demo lab check check-tests test needs-main needs-all test-extended test-newest test-all test-interop kube-programs kube-tools test-kube test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover soak fuzz lint lock
 
 help:  ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 19
@@ -185,6 +185,9 @@ bench: setup kube-programs kube-tools node-programs  ## every figure of the READ
 
 bench-failover: setup  ## every scenario on five nodes, against its promises (an hour; ARGS=--three, --quick)
 	$(BIN)/python -m bench.failover $(ARGS)
+
+soak: setup kube-programs  ## random, overlapping faults on real processes, with checks and a look for growth, as root (90 minutes; ARGS="--minutes 10 --seed 1")
+	$(BIN)/python -m chaos.soak $(ARGS)
 
 fuzz: setup  ## mutated bytes against every decoder and a living member (ARGS="--seconds 600 --seed 1")
 	$(BIN)/python -m tests.fuzz $(ARGS)

@@ -80,6 +80,7 @@ class SpeakerStatus(msgspec.Struct, frozen=True):
 
     node: str
     ready: bool = False
+    maintenance: bool = False
     version: str = ""
     ring: Ring = Ring()
     vips: tuple[Vip, ...] = ()

@@ -1,0 +1,118 @@
+"""Measures the spared node's speaker and controller after each round, and judges their growth."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from statistics import median
+from typing import Final, NamedTuple
+
+import msgspec
+
+from chaos.soak import processes, rules
+from chaos.soak.objects import SPARED, SYSTEM
+from chaos.soak.site import Site
+from chaos.stage import STATUS_PORT
+
+MOST_GROWTH_KB: Final = 1000
+_WINDOW: Final = 5
+"""So many samples are compared at most, from each end of the second half."""
+_JOURNAL_LOGS: Final = ("claims", "local", "sightings", "members")
+
+
+class Usage(msgspec.Struct, frozen=True):
+    """What a program holds, with its child processes. Memory is the resident anonymous one, in 1,000 bytes."""
+
+    pid: int
+    memory_kb: int
+    descriptors: int
+    journal_kb: int = 0
+    rules: int = 0
+
+
+class Sample(msgspec.Struct, frozen=True):
+    """The spared programs by name, `at` seconds into the run."""
+
+    at: float
+    programs: dict[str, Usage]
+
+
+class Growth(NamedTuple):
+    """One quantity of a program at the beginning and at the end of the second half."""
+
+    program: str
+    quantity: str
+    before: int
+    after: int
+    excessive: bool
+
+
+class _JournalPart(msgspec.Struct):
+    first: int
+    more: bool
+    entries: list[msgspec.Raw]
+
+
+async def _journal_bytes(site: Site) -> int:
+    pod = (await site.stage.speaker_pods())[SPARED].metadata.name
+    path, size = f"/api/v1/{SYSTEM}/pods/{pod}:{STATUS_PORT}/proxy/journal", 0
+    for log in _JOURNAL_LOGS:
+        start, more = 0, True
+        while more:
+            wanted = dict.fromkeys(_JOURNAL_LOGS, "off") | {log: str(start)}
+            page = await site.lab.api.get(path, dict[str, msgspec.Raw], **wanted)
+            part = msgspec.json.decode(page[log], type=_JournalPart)
+            size += sum(len(entry) + 1 for entry in part.entries)
+            start, more = part.first + len(part.entries), part.more
+    return size
+
+
+def _usage(pids: Sequence[int]) -> Usage:
+    statuses = "".join(Path(f"/proc/{pid}/status").read_text(encoding="utf-8") for pid in pids)
+    memory = sum(map(int, re.findall(r"RssAnon:\s+(\d+)", statuses))) * 1024
+    return Usage(pids[0], memory // 1000, sum(len(os.listdir(f"/proc/{pid}/fd")) for pid in pids))
+
+
+async def sample(site: Site, at: float) -> Sample:
+    """Measure both programs. Raises LabError, ClusterError or OSError if one does not run."""
+    children = [
+        pid for role, pid in processes.on_node(site.lab, SPARED).items() if role in processes.CHILDREN
+    ]
+    speaker = msgspec.structs.replace(
+        _usage([processes.find(site.lab, SPARED, "speaker"), *children]),
+        journal_kb=await _journal_bytes(site) // 1000,
+        rules=(await rules.read(site, SPARED)).rules,
+    )
+    controller = _usage([processes.find(site.lab, SPARED, "controller")])
+    return Sample(at, {"speaker": speaker, "controller": controller})
+
+
+def restarted(before: Sample, after: Sample) -> list[str]:
+    """A sentence for each program that has another process now."""
+    return [
+        f"growth: the {name} on {SPARED} was restarted"
+        for name, usage in after.programs.items()
+        if usage.pid != before.programs[name].pid
+    ]
+
+
+def in_second_half(samples: Sequence[Sample]) -> Iterator[Growth]:
+    """Compare both ends of the run's second half. It yields nothing if that has fewer than two samples.
+
+    Memory counts by its median, without the journal. Descriptors and rules follow the Services of the moment,
+    so they have grown only if every late sample is above every early one.
+    """
+    half = [each for each in samples if each.at >= samples[-1].at / 2]
+    window = min(_WINDOW, len(half) // 2)
+    for name in samples[0].programs if window else ():
+        early, late = ([each.programs[name] for each in end] for end in (half[:window], half[-window:]))
+        before, after = (round(median(e.memory_kb - e.journal_kb for e in end)) for end in (early, late))
+        yield Growth(name, "memory without journal, kB", before, after, after - before > MOST_GROWTH_KB)
+        if late[-1].journal_kb:
+            yield Growth(name, "journal, kB", early[0].journal_kb, late[-1].journal_kb, excessive=False)
+        for quantity in ("descriptors", "rules"):
+            before = max(getattr(each, quantity) for each in early)
+            if after := min(getattr(each, quantity) for each in late):
+                yield Growth(name, quantity, before, after, after > before)

@@ -1,0 +1,65 @@
+"""The relay's nftables tables on a node, as the kernel has them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+import msgspec
+
+from chaos.soak.site import Site
+
+_Element = tuple[str, ...]
+_FILLED_BY_PACKETS: Final = re.compile(r"clients_|oif_|.*_packets|repeated_notes|just_renewed")
+_HISTORICAL: Final = re.compile(r"bucket|neighbours|iif_lingering")
+"""Their numbers are given in the order of arrival, or their elements linger for an hour."""
+_NUMBERED_VALUES: Final = ("iif_map_of", "client_lists")
+
+
+@dataclass(frozen=True, slots=True)
+class Tables:
+    """The number of chains and rules, and the elements that the speaker has written, by family and set."""
+
+    rules: int
+    sets: Mapping[tuple[str, str], frozenset[_Element]]
+
+    def addresses(self, name: str) -> set[str]:
+        """All words in the elements of a set, of both families."""
+        found = (elements for (_, its), elements in self.sets.items() if its == name)
+        return {word for elements in found for element in elements for word in element}
+
+    def comparable(self) -> set[tuple[str, ...]]:
+        """The elements that depend only on the cluster's present state, each after its family and set."""
+        lingering = self.addresses("iif_lingering") - {"eth0"}
+        return {
+            (family, name, *(element[:-1] if name in _NUMBERED_VALUES else element))
+            for (family, name), elements in self.sets.items()
+            for element in elements
+            if not _HISTORICAL.match(name) and not lingering.intersection(element)
+        }
+
+
+def _words(value: Any) -> Iterator[str]:
+    """The values of an element in nft's JSON, without its timeout."""
+    if isinstance(value, dict):
+        yield from _words(value["val"] if "val" in value else next(iter(value.values())))
+    elif isinstance(value, list):
+        for each in value:
+            yield from _words(each)
+    else:
+        yield str(value)
+
+
+async def read(site: Site, node: str) -> Tables:
+    """Both tables of a node. Raises LabError if one is missing."""
+    rules, sets = 0, {}
+    for family in ("ip", "ip6"):
+        listed = await site.shell(node, f"nft --json list table {family} vipring_relay")
+        for entry in msgspec.json.decode(listed)["nftables"]:
+            rules += "rule" in entry or "chain" in entry
+            found = entry.get("set") or entry.get("map")
+            if found and not _FILLED_BY_PACKETS.match(found["name"]):
+                sets[family, found["name"]] = frozenset(tuple(_words(each)) for each in found.get("elem", ()))
+    return Tables(rules, sets)
