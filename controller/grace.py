@@ -1,6 +1,7 @@
 """The grace period of a Service whose pool is deleted, in case a new pool replaces it (docs/decisions/039-grace-period.md).
 
-A Service that has lost its address gets such a period after each change of the pools, because its own may return last.
+Every period starts again when the pools gain a range, because a Service's own pool may return last.
+A Service that has lost its address already then gets a new period.
 Pure; times are monotonic seconds.
 """
 
@@ -22,25 +23,22 @@ class Grace:
         self._period_s = period_s
         self._until: dict[str, float] = {}
         self._over: set[str] = set()
-        self._unchanged: set[str] = set()
-        """The Services whose period has ended since the pools last changed."""
-        self._without_address: set[str] = set()
-        """Those in `waiting` that have only a former address."""
+        self._spent: set[str] = set()
+        """The Services whose period has ended since the pools last gained a range."""
 
     def outcome(self, service: Service, current: Sequence[Address], why: str) -> Outcome | None:
         """The outcome that keeps a Service's addresses during its grace period; None outside it. An empty `why` ends the period."""
         key = service.metadata.key
         if key in self._over:
             self.forget(key)
-            self._unchanged.add(key)
+            self._spent.add(key)
             return None
-        if not why or not self._period_s or (not current and key in self._unchanged):
+        if not why or not self._period_s or (not current and key in self._spent):
             self._end(key)
             return None
         facts = () if key in self.waiting else (LogFact("waitingForPool", {"service": key, "why": why}),)
         self.waiting[key] = why
         if not current:
-            self._without_address.add(key)
             text = f"{why}: the Service takes no other address for {self._period_s:g} s, in case its pool returns"
             return Outcome(
                 None, error=text, events=(EventFact("Normal", "WaitingForPool", text),), facts=facts
@@ -64,20 +62,18 @@ class Grace:
         self._over.update(ended)
         return ended
 
-    def pools_changed(self) -> None:
-        """The Services without an address get a new period."""
-        self._unchanged.clear()
-        for key in self._without_address:
-            self._until.pop(key, None)
-            self._over.discard(key)
+    def restart(self) -> None:
+        """The pools have gained a range, so every Service gets a whole period from now on."""
+        self._spent.clear()
+        self._until.clear()
+        self._over.clear()
 
     def forget(self, key: str) -> None:
         """End a Service's grace period, and drop all that is known of it."""
         self._end(key)
-        self._unchanged.discard(key)
+        self._spent.discard(key)
 
     def _end(self, key: str) -> None:
-        self._without_address.discard(key)
         self.waiting.pop(key, None)
         self._until.pop(key, None)
         self._over.discard(key)

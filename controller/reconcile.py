@@ -457,8 +457,8 @@ class Reconciler:
 
     def _load(self, config: Config, *, mended: bool) -> LogFact:
         self.allocator.set_pools(config.pools, config.source)
-        if self.config is None or _ranges(self.config) != _ranges(config):
-            self.grace.pools_changed()
+        if self.config is None or _ranges(config) - _ranges(self.config):
+            self.grace.restart()
         self.config = config
         self._use_reader = UseReader(config, self.allocator.reservations, self._lb_class)
         self._queue_all()

@@ -200,3 +200,22 @@ def test_a_dual_stack_service_keeps_one_address_if_its_pool_returns_split_by_fam
     assert without_pools(cluster).apply(resources(pool("four", f"{A0}/29"), pool("six", f"{SIX}/125"))) == [
         A0
     ]
+
+
+@pytest.mark.parametrize(("last", "then"), [([A, B], [B0]), ([A], [A0])], ids=["returns", "stays away"])
+def test_the_period_starts_again_when_another_pool_returns_shortly_before_its_end(last, then):
+    cluster = Cluster(resources(A, B), service(ingress=[B0]))
+    cluster.apply(resources())
+    cluster.after(GRACE_S - 1)
+    cluster.apply(resources(A))
+    assert cluster.after(GRACE_S - 1) == [B0]
+    cluster.apply(resources(*last))
+    assert (cluster.after(1), cluster.core.grace.waiting) == (then, {})
+
+
+def test_the_deletion_of_another_pool_does_not_prolong_the_period():
+    cluster = Cluster(resources(A, B), service())
+    cluster.apply(resources(B))
+    cluster.after(GRACE_S - 1)
+    cluster.apply(resources())
+    assert cluster.after(1) == []
