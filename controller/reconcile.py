@@ -29,17 +29,15 @@ from controller.outcome import EventFact, LogFact, Outcome, Pending, Step, ingre
 from controller.pools import Terms
 from controller.precedence import Request, Rounds, request_of
 from controller.request import requested_addresses
+from controller.restores import Restores
 from controller.service import (
     annotations_for,
     awaited_pool,
     converge,
-    current_addresses,
     forget_parsed,
     keep_requested,
     left_alone,
-    obstacle_of,
     settled,
-    status_addresses,
     terms_of,
     unclear_status,
 )
@@ -86,9 +84,8 @@ class Reconciler:
         self._use_reader: UseReader | None = None
         self._services: dict[str, Service] = {}
         self._writes = Writes()
-        self._listed: set[str] = set()
-        """Services with a status that appeared, or went back to an earlier version, after the start. Reconciling removes them."""
         self._statuses = Statuses(self.allocator, self._writes, lb_class)
+        self._restores = Restores(self._services, self.allocator, self._writes, self._statuses)
         self._queue: dict[str, None] = {}
         self._rounds = Rounds(self.allocator, self._request_of)
 
@@ -128,7 +125,7 @@ class Reconciler:
             self._writes.forget(key)
             self.allocator.release(key)
         if self.ready and (restored or known is None) and service.status.load_balancer.ingress:
-            self._listed.add(key)
+            self._restores.listed.add(key)
         write = self._writes.open.get(key)
         self._writes.confirm(service)
         wanted = write.outcome.addresses if write else self.allocator.addresses_of(key)
@@ -149,7 +146,7 @@ class Reconciler:
             return []
         self._queue_neighbours(key)
         self._notices.forget(key)
-        self._listed.discard(key)
+        self._restores.listed.discard(key)
         self._writes.forget(key)
         self.grace.forget(key)
         forget_parsed()
@@ -247,7 +244,7 @@ class Reconciler:
         unclear: tuple[LogFact, ...] = ()
         if ours:
             current = self._statuses.current(service)
-            self._reclaim(service, current)
+            self._queue.update(dict.fromkeys(self._restores.reclaim(service, current)))
             outcome = self._decide(service, current)
             if not current and key not in self._writes.open:
                 unclear = unclear_status(service, outcome)
@@ -255,7 +252,7 @@ class Reconciler:
             self.grace.forget(key)
             self.allocator.release(key)
             outcome = left_alone(service, self.allocator, self._lb_class)
-        self._listed.discard(key)
+        self._restores.listed.discard(key)
         now = self.allocator.addresses_of(key)
         for address in (*held, *now) if held != now else ():
             self._queue.update(dict.fromkeys(self.allocator.external_uses.examined(address)))
@@ -271,38 +268,6 @@ class Reconciler:
         self._statuses.note(service)
         facts = (*unclear, *(outcome.facts if told else ()), *self._after_release(before))
         return Step(service, step.outcome, events + step.events, facts, step.write, step.others, step.undone)
-
-    def _reclaim(self, service: Service, current: tuple[Address, ...]) -> None:
-        """Take the addresses in a Service's status away from their holders, if this Service had them first.
-
-        After a restore of etcd, a status may show an address that was assigned to another Service since the backup.
-        """
-        key = service.metadata.key
-        held = self.allocator.addresses_of(key)
-        if current in ((), held) or key in self._writes.open:
-            return
-        if current != current_addresses(service) or obstacle_of(service):
-            return
-        for address in set(current).difference(held):
-            terms = terms_of(service)
-            holders = self.allocator.holders(address).items()
-            rivals = [
-                other for other, theirs in holders if not terms.may_share(theirs) or terms.common_port(theirs)
-            ]
-            if all(self._comes_first(service, self._services[other], address) for other in rivals):
-                for other in rivals:
-                    self._queue_neighbours(other)
-                    self.allocator.evict(other, address)
-                    self._queue[other] = None
-
-    def _comes_first(self, service: Service, holder: Service, address: Address) -> bool:
-        """Whether a Service that shows an address wins against its holder: it had the address earlier, or is older."""
-        if service.metadata.key not in self._listed:
-            return address not in self._statuses.current(holder)
-        if address not in status_addresses(holder):
-            return True
-        given_since = holder.metadata.key in self._writes.last and predates(service, holder)
-        return given_since or seniority(service) < seniority(holder)
 
     def _decide(self, service: Service, current: tuple[Address, ...]) -> Outcome:
         """Only an address that came from an IPAddressPool has a grace period and is remembered, not one that another load balancer wrote."""

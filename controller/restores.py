@@ -1,0 +1,62 @@
+"""Which of two Services keeps an address that both statuses show. Pure.
+
+After a restore of etcd, a status may show an address that was assigned to another Service since the backup.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from cluster.address import Address
+from cluster.objects import Service
+from controller.allocator import Allocator
+from controller.clashes import predates, seniority, users_of_held
+from controller.service import current_addresses, obstacle_of, status_addresses, terms_of
+from controller.shown import Statuses
+from controller.write import Writes
+
+
+class Restores:
+    """Gives an address back to the Service that had it first. `services` are all Services, by key."""
+
+    def __init__(
+        self, services: Mapping[str, Service], allocator: Allocator, writes: Writes, statuses: Statuses
+    ) -> None:
+        self.listed: set[str] = set()
+        """Services with a status that appeared, or went back to an earlier version, after the start. Reconciling removes them."""
+        self._services = services
+        self._allocator = allocator
+        self._writes = writes
+        self._statuses = statuses
+
+    def reclaim(self, service: Service, current: tuple[Address, ...]) -> list[str]:
+        """Take the addresses in a Service's status away from their holders, if this Service had them first.
+
+        Returns the Services that must be reconciled again.
+        """
+        key = service.metadata.key
+        held = self._allocator.addresses_of(key)
+        if current in ((), held) or key in self._writes.open:
+            return []
+        if current != current_addresses(service) or obstacle_of(service):
+            return []
+        affected, terms = [], terms_of(service)
+        for address in set(current).difference(held):
+            holders = self._allocator.holders(address).items()
+            rivals = [
+                other for other, theirs in holders if not terms.may_share(theirs) or terms.common_port(theirs)
+            ]
+            if all(self._comes_first(service, self._services[other], address) for other in rivals):
+                for other in rivals:
+                    affected += [*users_of_held(other, self._allocator), other]
+                    self._allocator.evict(other, address)
+        return affected
+
+    def _comes_first(self, service: Service, holder: Service, address: Address) -> bool:
+        """Whether a Service that shows an address wins against its holder: it had the address earlier, or is older."""
+        if service.metadata.key not in self.listed:
+            return address not in self._statuses.current(holder)
+        if address not in status_addresses(holder):
+            return True
+        given_since = holder.metadata.key in self._writes.last and predates(service, holder)
+        return given_since or seniority(service) < seniority(holder)
