@@ -183,6 +183,28 @@ CONTROLS = {
         (r"spreading=False: Unavailable\(.*",),
         slow_s=60,
     ),
+    "leak": Control(
+        "A speaker does not grow.",
+        "kube/test_soak.py::test_a_short_soak",
+        (
+            "speaker/decide/decider.py",
+            'self._dirty[key] = "serviceDeleted"',
+            'self._dirty[key] = "serviceDeleted"; globals().setdefault("LEAK", []).append(b"x" * 200_000)',
+        ),
+        (r"speaker: memory without journal, kB +\d+ +\d+ +GREW",),
+        slow_s=300,
+    ),
+    "stale-rule": Control(
+        "A deleted Service leaves no rule behind.",
+        "kube/test_soak.py::test_a_short_soak",
+        (
+            "speaker/relay/planning/planner.py",
+            "self._commands.append(ServiceAddress(planned.packed, present=False))",
+            "pass",
+        ),
+        (r"stale_rules: n1: service_addresses still has .*", r"its schedule: \{"),
+        slow_s=330,
+    ),
     "demo": Control(
         "The demo counts failed requests and broken connections.",
         "lab/test_demo.py::test_demo[as this user]",

@@ -265,6 +265,8 @@ class Checker:
             for check in checks:
                 sentences = [f"{check.__name__}: {text}" async for text in check(self._site, view)]
                 found += [each for each in sentences if each not in self._reported]
+                if not sentences:
+                    self._reported = {each for each in self._reported if each.split(":")[0] != check.__name__}
                 if found and not every:
                     break
         except (ClusterError, ChaosError, LabError) as error:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from collections.abc import Collection
 from pathlib import Path
 from typing import Final
 
@@ -21,20 +22,24 @@ _DURATIONS_S: Final = ((0.3, 2.0), (2.0, 7.0), (4.0, 9.0), (8.0, 16.0))
 _MORTAL: Final = tuple(node for node in NODES if node != SPARED)
 
 
+def _targets(*, routed: bool) -> dict[str, list[str]]:
+    """The possible values for each `Action.target`."""
+    return {
+        "": [""],
+        "node": list(NODES),
+        "mortal": list(_MORTAL),
+        "nodes": [*NODES, *(f"{one},{other}" for one in NODES for other in NODES if one < other)],
+        "service": [*LAYER2_SERVICES, *(BGP_SERVICES if routed else ())],
+    }
+
+
 def draw(seed: int, number: int, *, routed: bool) -> Round:
     """One round. It depends on nothing but these arguments."""
-    rng = random.Random(f"{seed} {number}")
-    services = [*LAYER2_SERVICES, *(BGP_SERVICES if routed else ())]
+    rng, targets = random.Random(f"{seed} {number}"), _targets(routed=routed)
     # Steps with the same target interact most, so one node and one Service are drawn far more often.
-    nodes = [*NODES, *[rng.choice(NODES)] * len(NODES)]
-    services += [rng.choice(services)] * len(services)
-    targets = {
-        "": [""],
-        "node": nodes,
-        "mortal": [node for node in nodes if node != SPARED],
-        "nodes": [*NODES, *(f"{one},{other}" for one in NODES for other in NODES if one < other)],
-        "service": services,
-    }
+    favourites = rng.choice(targets["node"]), rng.choice(targets["service"])
+    for values in targets.values():
+        values.extend([each for each in favourites if each in values] * len(values))
     weights = [action.weight * (routed or not action.routed) for action in ACTIONS.values()]
     at, steps = 0.0, []
     for name in rng.choices(list(ACTIONS), weights, k=rng.randint(*_STEPS)):
@@ -67,11 +72,21 @@ def read(path: Path) -> list[Round]:
     return rounds
 
 
+def _require(field: str, value: str, of: str, allowed: Collection[str]) -> None:
+    if value not in allowed:
+        raise ChaosError(f"the {field} {value!r} of {of} is none of {sorted(set(allowed))}")
+
+
 def _checked(given: Round) -> Round:
+    _require("moved_node", given.moved_node, f"a {given.move}", _MORTAL if given.move == "restart" else NODES)
     for step in given.steps:
-        if step.action not in ACTIONS:
+        if (action := ACTIONS.get(step.action)) is None:
             raise ChaosError(f"the action {step.action!r} is none of {', '.join(ACTIONS)}")
-        kinds = ACTIONS[step.action].kinds
-        if step.action != TENANT and step.kind not in kinds:
-            raise ChaosError(f"the kind {step.kind!r} of {step.action} is none of {sorted(set(kinds))}")
+        if action.routed and not given.routed:
+            raise ChaosError(f'{step.action} needs "routed": true')
+        if step.action != TENANT:
+            _require("kind", step.kind, step.action, action.kinds)
+        elif not step.kind.isdecimal():
+            raise ChaosError(f"the kind {step.kind!r} of {TENANT} is no number")
+        _require("target", step.target, step.action, _targets(routed=given.routed)[action.target])
     return given
