@@ -64,6 +64,7 @@ class ReporterRow(msgspec.Struct, frozen=True, kw_only=True):
     """One replica of the reporter. `state` is ready, blocked, notReady, starting, silent, down or absent; `reason` says why.
 
     `obstacles` are the codes of `reporter.status.Obstacle` that block it, for all nodes or for some.
+    A replica that lacks only the quorum for a further death is ready, with that obstacle and its reason.
     """
 
     pod: str

@@ -9,7 +9,7 @@ from cluster.text import few, shown
 from controller.status import ControllerStatus
 from vipring.health.catalog import Finding, finding
 from vipring.health.checks.speakers import WAITING_S, Condition, State, down_nodes, is_ending, unanswered
-from vipring.health.snapshot import Controller, Difference, Snapshot
+from vipring.health.snapshot import Controller, Difference, PodFacts, Snapshot
 from vipring.health.wording.words import WAIT, counted, grouped, named, of_services, pod_commands
 from vipring.kube import codes
 
@@ -99,14 +99,20 @@ def _absent(snapshot: Snapshot, known: dict[str, Condition]) -> Finding:
     )
 
 
+def _is_new_or_ending(snapshot: Snapshot, pod: PodFacts) -> bool:
+    """An update ends the old leader only when a new Pod is ready. A slow pull puts that long after the Pod's creation."""
+    return is_ending(snapshot, pod) or min(map(snapshot.age_s, (pod.created, pod.changed))) < WAITING_S
+
+
 def _without_leader(snapshot: Snapshot, known: dict[str, Condition]) -> Iterator[Finding]:
     standby = next((each for each in snapshot.controllers if each.status is not None), None)
     if standby is None or standby.status is None:
         return
     cause = why_no_leader(standby.status)
     holder = next((each.pod for each in snapshot.controllers if each.pod.name == standby.status.holder), None)
-    young = any(snapshot.age_s(each.pod.created) < WAITING_S for each in snapshot.controllers)
-    if young and not standby.status.api_errors and (holder is None or known[holder.name].state == "standby"):
+    replacing = any(_is_new_or_ending(snapshot, each.pod) for each in snapshot.controllers)
+    released = holder is None or known[holder.name].state == "standby"
+    if replacing and released and not standby.status.api_errors:
         yield finding("PodStarting", "the controller", cause, WAIT)
         return
     blamed = holder if holder is not None and not standby.status.api_errors else standby.pod

@@ -52,15 +52,13 @@ def _against_marks(status: ReporterStatus) -> list[ObstacleStatus]:
 def reporter_conditions(snapshot: Snapshot) -> dict[str, Condition]:
     """The condition of each replica, by Pod. The states are those of a `ReporterRow`."""
     down = down_nodes(snapshot) if snapshot.reporters else set()
-    return {
-        each.pod.name: _condition(snapshot, each, down=each.pod.node in down) for each in snapshot.reporters
-    }
+    return {each.pod.name: _condition(snapshot, each, down) for each in snapshot.reporters}
 
 
-def _condition(snapshot: Snapshot, reporter: Reporter, *, down: bool) -> Condition:
+def _condition(snapshot: Snapshot, reporter: Reporter, down: set[str]) -> Condition:
     pod, status = reporter.pod, reporter.status
     if status is None:
-        return unanswered(snapshot, pod, reporter.silence, down=down)
+        return unanswered(snapshot, pod, reporter.silence, down=pod.node in down)
     obstacles = _against_marks(status)
     if status.ready and not obstacles:
         return Condition("ready")
@@ -68,7 +66,14 @@ def _condition(snapshot: Snapshot, reporter: Reporter, *, down: bool) -> Conditi
     # A new replica has heard no speaker yet, and a new policy takes a moment to apply.
     if is_ending(snapshot, pod) or snapshot.age_s(pod.created if status.ready else pod.changed) < WAITING_S:
         return Condition("starting", why)
+    if status.ready and all(_concerns_further_death(each, down) for each in obstacles):
+        return Condition("ready", why)
     return Condition("blocked" if obstacles else "notReady", why)
+
+
+def _concerns_further_death(obstacle: ObstacleStatus, down: set[str]) -> bool:
+    """Whether the replica works, and would lose its quorum only if another node died. One death of three leads to that."""
+    return obstacle.code == Obstacle.NO_QUORUM and bool(obstacle.nodes) and down.isdisjoint(obstacle.nodes)
 
 
 def _covers(status: ReporterStatus, node: str) -> bool:
@@ -126,7 +131,7 @@ def check_reporters(snapshot: Snapshot) -> Iterator[Finding]:
         cause = f"it is ready, but does not answer through the API server: {known[silent[0]].reason}"
         yield _cannot_work(silent, cause, "open its port 7472 to the API server, and check --status-from")
     yield from _obstacles(
-        snapshot, [each for each in snapshot.reporters if each.pod.name in having("blocked")]
+        snapshot, [each for each in snapshot.reporters if each.pod.name in having("ready", "blocked")]
     )
     yield from _oversized(snapshot)
     yield from _unpublished(snapshot)
@@ -188,10 +193,10 @@ def _usable_nodes(snapshot: Snapshot) -> set[str]:
     return snapshot.heard().keys() - {each.name for each in snapshot.nodes if each.cordoned}
 
 
-def _obstacles(snapshot: Snapshot, blocked: list[Reporter]) -> Iterator[Finding]:
+def _obstacles(snapshot: Snapshot, replicas: list[Reporter]) -> Iterator[Finding]:
     """One finding for each code, however many replicas have it."""
     by_code: dict[str, list[tuple[Reporter, ObstacleStatus]]] = {}
-    for each in blocked:
+    for each in replicas:
         for obstacle in _against_marks(each.status) if each.status else ():
             by_code.setdefault(obstacle.code, []).append((each, obstacle))
     for code, found in by_code.items():

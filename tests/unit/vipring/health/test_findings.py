@@ -61,6 +61,14 @@ def test_a_dead_rack_is_one_finding() -> None:
     assert {each.state for each in overview(known).addresses} == {"announced"}
 
 
+def test_only_a_speaker_that_may_have_crashed_is_asked_for_its_previous_log() -> None:
+    (down,) = findings(speaker(snapshot(dead=["n3"]), "n3", pod={"restarts": 1}))
+    assert (down.id, down.remedy.endswith("speaker-n3`")) == ("NodeDown", True)
+    crashed = {"restarts": 1, "ready": False, "waiting": "CrashLoopBackOff"}
+    (absent,) = findings(speaker(snapshot(dead=["n3"]), "n3", pod=crashed))
+    assert (absent.id, absent.remedy.endswith("speaker-n3 --previous`")) == ("SpeakerAbsent", True)
+
+
 def test_a_dead_leader_is_part_of_its_node() -> None:
     cluster = Cluster(dead=["n3"])
     standby = replace(cluster.controller(), at_work=False, holder="controller-n3", pools=())
@@ -228,6 +236,26 @@ def test_without_a_controller_clients_are_affected_once_a_service_waits() -> Non
 
 def test_no_leader() -> None:
     assert told(leader_says(snapshot(), at_work=False, holder="")) == [("warning", "NoLeader", "n1")]
+
+
+@pytest.mark.parametrize(
+    ("new", "old", "expected"),
+    [
+        ({"changed": ago(5)}, None, ("note", "PodStarting")),
+        ({}, {"terminating": True, "deleted": ago(-5)}, ("note", "PodStarting")),
+        ({}, None, ("warning", "NoLeader", "n1")),
+        ({}, {"terminating": True, "deleted": ago(60)}, ("warning", "NoLeader", "n2")),
+    ],
+    ids=["just ready", "the old one ends", "nothing changes", "the old one is stuck"],
+)
+def test_the_lease_may_change_hands_long_after_the_new_pod_was_created(new, old, expected) -> None:
+    cluster = Cluster()
+    standby = replace(cluster.controller(), at_work=False, holder="controller-n2", pools=())
+    pods = [replace(cluster.pod("controller", "n1"), **{"created": ago(90), "changed": ago(60), **new})]
+    if old is not None:
+        pods.append(replace(cluster.pod("controller", "n2"), **old))
+    controllers = tuple(Controller(pod=pod, status=standby) for pod in pods)
+    assert told(replace(cluster.snapshot(), controllers=controllers)) == [expected]
 
 
 @pytest.mark.parametrize(

@@ -64,6 +64,22 @@ def test_an_obstacle_that_follows_from_a_missing_speaker_is_a_note():
         assert found.severity == severity
 
 
+@pytest.mark.parametrize(
+    ("code", "at", "state"),
+    [
+        (Obstacle.NO_QUORUM, ("n2",), "ready"),
+        (Obstacle.NO_QUORUM, ("n2", "n3"), "blocked"),
+        (Obstacle.NO_QUORUM, (), "blocked"),
+        (Obstacle.PODS_UNREACHABLE, ("n2",), "blocked"),
+    ],
+)
+def test_a_replica_is_not_blocked_by_lacking_the_quorum_for_a_further_death(code, at, state):
+    known = blocked(snapshot(dead=["n3"], reporters=BOTH), "n1", code=code, at=at)
+    row = overview(known).reporters[0]
+    assert (row.state, row.reason, row.obstacles) == (state, "the reason", (code,))
+    assert len(of_kind(known, "ReporterCannotWork")) == 1
+
+
 def test_objects_past_a_limit_are_named_once_in_a_note():
     oversized = (
         Oversized("Namespace", "shop", "too many endpoints"),

@@ -168,6 +168,14 @@ def test_a_reader_keeps_the_reports_of_a_replica_that_restarts(death):
     assert [each.ending for each in after.reports] == ["unknown", ""]
 
 
+def test_a_confirmed_report_may_have_ended_with_the_deletion_of_its_node(death, tmp_path):
+    journals = replace(death.journals, reporters=(death.replica(0, (0.1, 4.6, "confirmed")),))
+    path = tmp_path / "bundle"
+    path.write_bytes(gzip.compress(msgspec.json.encode({"journals": journals})))
+    said = CliRunner().invoke(app, ["timeline", "--from", str(path)])
+    assert "Kubernetes agreed, or the Node was deleted" in " ".join(said.stdout.split())
+
+
 def test_a_bundle_has_the_reports_and_one_with_a_bad_time_is_left_out(death, tmp_path):
     replicas = death.replica(0, (0.1, 45, "confirmed")), death.replica(1, (0.1, None, ""), at="soon")
     path = tmp_path / "bundle"
