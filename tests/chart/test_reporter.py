@@ -33,6 +33,12 @@ def test_the_deployment_and_the_rights_are_those_of_the_manifest(like_plain):
     assert container(PLAIN, "reporter")["image"] == container(like_plain, "speaker")["image"]
 
 
+def test_openshift_lets_it_change_slices_and_it_can_create_none():
+    granted = {right[1:4] for right in rights(PLAIN, "reporter")}
+    assert ("discovery.k8s.io", "endpointslices/restricted", "create") in granted
+    assert ("discovery.k8s.io", "endpointslices", "create") not in granted
+
+
 @pytest.mark.parametrize("kind", [POLICY, BINDING])
 def test_the_policies_are_those_of_the_manifest(like_plain, kind):
     chart, plain = (

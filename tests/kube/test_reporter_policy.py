@@ -506,7 +506,7 @@ def test_the_account_has_no_other_right(account):
     assert granted == {
         *itertools.product(["nodes", "pods", "services", "endpointslices", "configmaps"], ["list", "watch"]),
         *itertools.product(["pods/status", "endpointslices", "events", "configmaps"], ["patch"]),
-        ("events", "create"),
+        *itertools.product(["events", "endpointslices/restricted"], ["create"]),
     }
 
 

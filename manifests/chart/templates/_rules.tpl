@@ -62,6 +62,10 @@ Helm writes the roles before it replaces the first speaker, so MetalLB's speaker
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch, patch]
+# OpenShift requires this for every change to a slice with Pod addresses. Other clusters never check it.
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices/restricted]
+  verbs: [create]
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch]
