@@ -51,13 +51,14 @@ class Expectation:
         self._own = list(own)
         self._config_error = config_error
         self._peers = decider.config.peers if decider.config is not None else ()
-        labels = self._labels(decider.node)
-        needed = [peer for peer in self._peers if peer.selects(labels) and self._could_advertise_to(peer)]
-        stable = (each for each in self._own if each.up_s is not None and each.up_s >= STABLE_S)
-        missing = set(VERSIONS).difference(*(each.versions for each in stable if _is_with(each, needed)))
-        routers = {place_of(peer) for peer in needed if any(map(peer.gets, missing))}
+        stable = [each for each in self._own if each.up_s is not None and each.up_s >= STABLE_S]
+        routers: set[str] = set()
+        for version in VERSIONS:
+            needed = [peer for peer in self._peers if self._could_advertise_to(peer, version)]
+            if not any(version in each.versions and _is_with(each, needed) for each in stable):
+                routers.update(map(place_of, needed))
         self._lacking = [peer for peer in self._peers if place_of(peer) in routers]
-        """The peers, of any node, for those routers of this node that get a family for which it has no session."""
+        """The peers, of any node, for those routers of this node that could get routes of a family for which it has no session."""
         self._routed: dict[str, bool] = {}
 
     @property
@@ -97,17 +98,23 @@ class Expectation:
     def _unadvertised(self) -> list[str]:
         return self._decider.unadvertised()
 
-    def _could_advertise_to(self, peer: Peer) -> bool:
-        """Whether this node could have a route for the peer, with any Service. Refused objects might give it one."""
+    def _could_advertise_to(self, peer: Peer, version: int) -> bool:
+        """Whether this node could have a route of an IP version for the peer, with any Service. Refused objects might give it one.
+
+        Today's Services do not count: speakers without a route would pass, and leave the last one nobody to compare with.
+        """
         decider = self._decider
+        labels = self._labels(decider.node)
+        if not peer.selects(labels) or not peer.gets(version):
+            return False
         if self._config_error or decider.config is None:
             return True
-        labels = self._labels(decider.node)
         return not decider.is_excluded() and any(
             isinstance(each, BgpAdvertisement)
             and each.goes_to(peer)
             and selected(each.node_selectors, labels)
             for pool in decider.config.pools
+            if any(network.version == version for network in pool.networks)
             for each in pool.advertisements
         )
 

@@ -35,6 +35,8 @@ RACKS = {"n1": "a", "n2": "a", "n3": "b"}
 ROUTER, UNKNOWN = place_of(PEER), "198.18.9.9:179"
 RACK_B = "nodeSelectors: [{matchLabels: {rack: b}}]"
 WEB = frozenset({"default/web"})
+SIX = peer(name="six", base="myASN: 64512, peerASN: 64500, peerAddress: '2001:2::1'")
+POOL6 = pool(name="six", addresses="'2001:2::100/120'")
 
 
 def decider(*objects, advertisement=""):
@@ -94,12 +96,28 @@ def test_another_peer_for_the_same_router_counts():
 
 
 def test_a_session_for_ipv6_does_not_stand_in_for_one_for_ipv4():
-    made = decider(peer(), peer(name="six", base="myASN: 64512, peerASN: 64500, peerAddress: '2001:2::1'"))
+    made = decider(peer(), SIX, POOL6)
     four, six = OwnSession(ROUTER, 9.0, "", (4,)), OwnSession("[2001:2::1]:179", 9.0, "", (6,))
     assert Expectation(made, [four, six], None).met
     expected = Expectation(made, [six], None)
     assert not expected.met
     assert [bool(expected.missed(OtherSession("n2", each.peer))) for each in (four, six)] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("pools", "advertisement", "error", "needed"),
+    [
+        ([], "", None, False),
+        ([POOL6], "ipAddressPools: [a]", None, False),
+        ([POOL6], "", None, True),
+        ([], "", "IPAddressPool six: refused", True),
+    ],
+)
+def test_a_session_for_ipv6_is_expected_only_with_an_advertised_pool(pools, advertisement, error, needed):
+    made = decider(peer(), SIX, *pools, advertisement=advertisement)
+    expected = Expectation(made, [OwnSession(ROUTER, 9.0, "", (4,))], error)
+    assert expected.met is not needed
+    assert bool(expected.missed(OtherSession("n2", "[2001:2::1]:179"))) is needed
 
 
 @pytest.mark.parametrize(("up_s", "met"), [(None, False), (STABLE_S / 2, False), (STABLE_S, True)])
