@@ -20,7 +20,7 @@ from chaos.scenarios import SCENARIOS
 from cluster.errors import ClusterError
 
 RELAY_CASES = """\
-These scenarios measure the address alone, with UDP echoes and without the relay.
+Most of these scenarios measure the address alone, with UDP echoes and without the relay.
 For failed requests and broken TCP connections through real kube-proxy, see: python -m chaos.relay --help"""
 
 EXAMPLES = """\

@@ -63,7 +63,9 @@ def vipring(speaker_flags: Iterable[str] = ()) -> str:
     before, command, after = text.partition("args: [speaker, ")
     if not command:
         raise ChaosError("manifests/vipring.yaml has no speaker to give flags to")
-    return before + command + "".join(f"{flag}, " for flag in speaker_flags) + after
+    own, bracket, rest = after.partition("]")
+    # Of two values for a flag, the last one counts.
+    return before + command + ", ".join([own, *speaker_flags]) + bracket + rest
 
 
 def pool_config(*addresses: str) -> str:

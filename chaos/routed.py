@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_network
 from typing import Final
@@ -89,6 +89,7 @@ class Way:
         """Of the Services."""
         self._lab = lab
         self._family = family
+        self._unlisted: frozenset[str] = frozenset()
 
     @property
     def program(self) -> Router:
@@ -116,13 +117,21 @@ class Way:
         if nodes != config.neighbours:
             await self.program.reconfigure(replace(config, neighbours=nodes))
 
+    async def list_all_but(self, unlisted: Iterable[str]) -> None:
+        """Let the router list the other nodes one by one, in place of their network. It refuses these."""
+        self._unlisted = frozenset(unlisted)
+        config = self.program.config
+        listed = (self.peer(node) for node in self._lab.nodes if node not in self._unlisted)
+        nodes = tuple(replace(config.neighbours[0], address=address) for address in listed)
+        await self.program.reconfigure(replace(config, neighbours=nodes))
+
     async def execute(self, arguments: Sequence[str]) -> Process:
         """Start a program on the router."""
         return await self._lab.router_exec(self.routing.router, arguments)
 
     async def unrest(self, up: Sequence[str]) -> str:
         """What the router lacks, or has too much, while these nodes are up; empty for nothing."""
-        nodes = {self.peer(node) for node in up}
+        nodes = {self.peer(node) for node in up if node not in self._unlisted}
         sessions = {
             address for address, session in (await self.program.sessions()).items() if session.established
         }

@@ -7,6 +7,7 @@ from chaos.scenarios import (
     bgp_power,
     bgp_router,
     bgp_speakers,
+    bgp_updates,
     comeback,
     cpu_starvation,
     dead_data_path,
@@ -57,6 +58,7 @@ def _all() -> Iterable[Scenario]:
     yield from api_down.SCENARIOS
     yield from bgp_power.SCENARIOS
     yield from bgp_speakers.SCENARIOS
+    yield from bgp_updates.SCENARIOS
     yield from bgp_router.SCENARIOS
 
 

@@ -16,13 +16,18 @@ async def _restart(stage: Stage, node: str) -> float:
     return await stage.lab.kill(node, "speaker", signal.SIGTERM)
 
 
-async def roll(stage: Stage, _node: str) -> float:
-    """What `kubectl rollout restart daemonset/speaker` does; returns once all Pods are of the new template and ready."""
-    started = time.monotonic()
+async def start_rollout(stage: Stage) -> None:
+    """What `kubectl rollout restart daemonset/speaker` does."""
     annotations = {"kubectl.kubernetes.io/restartedAt": f"{time.time():.6f}"}
     await stage.lab.api.patch(
         SPEAKERS, {"spec": {"template": {"metadata": {"annotations": annotations}}}}, msgspec.Raw
     )
+
+
+async def roll(stage: Stage, _node: str) -> float:
+    """Start a rollout; returns once all Pods are of the new template and ready."""
+    started = time.monotonic()
+    await start_rollout(stage)
     await speakers_rolled(stage)
     stage.scene.facts["rolled_s"] = time.monotonic() - started
     return started

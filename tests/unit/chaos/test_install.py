@@ -86,4 +86,4 @@ def test_speakers_take_further_flags() -> None:
         return found
 
     command, *rest = args(install.vipring())
-    assert args(install.vipring(["--fast-lane-misses=3"])) == [command, "--fast-lane-misses=3", *rest]
+    assert args(install.vipring(["--fast-lane-misses=3"])) == [command, *rest, "--fast-lane-misses=3"]
