@@ -231,6 +231,8 @@ class Checker:
         self._site = site
         self._seen: dict[str, None] = {}
         self._reported: set[str] = set()
+        self.waited_for: dict[str, str] = {}
+        """The last violation of each check during the latest `settle`, with its time."""
 
     async def look(self) -> View:
         """Ask the API server and all speakers. Raises ClusterError or ChaosError."""
@@ -249,13 +251,16 @@ class Checker:
 
     async def settle(self, checks: Collection[Check] = ALL) -> list[str]:
         """Wait until all checks pass in one go. Returns what is still wrong after SETTLE_S."""
-        deadline = time.monotonic() + SETTLE_S
+        began, self.waited_for = time.monotonic(), {}
         while True:
-            last = time.monotonic() > deadline
+            waited_s = time.monotonic() - began
+            last = waited_s > SETTLE_S
             found = await self._violations(checks, every=last)
             if last or not found:
                 self._reported.update(each for each in found if not each.startswith("unreadable"))
                 return found
+            check, _, text = found[0].partition(": ")
+            self.waited_for[check] = f"after {waited_s:.0f} s: {text}"
             await anyio.sleep(2)
 
     async def _violations(self, checks: Collection[Check], *, every: bool) -> list[str]:

@@ -39,6 +39,8 @@ class Outcome(msgspec.Struct, frozen=True):
     """The steps whose target was absent at that moment, because of another step."""
     steps_s: float
     settled_s: float
+    waited_for: dict[str, str]
+    """The last violation of each check before they all passed."""
     kept: int
     load: float
 
@@ -70,7 +72,7 @@ class Player:
         skipped = await self._play_steps(planned.steps, self._targets(before))
         ended = time.monotonic()
         violations = await self._checker.settle()
-        settled = time.monotonic()
+        settled, waited_for = time.monotonic(), self._checker.waited_for
         if not violations:
             self._view = await self._checker.look()
             violations += self._renumbered(before, self._view)
@@ -80,7 +82,7 @@ class Player:
             await site.clients[host].ask(Close(), type(None))
         violations += self._logs.new_faults()
         steps_s, settled_s, load = (round(x, 1) for x in (ended - began, settled - ended, os.getloadavg()[0]))
-        return Outcome(planned.number, violations, skipped, steps_s, settled_s, kept, load)
+        return Outcome(planned.number, violations, skipped, steps_s, settled_s, waited_for, kept, load)
 
     def _targets(self, view: View) -> list[Target]:
         return [target for _, target in view.targets(self._site) if target.protocol == "TCP"]
