@@ -37,6 +37,7 @@ class Sample(msgspec.Struct, frozen=True):
 
     at: float
     programs: dict[str, Usage]
+    routed: bool = False
 
 
 class Growth(NamedTuple):
@@ -86,7 +87,7 @@ async def sample(site: Site, at: float) -> Sample:
         rules=(await rules.read(site, SPARED)).rules,
     )
     controller = _usage([processes.find(site.lab, SPARED, "controller")])
-    return Sample(at, {"speaker": speaker, "controller": controller})
+    return Sample(at, {"speaker": speaker, "controller": controller}, site.routed)
 
 
 def restarted(before: Sample, after: Sample) -> list[str]:
@@ -104,7 +105,8 @@ def in_second_half(samples: Sequence[Sample]) -> Iterator[Growth]:
     Memory counts by its median, without the journal. Descriptors and rules follow the Services of the moment,
     so they have grown only if every late sample is above every early one.
     """
-    half = [each for each in samples if each.at >= samples[-1].at / 2]
+    # After slow first rounds, BGP may have arrived only in the second half.
+    half = [each for each in samples if each.at >= samples[-1].at / 2 and each.routed == samples[-1].routed]
     window = min(_WINDOW, len(half) // 2)
     for name in samples[0].programs if window else ():
         early, late = ([each.programs[name] for each in end] for end in (half[:window], half[-window:]))
