@@ -132,7 +132,7 @@ def weights(
     """The weight of each node that gets new connections, among the `nodes` that the relay reaches.
 
     As in the election, a node in maintenance or with only terminating endpoints counts if no better one exists. The last
-    resort is a node that is not eligible, such as one whose speaker restarts. Of the nodes in maintenance, `cordoned` come first.
+    resort is a node that is not eligible, such as one that has just booted. Of the nodes in maintenance, `cordoned` come first.
     """
     ranks = {
         each: (each.node not in eligible, not each.ready, each.node in maintenance, each.node not in cordoned)

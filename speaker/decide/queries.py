@@ -113,6 +113,16 @@ class DecisionState:
         """The nodes that may announce addresses."""
         return self.election.eligible
 
+    def usable_nodes(self) -> frozenset[str]:
+        """The nodes that are not cordoned, and whose Node object allows them to announce. The ring has no say."""
+        election = self.election
+        return frozenset(
+            name
+            for name, node in self._nodes.items()
+            if not node.spec.unschedulable
+            and node_refusal(election.node(name), election.order, anycast=False) is None
+        )
+
     def in_maintenance(self) -> bool:
         """Whether this node is in maintenance, and the ring's compatibility mode allows that."""
         return self.election.in_maintenance(self.node)

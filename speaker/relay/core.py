@@ -162,12 +162,14 @@ class RelayCore:
         for view in views:
             states[view.name] = view.state
             self.kube_proxy.see(view)
+            self._planner.see(view)
         self._node_probes.set_members(states, now)
         self._schedule(now)
 
     def member_changed(self, view: MemberView, now: float) -> None:
         """A member joined, left or changed."""
         self.kube_proxy.see(view)
+        self._planner.see(view)
         self._node_probes.member_changed(view.name, view.state, now)
         self._pod_probes.doubt(view.name, now)
         self._schedule(now)

@@ -31,6 +31,7 @@ from cluster.services.datagrams import single_datagram_ports
 from election.model import ServiceView
 from election.relay import LARGE, GroupRule, Shortlist
 from election.spread import Spread
+from gossip.member import MemberView
 from speaker.decide.readonly import DecisionView
 from speaker.relay.planning.avoidance import AvoidedEndpoint
 from speaker.relay.planning.clientlists import ClientLists
@@ -40,6 +41,7 @@ from speaker.relay.planning.networks import Networks
 from speaker.relay.planning.origins import Origins
 from speaker.relay.planning.spreading import SpreadPlanner
 from speaker.relay.planning.spreadports import SpreadPorts
+from speaker.relay.planning.spreadtargets import SpreadTargets
 from speaker.relay.probing.verdicts import Verdicts
 from speaker.relay.topology import Link
 
@@ -133,6 +135,7 @@ class Planner:
         """The awaited nodes that were in no group. The relay cannot reach their connections, but a reset would end them."""
         self._spreading = SpreadPlanner(view.node)
         self._spread_ports = SpreadPorts(view)
+        self._targets = SpreadTargets(view)
         self._former_owners = FormerOwners()
         self._to_read: dict[Address, None] = {}
         self._to_regroup: list[_Planned] = []
@@ -185,9 +188,12 @@ class Planner:
         """Other nodes may be eligible or in maintenance now. That matters only to spread addresses."""
         if self._spreading:
             view = self._view
-            self._spreading.set_nodes(
-                frozenset(view.eligible_nodes()), view.maintenance_nodes(), view.cordoned_nodes()
-            )
+            self._spreading.set_nodes(self._targets.nodes(), view.maintenance_nodes(), view.cordoned_nodes())
+
+    def see(self, member: MemberView) -> None:
+        """Take note of a member of the ring."""
+        if self._targets.see(member):
+            self.read_nodes()
 
     def set_segments(
         self,

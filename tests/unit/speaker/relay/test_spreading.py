@@ -5,6 +5,7 @@ from collections import Counter
 from ipaddress import ip_address
 
 import pytest
+from msgspec.structs import replace
 
 from announcer.relay.messages import (
     BUCKETS,
@@ -16,12 +17,13 @@ from announcer.relay.messages import (
     SpreadAddress,
 )
 from cluster.limits import MAX_PORTS
-from speaker.decide.views import MAINTENANCE_LABEL
+from speaker.decide.views import EXCLUDE_LABEL, MAINTENANCE_LABEL
 from speaker.relay.diagnostics import status
 from speaker.relay.planning import planner, spreading
 from tests.property.relay_histories import SEED
+from tests.unit.speaker.builders import our_meta, view
 from tests.unit.speaker.relay.common import entry, targets
-from tests.unit.speaker.relay.simulated import Cluster, endpoint
+from tests.unit.speaker.relay.simulated import ALIVE, DEAD, LEFT, Cluster, endpoint, node_object
 
 VIP = ip_address("198.18.1.1")
 
@@ -66,6 +68,75 @@ def test_all_nodes_agree_and_a_death_or_a_maintenance_moves_only_that_nodes_buck
     cluster.set_node("n2")
     cluster.run(3)
     assert all(targets(each) == before for each in cluster.running())
+
+
+@pytest.mark.parametrize("policy", ["Cluster", "Local"])
+@pytest.mark.parametrize("state", [LEFT, DEAD], ids=["exit", "crash"])
+def test_no_bucket_moves_while_the_speakers_restart_in_turn(policy, state):
+    cluster = started(3)
+    cluster.set_service("a", VIP, on=cluster.machines, policy=policy, spread=True)
+    cluster.run(1)
+    before = targets(cluster["n1"])
+
+    def nothing_has_moved():
+        assert all(targets(each) == before for each in cluster.machines.values())
+
+    cluster.after_commit = nothing_has_moved
+    for name in cluster.machines:
+        cluster.stop(name, state)
+        cluster.run(3)
+        # A real speaker joins the ring before it decides anything.
+        cluster.report(name, ALIVE)
+        cluster.start(name)
+        cluster.run(1)
+        assert cluster[name].core.complete
+
+
+def spread_over_three():
+    cluster = started(3)
+    cluster.set_service("a", VIP, on=cluster.machines, spread=True)
+    cluster.run(1)
+    return cluster
+
+
+def test_a_starting_speaker_gives_a_share_to_a_node_whose_speaker_is_away():
+    cluster = spread_over_three()
+    cluster.stop("n1")
+    cluster.stop("n3")
+    cluster.start("n1")
+    cluster.run(2)
+    assert set(targets(cluster["n1"])) == {"n1", "n2", "n3"}
+
+
+def test_a_node_that_dies_while_its_speaker_is_away_loses_its_share():
+    cluster = spread_over_three()
+    cluster.stop("n3")
+    cluster.run(1)
+    cluster["n3"].powered = False
+    cluster.run(1)
+    assert set(targets(cluster["n1"])) == {"n1", "n2"}
+
+
+@pytest.mark.parametrize("why", ["cordoned", "excluded", "maintenance"])
+def test_a_node_that_is_out_of_service_has_no_share_without_its_speaker(why):
+    cluster = spread_over_three()
+    labels = {"excluded": {EXCLUDE_LABEL: ""}, "maintenance": {MAINTENANCE_LABEL: "true"}}.get(why)
+    node = node_object("n3", labels)
+    cluster["n1"].decider.set_node(replace(node, spec=replace(node.spec, unschedulable=why == "cordoned")))
+    cluster.stop("n3")
+    cluster.run(1)
+    assert set(targets(cluster["n1"])) == {"n1", "n2"}
+
+
+def test_a_node_has_no_share_while_its_speaker_last_said_that_it_is_not_eligible():
+    cluster = spread_over_three()
+    cluster.stop("n3")
+    cluster.run(1)
+    for state, eligible, shared in ((ALIVE, False, False), (LEFT, True, False), (ALIVE, True, True)):
+        member = view("n3", "", state, meta=our_meta(eligible=eligible))
+        cluster["n1"].core.member_changed(member, cluster.now)
+        cluster.run(1)
+        assert ("n3" in targets(cluster["n1"])) == shared
 
 
 def test_a_neighbour_that_is_not_proven_gets_no_bucket():
