@@ -370,6 +370,12 @@ class ResponderCore:
         self._link.watch(self._claims.sole_homes(), now)
         self._drain_outputs(now)
 
+    def set_down(self, interfaces: Iterable[InterfaceView], *, now: float) -> None:
+        """Set the interfaces without a carrier. No address of their subnets is claimed on another segment."""
+        if self._neighbours.selection.learn(interfaces):
+            self._claims.interfaces_changed(now)
+            self._drain_outputs(now)
+
     def set_links(
         self, names: Iterable[str], *, now: float, unusable: Mapping[str, PortState] = MappingProxyType({})
     ) -> None:

@@ -70,8 +70,9 @@ def test_generated_nodes(version):
         found = check_assessment(node, version)
         selection = InterfaceSelection(version)
         # A responder that has just started has never used the other interfaces.
-        for views in (rng.choice([(), (*node.up, *node.down)]), found.usable):
+        for views in (rng.choice([(), (*node.up, *found.down)]), found.usable):
             selection.use({view.index: view for view in views})
+        selection.learn(found.down)
         lost = {view.name: PortState.LOST for view in node.down if rng.random() < 0.5}
         ports = selection.ports({**found.unusable, **lost})
         for address in (each[200] for each in SUBNETS[version]):
@@ -84,6 +85,13 @@ def test_generated_nodes(version):
             assert answering.isdisjoint(port.name for port in result.blocked_by)
             assert result.home or result.blocked_by or not found.usable, "a node that cannot claim says why"
             assert lost or not (result.home and result.should_move), "a guess moves no address"
+            down = {view.name for view in found.down if any(address in own.network for own in view.addresses)}
+            if down & named if named else down:
+                assert all(
+                    any(address in subnet for subnet in port.subnets)
+                    for port in ports
+                    if port.name in result.home
+                ), "no other segment stands in for one that is down"
             inside = {
                 view.name for view in found.usable if any(address in own.network for own in view.addresses)
             }

@@ -244,6 +244,7 @@ class _Loop:
                 self._retry_at = now + _RETRY_S
         self._core.set_gateways(read_gateways(wanted.values(), self._version), now=now)
         used = [view for view in wanted.values() if view.index in self._sockets]
+        self._core.set_down(found.down, now=now)
         self._core.set_interfaces(used, now=now, successors=table.successors())
         names = table.names()
         self._core.set_links(names, now=now, unusable=found.unusable)

@@ -29,6 +29,8 @@ class Assessment(NamedTuple):
     unusable: Mapping[str, PortState]
     by_routes: bool
     """The result depends on the routes. Nobody follows their changes, so repeat it from time to time."""
+    down: tuple[InterfaceView, ...] = ()
+    """The interfaces without a carrier. Their subnets show which addresses belong on no other interface."""
 
 
 def assess(
@@ -46,7 +48,7 @@ def assess(
     unusable = {view.name: PortState.DOWN for view in down}
     exact = {view.index for view in up if _needs_own_route(view, filters.get(view.name, 0))}
     if not _depends_on_routes(up, down, version, exact) or (routes := read_routes()) is None:
-        return Assessment(tuple(up), unusable, by_routes=False)
+        return Assessment(tuple(up), unusable, by_routes=False, down=tuple(down))
     exits, dead = _exits(routes), {view.index for view in down}
     for view in up:
         if view.index in exact and view.index not in exits.get(view.index, ()):
@@ -54,7 +56,8 @@ def assess(
         elif view.index in exits and exits[view.index] <= dead:
             unusable[view.name] = PortState.NO_RETURN
     usable = [_with_on_link_prefixes(view, version, routes) for view in up if view.name not in unusable]
-    return Assessment(tuple(usable), unusable, by_routes=True)
+    widened = [_with_on_link_prefixes(view, version, routes) for view in down]
+    return Assessment(tuple(usable), unusable, by_routes=True, down=tuple(widened))
 
 
 def _needs_own_route(view: InterfaceView, rp_filter: int) -> bool:
@@ -74,7 +77,8 @@ def _depends_on_routes(
             sharing.setdefault(subnet, set()).add(view.index)
     suspects = {*exact, *(view.index for view in down)}
     return any(len(each) > 1 and each & suspects for each in sharing.values()) or any(
-        _lone_hosts(view, version) or (view.index in exact and not _own(view, version)) for view in up
+        _lone_hosts(view, version) or (view.index in exact and not _own(view, version))
+        for view in (*up, *down)
     )
 
 

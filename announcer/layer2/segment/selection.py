@@ -41,6 +41,16 @@ class InterfaceSelection:
             if before.get(index) != view:
                 self._remember(view, returned=index not in before)
 
+    def learn(self, down: Iterable[InterfaceView]) -> bool:
+        """Store the prefixes of interfaces that are down, unless they are known from their use. True if any is new."""
+        before = len(self._prefixes)
+        for view in down:
+            if view.name not in self._prefixes and len(self._prefixes) < MAX_INTERFACES:
+                self._remember(view, returned=True)
+        if learnt := len(self._prefixes) > before:
+            self._forget_homes()
+        return learnt
+
     def is_mine(self, mac: bytes) -> bool:
         """Whether a MAC is one of this node's."""
         return any(view.mac == mac for view in self.interfaces.values())

@@ -3,7 +3,7 @@
 import os
 import socket
 from collections.abc import Iterator
-from ipaddress import IPv4Interface
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from types import SimpleNamespace
 from typing import cast
 from unittest.mock import Mock
@@ -11,12 +11,12 @@ from unittest.mock import Mock
 import pytest
 
 from announcer.child.codec import MAX_FRAME
-from announcer.layer2.messages import Add, LeaseExpired, Remove, Renew
+from announcer.layer2.messages import Add, LeaseExpired, PortsChanged, Remove, Renew
 from announcer.layer2.process import loop, routetable
 from announcer.layer2.process.protocol import COMMANDS, EVENTS
 from announcer.layer2.responder import GAP_S, LEASE_S
 from announcer.layer2.segment import routing
-from announcer.layer2.segment.carriers import PortState
+from announcer.layer2.segment.carriers import PortState, carriers
 from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.segment.routing import Assessment
 from announcer.layer2.wire import arp
@@ -204,6 +204,20 @@ def test_a_filtered_port_is_skipped_unless_no_other_is_left(bench, monkeypatch, 
     monkeypatch.setattr(bench.loop, "_open_socket", lambda _view: False)
     bench.loop._apply_interfaces(bench.now)
     assert (bench.loop._core.receive_frame(VIEW.index, REQUEST, bench.now) is None) == bool(others)
+
+
+@pytest.mark.parametrize("length", [24, 32])
+def test_the_subnet_of_a_link_that_was_never_up_is_left_to_other_nodes(bench, monkeypatch, length) -> None:
+    own, subnet = IPv4Interface(f"198.19.5.2/{length}"), IPv4Network("198.19.5.0/24")
+    route = routing.Route((subnet.network_address.packed, 24), (3,))
+    monkeypatch.setattr(routetable, "read_routes", lambda _version: [route])
+    bench.loop._routes.monitor.table.down_views = lambda: [InterfaceView(3, "eth1", ASKER, (own,))]
+    bench.loop._routes.monitor.table.names = lambda: {"eth0", "eth1"}
+    bench.loop._apply_interfaces(bench.now)
+    (told,) = (each for each in bench.loop._core.take_outputs() if isinstance(each, PortsChanged))
+    found = carriers(subnet[100], told.ports)
+    assert (found.home, found.should_move) == ([], True)
+    assert carriers(IPv4Address(VIP), told.ports).home == ["eth0"]
 
 
 def test_a_notice_that_changes_no_interface_reads_no_routes(bench, monkeypatch) -> None:

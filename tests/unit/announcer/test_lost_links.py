@@ -253,6 +253,17 @@ def test_a_port_without_a_carrier_is_lost_only_if_members_were_there(heard: bool
     assert bench.take(PortsChanged) == [PortsChanged(ports), PortsChanged(())]
 
 
+def test_an_address_waits_for_its_link_that_was_down_at_the_start() -> None:
+    bench = among(ETH1, heard_on=[], members=())
+    bench.core.set_down([HOME], now=bench.now)
+    bench.core.receive_command(Add(0, bench.now, (VIP,)), now=bench.now)
+    bench.run(5.0)
+    assert (bench.sent, bench.ask(interface=ETH1)) == ([], None)
+    bench.core.set_interfaces([HOME, ETH1], now=bench.now)
+    bench.run(5.0)
+    assert bench.ask() is not None
+
+
 def test_a_silent_port_without_an_address_is_lost() -> None:
     bench = among(HOME, ETH1, heard_on=[ETH1], members=(2, 3))
     bench.core.receive_command(Confine(0, bench.now, (VIP,), frozenset({"eth1"})), now=bench.now)
