@@ -102,8 +102,8 @@ def restarted(before: Sample, after: Sample) -> list[str]:
 def in_second_half(samples: Sequence[Sample]) -> Iterator[Growth]:
     """Compare both ends of the run's second half. It yields nothing if that has fewer than two samples.
 
-    Memory counts by its median, without the journal. Descriptors and rules follow the Services of the moment,
-    so they have grown only if every late sample is above every early one.
+    Memory counts by its median, without the journal. Descriptors and rules follow the work of the moment,
+    so they have grown only if each of _WINDOW late samples is above each early one.
     """
     # After slow first rounds, BGP may have arrived only in the second half.
     half = [each for each in samples if each.at >= samples[-1].at / 2 and each.routed == samples[-1].routed]
@@ -117,4 +117,4 @@ def in_second_half(samples: Sequence[Sample]) -> Iterator[Growth]:
         for quantity in ("descriptors", "rules"):
             before = max(getattr(each, quantity) for each in early)
             if after := min(getattr(each, quantity) for each in late):
-                yield Growth(name, quantity, before, after, after > before)
+                yield Growth(name, quantity, before, after, after > before and window == _WINDOW)

@@ -144,7 +144,7 @@ class Player:
         """Every working connection must survive it, however it began. Returns their number, and the violations."""
         site, node = self._site, planned.moved_node
         working = await self._answered(await self._hold(self._targets(view)), _ANSWER_S)
-        written = (await rules.read(site, node)).comparable()
+        written = await rules.read(site, node)
 
         async def addresses_leave(_: Site, now: View) -> AsyncIterator[str]:
             status = now.speakers[node]
@@ -153,7 +153,7 @@ class Player:
                     yield f"{node} in maintenance: {vip.address} of {vip.owner} has the claim {vip.claim}"
 
         async def fresh_rules(_: Site, __: View) -> AsyncIterator[str]:
-            if differing := written ^ (await rules.read(site, node)).comparable():
+            if differing := written.differences(await rules.read(site, node)):
                 yield f"the old and the new speaker of {node} differ in {sorted(differing)[:6]}"
 
         if planned.move == "restart":

@@ -30,9 +30,15 @@ class Tables:
         found = (elements for (_, its), elements in self.sets.items() if its == name)
         return {word for elements in found for element in elements for word in element}
 
-    def comparable(self) -> set[tuple[str, ...]]:
-        """The elements that depend only on the cluster's present state, each after its family and set."""
-        lingering = self.addresses("iif_lingering") - {"eth0"}
+    def differences(self, other: Tables) -> set[tuple[str, ...]]:
+        """The elements that only one of the two has, each after its family and set.
+
+        Those that depend on the speaker's history are left out.
+        """
+        lingering = (self.addresses("iif_lingering") | other.addresses("iif_lingering")) - {"eth0"}
+        return self._comparable(lingering) ^ other._comparable(lingering)
+
+    def _comparable(self, lingering: set[str]) -> set[tuple[str, ...]]:
         return {
             (family, name, *(element[:-1] if name in _NUMBERED_VALUES else element))
             for (family, name), elements in self.sets.items()

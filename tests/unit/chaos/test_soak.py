@@ -122,14 +122,14 @@ def test_a_wrong_log_line_is_reported_once_when_it_is_whole(tmp_path):
     assert faults_after("") == []
 
 
-def test_rules_are_compared_without_what_depends_on_history():
-    def tables(chain, number, *addresses):
-        sets = {
-            "service_addresses": {(address,) for address in addresses},
-            "client_lists": {("198.18.1.0", chain)},
-            "neighbours": {(number, "198.18.0.12")},
-        }
-        return Tables(1, {("ip", name): frozenset(each) for name, each in sets.items()}).comparable()
+def tables(**sets):
+    return Tables(1, {("ip", name): frozenset(each) for name, each in sets.items()})
 
-    assert tables("clients_01", "1", "198.18.1.0") == tables("clients_02", "2", "198.18.1.0")
-    assert tables("clients_01", "1", "198.18.1.0") != tables("clients_01", "1", "198.18.1.0", "198.18.1.1")
+
+def test_rules_are_compared_without_what_depends_on_history():
+    one, two = ("198.18.1.1",), ("198.18.1.2",)
+    old = tables(client_lists={(*one, "clients_01")}, neighbours={("1", "198.18.0.12")})
+    assert not old.differences(tables(client_lists={(*one, "clients_02")}, neighbours={("2", "198.18.0.12")}))
+    new = tables(service_addresses={one}, iif_spread={("eth0", *two)})
+    old = tables(service_addresses={one}, iif_spread={("eth0", *one)}, iif_lingering={("eth0", *one)})
+    assert old.differences(new) == new.differences(old) == {("ip", "iif_spread", "eth0", *two)}
