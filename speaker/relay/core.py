@@ -72,6 +72,7 @@ class RelayCore:
         self.kube_proxy: Final = KubeProxyWait(view.in_use)
         self._held = False
         self._nodes: dict[str, NodeAddresses] = {}
+        self._host_bits = 0
         self._segments: list[LocalSegment] | None = None
         self._services: dict[Link, bytes | None] = {}
         """The results of `_service_on`."""
@@ -231,6 +232,8 @@ class RelayCore:
                 self._planner.verdicts, now, behind=self._planner.behind
             )
             self._pod_probes.touch(self._namespaces.take_touched(self._pod_probes.nodes), now)
+            if self._host_bits != self._namespaces.host_bits:
+                self._read_hosts(now)
             self._prove_paths(now)
             if first and self.complete:
                 self.kube_proxy.end()
@@ -331,6 +334,10 @@ class RelayCore:
         """Every probed address of another node."""
         return self._node_probes.describe()
 
+    def watches(self, node: str) -> bool:
+        """Whether a node is outside the ring, and its silence would make its endpoints avoided."""
+        return self._node_probes.watches(node)
+
     # Internals
 
     def _set_reset_versions(self, now: float) -> None:
@@ -376,7 +383,12 @@ class RelayCore:
             self._nodes = nodes
             self._planner.set_names(nodes)
             self._node_probes.set_nodes(nodes, now)
+            self._read_hosts(now)
             self._plan_segments(now)
+
+    def _read_hosts(self, now: float) -> None:
+        self._host_bits = self._namespaces.host_bits
+        self._node_probes.set_hosts(self._namespaces.hosts_among(self._nodes), now)
 
     def _addresses(self, view: NodeView) -> NodeAddresses:
         host_ip = self._view.node_object(view.name).host_ip

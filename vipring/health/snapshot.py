@@ -98,6 +98,8 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     cordoned: bool = False
     taint: str = ""
     """Key and effect of a taint that keeps the speakers' DaemonSet away, although that selects the Node."""
+    unselected: bool = False
+    """The node selector or the affinity of the speakers' DaemonSet leaves it out."""
     near_misses: tuple[str, ...] = ()
 
 

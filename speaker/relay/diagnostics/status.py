@@ -51,6 +51,8 @@ def of_client_lists(core: RelayCore, usage: ClientListUsage) -> tuple[ClientList
 def of_neighbours(core: RelayCore) -> tuple[RelayNeighbourStatus, ...]:
     """Every probed address of another node."""
     return tuple(
-        RelayNeighbourStatus(each.node, str(each.address), str(each.state), each.interface)
+        RelayNeighbourStatus(
+            each.node, str(each.address), str(each.state), each.interface, core.watches(each.node)
+        )
         for each in core.neighbours()
     )

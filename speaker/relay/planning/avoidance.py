@@ -24,7 +24,7 @@ MAX_A_NAMESPACE: Final = 20_000
 
 
 class AvoidedEndpoint(NamedTuple):
-    """An endpoint on a node that the ring has given up. `dropped`: a first packet that cannot be relayed is dropped."""
+    """An endpoint on a node that counts as dead. `dropped`: a first packet that cannot be relayed is dropped."""
 
     address: Address
     node: str

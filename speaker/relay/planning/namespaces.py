@@ -5,7 +5,8 @@ from __future__ import annotations
 import sys
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
-from functools import lru_cache
+from functools import lru_cache, reduce
+from operator import or_
 from typing import Final
 
 import msgspec
@@ -44,6 +45,8 @@ class Namespaces:
         self._queued: dict[str, dict[_Address, None]] = {}
         self._touched: dict[str, int] = {}
         """The `_bits` of the nodes on which each namespace's endpoints may have changed."""
+        self._hosts: int | None = 0
+        """The `_bits` of all addresses. None if they must be joined again."""
 
     @property
     def pending(self) -> bool:
@@ -68,6 +71,8 @@ class Namespaces:
         hosts = {each.node for view in views for each in view.endpoints if each.node is not None}
         users, count = self._users(views)
         new = _Address(packed, users, _AVOID_WORK + count, _interned(_bits(hosts)))
+        if (old.hosts if old else 0) != (new.hosts if users else 0):
+            self._hosts = None
         for user in new.users:
             self._addresses[packed] = new
             self._by_namespace.setdefault(user.namespace, {})[new] = None
@@ -111,6 +116,18 @@ class Namespaces:
         return [
             (node, namespace) for node, bit in bits for namespace, hosts in touched.items() if hosts & bit
         ]
+
+    @property
+    def host_bits(self) -> int:
+        """A number that changes whenever `hosts_among` may give other nodes."""
+        if self._hosts is None:
+            self._hosts = reduce(or_, (each.hosts for each in self._addresses.values()), 0)
+        return self._hosts
+
+    def hosts_among(self, nodes: Iterable[str]) -> frozenset[str]:
+        """Those of these nodes on which any namespace may have an endpoint."""
+        bits = self.host_bits
+        return frozenset(node for node in nodes if bits & _bits([node]))
 
     def on(self, node: str) -> Iterator[str]:
         """The namespaces that may have an endpoint on this node."""

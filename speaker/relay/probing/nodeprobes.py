@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field, replace
 from typing import Final
 
 from announcer.relay.probes import Kind, Probe
@@ -17,9 +16,9 @@ from gossip.member import MemberState
 from speaker.options import DEFAULT_GRACE_S
 from speaker.relay.probing import majority
 from speaker.relay.probing.grace import DETECTION_S, LAST_MISSES, Grace
-from speaker.relay.probing.pathproofs import PathProofs
+from speaker.relay.probing.targets import Target, new_target, proven_neighbours
 from speaker.relay.probing.verdicts import NeighbourChanged, ProbedNeighbour, State, Verdicts
-from speaker.relay.topology import Link, NodeAddresses, Place, places
+from speaker.relay.topology import Link, NodeAddresses, places
 
 RETRY_S: Final = 0.02
 """The interval between the first probes of a silence.
@@ -31,6 +30,8 @@ PATIENT_MISSES: Final = 12
 WATCH_S: Final = 0.1
 """The interval for a node that answers but is not in the ring: nobody else would notice its death."""
 WATCHED_AT_FULL_RATE: Final = 10
+HOST_S: Final = 1.0
+"""The interval for a node that has no speaker, but endpoints. With more than BURST such addresses, it grows in proportion."""
 SILENT_S: Final = 0.5
 """The interval for a silent node. It grows to STEADY_S."""
 SLOW_REPLY_S: Final = 0.4
@@ -59,47 +60,6 @@ BURST_GAP_S: Final = 0.002
 """At most BURST nodes are probed at once, so that the replies fit the socket's buffer."""
 _REPLY_WINDOW: Final = 64
 """A reply counts if it answers one of this many latest probes."""
-
-
-@dataclass(slots=True)
-class _Target:
-    """The probes of one address."""
-
-    place: Place
-    due: float
-    failing_since: float
-    """The start of the backoff, for echoes while it is silent and for proofs otherwise."""
-    state: State = State.PROBING
-    shown: State = State.PROBING
-    """The same for people: a node without a verdict, or a silent one, is alive while any endpoint on it answers."""
-    sequence: int = 0
-    sent: float = -math.inf
-    misses: int = 0
-    echo_pending: bool = False
-    excused: bool = False
-    """The pending probe has had more time after a stall."""
-    answered_at: float = -math.inf
-    outlives_speaker: bool = False
-    """It has answered since the ring lost its member."""
-    proof_due: float = -math.inf
-    proof_misses: int = 0
-    proof_pending: bool = False
-    booting_until: float | None = None
-    grace: Grace | None = None
-    paths: PathProofs = field(default_factory=PathProofs)
-
-    @property
-    def answered(self) -> bool:
-        return self.answered_at > -math.inf
-
-
-def _new_target(place: Place, before: _Target | None, now: float) -> _Target:
-    """This node may lose its own address with the carrier. The others then change their links, but stay awaited."""
-    if before is None or before.place.node != place.node:
-        return _Target(place, due=now, failing_since=now)
-    if before.state is State.SILENT:
-        return replace(before, place=place, due=now)
-    return _Target(place, due=now, failing_since=now, answered_at=before.answered_at, grace=before.grace)
 
 
 class NodeProbes:
@@ -141,8 +101,11 @@ class NodeProbes:
         self._clients_since = math.inf
         """Since when clients reach this node, although it has no majority."""
         self._speakers: frozenset[str] = frozenset()
-        self._targets: dict[bytes, _Target] = {}
-        self._by_node: dict[str, list[_Target]] = {}
+        self._hosts: frozenset[str] = frozenset()
+        self._host_addresses: int | None = None
+        """How many addresses get the interval HOST_S. None if they must be counted again."""
+        self._targets: dict[bytes, Target] = {}
+        self._by_node: dict[str, list[Target]] = {}
         self._shared_addresses = False
         self._next_burst = -math.inf
         self._verdicts: Verdicts | None = None
@@ -154,9 +117,12 @@ class NodeProbes:
         """Replace the list of Nodes."""
         if nodes == self._nodes:
             return
-        for name in self._nodes.keys() - nodes.keys() - {self._node}:
-            self._deleted[name] = self._nodes[name], now + DELETED_S
-        self._deleted = {name: each for name, each in self._deleted.items() if name not in nodes}
+        # A new Node with a deleted one's name has no address at first.
+        addressed = {name for name, node in nodes.items() if node.addresses}
+        for name in self._nodes.keys() - addressed - {self._node}:
+            if self._nodes[name].addresses:
+                self._deleted[name] = self._nodes[name], now + DELETED_S
+        self._deleted = {name: each for name, each in self._deleted.items() if name not in addressed}
         self._nodes = nodes
         self._place(now)
 
@@ -183,6 +149,14 @@ class NodeProbes:
         speakers = frozenset(nodes)
         if speakers != self._speakers:
             self._speakers, self._verdicts, self._recount = speakers, None, True
+            self._host_addresses = None
+
+    def set_hosts(self, nodes: frozenset[str], now: float) -> None:
+        """Set the nodes that may have endpoints to avoid. Those without a speaker are probed more often."""
+        new, self._hosts, self._host_addresses = nodes - self._hosts, nodes, None
+        for name in filter(self._without_speaker, new):
+            for target in self._by_node.get(name, ()):
+                target.due = min(target.due, self._next_host_round(now))
 
     def set_members(self, members: Mapping[str, MemberState], now: float) -> None:
         """Replace the list of ring members."""
@@ -195,7 +169,7 @@ class NodeProbes:
     def member_changed(self, name: str, state: MemberState, now: float) -> None:
         """A member joined, changed, is suspected or is lost. It is probed at once."""
         moved = state.present != (name in self._present)
-        self._verdicts, self._recount = None, True
+        self._verdicts, self._recount, self._host_addresses = None, True, None
         if state.present:
             self._present.add(name)
             self._lost.discard(name)
@@ -253,11 +227,13 @@ class NodeProbes:
             return
         if target.misses:
             self._unpinged, self._recount = None, True
+        was_watched = target.state is State.SILENT and self.watches(target.place.node)
         target.misses, target.echo_pending, target.answered_at = 0, False, now
+        target.echo_lost &= reply.kind is not Kind.ECHO
         target.outlives_speaker = target.place.node in self._lost
         if target.state is State.SILENT:
             target.failing_since = target.proof_due = now
-            if self.given_up(target.place.node):
+            if was_watched:
                 target.booting_until = now + BOOT_S
             if target.grace is not None:
                 target.grace.answered(now)
@@ -352,6 +328,12 @@ class NodeProbes:
         """Whether a node should be in the ring, and is not."""
         return self._ring and name not in self._present and (name in self._lost or name in self._speakers)
 
+    def watches(self, name: str) -> bool:
+        """Whether silence alone makes a node avoided. One without a speaker must have answered, or it may just drop pings."""
+        if self._without_speaker(name):
+            return any(each.answered for each in self._by_node.get(name, ()))
+        return self.given_up(name)
+
     def steady_s(self) -> float:
         """The interval for a node that is in order."""
         return STEADY_S * max(1.0, len(self._targets) / STEADY_AT_FULL_RATE)
@@ -359,24 +341,11 @@ class NodeProbes:
     def verdicts(self) -> Verdicts:
         """The current verdicts. It is the same object while nothing has changed."""
         if self._verdicts is None:
-            proven: dict[Link, dict[str, bytes]] = {}
-            filtering: dict[Link, frozenset[str]] = {}
-            passing: set[Link] = set()
-            for address, target in self._targets.items():
-                node, _, link = target.place
-                if target.state is State.PROVEN and link is not None and node in self._nodes:
-                    proven.setdefault(link, {})[node] = address
-                    for second, works in target.paths.works.items():
-                        if works:
-                            passing.add(second)
-                        elif works is not None:
-                            filtering[second] = filtering.get(second, frozenset()) | {node}
-            proven.update({second: proven[self._paths[second]] for second in passing - filtering.keys()})
+            proven, filtering = proven_neighbours(self._targets.values(), self._nodes, self._paths)
             avoided = {
                 name: targets
                 for name, targets in self._by_node.items()
-                if self.given_up(name)
-                and all(each.state is State.SILENT or each.booting_until is not None for each in targets)
+                if all(each.down for each in targets) and self.watches(name)
             }
             silent = (
                 name for name, found in avoided.items() if all(each.state is State.SILENT for each in found)
@@ -392,6 +361,7 @@ class NodeProbes:
                 frozenset(heard),
                 frozenset(node for node, grace in graces if grace.awaited),
                 self._majority,
+                frozenset(filter(self._without_speaker, avoided)),
             )
         return self._verdicts
 
@@ -413,20 +383,21 @@ class NodeProbes:
         listed = {address for node in self._nodes.values() for address in node.addresses}
         self._shared_addresses = len(listed) < sum(len(node.addresses) for node in self._nodes.values())
         nodes = {name: node for name, (node, _) in self._deleted.items() if listed.isdisjoint(node.addresses)}
-        found = places(self._node, {**nodes, **self._nodes}, self._segments, self._present)
+        found = places(self._node, {**self._nodes, **nodes}, self._segments, self._present)
         if self._shared_addresses:
             # A Node keeps a shared address while its speaker restarts, unless the other Node's speaker has joined.
             taken = {place.address for place in found}
             kept = (each.place for each in self._targets.values() if each.place.address not in taken)
             before = places(self._node, self._nodes, self._segments, {place.node for place in kept})
             found += [place for place in before if place.address not in taken]
-        known, self._targets, self._by_node, self._verdicts = self._targets, {}, {}, None
-        self._unpinged, self._recount = None, True
+        known, former = self._targets, self._by_node
+        self._targets, self._by_node, self._verdicts = {}, {}, None
+        self._unpinged, self._recount, self._host_addresses = None, True, None
         for place in found:
             if place.address.version in self._versions:
                 target = known.get(place.address.packed)
                 if target is None or target.place != place:
-                    target = _new_target(place, target, now)
+                    target = new_target(place, former.get(place.node, ()), now)
                 target.paths.set_links(
                     [link for link, carrier in self._paths.items() if carrier == place.link]
                 )
@@ -436,6 +407,10 @@ class NodeProbes:
     def _has_speaker(self, name: str) -> bool:
         """Whether a node should run a speaker. Former members stand in for the speakers' Pods if none is known."""
         return name in self._present or name in (self._speakers or self._lost)
+
+    def _without_speaker(self, name: str) -> bool:
+        """Whether the ring is on, but will never say anything about a node."""
+        return self._ring and name not in self._present and not self.given_up(name)
 
     def _voters(self) -> list[str]:
         return [name for name in self._by_node if name in self._nodes and self._has_speaker(name)]
@@ -453,10 +428,10 @@ class NodeProbes:
                 self._begin_grace(target, now, awaited=target.grace is not None and target.grace.awaited)
                 target.due = min(target.due, now + RETRY_S)
 
-    def _begin_grace(self, target: _Target, now: float, *, awaited: bool) -> None:
+    def _begin_grace(self, target: Target, now: float, *, awaited: bool) -> None:
         target.grace = Grace(now + self.spared_s - LAST_MISSES * RETRY_S, awaited)
 
-    def _follow_grace(self, target: _Target, grace: Grace, now: float) -> None:
+    def _follow_grace(self, target: Target, grace: Grace, now: float) -> None:
         """Call it before each probe, once the time is over."""
         if target.state is not State.SILENT:
             ends = not target.misses
@@ -476,12 +451,12 @@ class NodeProbes:
         if ends:
             target.grace = self._verdicts = None
 
-    def _set_state(self, target: _Target, state: State) -> None:
+    def _set_state(self, target: Target, state: State) -> None:
         if state is not target.state:
             target.state, self._verdicts = state, None
             self._show(target)
 
-    def _show(self, target: _Target) -> None:
+    def _show(self, target: Target) -> None:
         node, address, _ = target.place
         forwards = node in self._forwarding and target.state in {State.PROBING, State.SILENT}
         state = State.ALIVE if forwards else target.state
@@ -489,13 +464,15 @@ class NodeProbes:
             target.shown = state
             self._outputs.append(NeighbourChanged(node, address, state))
 
-    def _count_miss(self, target: _Target, now: float) -> None:
+    def _count_miss(self, target: Target, now: float) -> None:
         if target.echo_pending:
             target.misses += 1
             if target.misses == 1:
                 self._unpinged = None
             # By the time of its verdict, the others have then missed enough pings if this node is the one that is cut off.
-            if target.misses == QUICK_MISSES - majority.MISSES:
+            if target.misses == QUICK_MISSES - majority.MISSES and not self._without_speaker(
+                target.place.node
+            ):
                 self.ping_all(now)
             self._recount |= target.misses == majority.MISSES
             self._judge_silence(target, now)
@@ -510,7 +487,7 @@ class NodeProbes:
         if target.grace is not None and now >= target.grace.until:
             self._follow_grace(target, target.grace, now)
 
-    def _judge_silence(self, target: _Target, now: float) -> None:
+    def _judge_silence(self, target: Target, now: float) -> None:
         quick = target.answered and target.place.node in self._lost and not target.outlives_speaker
         if target.state is not State.SILENT and target.misses >= (QUICK_MISSES if quick else PATIENT_MISSES):
             target.failing_since, target.booting_until = now, None
@@ -520,12 +497,15 @@ class NodeProbes:
             )
             self._set_state(target, State.SILENT)
 
-    def _send(self, target: _Target, now: float) -> None:
+    def _send(self, target: Target, now: float) -> None:
         address = target.place.address.packed
         target.sequence = (target.sequence + 1) & 0xFFFF
         silent, link = target.state is State.SILENT, target.place.link
-        target.proof_pending = link is not None and not silent and self._proof_due(target) <= now
-        target.sent, target.echo_pending, target.excused = now, True, False
+        # A proof passes no input firewall of the neighbour, so its answer shows a living node whose pings get lost.
+        confirms = target.echo_lost and target.state is not State.ALIVE
+        target.proof_pending = link is not None and (confirms or self._proof_due(target) <= now)
+        target.sent, target.excused = now, False
+        target.echo_pending = target.echo_lost = True
         self._outputs.append(Probe(Kind.ECHO, address, target.sequence))
         if link is not None and target.proof_pending:
             self._outputs.append(Probe(Kind.PROOF, address, target.sequence, service=self._service_on(link)))
@@ -542,11 +522,11 @@ class NodeProbes:
         else:
             target.due = now + (RETRY_S if target.misses < QUICK_MISSES else WATCH_S)
 
-    def _proof_due(self, target: _Target) -> float:
+    def _proof_due(self, target: Target) -> float:
         hurry = target.state is State.PROVEN and target.paths.undecided
         return min(target.proof_due, target.sent + PROOF_RETRY_S) if hurry else target.proof_due
 
-    def _backoff(self, target: _Target, least_s: float) -> float:
+    def _backoff(self, target: Target, least_s: float) -> float:
         return min(max(least_s, (target.sent - target.failing_since) * BACKOFF), self.steady_s())
 
     def _next_round(self, after: float) -> float:
@@ -555,15 +535,26 @@ class NodeProbes:
         gap_s = self.steady_s() / rounds
         return (math.floor(round(after / gap_s, 6)) + rounds) * gap_s
 
-    def _next_probe(self, target: _Target) -> float:
+    def _next_host_round(self, after: float) -> float:
+        if self._host_addresses is None:
+            hosts = filter(self._without_speaker, self._hosts)
+            self._host_addresses = sum(len(self._by_node.get(name, ())) for name in hosts)
+        return (
+            math.floor(round(after / HOST_S, 6)) + max(1, math.ceil(self._host_addresses / BURST))
+        ) * HOST_S
+
+    def _next_probe(self, target: Target) -> float:
         """When to probe an address that has answered."""
         name = target.place.node
         if not self._ring:
             interval = self.steady_s() * NO_RING_SHARE
         elif name in self._present or not (self.given_up(name) or target.state is State.PROVEN):
-            if target.place.link is None and target.grace is None:
+            if name in self._hosts and self._without_speaker(name):
+                interval = self._next_host_round(target.sent) - target.sent
+            elif target.place.link is None and target.grace is None:
                 return self._next_round(target.sent)
-            interval = self.steady_s()
+            else:
+                interval = self.steady_s()
         else:
             outside = len((self._lost | self._speakers) - self._present)
             interval = WATCH_S * max(1.0, outside / WATCHED_AT_FULL_RATE)

@@ -44,9 +44,12 @@ class OwnVerdicts(NamedTuple):
     dead: frozenset[str] = frozenset()
     """Those of them that have answered before, and are silent now, as are its endpoints. Empty without a majority."""
     in_grace: frozenset[str] = frozenset()
-    """The avoided nodes whose grace period runs, or that of their endpoints."""
+    """The avoided nodes whose grace period runs, or that of their endpoints. It never ends for a node without a speaker."""
     disputed: frozenset[str] = frozenset()
-    """The dead nodes on which another namespace's endpoint answers. A NetworkPolicy may drop SYNs and admit UDP."""
+    """The dead nodes that have no speaker, or on which another namespace's endpoint answers.
+
+    A NetworkPolicy may drop SYNs and admit UDP.
+    """
 
 
 class NamespaceVerdicts(NamedTuple):
@@ -258,10 +261,11 @@ class PodProbes:
         )
         dead &= nodes.silent
         in_grace = nodes.in_grace.union(each.node for each in witnesses if each.grace_until is not None)
-        return OwnVerdicts(avoided, dead, in_grace & avoided, dead.intersection(self._answering))
+        disputed = nodes.without_speaker.union(self._answering)
+        return OwnVerdicts(avoided, dead, (in_grace | nodes.without_speaker) & avoided, dead & disputed)
 
     def _changed(self, witness: _Witness) -> None:
-        if self._node_probes.given_up(witness.node):
+        if self._node_probes.watches(witness.node):
             self._verdicts = None
 
     def _set_due(self, witness: _Witness, due: float) -> None:

@@ -49,7 +49,7 @@ class Verdicts:
     proven: Mapping[Link, Mapping[str, bytes]] = field(default_factory=dict)
     """The packed address of each proven neighbour. A second network has those of its carrier, or none."""
     avoided: frozenset[str] = frozenset()
-    """The nodes that the ring has given up, and whose kernel does not answer or has only just returned."""
+    """The nodes outside the ring whose kernel does not answer or has only just returned."""
     silent: frozenset[str] = frozenset()
     """The avoided nodes whose kernel does not answer."""
     in_grace: frozenset[str] = frozenset()
@@ -62,3 +62,10 @@ class Verdicts:
     """The nodes for which packets of unknown connections wait. Without a majority, they stay beyond their grace period."""
     majority: bool = True
     """Whether at least half of the speakers' nodes answer."""
+    without_speaker: frozenset[str] = frozenset()
+    """The avoided nodes that have no speaker. The ring cannot confirm their death, so no open connection is ended."""
+
+    @property
+    def dead(self) -> frozenset[str]:
+        """The silent nodes whose connections may be reset. One that has never answered may be behind a firewall."""
+        return (self.silent & self.heard) - self.without_speaker

@@ -18,13 +18,13 @@ class IdleClients:
         self._probed: dict[str, ProbeClients] = {}
 
     def follow(self, verdicts: Verdicts, now: float, *, behind: bool) -> list[ProbeClients]:
-        """The commands for these verdicts. A node that has never answered may be behind a firewall, so it is left alone.
+        """The commands for these verdicts.
 
         While any node is awaited, the clients' answers may be dropped. So the probes wait for that too, and while
         the rules are `behind` these verdicts.
         """
         waits = verdicts.awaited or not verdicts.majority
-        dead = frozenset() if waits else (verdicts.silent & verdicts.heard) - verdicts.in_grace
+        dead = frozenset() if waits else verdicts.dead - verdicts.in_grace
         commands = [self._probed.pop(node)._replace(stop=True) for node in sorted(self._probed.keys() - dead)]
         for node in () if behind else sorted(dead - self._probed.keys()):
             command = self._probed[node] = ProbeClients(self._number_of(node))

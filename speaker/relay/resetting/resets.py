@@ -172,8 +172,7 @@ class Resets:
         if self._options is None or (verdicts := self._node_probes.verdicts()) is self._verdicts:
             return
         self._verdicts = verdicts
-        # A node that has never answered may be behind a firewall.
-        dead = verdicts.silent & verdicts.heard
+        dead = verdicts.dead
         if dead == self._deaths.keys():
             return
         self._returned = {node: last for node, last in self._returned.items() if now < last[1] + DISTRUST_S}

@@ -8,6 +8,7 @@ from typing import Final
 from cluster.address import Network
 from cluster.text import few, shown
 from speaker.decide.diagnosis import parse
+from speaker.status import RelayPart
 from vipring.health.catalog import Finding, finding
 from vipring.health.checks.interfaces import blocked
 from vipring.health.checks.speakers import FIRST_S
@@ -24,6 +25,8 @@ _LACKING: Final = {
     "BGPPeer": {"noPeers"},
 }
 """The problems of a Service for which an object of each kind is missing."""
+_WATCHED: Final = "if it dies, new connections avoid its Pods, but open ones hang"
+_UNWATCHED: Final = "not every speaker can watch it by ping, so its Pods get connections after its death until Kubernetes notices"
 
 
 def check_subnets(snapshot: Snapshot) -> Iterator[Finding]:
@@ -173,17 +176,41 @@ def check_unused(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding("ConfigUnused", "the configuration", snapshot.table.config.unused, remedy)
 
 
+def _watched_nodes(snapshot: Snapshot) -> dict[str, bool]:
+    """Each node that the speakers probe, and whether all of them would avoid its Pods after its death outside the ring."""
+    relays = [status.relay for status in snapshot.heard().values()]
+    avoiding = [
+        each for each in relays if each and (part := each.parts.get(RelayPart.SECOND_CHOICE)) and part.on
+    ]
+    watched: dict[str, bool] = {}
+    for each in (each for relay in avoiding for each in relay.neighbours if each.state != "probing"):
+        watched[each.node] = watched.get(each.node, len(avoiding) == len(relays)) and each.watched
+    return watched
+
+
 def check_taints(snapshot: Snapshot) -> Iterator[Finding]:
-    """Nodes that a taint keeps without a speaker, now or from the next update on."""
+    """Nodes that a taint keeps without a speaker, now or from the next update on, and others that nobody watches."""
     having = {each.node for each in snapshot.speakers if each.pod and not each.pod.terminating}
     remedy = "unless that is meant, add a toleration to the speakers (Helm: speaker.tolerations)"
     tainted = [each for each in snapshot.nodes if each.taint]
+    watched = _watched_nodes(snapshot)
     for taint, nodes in grouped((each.taint, each.name) for each in tainted if each.name not in having):
+        for outlook, alike in grouped(
+            (_WATCHED if watched.get(name) else _UNWATCHED, name) for name in nodes
+        ):
+            yield of_nodes(
+                "NodeWithoutSpeaker",
+                alike,
+                f"it has no speaker because of its taint {taint}, so it neither announces nor relays; {outlook}",
+                "start the node, or delete it" if taint.startswith(OF_KUBERNETES) else remedy,
+            )
+    unselected = (each.name for each in snapshot.nodes if each.unselected and each.name not in having)
+    if unwatched := [name for name in unselected if watched.get(name) is False]:
         yield of_nodes(
             "NodeWithoutSpeaker",
-            nodes,
-            f"it has no speaker because of its taint {taint}, so it neither announces nor relays",
-            "start the node, or delete it" if taint.startswith(OF_KUBERNETES) else remedy,
+            unwatched,
+            f"the speakers' DaemonSet does not select it; {_UNWATCHED}",
+            "allow ping from the speakers' nodes, or run a speaker there",
         )
     lasting = (each for each in tainted if each.name in having and not each.taint.startswith(OF_KUBERNETES))
     for taint, nodes in grouped((each.taint, each.name) for each in lasting):

@@ -68,8 +68,8 @@ def _meant_for(pod: RunningPod) -> str:
 
 def node_facts(node: PlacedNode, daemon_sets: Sequence[Workload] = ()) -> NodeFacts:
     """A Node, and what keeps the speakers of these DaemonSets away from it."""
-    placements = (each.spec.template.spec for each in daemon_sets)
-    taints = min((each.obstacles(node) for each in placements if each.selects(node)), key=len, default=[])
+    placements = [spec for each in daemon_sets if (spec := each.spec.template.spec).selects(node)]
+    taints = min((each.obstacles(node) for each in placements), key=len, default=[])
     ready = next((each.status for each in node.status.conditions if each.type == "Ready"), "")
     return NodeFacts(
         name=node.metadata.name,
@@ -77,6 +77,7 @@ def node_facts(node: PlacedNode, daemon_sets: Sequence[Workload] = ()) -> NodeFa
         ready=ready,
         cordoned=node.spec.unschedulable,
         taint=f"{taints[0].key}:{taints[0].effect}" if taints else "",
+        unselected=bool(daemon_sets) and not placements,
         near_misses=tuple(near_misses("Node", node.metadata)),
     )
 

@@ -3,19 +3,35 @@
 from ipaddress import ip_address
 
 import pytest
+from msgspec.structs import replace
 
 from announcer.relay.probes import Kind, Probe
+from cluster.objects import NodeStatus
 from speaker.relay.planning.avoidance import PROXY_LAG_S
-from speaker.relay.probing.nodeprobes import BOOT_S, BURST, DELETED_S
+from speaker.relay.probing.nodeprobes import BOOT_S, BURST, DELETED_S, STEADY_S
 from speaker.relay.probing.verdicts import State
 from tests.unit.speaker.builders import view
-from tests.unit.speaker.relay.common import ALL, ROUTED, VIP, VIP6, commits, members, started, to
+from tests.unit.speaker.relay.common import (
+    ALL,
+    GRACE_S,
+    ROUTED,
+    VIP,
+    VIP6,
+    commits,
+    keep_whole,
+    members,
+    started,
+    to,
+)
 from tests.unit.speaker.relay.simulated import (
     ALIVE,
     DEAD,
+    LEFT,
     Cluster,
+    Machine,
     addresses_of,
     endpoint,
+    node_object,
     pod_ip,
 )
 
@@ -121,7 +137,7 @@ def test_a_speaker_that_starts_after_a_death_avoids_but_never_drops():
     assert kernel.deleted_flows[-1] == (pod_ip("n2"), False)
 
 
-def test_a_silent_node_without_a_speaker_is_not_avoided():
+def test_a_node_without_a_speaker_that_has_never_answered_is_not_avoided():
     cluster = Cluster(2, simulated=["n1"])
     cluster.set_service("web", VIP, on=["n1", "n2"])
     cluster["n2"].powered, cluster.members = False, {}
@@ -129,6 +145,7 @@ def test_a_silent_node_without_a_speaker_is_not_avoided():
     cluster["n1"].core.set_speakers(["n1"], cluster.now)
     cluster.run(3)
     assert not cluster["n1"].kernel.avoided
+    assert not cluster["n1"].core.watches("n2")
 
 
 @pytest.mark.parametrize(
@@ -196,6 +213,30 @@ def test_a_deleted_node_leaves_the_groups_and_a_dead_one_stays_avoided():
     assert {each.node for each in cluster["n1"].core.neighbours()} == {"n4"}
 
 
+@pytest.mark.parametrize("deleted", [True, False])
+@pytest.mark.parametrize("new", ["n2", "n9"], ids=["same address", "other address"])
+def test_a_new_node_with_a_dead_ones_name_is_avoided_until_its_speaker_runs(new, deleted):
+    cluster = started(simulated=["n1"])
+    cluster.power_off("n2")
+    cluster.run(GRACE_S + 1)
+    if deleted:
+        cluster.remove_node("n2")
+        cluster.run(10)
+    kernel, seen = cluster["n1"].kernel, []
+    cluster.after_commit = lambda: seen.append(kernel.avoided)
+    cluster["n1"].decider.set_node(replace(node_object("n2"), status=NodeStatus()))
+    cluster.run(5)
+    assert kernel.dropped == {(VIP, pod_ip("n2"))}
+    cluster.machines["n2"] = Machine(new)
+    cluster.set_node("n2", addresses=[each.ip for each in addresses_of(new)])
+    cluster.run(BOOT_S / 2)
+    assert (kernel.avoided, kernel.dropped) == ({pod_ip("n2")}, set())
+    assert all(seen)
+    cluster.report("n2", ALIVE)
+    cluster.run(0.1)
+    assert not kernel.avoided
+
+
 def test_a_machine_that_reuses_a_listed_nodes_address_is_a_member_once_also_while_it_restarts():
     cluster = started(3, simulated=["n1"])
     cluster.power_off("n2")
@@ -221,6 +262,50 @@ def test_a_cut_of_the_ring_alone_changes_no_rule():
 
 def pings_to(*names):
     return lambda sender, probe: probe.endpoint is None and to(*names)(sender, probe)
+
+
+def limit_pings(cluster, name, gap_s):
+    """The node answers one echo in `gap_s`. Proofs and SYNs do not pass its input firewall."""
+    next_at = [cluster.now]
+
+    def lost(sender, probe):
+        if probe.kind is not Kind.ECHO or not pings_to(name)(sender, probe):
+            return False
+        if cluster.now < next_at[0]:
+            return True
+        next_at[0] = cluster.now + gap_s
+        return False
+
+    cluster.lost = lost
+
+
+@pytest.mark.parametrize("gap_s", [0.2, 1, 100])
+@pytest.mark.parametrize("state", [LEFT, DEAD])
+def test_a_limit_on_pings_changes_no_rule_while_a_speaker_restarts(state, gap_s):
+    cluster = started()
+    limit_pings(cluster, "n2", gap_s)
+    cluster.run(1)
+    cluster["n1"].core.member_doubted(view("n2", ""), cluster.now)
+    cluster.run(0)
+    before = commits(cluster)
+    cluster.stop("n2", state)
+    cluster.run(5)
+    assert commits(cluster) == before
+    keep_whole(cluster, ALL)
+    cluster.start("n2")
+    cluster.run(3)
+
+
+def test_a_limit_on_pings_neither_delays_a_verdict_nor_hides_a_return():
+    cluster = started(simulated=["n1"])
+    limit_pings(cluster, "n2", 100)
+    cluster.run(STEADY_S)
+    cluster.power_off("n2")
+    cluster.run(0)
+    assert cluster["n1"].kernel.dropped == {(VIP, pod_ip("n2"))}
+    cluster["n2"].powered = True
+    cluster.run(1)
+    assert ("n2" in members(cluster), cluster["n1"].kernel.avoided) == (True, set())
 
 
 def test_a_node_whose_endpoint_answers_is_not_avoided_until_it_dies():

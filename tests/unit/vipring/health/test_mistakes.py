@@ -5,11 +5,21 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config.resources.kinds import POOL, Resource
-from speaker.status import AddressStatus, ApiStatus, BfdFault, ConfigStatus, RelayStatus, Unready
+from speaker.status import (
+    AddressStatus,
+    ApiStatus,
+    BfdFault,
+    ConfigStatus,
+    RelayNeighbourStatus,
+    RelayPart,
+    RelayPartStatus,
+    RelayStatus,
+    Unready,
+)
 from tests.clusters import ROUTER, snapshot
 from tests.unit.vipring.fakeapi import PODS, fake_api
 from tests.unit.vipring.health.snapshots import ALL, ago, each_of, leader_says, says, told, unserved
-from vipring.health.checks.mistakes import check_namespaces, check_near_misses
+from vipring.health.checks.mistakes import check_namespaces, check_near_misses, check_taints
 from vipring.health.collecting.collect import collect
 from vipring.health.collecting.objects import node_facts, service_facts
 from vipring.health.collecting.resources import mistaken
@@ -208,6 +218,34 @@ def test_a_taint_is_named_before_and_after_it_has_removed_the_speaker():
     assert told(tainted("n2", "node.kubernetes.io/not-ready:NoSchedule")) == []
     assert told(tainted("n4")) == [("note", "NodeWithoutSpeaker", "n4")]
     assert overview(tainted("n4")).summary.startswith("No fault is certain, but a node has no speaker")
+
+
+def watching_n4(*, watched=True, avoids=True):
+    return RelayStatus(
+        "auto",
+        "active",
+        neighbours=(RelayNeighbourStatus("n4", "198.18.0.4", "alive", watched=watched),),
+        parts={RelayPart.SECOND_CHOICE: RelayPartStatus(avoids)},
+    )
+
+
+@pytest.mark.parametrize(
+    ("watching", "avoids", "expected"),
+    [(ALL, True, "avoid its Pods"), (ALL[1:], True, "not every speaker"), (ALL, False, "not every speaker")],
+)
+def test_a_node_without_a_speaker_is_told_whether_its_dead_pods_would_be_avoided(watching, avoids, expected):
+    known = replace(snapshot(), nodes=(NodeFacts(name="n4", ready="True", taint="gpu:NoSchedule"),))
+    (found,) = check_taints(says(known, *watching, relay=watching_n4(avoids=avoids)))
+    assert expected in found.cause
+
+
+@pytest.mark.parametrize("watched", [True, False])
+def test_a_node_that_the_speakers_do_not_select_is_named_only_if_they_cannot_watch_it(watched):
+    node = msgspec.convert({"metadata": {"name": "n4"}}, PlacedNode)
+    daemons = msgspec.convert({"spec": {"template": {"spec": {"nodeSelector": {"border": "yes"}}}}}, Workload)
+    known = replace(snapshot(), nodes=(node_facts(node, [daemons]),))
+    found = told(says(known, *ALL, relay=watching_n4(watched=watched)))
+    assert found == ([] if watched else [("note", "NodeWithoutSpeaker", "n4")])
 
 
 def test_speakers_that_have_started_without_the_api_server_are_an_outage():

@@ -1,0 +1,86 @@
+"""New connections avoid the Pods of a dead node that has no speaker, and no open connection is ended."""
+
+import pytest
+
+from announcer.relay.messages import InGrace, Rejected
+from announcer.relay.probes import Kind
+from speaker.relay.diagnostics.status import of_neighbours
+from speaker.relay.probing.nodeprobes import BOOT_S, BURST, HOST_S, STEADY_S
+from tests.unit.speaker.relay.common import GRACE_S, VIP, to
+from tests.unit.speaker.relay.simulated import Cluster, pod_ip
+
+POD = pod_ip("n2")
+
+
+def with_one_speaker(count=2, *, on=None, protocol="TCP", **options):
+    cluster = Cluster(count, simulated=["n1"], **options)
+    cluster.members = {}
+    for machine in cluster.machines.values():
+        machine.foreign = False
+    cluster.set_service("web", VIP, on=on or cluster.machines, ports=[(80, protocol)])
+    cluster.start("n1")
+    cluster["n1"].core.set_speakers(["n1"], cluster.now)
+    cluster.run(3)
+    return cluster, cluster["n1"].kernel
+
+
+@pytest.mark.parametrize("behind_a_router", [False, True])
+@pytest.mark.parametrize(("protocol", "dropped"), [("TCP", {(VIP, POD)}), ("UDP", set())])
+def test_its_pods_are_avoided_from_its_death_until_it_has_booted(protocol, dropped, behind_a_router):
+    cluster, kernel = with_one_speaker(protocol=protocol)
+    if behind_a_router:
+        cluster["n1"].core.set_segments([], cluster.now)
+    cluster.run(60)
+    assert all(each.watched for each in of_neighbours(cluster["n1"].core))
+    cluster["n2"].powered = False
+    cluster.run(HOST_S + 1)
+    assert (kernel.avoided, kernel.dropped, kernel.of(InGrace)) == ({POD}, dropped, [])
+    cluster.run(2 * GRACE_S)
+    assert (kernel.deleted_flows, kernel.of(Rejected), kernel.client_probes) == ([(POD, False)], [], [])
+    assert not cluster["n1"].core._node_probes.verdicts().dead
+    cluster["n2"].powered = True
+    cluster.run(STEADY_S)
+    assert (kernel.avoided, kernel.dropped) == ({POD}, set())
+    cluster.run(BOOT_S)
+    assert not kernel.avoided
+
+
+def test_lost_pings_change_no_rule_while_its_pod_answers():
+    cluster, kernel = with_one_speaker()
+    cluster.lost, before = (
+        lambda sender, probe: not probe.endpoint and to("n2")(sender, probe),
+        kernel.commits,
+    )
+    cluster.run(60)
+    cluster.lost = to()
+    cluster.run(2 * BOOT_S)
+    assert kernel.commits == before
+
+
+def test_it_is_pinged_more_often_only_while_it_has_an_endpoint():
+    cluster, _ = with_one_speaker(on=["n1"])
+    cluster.run(60)
+    for on, interval_s in ((["n1", "n2"], HOST_S), (["n1"], STEADY_S)):
+        cluster.set_service("web", VIP, on=on)
+        cluster.run(HOST_S)
+        cluster.probes.clear()
+        cluster.run(100)
+        # It has two addresses, and each proof comes with a ping.
+        assert 200 / interval_s <= cluster.probes[Kind.ECHO] <= 200 / interval_s + cluster.probes[Kind.PROOF]
+        assert not cluster.probes["SYN"]
+
+
+def test_the_rate_of_pings_is_bounded():
+    cluster, _ = with_one_speaker(101)
+    cluster["n1"].core.set_segments([], cluster.now)
+    cluster.run(5)
+    cluster.probes.clear()
+    cluster.run(20)
+    assert 10 * BURST < cluster.probes.total() <= 20 * BURST
+
+
+def test_without_a_ring_it_is_not_watched():
+    cluster, kernel = with_one_speaker(ring=False)
+    cluster["n2"].powered = False
+    cluster.run(5)
+    assert (kernel.avoided, cluster["n1"].core.watches("n2")) == (set(), False)
